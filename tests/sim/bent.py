@@ -57,7 +57,7 @@ class Tireless(Core):
 
     def __init__(self, *args: Any, **options: Any) -> None:
         super().__init__(*args, **options)
-        budget = _part(self._orchestrator.repair, "_budget")
+        budget = self._orchestrator.repair._budget
         _bend(budget, "is_spent", lambda _name, _now: False)
         _bend(budget, "due_s", lambda _name, now: now)
 
@@ -67,14 +67,14 @@ class Hasty(Core):
 
     def __init__(self, *args: Any, **options: Any) -> None:
         super().__init__(*args, **options)
-        jobs = _part(_part(self._orchestrator, "_sequences"), "_jobs")
+        jobs = self._orchestrator._executor._jobs
         judge = jobs.advance
 
-        def advance(sequence: Any, job: Any, now: float) -> str | None:
-            end: str | None = judge(sequence, job, now)
+        def advance(plan: Any, job: Any, now: float) -> str | None:
+            end: str | None = judge(plan, job, now)
             return "" if end is None and job.ordered and job.verb == "start" else end
 
-        _bend(jobs, "end_of", advance)
+        _bend(jobs, "advance", advance)
 
 
 class Doubling(Core):
@@ -120,7 +120,7 @@ class Idle(Core):
 
     def __init__(self, *args: Any, **options: Any) -> None:
         super().__init__(*args, **options)
-        _bend(_part(self._orchestrator, "_control"), "start", lambda *_args, **_options: True)
+        _bend(self._orchestrator._deployment, "start", lambda *_args, **_options: True)
 
 
 class Uneven(Core):
@@ -151,7 +151,7 @@ class Amnesiac(Core):
 
     def __init__(self, *args: Any, **options: Any) -> None:
         super().__init__(*args, **options)
-        _bend(_part(self._orchestrator, "_sequences"), "take_over", lambda _plans: None)
+        _bend(self._orchestrator._executor, "take_over", lambda _plans: None)
 
 
 class Tolerant(Core):
@@ -165,10 +165,6 @@ class Tolerant(Core):
 def _bend(part: Any, name: str, instead: Any) -> None:
     assert hasattr(part, name), f"{part} has no {name} any more"
     setattr(part, name, instead)
-
-
-def _part(whole: Any, name: str) -> Any:
-    return getattr(whole, name)
 
 
 def _is_end(output: Output) -> bool:
