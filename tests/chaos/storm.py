@@ -197,8 +197,10 @@ class Nemesis:
                 states[name] = {n for n, state in site.states().items() if state == "RUNNING"}
                 status: Any = site.rpc().supvisors.get_status()
                 warnings[name] = [each for each in status["warnings"] if GUEST not in each]
-                others = [each for each in status["addresses"] if each["address_name"] != GUEST]
-                if any(other["statename"] != "RUNNING" for other in others):
+                listed = status["addresses"]
+                running = {a["address_name"] for a in listed if a["statename"] == "RUNNING"}
+                # the guest is killed after each storm: until that is noticed, orders wait for it
+                if running != set(NAMES):
                     states[name].discard(AGENT)
             except AWRY:
                 states[name] = states.get(name, {"(no answer)"}) - {AGENT}
