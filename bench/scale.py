@@ -18,7 +18,7 @@ from functools import partial
 from bench.table import row
 from supvisors.bus.codec import Codec, HeartbeatEnvelope
 from supvisors.bus.memory import MemoryBus, Network
-from supvisors.core import Core, PeerLimits
+from supvisors.core import Core
 from supvisors.core.inputs import (
     HeartbeatReceived,
     Input,
@@ -65,7 +65,7 @@ class Agent:
     def __init__(self, index: int, names: list[str], scheduler: Scheduler, network: Network):
         self.name, self._scheduler = names[index], scheduler
         boot = f"{index + 1:016x}"
-        self.core = Core(names, self.name, boot=boot, limits=PeerLimits())
+        self.core = Core(names, self.name, incarnation=boot)
         self.spent_s: defaultdict[str, list[float]] = defaultdict(list)
         self.beat: Heartbeat | None = None
         peers = [name for name in names if name != self.name]

@@ -11,7 +11,6 @@ from supervisor.xmlrpc import Faults
 from supvisors.commands import CommandContext, CommandRefused, Deferred, Strategies, perform
 from supvisors.core.inputs import DirectCommand, Input, MasterRequest, RemoteQuery, SetIntent
 from supvisors.core.messages import Intent, PlanStatus, Request
-from supvisors.core.rulebook import FixedRules
 from supvisors.core.state.process import ProcessOnAddress
 from supvisors.model import (
     ApplicationRule,
@@ -25,6 +24,7 @@ from supvisors.model import (
     SupvisorsStatus,
 )
 from tests.commands.contexts import VIEW, WEB_2, see
+from tests.core.fixed_rules import FixedRules
 
 RULES = FixedRules(
     {"web:web_1": ProcessRule(start_sequence=1)}, {"web": ApplicationRule(start_sequence=1)}

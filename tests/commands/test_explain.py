@@ -10,7 +10,6 @@ import pytest
 
 from supvisors.commands import CommandRefused, perform
 from supvisors.core.messages import Intent
-from supvisors.core.rulebook import FixedRules
 from supvisors.core.state.process import LostHostState, ProcessOnAddress
 from supvisors.core.view import Why
 from supvisors.model import (
@@ -28,6 +27,7 @@ from supvisors.model import (
 )
 from supvisors.rules.table import OF_APPLICATION, OF_PROGRAM
 from tests.commands.contexts import ALPHA, BETA, VIEW, WEB_1, see
+from tests.core.fixed_rules import FixedRules
 
 MS = 1_000_000
 RULE = ProcessRule(

@@ -8,7 +8,7 @@ from __future__ import annotations
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, replace
 
-from supvisors.core import Core, PeerLimits, Policy
+from supvisors.core import Core, CoreOptions, PeerLimits, Policy
 from supvisors.core.inputs import (
     CallResultReceived,
     Input,
@@ -19,7 +19,6 @@ from supvisors.core.inputs import (
 )
 from supvisors.core.messages import CallResult, Heartbeat, Request, RequestVerb, Vote, Wanted
 from supvisors.core.outputs import CompleteRequest, Output, RunLocal, SendCall
-from supvisors.core.rulebook import FixedRules
 from supvisors.core.view import Why
 from supvisors.model import (
     ApplicationRule,
@@ -30,6 +29,7 @@ from supvisors.model import (
     ProcessStatus,
     SupvisorsState,
 )
+from tests.core.fixed_rules import FixedRules
 from tests.core.stage import LOCAL, Peer, Stage
 from tests.core.taps import Tap
 
@@ -99,16 +99,8 @@ class Managed(Stage):
         }
         beat = Heartbeat(0, SupvisorsState.OPERATION, ready=True, heard=(LOCAL,))
         actors = {name: Peer(name, beat, self.taps[name]) for name in peers}
-        core = Core(
-            (LOCAL, *peers),
-            LOCAL,
-            boot="1",
-            limits=PeerLimits(),
-            rules=book,
-            policy=policy or Policy(),
-            quorum=quorum,
-            directors=directors,
-        )
+        options = CoreOptions(PeerLimits(), quorum, directors, policy or Policy())
+        core = Core((LOCAL, *peers), LOCAL, options, rules=book, incarnation="1")
         super().__init__(core, actors)
         self.answers: dict[str, tuple[S, ...]] = {}
         self.refuses: dict[str, str] = {}

@@ -9,7 +9,8 @@ from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from typing import Any
 
-from supvisors.core import Core, PeerLimits
+from supvisors.core import Core, CoreOptions, PeerLimits
+from supvisors.core.clock import Clock
 from supvisors.core.inputs import (
     HeartbeatReceived,
     Input,
@@ -20,7 +21,13 @@ from supvisors.core.inputs import (
     StreamRecordReceived,
 )
 from supvisors.core.messages import Digests, Fence, Heartbeat, Vote
+from supvisors.core.outbox import Outbox
 from supvisors.core.outputs import LogEntry, Output, Publish
+from supvisors.core.publication import StatusPublisher
+from supvisors.core.rulebook import NO_RULES
+from supvisors.core.shared import Shared
+from supvisors.core.state.address_table import AddressTable
+from supvisors.core.state.process_table import ProcessTable
 from supvisors.model import AddressState, AddressStatus, ProcessState, ProcessStatus, SupvisorsState
 from tests.core.taps import Tap, tap
 
@@ -115,6 +122,14 @@ class Stage:
         return found
 
 
+def shared_of(*peers: str) -> Shared:
+    """Return the shared value of a core of alpha, for a test of one part alone."""
+    addresses, outbox = AddressTable((LOCAL, *peers), LOCAL), Outbox()
+    processes = ProcessTable(addresses, NO_RULES)
+    publisher = StatusPublisher(processes, outbox, lambda _process: False)
+    return Shared(addresses, processes, publisher, outbox, Clock())
+
+
 def stage(
     *names: str,
     limits: PeerLimits = USUAL,
@@ -145,9 +160,8 @@ def stage(
     core = Core(
         addresses,
         LOCAL,
-        boot="1",
-        limits=limits,
-        quorum=quorum,
+        CoreOptions(limits, quorum),
+        incarnation="1",
         digests=digests or Digests(),
         witness=witness,
     )

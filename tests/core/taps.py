@@ -11,7 +11,7 @@ from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, field, replace
 from typing import Literal
 
-from supvisors.core import Core, PeerLimits
+from supvisors.core import Core, CoreOptions, PeerLimits
 from supvisors.core.inputs import (
     GroupAdded,
     GroupRemoved,
@@ -29,8 +29,8 @@ from supvisors.core.inputs import (
 )
 from supvisors.core.messages import Heartbeat
 from supvisors.core.outputs import LogEntry, Output, Publish
-from supvisors.core.rulebook import FixedRules
 from supvisors.model import Body, ExitFacts, ProcessInfo, ProcessRule, ProcessState, SupvisorsState
+from tests.core.fixed_rules import FixedRules
 
 AGENT_BOOT = "agent of a peer"
 #: Numbers of beats: they only have to rise.
@@ -156,7 +156,7 @@ def started(
 ) -> Core:
     """Return a core, started at time 0, that heard a beat and the list of each tap."""
     listed = addresses or tuple(tap.address for tap in taps)
-    core = Core(listed, listed[0], rules=FixedRules(rules), limits=PATIENT)
+    core = Core(listed, listed[0], CoreOptions(PATIENT), rules=FixedRules(rules))
     core.handle(0.0, Started())
     for each in taps:
         core.handle(0.0, heard(listed[0], each.beat()))

@@ -176,7 +176,7 @@ def shut(allowed: ExtraArgs, by_rule: bool = True) -> Managed:
 
 def ask_of(it: Managed, argument: str, by: str = "gamma") -> CallReceived:
     """Return what a member asks of alpha: to start web with arguments."""
-    beat = it.core._heartbeats.next_number - 1
+    beat = it.core._coordinator.heartbeats.next_number - 1
     cause = f"operator {by}#1: start {WEB}"
     return CallReceived(
         by, Call(f"{by}-{argument}", "start", WEB, argument, None, "1", beat, 5, cause)

@@ -363,11 +363,11 @@ def test_an_address_is_refreshed_every_five_seconds_with_its_newest_dates() -> N
     assert bodies(core.handle(10.5, Wake())) == refreshed
 
 
-def test_the_time_between_two_refreshes_is_a_choice() -> None:
-    core = Core(["alpha"], "alpha", address_refresh_s=0.5)
+def test_the_first_refresh_is_counted_from_the_start() -> None:
+    core = Core(["alpha"], "alpha")
     assert core.deadline() is None
     core.handle(2.0, Started())
-    assert core.deadline() == 2.5
+    assert core.deadline() == 7.0
 
 
 # --- the end ---------------------------------------------------------------------------------

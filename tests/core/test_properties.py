@@ -10,7 +10,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from supvisors.core import ClusterView, Core
+from supvisors.core import ClusterView, Core, CoreOptions
 from supvisors.core.inputs import (
     HeartbeatReceived,
     Input,
@@ -21,7 +21,8 @@ from supvisors.core.inputs import (
     Wake,
 )
 from supvisors.core.outputs import Output
-from supvisors.core.rulebook import FixedRules
+from supvisors.core.state.address import Address
+from supvisors.core.state.address_table import AddressTable
 from supvisors.core.state.process import LostHostState, Process
 from supvisors.model import (
     AddressState,
@@ -36,6 +37,7 @@ from supvisors.model import (
     ProcessStatus,
 )
 from tests.core import twin
+from tests.core.fixed_rules import FixedRules
 from tests.core.taps import PATIENT, Tap, bodies, heard, started
 
 S = ProcessState
@@ -159,7 +161,7 @@ class History:
 
     def new_core(self) -> Core:
         names = [tap.address for tap in self.taps]
-        return Core(names, "alpha", rules=FixedRules(self.rules), limits=PATIENT)
+        return Core(names, "alpha", CoreOptions(PATIENT), rules=FixedRules(self.rules))
 
     def inputs(self) -> Iterator[Input]:
         yield Started()
@@ -214,27 +216,33 @@ def test_statuses_are_what_a_count_from_scratch_gives(history: History) -> None:
             ]
 
 
+LISTED = tuple(AddressTable(ADDRESSES, "alpha"))
+
+
 @given(
-    st.lists(st.tuples(st.integers(0, 2), st.none() | infos("shop")), max_size=12),
-    st.permutations(range(3)),
+    st.lists(st.tuples(st.sampled_from(LISTED), st.none() | infos("shop")), max_size=12),
+    st.permutations(LISTED),
     st.dictionaries(
-        st.integers(0, 2), st.builds(LostHostState, st.just(S.FATAL), dates_ns), max_size=2
+        st.sampled_from(LISTED), st.builds(LostHostState, st.just(S.FATAL), dates_ns), max_size=2
     ),
 )
 def test_a_merged_state_depends_on_the_set_of_infos_alone(
-    said: list[tuple[int, ProcessInfo | None]], order: list[int], forced: dict[int, LostHostState]
+    said: list[tuple[Address, ProcessInfo | None]],
+    order: list[Address],
+    forced: dict[Address, LostHostState],
 ) -> None:
     """What each address said last is all that counts, not what came before nor who was first."""
     heard, told_at_once = (Process("shop", "web", forced=forced) for _ in range(2))
-    for index, info in said:
-        heard.put(index, info)
+    for address, info in said:
+        heard.put(address, info)
     last = dict(said)
-    for index in order:
-        if index in last:
-            told_at_once.put(index, last[index])
-    assert (heard.present, heard.newest) == (told_at_once.present, told_at_once.newest)
+    for address in order:
+        if address in last:
+            told_at_once.put(address, last[address])
+    assert heard.present == told_at_once.present
+    assert (heard.newest_ns, heard.newest) == (told_at_once.newest_ns, told_at_once.newest)
     if heard.infos:
-        assert heard.body(ADDRESSES) == told_at_once.body(ADDRESSES)
+        assert heard.body() == told_at_once.body()
 
 
 @given(histories(), st.permutations(range(3)))

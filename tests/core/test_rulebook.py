@@ -2,8 +2,9 @@
 
 from __future__ import annotations
 
-from supvisors.core.rulebook import NO_RULES, FixedRules
+from supvisors.core.rulebook import NO_RULES
 from supvisors.model import ApplicationRule, ProcessRule, RunningFailureStrategy
+from tests.core.fixed_rules import FixedRules
 
 WEB = ProcessRule(required=True, start_sequence=2)
 SHOP = ApplicationRule(running_failure_strategy=RunningFailureStrategy.STOP_APPLICATION)

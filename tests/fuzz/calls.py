@@ -24,7 +24,6 @@ from supvisors.commands import (
     perform,
 )
 from supvisors.core.outputs import CompleteRequest
-from supvisors.core.rulebook import FixedRules
 from supvisors.model import ApplicationRule
 from supvisors.plugin.rpc.access import RpcAccess as HttpDoor
 from supvisors.plugin.rpc.forwarding import PendingCalls
@@ -32,6 +31,7 @@ from supvisors.plugin.rpc.interface import SupvisorsRPCInterface
 from supvisors.plugin.tap.ring import frame
 from tests.commands.contexts import STRATEGIES
 from tests.contract.member import RULES
+from tests.core.fixed_rules import FixedRules
 from tests.core.managed import Managed
 from tests.fuzz.door import Door
 

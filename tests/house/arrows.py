@@ -40,6 +40,10 @@ def _room(ours: str = "", libraries: str = "", standard: frozenset[str] | None =
 
 #: What decisions may know of the standard library.
 _DECISIONS = PURE - {"contextlib", "ipaddress", "json", "re"}
+#: The contract and the shared value, which every deciding package of the core knows.
+_GROUND = (
+    "model core.messages core.inputs core.outputs core.clock core.outbox core.state core.shared"
+)
 
 
 def _decides(ours: str) -> Room:
@@ -60,25 +64,18 @@ ROOMS = {
     "core.inputs": _decides("model core.messages core.rulebook"),
     "core.outputs": _decides("model core.messages core.inputs"),
     "core.plausibility": _decides("core.messages"),
-    "core.state": _decides("model core.messages core.rulebook core.inputs"),
+    "core.clock": _decides(""),
+    "core.outbox": _decides("core.outputs"),
+    "core.state": _decides("model core.messages core.rulebook core.inputs core.clock"),
     "core.view": _decides("model core.messages core.state"),
-    "core.publication": _decides("model core.messages core.rulebook core.outputs core.state"),
-    "core.shared": _decides("model core.rulebook core.state core.publication"),
-    "core.cluster": _decides(
-        "model core.messages core.inputs core.outputs core.state core.publication core.shared"
+    "core.publication": _decides(
+        "model core.messages core.rulebook core.outputs core.outbox core.state"
     ),
-    "core.orchestration": _decides(
-        "model core.messages core.inputs core.outputs core.state core.view "
-        "core.publication core.shared core.cluster"
-    ),
-    "core.operators": _decides(
-        "model core.messages core.inputs core.outputs core.state "
-        "core.publication core.shared core.cluster core.orchestration"
-    ),
-    "core.ingest": _decides(
-        "model core.messages core.inputs core.outputs core.state "
-        "core.publication core.shared core.cluster core.orchestration"
-    ),
+    "core.shared": _decides("core.clock core.outbox core.state core.publication"),
+    "core.cluster": _decides(_GROUND),
+    "core.orchestration": _decides(f"{_GROUND} core.view core.cluster"),
+    "core.operators": _decides(f"{_GROUND} core.cluster core.orchestration"),
+    "core.ingest": _decides(f"{_GROUND} core.cluster core.orchestration.plan_log"),
     "core": _decides("utils model"),
     # the public protocol
     "wire": _room("utils model", "msgspec", PURE),

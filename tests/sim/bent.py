@@ -57,7 +57,7 @@ class Tireless(Core):
 
     def __init__(self, *args: Any, **options: Any) -> None:
         super().__init__(*args, **options)
-        budget = self._orchestrator.repair._budget
+        budget = self._orchestrator._repair._limiter
         _bend(budget, "is_spent", lambda _name, _now: False)
         _bend(budget, "due_s", lambda _name, now: now)
 
@@ -70,8 +70,8 @@ class Hasty(Core):
         jobs = self._orchestrator._executor._jobs
         judge = jobs.advance
 
-        def advance(plan: Any, job: Any, now: float) -> str | None:
-            end: str | None = judge(plan, job, now)
+        def advance(plan: Any, job: Any) -> str | None:
+            end: str | None = judge(plan, job)
             return "" if end is None and job.ordered and job.verb == "start" else end
 
         _bend(jobs, "advance", advance)
@@ -136,7 +136,7 @@ class Careless(Core):
 
     def __init__(self, *args: Any, **options: Any) -> None:
         super().__init__(*args, **options)
-        _bend(self._orchestrator.repair, "_restart", lambda *_args: None)
+        _bend(self._orchestrator._repair, "_restart", lambda *_args: None)
 
 
 class Discreet(Core):
@@ -159,7 +159,7 @@ class Tolerant(Core):
 
     def __init__(self, *args: Any, **options: Any) -> None:
         super().__init__(*args, **options)
-        _bend(self._orchestrator.repair, "conciliate", lambda *_args: 1)
+        _bend(self._orchestrator._repair, "conciliate", lambda *_args: 1)
 
 
 def _bend(part: Any, name: str, instead: Any) -> None:

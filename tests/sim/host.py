@@ -17,7 +17,7 @@ from typing import Final, Literal, Protocol
 
 from supvisors.bus import PeerLists, Recall
 from supvisors.bus.memory import MemoryBus
-from supvisors.core import ClusterView, Core
+from supvisors.core import ClusterView, Core, CoreOptions
 from supvisors.core.cluster.intents import HELD
 from supvisors.core.cluster.membership import PeerLimits
 from supvisors.core.cluster.peer_rpc import TIMEOUT_S
@@ -224,14 +224,12 @@ class Agent:
         self.core = setting.make_core(
             setting.addresses,
             host.address,
-            boot=boot,
-            limits=setting.limits,
+            CoreOptions(setting.limits, setting.site.quorum, policy=setting.site.policy),
+            incarnation=boot,
             digests=Digests(
                 addresses=" ".join(setting.addresses), rules=host.rules_file, reload=""
             ),
-            quorum=setting.site.quorum,
             rules=setting.site.rules,
-            policy=setting.site.policy,
             witness=host.secret,
         )
         self.pause = Pause(host.rng, host.scheduler)

@@ -14,8 +14,8 @@ from typing import Final
 
 from supvisors.core.cluster.membership import PeerLimits
 from supvisors.core.inputs import ProcessChanged
-from supvisors.core.rulebook import FixedRules
 from supvisors.model import ApplicationRule, ProcessRule, ProcessState, RunningFailureStrategy
+from tests.core.fixed_rules import FixedRules
 from tests.sim.faults import NAMES, Fault, Plan
 from tests.sim.host import WALL_BEGIN_S, Host
 from tests.sim.site import Program, Site

@@ -14,7 +14,7 @@ from random import Random
 from typing import Final, Literal
 
 from supvisors.core import Policy
-from supvisors.core.rulebook import NO_RULES, FixedRules, RuleBook
+from supvisors.core.rulebook import NO_RULES, RuleBook
 from supvisors.model import (
     AddressMarker,
     ApplicationRule,
@@ -24,6 +24,7 @@ from supvisors.model import (
     StartingFailureStrategy,
     StartingStrategy,
 )
+from tests.core.fixed_rules import FixedRules
 
 Key = tuple[str, str]
 Autorestart = Literal["never", "unexpected", "always", "dice"]

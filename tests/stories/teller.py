@@ -14,10 +14,9 @@ from __future__ import annotations
 from collections.abc import Iterable
 from typing import Literal, Protocol, cast
 
-from supvisors.core import Core
+from supvisors.core import Core, CoreOptions
 from supvisors.core.inputs import AgentLeaving, Input, Started, Wake
 from supvisors.core.outputs import LogEntry, Output, Publish
-from supvisors.core.rulebook import FixedRules
 from supvisors.model import (
     AddressStatus,
     ApplicationStatus,
@@ -30,6 +29,7 @@ from supvisors.model import (
     ProcessStatus,
     SupvisorsStatus,
 )
+from tests.core.fixed_rules import FixedRules
 from tests.core.taps import PATIENT, Tap, heard
 
 #: The wall time at which every story begins, in POSIX s.
@@ -99,7 +99,7 @@ class Teller:
         """`start alpha`: the agent of the first address of this list starts."""
         self.taps = {address: Tap(address) for address in addresses}
         self.local = addresses[0]
-        self.core = Core(addresses, self.local, rules=FixedRules(self.rules), limits=PATIENT)
+        self.core = Core(addresses, self.local, CoreOptions(PATIENT), rules=FixedRules(self.rules))
         return self.hear(Started())
 
     def do_at(self, seconds: str) -> list[str]:

@@ -38,8 +38,8 @@ from supvisors.agent.startup import (
 from supvisors.agent.tap_frames import CallFrame, HelloFrame
 from supvisors.agent.tap_link import TapError, TapLink
 from supvisors.agent.witness_monitor import WitnessMonitor
-from supvisors.config import digests, shared_options
-from supvisors.core import ClusterView, Core, PeerLimits, Policy
+from supvisors.config import Settings, digests, shared_options
+from supvisors.core import ClusterView, Core, CoreOptions, PeerLimits, Policy
 from supvisors.core.inputs import (
     AgentLeaving,
     BusFact,
@@ -198,23 +198,13 @@ class Agent:
         self._core = Core(
             [entry.name for entry in settings.addresses],
             settings.local.name,
-            boot=boot,
-            limits=PeerLimits(
-                settings.tick_period_s,
-                settings.inactivity_ticks,
-                settings.synchro_timeout_s,
-                settings.auto_fence,
-            ),
-            quorum=None if settings.quorum_follows else settings.quorum,
+            _core_options(settings),
+            incarnation=boot,
             digests=Digests(
                 *digests(settings), rules.digest, shared_options(settings), __version__, reload=""
             ),
             rules=rules,
-            policy=Policy(
-                settings.starting_strategy, settings.conciliation_strategy, settings.extra_args
-            ),
             witness=witnesses.secret,
-            directors=settings.directors,
         )
         self._registers = Registers(settings.state_dir, self._log, self._link.disabled)
         self._events = await open_events(settings, hello, self._context, keys, self._log)
@@ -383,6 +373,20 @@ class Agent:
         self._keeper = OrphanKeeper(local, told, self._turn, self._leave, self._log)
         self._hands.supervisord = self._keeper
         self._keeper.begin(self._hello.roll, self._hello.supervisord_pid)
+
+
+def _core_options(settings: Settings) -> CoreOptions:
+    return CoreOptions(
+        PeerLimits(
+            settings.tick_period_s,
+            settings.inactivity_ticks,
+            settings.synchro_timeout_s,
+            settings.auto_fence,
+        ),
+        None if settings.quorum_follows else settings.quorum,
+        settings.directors,
+        Policy(settings.starting_strategy, settings.conciliation_strategy, settings.extra_args),
+    )
 
 
 def _now_s() -> float:

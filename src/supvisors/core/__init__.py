@@ -10,8 +10,8 @@ Tests: tests/core/, tests/stories/, tests/sim/.
 """
 
 from supvisors.core.cluster.membership import PeerLimits
-from supvisors.core.core import Core
+from supvisors.core.core import Core, CoreOptions
 from supvisors.core.orchestrator import Policy
 from supvisors.core.view import ClusterView
 
-__all__ = ["ClusterView", "Core", "PeerLimits", "Policy"]
+__all__ = ["ClusterView", "Core", "CoreOptions", "PeerLimits", "Policy"]

@@ -10,19 +10,16 @@ Tests: tests/core/test_core.py, tests/core/test_properties.py, tests/stories/, t
 from __future__ import annotations
 
 from collections.abc import Sequence
-from dataclasses import replace
+from dataclasses import dataclass, field
+from functools import partial
 from typing import Final
 
-from supvisors.core.cluster.absences import Absences
-from supvisors.core.cluster.directors import Directors
-from supvisors.core.cluster.failure_detector import FailureDetector
-from supvisors.core.cluster.heartbeat import HeartbeatSender
-from supvisors.core.cluster.host_loss import HostLosses
-from supvisors.core.cluster.leadership import Leadership
-from supvisors.core.cluster.membership import Membership, PeerLimits
-from supvisors.core.cluster.peer_rpc import PeerCalls
-from supvisors.core.cluster.system_state import LEAVING, StateTrigger, SystemState
-from supvisors.core.cluster.witnesses import Witnesses
+from supvisors.core.clock import Clock
+from supvisors.core.cluster.coordinator import Coordinator
+from supvisors.core.cluster.intent_scope import has_loaded
+from supvisors.core.cluster.intents import Intents
+from supvisors.core.cluster.membership import PeerLimits
+from supvisors.core.cluster.system_state import LEAVING, StateTrigger
 from supvisors.core.ingest.event_sequencer import EventSequencer
 from supvisors.core.ingest.local_tap import LocalTap
 from supvisors.core.ingest.peer_streams import PeerStreams
@@ -56,130 +53,99 @@ from supvisors.core.inputs import (
     Wake,
     WitnessReport,
 )
-from supvisors.core.messages import CallResult, Digests
+from supvisors.core.messages import CallResult, Digests, HostLost
 from supvisors.core.orchestrator import Orchestrator, Policy
-from supvisors.core.outputs import Output
+from supvisors.core.outbox import Outbox
+from supvisors.core.outputs import Output, Publish
+from supvisors.core.publication import StatusPublisher
 from supvisors.core.report import SelfReport
 from supvisors.core.rulebook import NO_RULES, RuleBook
 from supvisors.core.shared import Shared
-from supvisors.core.state.address import AddressTrigger
-from supvisors.core.state.process import NS_PER_S
+from supvisors.core.state.address import Address, AddressTrigger
+from supvisors.core.state.address_table import AddressTable
+from supvisors.core.state.process import Process
+from supvisors.core.state.process_table import ProcessTable
 from supvisors.core.turn import Turn
 from supvisors.core.view import ClusterView, Why
 
-NO_DIGESTS: Final = Digests()
-USUAL_LIMITS: Final = PeerLimits()
-USUAL_POLICY: Final = Policy()
-
+#: Time between two publications of the unchanged status of an address.
+ADDRESS_REFRESH_S: Final = 5.0
 #: How long nobody shall judge an agent that was told to end under a living supervisord.
 AGENT_GRACE_S: Final = 15
 #: Without an input for this many ticks, this agent did not run: the ticks are its own timer's.
 PAUSE_TICKS: Final = 2
 
 
-class Core:
-    """Every decision: told what happens, it answers with what shall be done.
+@dataclass(frozen=True, slots=True)
+class CoreOptions:
+    """The options of `[supvisors]` that decisions depend on.
 
-    Args:
-        addresses: names of the address list.
-        local: the one of them whose agent this is.
-        boot: identity of this life of the agent.
-        limits: the options that judge a peer.
+    Attributes:
         quorum: how many addresses must hear each other before one of them leads, None for the
             majority of those that are expected.
-        digests: of what must be the same everywhere.
-        address_refresh_s: time between two publications of the unchanged status of an address.
-        rules: what operators declare.
-        policy: the options by which processes are started and conflicts are resolved.
-        witness: the secret by which our supervisord proves that it lives, '' when it has none.
         directors: the addresses that may lead and give orders to others, none for every one.
+    """
+
+    limits: PeerLimits = field(default_factory=PeerLimits)
+    quorum: int | None = 1
+    directors: Sequence[str] = ()
+    policy: Policy = field(default_factory=Policy)
+
+
+NO_DIGESTS: Final = Digests()
+USUAL_OPTIONS: Final = CoreOptions()
+
+
+class Core:
+    """Every decision: it takes an input and returns outputs.
+
+    Args:
+        names: of the address list.
+        local: the one of them whose agent this is.
+        incarnation: identity of this life of the agent.
+        digests: of the options and rules that must be the same everywhere.
+        witness: the secret by which our supervisord proves that it lives, '' when it has none.
     """
 
     def __init__(
         self,
-        addresses: Sequence[str],
+        names: Sequence[str],
         local: str,
+        options: CoreOptions = USUAL_OPTIONS,
         *,
-        boot: str = "",
-        limits: PeerLimits = USUAL_LIMITS,
-        quorum: int | None = 1,
-        digests: Digests = NO_DIGESTS,
-        address_refresh_s: float = 5.0,
         rules: RuleBook = NO_RULES,
-        policy: Policy = USUAL_POLICY,
+        incarnation: str = "",
+        digests: Digests = NO_DIGESTS,
         witness: str = "",
-        directors: Sequence[str] = (),
     ) -> None:
-        assert len(set(addresses)) == len(addresses), f"an address is listed twice: {addresses}"
-        assert local in addresses, f"{local} is not in the address list: {addresses}"
-        shared = Shared.of(tuple(addresses), local, rules)
-        self._addresses, self._local, publisher = shared.by_name, shared.local, shared.publisher
-        self._publisher = publisher
-        self._is_alone, self._limits, self._digests = len(addresses) == 1, limits, digests
-        self._system_state = SystemState(publisher)
-        self._sequencer = EventSequencer(shared)
-        self._changes = ProcessChangeHandler(shared, self._sequencer)
-        self._absences = Absences(shared, quorum)
-        self._witnesses = Witnesses(limits.tick_period_s, limits.inactivity_s, publisher)
-        self._membership = Membership(shared, limits, self._absences, self._witnesses)
-        self._directors = Directors(directors, local, publisher)
-        self._leadership = Leadership(shared, boot, limits.tick_period_s, self._directors)
-        self._losses = HostLosses(shared)
-        self._detector = FailureDetector(
-            shared, limits, self._membership, self._leadership, self._losses, self._witnesses
+        self._addresses, self._outbox, self._clock = AddressTable(names, local), Outbox(), Clock()
+        processes = ProcessTable(self._addresses, rules)
+        intents = Intents(local, processes, self._outbox, options.policy.extra_args)
+        self._publisher = StatusPublisher(
+            processes, self._outbox, partial(has_loaded, intents=intents)
         )
-        self._calls = PeerCalls(shared, boot)
+        shared = Shared(self._addresses, processes, self._publisher, self._outbox, self._clock)
+        self._coordinator = coordinator = Coordinator(
+            shared, incarnation, options.limits, options.quorum, options.directors, self._host_lost
+        )
         self._orchestrator = orchestrator = Orchestrator(
-            shared, self._detector, self._calls, self._leadership, policy
+            shared, coordinator, intents, options.policy, digests.rules
         )
-        self._changes.watch, self._losses.watch, self._losses.told = (
-            orchestrator.process_watch,
-            orchestrator.repair.lost,
-            orchestrator.returns.lost,
-        )
-        self._streams = PeerStreams(
-            self._membership,
-            self._changes,
-            self._losses,
-            orchestrator.intents,
-            orchestrator.plans,
-            self._directors,
-            publisher,
-        )
-        self._tap = LocalTap(shared, self._is_alone, self._membership, self._changes)
-        self._heartbeats = HeartbeatSender(len(addresses), publisher)
-        self._report = SelfReport(
-            shared,
-            self._membership,
-            self._leadership,
-            self._losses,
-            self._tap,
-            orchestrator,
-            self._system_state,
-            self._absences,
-            self._detector,
-            witness,
-        )
+        self._sequencer = EventSequencer(shared)
+        changes = ProcessChangeHandler(shared, self._sequencer, orchestrator.process_watch)
+        self._streams = PeerStreams(shared, coordinator, changes, intents, orchestrator.plans)
+        self._tap = LocalTap(shared, coordinator.membership, changes)
+        self._report = SelfReport(shared, coordinator, self._tap, orchestrator, digests, witness)
         self._turn = Turn(
-            self._local,
-            self._is_alone,
-            self._sequencer,
-            self._membership,
-            self._absences,
-            self._leadership,
-            self._detector,
-            self._calls,
-            orchestrator,
-            self._tap,
-            self._system_state,
-            self._heartbeats,
-            self._report,
+            shared, coordinator, self._sequencer, orchestrator, self._tap, self._report
         )
-        self._address_refresh_s = address_refresh_s
+        self._membership, self._system_state = coordinator.membership, coordinator.system_state
+        self._local, self._is_alone = self._addresses.local, not self._addresses.peers
+        self._limits = options.limits
         self._refresh_due_s: float | None = None
-        self._now, self._wall_ns_at_zero, self._left = 0.0, 0, False
+        self._left = False
 
-    # --- the door --------------------------------------------------------------------------
+    # --- entry points ----------------------------------------------------------------------
 
     def handle(self, now: float, input_: Input) -> list[Output]:
         """Take note of what happened; return what shall be done, in this order.
@@ -195,10 +161,8 @@ class Core:
         assert started != isinstance(input_, Started), f"{input_} came out of its turn"
         if started:
             self._notice_pause(now)
-        self._now = now
-        self._sequencer.now = now
-        self._orchestrator.at(now, self._wall_ns)
-        input_ = self._directors.passes(input_)
+        self._clock.advance(now)
+        input_ = self._coordinator.directors.filter(input_)
         change = input_.record if isinstance(input_, StreamRecordReceived) else input_
         if isinstance(change, ProcessChanged):  # it comes in floods, and hardly anything follows
             if isinstance(input_, StreamRecordReceived):
@@ -206,21 +170,21 @@ class Core:
             else:
                 self._tap.hear(change)
             if self._orchestrator.is_stirred:
-                self._turn.settle(now, self._wall_ns, self._digests, is_tick=False)
+                self._turn.finish(is_tick=False)
             else:
                 self._orchestrator.respond()
-            return self._publisher.take()
+            return self._outbox.take()
         if isinstance(input_, HeartbeatReceived) and self._says_nothing_new(now, input_):
             return []
         self._take(now, input_)
         if not self._left:
             is_tick = isinstance(input_, HeartbeatReceived) and input_.beat is None
-            self._turn.settle(now, self._wall_ns, self._digests, is_tick=is_tick)
-        return self._publisher.take()
+            self._turn.finish(is_tick=is_tick)
+        return self._outbox.take()
 
     def _says_nothing_new(self, now: float, ticked: HeartbeatReceived) -> bool:
-        peer = self._addresses.get(ticked.address)
-        if peer is None or peer is self._local:
+        peer = self._addresses.peer(ticked.address)
+        if peer is None:
             return False
         return self._membership.beat_unchanged(peer, ticked, now)
 
@@ -236,13 +200,13 @@ class Core:
                 self._order(now, input_)
             case DirectCommand() | MasterRequest() | SetIntent() | RemoteQuery():
                 self._orchestrator.take(input_)
-            case RulesRead(digest=digest, reload=reload):
-                self._digests = replace(self._digests, rules=digest, reload=reload)
+            case RulesRead():
+                self._report.take_rules(input_)
                 self._orchestrator.take(input_)
             case HeartbeatReceived() if input_.address == self._local.name:
-                self._tick(now, input_)
+                self._tick(input_)
             case WitnessReport():
-                self._witnesses.hear(input_, now)
+                self._coordinator.witnesses.hear(input_, now)
             case _ if isinstance(input_, BusFact):
                 self._hear_peer(now, input_)
             case _:
@@ -255,8 +219,8 @@ class Core:
         due = (
             self._refresh_due_s,
             self._membership.due_s,
-            self._heartbeats.due_s,
-            self._calls.due_s,
+            self._coordinator.heartbeats.due_s,
+            self._coordinator.calls.due_s,
             self._sequencer.due_s,
             self._orchestrator.due_s,
         )
@@ -268,11 +232,11 @@ class Core:
         Args:
             address: ours, or a peer's that we hear.
         """
-        return self._report.peer_list(address, self._now)
+        return self._report.peer_list(address)
 
     def view(self) -> ClusterView:
         """Return all that is known now. The cost grows with the number of processes."""
-        return self._report.view(self._digests, self._now, self._wall_ns)
+        return self._report.view()
 
     def why(self, named: str) -> Why | None:
         """Return all that is known of a process, by its namespec; None when nobody knows it."""
@@ -282,31 +246,30 @@ class Core:
 
     def _start(self, now: float, started: Started) -> None:
         assert not self._left, "the agent started again after it left"
-        self._publisher.publish(self._system_state.status)
+        self._outbox.emit(Publish(self._system_state.status))
         self._tell_addresses(now)
         self._membership.start(now, started.fences)
         self._orchestrator.intents.load(started.intents)
         self._sequencer.load(started.told)
-        self._absences.load(started.absences)
-        self._orchestrator.reload.digest = self._digests.rules
+        self._coordinator.absences.load(started.absences)
 
     def _order(self, now: float, order: SetFence | SetAbsence) -> None:
         if isinstance(order, SetAbsence):
-            self._absences.write(order.address, True, self._wall_ns)
+            self._coordinator.absences.write(order.address, True, self._clock.wall_ns)
         else:
             self._membership.order(self._addresses[order.address], order.fenced, now)
 
     def _notice_pause(self, now: float) -> None:
         """A freeze of ours is nobody's death (semantics, section 3)."""
-        pause_s = now - self._now - self._limits.tick_period_s
-        if now - self._now <= PAUSE_TICKS * self._limits.tick_period_s or self._is_alone:
+        pause_s = now - self._clock.now - self._limits.tick_period_s
+        if now - self._clock.now <= PAUSE_TICKS * self._limits.tick_period_s or self._is_alone:
             return
-        self._publisher.note("this agent did not run", ("pause_s", round(pause_s, 1)), level="warn")
+        self._outbox.note("this agent did not run", ("pause_s", round(pause_s, 1)), level="warn")
         self._membership.postpone(pause_s)
 
     def _tell_addresses(self, now: float) -> None:
-        self._refresh_due_s = now + self._address_refresh_s
-        for address in self._addresses.values():
+        self._refresh_due_s = now + ADDRESS_REFRESH_S
+        for address in self._addresses:
             self._publisher.address(address)
 
     def _refresh(self, now: float) -> None:
@@ -316,24 +279,23 @@ class Core:
     def _agent_leaves(self, now: float, ends: bool) -> None:
         self._left, self._refresh_due_s = True, None
         if self._tap.leaving == "shutdown" and not self._is_alone:
-            self._absences.write(self._local.name, True, self._wall_ns)
-        beat = self._report.beat(self._heartbeats.next_number, self._digests, now)
-        self._heartbeats.good_bye(
+            self._coordinator.absences.write(self._local.name, True, self._clock.wall_ns)
+        beat = self._report.beat(self._coordinator.heartbeats.next_number)
+        self._coordinator.heartbeats.good_bye(
             now, beat, "supervisord" if ends else "agent", 0 if ends else AGENT_GRACE_S
         )
         if not self._system_state.move(StateTrigger.AGENT_LEFT) and self._tap.leaving is None:
             reason = "the agent is leaving and supervisord stays: the Supvisors state does too"
-            self._publisher.note(reason, ("state", self._system_state.state.name))
+            self._outbox.note(reason, ("state", self._system_state.state.name))
 
     # --- what the local supervisord says ---------------------------------------------------
 
-    def _tick(self, now: float, ticked: HeartbeatReceived) -> None:
-        self._wall_ns_at_zero = ticked.local_ms * 1_000_000 - round(now * NS_PER_S)
-        self._absences.be_there(self._wall_ns)
-        self._report.troubles = ticked.troubles
+    def _tick(self, ticked: HeartbeatReceived) -> None:
+        self._clock.set_date(ticked.local_ms)
+        self._coordinator.absences.be_there(self._clock.wall_ns)
         self._tap.beat(ticked)
         for peer in self._membership.peers:
-            if peer.relay is not None:
+            if peer.liveness.relay is not None:
                 self._streams.fetch(peer)
 
     def _hear(self, said: ProcessListLoaded | TapRecord | SupervisordDied | LocalResult) -> None:
@@ -341,7 +303,7 @@ class Core:
             answer = CallResult(
                 said.call_id, said.fault, said.text, said.result, unheard=said.unheard
             )
-            self._calls.done(answer)
+            self._coordinator.calls.done(answer)
             return
         self._tap.hear(said)
         match said:
@@ -350,15 +312,15 @@ class Core:
             case GroupsReset():
                 self._system_state.move(StateTrigger.RELOADED)
             case SupervisordDied() if self._tap.leaving is not None:
-                self._orchestrator.orphans.finish(self._local, self._now)
+                self._orchestrator.orphans.finish(self._local)
             case SupervisordLeaving(mode=mode) if self._is_alone:
                 self._system_state.move(LEAVING[mode])
 
     # --- what peers say --------------------------------------------------------------------
 
     def _hear_peer(self, now: float, fact: BusFact) -> None:
-        peer = self._addresses.get(fact.address)
-        if peer is None or peer is self._local:
+        peer = self._addresses.peer(fact.address)
+        if peer is None:
             self._membership.drop(fact.address, "the address is not in the address list", now)
             return
         match fact:
@@ -370,12 +332,14 @@ class Core:
             case LinkChanged():
                 pass
             case CallReceived():
-                self._calls.asked(peer, fact.call, self._leadership.obeys, now)
+                if self._coordinator.calls.accept(
+                    peer, fact.call, self._coordinator.leadership.obeys
+                ):
+                    self._orchestrator.serve(fact.call)
             case CallResultReceived():
-                self._calls.answered(peer, fact.answer, now)
+                self._coordinator.calls.answered(peer, fact.answer)
             case _:
-                self._streams.hear(peer, fact, self._leadership.leads, now)
+                self._streams.hear(peer, fact, self._coordinator.leadership.leads)
 
-    @property
-    def _wall_ns(self) -> int:
-        return self._wall_ns_at_zero + round(self._now * NS_PER_S)
+    def _host_lost(self, address: Address, lost: HostLost, processes: list[Process]) -> None:
+        self._orchestrator.host_lost(address, lost, processes)

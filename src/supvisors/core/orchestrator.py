@@ -12,14 +12,11 @@ from __future__ import annotations
 from dataclasses import dataclass
 from typing import Final
 
-from supvisors.core.cluster.failure_detector import FailureDetector
-from supvisors.core.cluster.intent_scope import has_loaded
+from supvisors.core.cluster.coordinator import Coordinator
 from supvisors.core.cluster.intents import Intents
-from supvisors.core.cluster.leadership import Leadership
-from supvisors.core.cluster.peer_rpc import PeerCalls
 from supvisors.core.cluster.system_state import ENDING, StateTrigger
 from supvisors.core.inputs import DirectCommand, MasterRequest, RemoteQuery, RulesRead, SetIntent
-from supvisors.core.messages import CallResult, Ending, Request, Vote
+from supvisors.core.messages import Call, CallResult, Ending, HostLost, Request, Vote
 from supvisors.core.operators.direct_commands import DirectCommands
 from supvisors.core.operators.forwarding import RequestForwarder
 from supvisors.core.operators.rules_reload import RulesReload
@@ -39,6 +36,7 @@ from supvisors.core.orchestration.system_stop import SystemStop
 from supvisors.core.orchestration.vanished_runs import VanishedRuns
 from supvisors.core.shared import Shared
 from supvisors.core.state.address import Address
+from supvisors.core.state.process import Process
 from supvisors.core.view import Why
 from supvisors.model import ConciliationStrategy, ExtraArgs, StartingStrategy, SupvisorsState
 
@@ -68,11 +66,8 @@ class Orchestrator:
     Attributes:
         intents, plans: what is wanted, and what the master does about it.
         process_watch: who has to know of every change of a process.
-        repair: who has to know of every loss.
-        returns: who has to know of every lost host.
         copies: the programs of which every address has one.
         orphans: the programs that outlived a supervisord.
-        reload: who has to know which rules are in force.
         ending: the operator's request by which everything ends, None without one: ours as the
             master, else what the master says.
     """
@@ -80,20 +75,20 @@ class Orchestrator:
     def __init__(
         self,
         shared: Shared,
-        detector: FailureDetector,
-        calls: PeerCalls,
-        leadership: Leadership,
+        coordinator: Coordinator,
+        intents: Intents,
         policy: Policy,
+        rules_digest: str,
     ) -> None:
-        self._local, self._processes, self._publisher = (
-            shared.local,
-            shared.processes,
-            shared.publisher,
+        detector, calls, leadership = (
+            coordinator.detector,
+            coordinator.calls,
+            coordinator.leadership,
         )
+        self._local, self._processes = shared.addresses.local, shared.processes
+        self._publisher = shared.publisher
         self._leadership, self._policy = leadership, policy
-        self.intents = Intents(shared.local.name, shared.publisher)
-        self.intents.allowed = self._extra_args_of
-        shared.publisher.has_loaded = lambda process: has_loaded(process, self.intents)
+        self.intents = intents
         self.plans = PlanLog(shared)
         self._placer = Placer(shared, self.intents, policy.starting)
         self._executor = PlanExecutor(
@@ -104,7 +99,7 @@ class Orchestrator:
             shared, self.intents, self._executor, self._vanished_runs, self._leader, calls.new_id
         )
         self._system_stop = SystemStop(shared, self._executor, calls, self._leader)
-        self.repair = Repair(
+        self._repair = Repair(
             shared,
             self.intents,
             self.plans,
@@ -113,7 +108,9 @@ class Orchestrator:
             calls.new_id,
             self._deployment.leave_alone,
         )
-        self.returns = HostReturns(shared, self.intents, self._placer, self._executor, calls.new_id)
+        self._returns = HostReturns(
+            shared, self.intents, self._placer, self._executor, calls.new_id
+        )
         self.copies = Copies(
             shared,
             self.intents,
@@ -123,29 +120,33 @@ class Orchestrator:
             self._leader,
             calls.new_id,
         )
-        self.orphans = OrphanedPrograms(shared, self.intents, self._executor, self.repair, calls)
+        self.orphans = OrphanedPrograms(shared, self.intents, self._executor, self._repair, calls)
         self._deferred_stops = DeferredStops(
             shared, self.intents, self._placer, self._executor, calls.new_id
         )
-        self._requests = Requests(shared, self.intents, self._placer, self._executor, self.repair)
-        self.reload = RulesReload(shared, calls, leadership)
+        self._requests = Requests(shared, self.intents, self._placer, self._executor, self._repair)
+        self._reload = RulesReload(shared, calls, leadership, rules_digest)
         self._forwarder = RequestForwarder(
-            shared, self.intents, self.plans, calls, self._serve, self._master, self.reload
+            shared, self.intents, self.plans, calls, self._execute, self._master, self._reload
         )
         self._direct_commands = DirectCommands(
             shared, calls, self.intents, self.plans, self._forwarder
         )
         self.process_watch = ProcessWatch(
-            shared, self.intents, self.plans, self.repair, self._deployment.recovery, self._executor
+            shared,
+            self.intents,
+            self.plans,
+            self._repair,
+            self._deployment.recovery,
+            self._executor,
         )
-        calls.serve = self._forwarder.asked
-        self._addresses = shared.by_index
+        self._addresses = shared.addresses
         self.ending: Ending | None = None
         self._led: Vote | None = None
         self._state = SupvisorsState.INITIALIZATION
         self._may_act = True
-        self._had_conflicts = self._acts = False
-        self._now, self._wall_ns = 0.0, 0
+        self._acts = self._repairs = False
+        self._seen = self._news
 
     @property
     def due_s(self) -> float | None:
@@ -154,32 +155,28 @@ class Orchestrator:
             self._direct_commands.due_s,
             self._forwarder.due_s,
             self.plans.due_s,
-            self.reload.due_s,
+            self._reload.due_s,
         ]
         if self._acts:
-            dues += [self._executor.due_s, self.repair.due_s, self.orphans.due_s]
+            dues.append(self._executor.due_s)
+        if self._repairs:
+            dues += [self._repair.due_s, self.orphans.due_s]
         return min((at_s for at_s in dues if at_s is not None), default=None)
 
     @property
     def is_stirred(self) -> bool:
         """Whether a change of a process has given the master something to do."""
-        return self._led is not None and (
-            self._executor.has_ended
-            or self.repair.has_news
-            or self.repair.has_conflicts != self._had_conflicts
-        )
+        return self._led is not None and self._news != self._seen
 
-    # --- time ------------------------------------------------------------------------------
+    @property
+    def _news(self) -> tuple[int, int, bool]:
+        return self._executor.ended_count, self._repair.failure_count, self._repair.has_conflicts
 
-    def at(self, now: float, wall_ns: int) -> None:
-        """A turn begins.
-
-        Args:
-            wall_ns: now, in POSIX ns.
-        """
-        self._now, self._wall_ns = now, wall_ns
-        self.plans.now = self.reload.now = now
-        self.process_watch.now, self.process_watch.wall_ns = now, wall_ns
+    def host_lost(self, address: Address, lost: HostLost, processes: list[Process]) -> None:
+        """Take note of a lost host, and of the processes that changed with it."""
+        self._returns.lost(address, lost)
+        for process in processes:
+            self._repair.lost(address, process)
 
     # --- operators -------------------------------------------------------------------------
 
@@ -189,33 +186,33 @@ class Orchestrator:
         """Take what an operator wants."""
         match wanted:
             case DirectCommand():
-                self._direct_commands.take(wanted, self._now, self._wall_ns)
+                self._direct_commands.take(wanted)
             case MasterRequest():
-                self._forwarder.plead(wanted, self._now)
+                self._forwarder.forward(wanted)
             case SetIntent():
-                self._forwarder.wish(wanted, self._now, self._wall_ns)
+                self._forwarder.set_intent(wanted)
             case RemoteQuery():
-                self._forwarder.inquire(wanted, self._now)
-            case RulesRead(rules=rules, digest=digest):
-                self.reload.digest = digest
-                self._publisher.reread(rules)
-                for address in self._addresses.values():
-                    self._publisher.loading(address)
-                self._publisher.note("other rules are in force", ("digest", digest or None))
+                self._forwarder.query(wanted)
+            case RulesRead():
+                self._reload.put_in_force(wanted)
+
+    def serve(self, call: Call) -> None:
+        """Do a call of a peer that was accepted."""
+        self._forwarder.serve(call)
 
     def respond(self) -> None:
         """Respond to operators whose orders have come to their end."""
         self.plans.settle()
-        self._direct_commands.settle(self._now)
-        self._forwarder.settle(self._now)
+        self._direct_commands.settle()
+        self._forwarder.settle()
 
     def why(self, namespec: str) -> Why | None:
         """Return all that is known of a process, None when nobody knows it."""
         process = self._processes.find(namespec)
         if process is None or process.status is None:
             return None
-        refused = dict(self._placer.of(None, process).refused)
-        newest = process.infos.get(process.newest[1])
+        refused = self._placer.of(None, process).refused
+        newest = process.newest_info
         rule = self._processes.rule_of(process.group)
         awaited = what_keeps(process, self._processes.members(process.group), self.intents)
         waits = awaited.words if awaited is not None and rule.start_sequence > 0 else ""
@@ -226,7 +223,7 @@ class Orchestrator:
             rule,
             self.intents.of("process", namespec),
             process.decision or waits,
-            tuple((a.name, refused.get(a.name, "")) for a in self._addresses.values()),
+            tuple((a.name, refused.get(a, "")) for a in self._addresses),
             newest.restarts if newest is not None else 0,
             process.history,
             awaited,
@@ -245,49 +242,46 @@ class Orchestrator:
             stays: our supervisord does not leave.
             is_tick: the local address beats: what nothing told us is looked for.
         """
-        self.reload.settle()
+        self._reload.settle()
         self._state, self._may_act = state, may_act
-        self._had_conflicts = self.repair.has_conflicts
-        self._executor.has_ended = self.repair.has_news = False
+        self._seen, self._repairs = self._news, False
         self._take_office()
-        self.returns.look()
-        self._deployment.recovery.look(self._now)
+        self._returns.look()
+        self._deployment.recovery.look()
         if is_tick:
-            self.copies.look(self._now)
+            self.copies.look()
             self._publisher.look()
-        self.repair.due_s = self.orphans.due_s = None
         self._acts = self._leader() is not None and stays
         if not self._acts:
             return None
-        now, wall_ns = self._now, self._wall_ns
-        self._executor.settle(now, wall_ns)
+        self._executor.settle()
         if state in ENDING:
             if self.ending is None:  # the master before said so, and no operator
                 return StateTrigger.CALLED_OFF
-            self._system_stop.settle(self.ending, now, wall_ns)
+            self._system_stop.settle(self.ending)
             return None
         if self.ending is not None:
             return _ORDERED[self.ending.verb]
         if state is SupvisorsState.DEPLOYMENT:
-            is_done = self._deployment.start(now, wall_ns, may_act=may_act)
+            is_done = self._deployment.start(may_act=may_act)
             return StateTrigger.STARTS_DONE if is_done else None
         return self._work(may_act, is_tick) if state in _WORKING else None
 
     def _work(self, may_act: bool, is_tick: bool) -> StateTrigger:
-        now, wall_ns = self._now, self._wall_ns
         if may_act:
-            self.returns.settle(now, wall_ns)  # where it ran, before anybody looks for a place
+            self._returns.settle()  # where it ran, before anybody looks for a place
         if is_tick:
-            self._vanished_runs.look(now)
+            self._vanished_runs.look()
         if is_tick or self._deployment.is_starting:
-            self._deployment.start(now, wall_ns, may_act=may_act)
+            self._deployment.start(may_act=may_act)
         if may_act:
             if is_tick:
-                self.copies.settle(now, wall_ns)
-                self._deferred_stops.settle(now, wall_ns)
-            self.orphans.settle(now)
-            self.repair.settle(now, wall_ns, self._policy.conciliation)
-        return StateTrigger.CONFLICTS if self.repair.has_conflicts else StateTrigger.CONFLICTS_OVER
+                self.copies.settle()
+                self._deferred_stops.settle()
+            self._repairs = True
+            self.orphans.settle()
+            self._repair.settle(self._policy.conciliation)
+        return StateTrigger.CONFLICTS if self._repair.has_conflicts else StateTrigger.CONFLICTS_OVER
 
     def _take_office(self) -> None:
         """When mastership changes: take over what was under way, and show whose plans count now."""
@@ -302,21 +296,16 @@ class Orchestrator:
             self._executor.drop()
             self._deployment.reset()
             self._system_stop.reset()
-            self.returns.reset()
+            self._returns.reset()
             self.copies.reset()
             self.plans.forget_local()
         vote = self._leadership.vote
         # who tells of a plan leads; that it does may come here later than the plan
         is_followed = vote is not None and (led is not None or vote.address != self._local.name)
-        shown = [a for a in self._addresses.values() if vote and a.name == vote.address]
-        self.plans.heed(shown[0] if is_followed else None, vote.boot if vote else "")
+        shown = self._addresses.get(vote.address) if vote is not None else None
+        self.plans.heed(shown if is_followed else None, vote.boot if vote else "")
         if is_new and led is not None:
             self._executor.take_over(self.plans.left)
-
-    def _extra_args_of(self, namespec: str) -> ExtraArgs:
-        process = self._processes.find(namespec)
-        said = process.rule.extra_args if process is not None else None
-        return said or self._policy.extra_args
 
     def _leader(self) -> Vote | None:
         return self._leadership.vote if self._leadership.leads else None
@@ -324,7 +313,7 @@ class Orchestrator:
     def _master(self) -> Address | None:
         return self._leadership.master
 
-    def _serve(self, request: Request, plan_id: str) -> CallResult:
+    def _execute(self, request: Request, plan_id: str) -> CallResult:
         if self._state in ENDING or self.ending is not None:
             return CallResult(
                 plan_id, "SHUTDOWN_STATE", "everything is being stopped: too late for it"
@@ -334,6 +323,4 @@ class Orchestrator:
                 return CallResult(plan_id, "FAILED", "the addresses are still meeting: try again")
             self.ending = Ending(request.verb, plan_id, request.by)
             return CallResult(plan_id)
-        return self._requests.take(
-            request, plan_id, self._now, self._wall_ns, may_act=self._may_act
-        )
+        return self._requests.take(request, plan_id, may_act=self._may_act)

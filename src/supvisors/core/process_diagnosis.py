@@ -11,6 +11,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 
+from supvisors.core.clock import NS_PER_S
 from supvisors.core.cluster.diagnosis import lasting
 from supvisors.core.cluster.intent_scope import is_held
 from supvisors.core.cluster.intents import HELD
@@ -18,8 +19,9 @@ from supvisors.core.orchestration.prerequisites import NEVER_RAN
 from supvisors.core.orchestrator import Orchestrator
 from supvisors.core.shared import Shared
 from supvisors.core.state import history
+from supvisors.core.state.address import Address
 from supvisors.core.state.application_table import is_missing
-from supvisors.core.state.process import NS_PER_S, Process
+from supvisors.core.state.process import Process
 from supvisors.core.view import Why
 from supvisors.model import AddressState, ProcessInfo, ProcessState
 
@@ -28,19 +30,15 @@ class ProcessDiagnosis:
     """Looks at all processes when an operator asks."""
 
     def __init__(self, shared: Shared, orchestrator: Orchestrator) -> None:
-        self._addresses = tuple(shared.by_name.values())
+        self._clock = shared.clock
         self._processes, self._orchestrator, self._publisher = (
             shared.processes,
             orchestrator,
             shared.publisher,
         )
 
-    def warnings(self, wall_ns: int) -> Iterator[str]:
-        """Yield a sentence for each process that is not as it should be, by name.
-
-        Args:
-            wall_ns: now, in POSIX ns.
-        """
+    def warnings(self) -> Iterator[str]:
+        """Yield a sentence for each process that is not as it should be, by name."""
         failing = {
             status.application_name
             for status in self._publisher.applications()
@@ -48,12 +46,12 @@ class ProcessDiagnosis:
         }
         for process in self._processes:
             if process.in_conflict:
-                yield self._too_often(process, wall_ns)
+                yield self._too_often(process)
             elif process.present:
                 if not (process.managed and process.rule.single):
-                    yield from self._copies(process, wall_ns)
+                    yield from self._copies(process)
             elif self._is_amiss(process, process.group in failing):
-                yield self._missing(process, wall_ns)
+                yield self._missing(process)
 
     # --- what is wrong ---------------------------------------------------------------------
 
@@ -64,18 +62,18 @@ class ProcessDiagnosis:
             is_failing: its application runs, and lacks something.
         """
         status, rule = process.status, process.rule
-        if status is None or not process.infos:
+        if status is None or process.newest is None:
             return False
         if self._orchestrator.plans.covers(process.namespec):
             return False
         is_lacking = process.managed and is_failing and is_missing(status, rule)
         intents = self._orchestrator.intents
         wanted = intents.wanted(process.namespec)
-        if is_held(process, dict(enumerate(self._addresses)), intents):
+        if is_held(process, intents):
             return is_lacking and rule.required
         if status.state is ProcessState.FATAL:
             return True
-        if process.managed and _has_crashed(process.infos[process.newest[1]]):
+        if process.managed and _has_crashed(process.infos[process.newest]):
             return True
         if status.state not in NEVER_RAN:
             return False
@@ -86,32 +84,32 @@ class ProcessDiagnosis:
 
     # --- in words --------------------------------------------------------------------------
 
-    def _too_often(self, process: Process, wall_ns: int) -> str:
+    def _too_often(self, process: Process) -> str:
         """Say where a process runs of which there shall be one."""
         awake = process.awake
-        ages_s = [self._age_s(i, process.infos[i].event_ns, wall_ns) for i in awake]
-        where = " and ".join(self._addresses[i].name for i in awake)
+        ages_s = [self._age_s(a, process.infos[a].event_ns) for a in awake]
+        where = " and ".join(a.name for a in awake)
         return (
             f"{process.namespec} runs on {where} for {lasting(min(ages_s))}, and its rule wants "
             "one copy: 'supvisors conciliate SENICIDE' keeps the youngest"
         )
 
-    def _copies(self, process: Process, wall_ns: int) -> Iterator[str]:
+    def _copies(self, process: Process) -> Iterator[str]:
         """Yield where a process that runs elsewhere too has failed, or lacks."""
         name = process.namespec
         if self._orchestrator.intents.is_held(name):
             return
-        lacking = [i for i in process.infos if i not in process.present]
-        there = [i for i in sorted(lacking) if self._addresses[i].state is AddressState.RUNNING]
+        lacking = [a for a in process.infos if a not in process.present]
+        there = [a for a in sorted(lacking) if a.state is AddressState.RUNNING]
         wanted = self._orchestrator.copies.lacking(process) if there else []
-        for index in there:
-            info, where = process.infos[index], self._addresses[index].name
+        for address in there:
+            info, where = process.infos[address], address.name
             cure = f"'supvisors start {name} --here' there starts it"
             if info.state is ProcessState.FATAL or (process.managed and _has_crashed(info)):
-                since = lasting(self._age_s(index, info.event_ns, wall_ns))
+                since = lasting(self._age_s(address, info.event_ns))
                 state = f"{info.state.name} on {where} for {since}"
                 yield f"{name} is {state}: {history.why(info)}; {cure}"
-            elif index in wanted and not self._orchestrator.plans.covers(name):
+            elif address in wanted and not self._orchestrator.plans.covers(name):
                 yield from self._lacking(process, where, cure)
 
     def _lacking(self, process: Process, where: str, cure: str) -> Iterator[str]:
@@ -124,18 +122,19 @@ class ProcessDiagnosis:
         reason = f"{where} {refused}; {cure}" if refused else cure
         yield f"{name} does not run on {where}, and its rule wants a copy there: {reason}"
 
-    def _missing(self, process: Process, wall_ns: int) -> str:
+    def _missing(self, process: Process) -> str:
         """Say why a process that shall run does not."""
         why = self._orchestrator.why(process.namespec)
         assert why is not None, f"{process.namespec} has no status"
-        index = process.newest[1]
-        lost, info = process.forced.get(index), process.infos[index]
+        address = process.newest
+        assert address is not None, f"no address knows {process.namespec}"
+        lost, info = process.forced.get(address), process.infos[address]
         since = ""
         if lost is not None:
-            since = f" for {lasting((wall_ns - lost.since_ns) / NS_PER_S)}"
+            since = f" for {lasting((self._clock.wall_ns - lost.since_ns) / NS_PER_S)}"
         elif info.event_ns:
-            since = f" for {lasting(self._age_s(index, info.event_ns, wall_ns))}"
-        reason, cure = self._reason(process, why), _cure(process, why)
+            since = f" for {lasting(self._age_s(address, info.event_ns))}"
+        reason, cure = self._reason(process, address, why), _cure(process, why)
         if why.awaited is not None:
             reason, cure = why.awaited.words, f"'supvisors start {process.group}' starts them"
             if why.awaited.state == "disabled":
@@ -143,14 +142,13 @@ class ProcessDiagnosis:
                 cure = f"{enable}, then 'supvisors start {process.group}' ends that"
         return f"{process.namespec} is {why.status.state.name}{since}: {reason}; {cure}"
 
-    def _reason(self, process: Process, why: Why) -> str:
-        index = process.newest[1]
-        info, where = process.infos[index], self._addresses[index].name
+    def _reason(self, process: Process, address: Address, why: Why) -> str:
+        info, where = process.infos[address], address.name
         if why.decided:
             return why.decided
         if why.wanted is not None and why.wanted.wanted in HELD:
             return f"{why.wanted.wanted} by an operator at {why.wanted.by}"
-        if index in process.forced:
+        if address in process.forced:
             return f"it was lost with {where}"
         if info.state not in NEVER_RAN:
             return f"{history.why(info)}, on {where}"
@@ -159,9 +157,9 @@ class ProcessDiagnosis:
         said = history.why(info)
         return f"{said}, on {where}" if said and info.event_ns else "it was not started"
 
-    def _age_s(self, index: int, date_ns: int, wall_ns: int) -> float:
+    def _age_s(self, address: Address, date_ns: int) -> float:
         """Return how long ago a date by the clock of an address was."""
-        return (wall_ns - date_ns) / NS_PER_S + self._addresses[index].ahead_ms / 1000
+        return (self._clock.wall_ns - date_ns) / NS_PER_S + address.ahead_ms / 1000
 
 
 def _has_crashed(info: ProcessInfo) -> bool:

@@ -12,66 +12,38 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Sequence
 from dataclasses import replace
-from typing import Literal
 
 from supvisors.core.messages import PlanStatus
-from supvisors.core.outputs import Fact, LogEntry, Output, ProcessFacts, Publish
+from supvisors.core.outbox import Outbox
+from supvisors.core.outputs import ProcessFacts, Publish
 from supvisors.core.rulebook import RuleBook
 from supvisors.core.state.address import Address
 from supvisors.core.state.application_table import ApplicationTable
 from supvisors.core.state.process import Process
 from supvisors.core.state.process_table import ProcessTable
-from supvisors.model import ApplicationStatus, Body, ProcessRule, ProcessState, ProcessStatus
+from supvisors.model import ApplicationStatus, ProcessRule, ProcessState, ProcessStatus
 
 
 class StatusPublisher:
-    """The outputs of one turn, and what clients were told in all turns before.
+    """Publishes statuses that changed, and remembers the published ones.
 
     Args:
         processes: where the statuses of processes and the loadings of addresses come from.
-
-    Attributes:
         has_loaded: tells whether a loader has done its work, whatever its supervisord knows of it.
     """
 
-    def __init__(self, processes: ProcessTable) -> None:
+    def __init__(
+        self, processes: ProcessTable, outbox: Outbox, has_loaded: Callable[[Process], bool]
+    ) -> None:
         self._processes = processes
+        self._outbox = outbox
+        self._has_loaded = has_loaded
         self._applications = ApplicationTable()
-        self._outputs: list[Output] = []
         self._conflicts: set[str] = set()
-        self.has_loaded: Callable[[Process], bool] = _is_unknown
-
-    def take(self) -> list[Output]:
-        """Return the outputs of the turn that ends, and begin another."""
-        outputs, self._outputs = self._outputs, []
-        return outputs
 
     def applications(self) -> list[ApplicationStatus]:
         """Return what clients were told of each application, by name."""
         return self._applications.statuses()
-
-    def emit(self, output: Output) -> None:
-        """Ask for something that is neither for clients nor for the log."""
-        self._outputs.append(output)
-
-    def publish(
-        self,
-        body: Body,
-        source: tuple[str, str, int] | None = None,
-        facts: ProcessFacts | None = None,
-        gone: bool = False,
-    ) -> None:
-        """Tell clients; see `Publish`."""
-        self._outputs.append(Publish(body, source, facts, gone))
-
-    def note(
-        self,
-        reason: str,
-        *facts: tuple[str, Fact],
-        level: Literal["debug", "info", "warn"] = "info",
-    ) -> None:
-        """Tell the log why."""
-        self._outputs.append(LogEntry(reason, facts, level))
 
     def process(self, process: Process) -> None:
         """Publish the status of a process and of its application, if they changed."""
@@ -132,13 +104,13 @@ class StatusPublisher:
     def loading(self, address: Address) -> None:
         """Publish the status of an address if its loading changed."""
         told = address.status
-        if told is not None and told.loading != self._processes.loading(address.index):
+        if told is not None and told.loading != self._processes.loading(address):
             self.address(address)
 
     def address(self, address: Address) -> None:
         """Publish the status of an address, changed or not."""
-        address.status = address.body(self._processes.loading(address.index))
-        self.publish(address.status)
+        address.status = address.body(self._processes.loading(address))
+        self._outbox.emit(Publish(address.status))
 
     def _process(self, process: Process) -> bool:
         """Publish the status of a process if it changed; return whether its application may."""
@@ -146,7 +118,7 @@ class StatusPublisher:
         after = self._processes.settle(process)
         self._note_conflict(process)
         if after != before:
-            self.publish(after, facts=_facts_of(process), gone=not process.infos)
+            self._outbox.emit(Publish(after, facts=_facts_of(process), gone=not process.infos))
         elif process.infos:
             return False
         self._count(process)
@@ -162,7 +134,7 @@ class StatusPublisher:
         status = process.status
         if status is None or not process.infos:
             return None
-        if status.state is ProcessState.STOPPED and self.has_loaded(process):
+        if status.state is ProcessState.STOPPED and self._has_loaded(process):
             return replace(status, state=ProcessState.EXITED)
         return status
 
@@ -171,22 +143,17 @@ class StatusPublisher:
         if is_conflict != (process.namespec in self._conflicts):
             self._conflicts ^= {process.namespec}
             reason = "a conflict begins" if is_conflict else "a conflict is over"
-            self.note(reason, ("process", process.namespec), level="debug")
+            self._outbox.note(reason, ("process", process.namespec), level="debug")
 
     def _application(self, name: str) -> None:
         changed = self._applications.settle(name)
         if changed is not None:
-            self.publish(changed, gone=not self._applications.exists(name))
-
-
-def _is_unknown(_process: Process) -> bool:
-    """Whoever knows what is wanted tells more."""
-    return False
+            self._outbox.emit(Publish(changed, gone=not self._applications.exists(name)))
 
 
 def _facts_of(process: Process) -> ProcessFacts:
     """Return the facts of the newest info of a process, and why it is in its state."""
-    info = process.infos.get(process.newest[1])
+    info = process.newest_info
     return (
         ProcessFacts(info.exit, info.restarts, process.cause)
         if info is not None

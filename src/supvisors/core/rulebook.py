@@ -8,7 +8,6 @@ Tests: tests/core/test_rulebook.py.
 
 from __future__ import annotations
 
-from collections.abc import Mapping
 from typing import Final, Protocol
 
 from supvisors.model import ApplicationRule, ProcessRule
@@ -30,32 +29,15 @@ class RuleBook(Protocol):
         """Return the rule of a process, the default when its application is not managed."""
 
 
-class FixedRules:
-    """Rules by name.
-
-    Args:
-        processes: by namespec.
-        applications: by name. One is also managed when a process of it has a rule.
-    """
-
-    def __init__(
-        self,
-        processes: Mapping[str, ProcessRule] | None = None,
-        applications: Mapping[str, ApplicationRule] | None = None,
-    ) -> None:
-        self._processes = dict(processes or {})
-        self._applications = dict(applications or {})
-        for namespec in self._processes:
-            self._applications.setdefault(namespec.partition(":")[0], _NO_APPLICATION_RULE)
-
+class _NoRules:
     def is_managed(self, application: str) -> bool:
-        return application in self._applications
+        return False
 
     def application(self, name: str) -> ApplicationRule:
-        return self._applications.get(name, _NO_APPLICATION_RULE)
+        return _NO_APPLICATION_RULE
 
     def process(self, application: str, name: str) -> ProcessRule:
-        return self._processes.get(f"{application}:{name}", _NO_PROCESS_RULE)
+        return _NO_PROCESS_RULE
 
 
-NO_RULES: Final[RuleBook] = FixedRules()
+NO_RULES: Final[RuleBook] = _NoRules()

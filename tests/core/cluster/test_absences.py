@@ -8,15 +8,13 @@ from random import Random
 from hypothesis import given
 from hypothesis import strategies as st
 
-from supvisors.core import Core
+from supvisors.core import Core, CoreOptions
 from supvisors.core.cluster.absences import SITE_END_NS, Absences
 from supvisors.core.inputs import AgentLeaving, SetAbsence, Started
 from supvisors.core.messages import Absence
 from supvisors.core.outputs import PersistAbsences, SendHeartbeat
-from supvisors.core.rulebook import NO_RULES
-from supvisors.core.shared import Shared
 from supvisors.model import AddressState as A
-from tests.core.stage import LOCAL, Stage, of, reasons, stage
+from tests.core.stage import LOCAL, Stage, of, reasons, shared_of, stage
 from tests.core.taps import tap
 
 SIX = (LOCAL, "beta", "gamma", "console1", "console2", "console3")
@@ -29,7 +27,7 @@ def kept(it: Stage) -> tuple[Absence, ...]:
 
 def started(*absent: str, names: tuple[str, ...] = SIX, quorum: int | None = None) -> Stage:
     """Return alpha that begins alone and knows who was shut down when it left."""
-    core = Core(names, LOCAL, boot="1", quorum=quorum)
+    core = Core(names, LOCAL, CoreOptions(quorum=quorum), incarnation="1")
     it = Stage(core, {})
     saved = tuple(Absence(name, True, 7, name) for name in absent)
     it.turn(Started(absences=saved))
@@ -63,7 +61,7 @@ def test_who_was_the_last_to_leave_waits_for_nobody() -> None:
 
 
 def test_hosts_that_were_shut_down_with_this_one_are_waited_for_as_at_any_start() -> None:
-    core = Core(SIX, LOCAL, boot="1")
+    core = Core(SIX, LOCAL, incarnation="1")
     it, evening = Stage(core, {}), 10 * SITE_END_NS
     left = {LOCAL: evening, "beta": evening - SITE_END_NS, "gamma": evening + 5}
     saved = [Absence(name, True, stamp, name) for name, stamp in left.items()]
@@ -162,7 +160,7 @@ def test_whatever_the_order_of_hearing_all_know_the_same(
     registers: list[Absence], rng: Random
 ) -> None:
     def merged(some: list[Absence]) -> tuple[Absence, ...]:
-        made = Absences(Shared.of(["alpha", "beta"], "alpha", NO_RULES), None)
+        made = Absences(shared_of("beta"), None)
         for register in some:
             made.merge([register])
         return made.all()

@@ -40,7 +40,7 @@ def site(*directors: str, waits: bool = False) -> Managed:
 
 def call(it: Managed, verb: Verb, **fields: object) -> Call:
     """Return a call that comes in time."""
-    number = it.core._heartbeats.next_number - 1
+    number = it.core._coordinator.heartbeats.next_number - 1
     made = Call(f"gamma-{verb}", verb, "shop:web", "", None, "1", number, 5)
     return replace(made, **fields)  # type: ignore[arg-type]
 
@@ -139,9 +139,9 @@ def test_it_tells_nothing_of_the_past_of_others() -> None:
     it = site(LOCAL, "beta")
     body = ProcessEvent("shop", "web", S.RUNNING, True, 1, 7, "beta")
     told = PastReceived("gamma", Past(1, "beta", (("b1", 2**62),), (PastEvent(1, body),)))
-    assert it.core._directors.passes(told) == PastReceived("gamma", Past(1, "beta"))
+    assert it.core._coordinator.directors.filter(told) == PastReceived("gamma", Past(1, "beta"))
     for right in (
         replace(told, address="beta"),
         PastReceived("gamma", Past(1, "gamma", (("b1", 3),))),
     ):
-        assert it.core._directors.passes(right) == right
+        assert it.core._coordinator.directors.filter(right) == right

@@ -76,7 +76,7 @@ def test_a_beat_suspends_what_follows_from_a_loss_until_the_list_is_there() -> N
     gamma.beats = False
     it.seconds(4)
     for _ in range(3):  # so that it is not restarted at once
-        it.core._orchestrator.repair._budget.spend("shop:db", it.now)
+        it.core._orchestrator._repair._limiter.spend("shop:db", it.now)
     it.seconds(1)
     assert (lost(it), it.pending()) == (["gamma"], [])
     gamma.beats = True

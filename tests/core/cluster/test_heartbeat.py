@@ -4,10 +4,8 @@ from __future__ import annotations
 
 from supvisors.core.cluster.heartbeat import SPACING_S, HeartbeatSender
 from supvisors.core.messages import Heartbeat
+from supvisors.core.outbox import Outbox
 from supvisors.core.outputs import SendHeartbeat
-from supvisors.core.publication import StatusPublisher
-from supvisors.core.rulebook import NO_RULES
-from supvisors.core.state.process_table import ProcessTable
 from supvisors.model import SupvisorsState
 from tests.core.stage import of
 
@@ -16,38 +14,38 @@ def beat(number: int, *heard: str) -> Heartbeat:
     return Heartbeat(number, SupvisorsState.OPERATION, heard=heard)
 
 
-def made(address_count: int = 3) -> tuple[HeartbeatSender, StatusPublisher]:
-    publisher = StatusPublisher(ProcessTable(["alpha"], NO_RULES))
-    return HeartbeatSender(address_count, publisher), publisher
+def made(address_count: int = 3) -> tuple[HeartbeatSender, Outbox]:
+    outbox = Outbox()
+    return HeartbeatSender(address_count, outbox), outbox
 
 
 def test_each_tick_is_a_beat_and_they_are_numbered() -> None:
-    beats, publisher = made()
+    beats, outbox = made()
     for number in (1, 2, 3):
         assert beats.next_number == number
         beats.tick(float(number), beat(number))
-    assert [say.beat.number for say in of(SendHeartbeat, publisher.take())] == [1, 2, 3]
+    assert [say.beat.number for say in of(SendHeartbeat, outbox.take())] == [1, 2, 3]
 
 
 def test_what_did_not_change_waits_for_the_tick() -> None:
-    beats, publisher = made()
+    beats, outbox = made()
     beats.settle(0.0, beat(1))
     beats.tick(1.0, beat(1))
-    publisher.take()
+    outbox.take()
     beats.settle(1.9, beat(2))
-    assert publisher.take() == []
+    assert outbox.take() == []
     assert beats.due_s is None
 
 
 def test_a_change_is_told_at_once_but_not_more_often_than_the_spacing() -> None:
-    beats, publisher = made()
+    beats, outbox = made()
     beats.tick(1.0, beat(1))
     beats.settle(1.01, beat(2, "beta"))
-    assert len(of(SendHeartbeat, publisher.take())) == 1
+    assert len(of(SendHeartbeat, outbox.take())) == 1
     assert beats.due_s is not None
     assert 1.0 + SPACING_S <= beats.due_s < 1.0 + 2 * SPACING_S
     beats.settle(beats.due_s, beat(2, "beta"))
-    assert of(SendHeartbeat, publisher.take()) == [SendHeartbeat(beat(2, "beta"))]
+    assert of(SendHeartbeat, outbox.take()) == [SendHeartbeat(beat(2, "beta"))]
     assert beats.due_s is None
 
 
@@ -63,16 +61,16 @@ def test_the_more_there_are_the_further_apart() -> None:
 
 
 def test_the_last_one_says_good_bye() -> None:
-    beats, publisher = made()
+    beats, outbox = made()
     beats.tick(1.0, beat(1))
-    publisher.take()
+    outbox.take()
     beats.good_bye(1.0, beat(2), "agent", 15)
-    (say,) = of(SendHeartbeat, publisher.take())
+    (say,) = of(SendHeartbeat, outbox.take())
     assert (say.beat.leaving, say.beat.grace_s) == ("agent", 15)
 
 
 def test_an_agent_alone_says_nothing() -> None:
-    beats, publisher = made(1)
+    beats, outbox = made(1)
     beats.tick(1.0, beat(1))
     beats.good_bye(1.0, beat(2), "agent", 15)
-    assert publisher.take() == []
+    assert outbox.take() == []

@@ -10,16 +10,15 @@ from hypothesis import strategies as st
 
 from supvisors.core.cluster.intents import Intents
 from supvisors.core.messages import Intent, Wanted
+from supvisors.core.outbox import Outbox
 from supvisors.core.outputs import AppendRecord, PersistIntents
-from supvisors.core.publication import StatusPublisher
-from supvisors.core.rulebook import NO_RULES
-from supvisors.core.state.process_table import ProcessTable
-from tests.core.stage import of
+from supvisors.model import ExtraArgs
+from tests.core.stage import of, shared_of
 
 
-def made(local: str = "alpha") -> tuple[Intents, StatusPublisher]:
-    publisher = StatusPublisher(ProcessTable(("alpha", "beta"), NO_RULES))
-    return Intents(local, publisher), publisher
+def made(local: str = "alpha") -> tuple[Intents, Outbox]:
+    shared = shared_of("beta")
+    return Intents(local, shared.processes, shared.outbox, ExtraArgs.ALL), shared.outbox
 
 
 def intent(wanted: Wanted, stamp: int, by: str = "beta") -> Intent:
@@ -76,20 +75,20 @@ def test_the_order_in_which_they_are_heard_does_not_matter(heard: list[Intent]) 
 
 
 def test_a_wish_is_kept_before_it_is_told() -> None:
-    intents, publisher = made()
+    intents, outbox = made()
     intents.want("process", ["shop:web"], "stopped", "operator", 5)
-    outputs = [o for o in publisher.take() if isinstance(o, PersistIntents | AppendRecord)]
+    outputs = [o for o in outbox.take() if isinstance(o, PersistIntents | AppendRecord)]
     assert [type(output) for output in outputs] == [PersistIntents, AppendRecord]
 
 
 def test_what_was_started_is_kept_as_auto_and_only_when_that_changes_something() -> None:
-    intents, publisher = made()
+    intents, outbox = made()
     intents.want("process", ["shop:web"], "started", "", 5)
-    assert of(PersistIntents, publisher.take()) == []
+    assert of(PersistIntents, outbox.take()) == []
     intents.want("process", ["shop:web"], "stopped", "", 6)
-    publisher.take()
+    outbox.take()
     intents.want("process", ["shop:web"], "started", "", 7)
-    (keep,) = of(PersistIntents, publisher.take())
+    (keep,) = of(PersistIntents, outbox.take())
     assert [(each.wanted, each.stamp) for each in keep.intents] == [("auto", 7)]
 
 

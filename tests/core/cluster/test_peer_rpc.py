@@ -10,13 +10,11 @@ from supvisors.core.cluster.peer_rpc import AGAIN_S, REMEMBERED_MAX, TIMEOUT_S, 
 from supvisors.core.inputs import CallReceived
 from supvisors.core.messages import Call, CallResult, Vote
 from supvisors.core.outputs import Output, RunLocal, SendCall, SendCallResult, SendHeartbeat
-from supvisors.core.rulebook import NO_RULES
-from supvisors.core.shared import Shared
 from supvisors.core.state.address import Address
 from supvisors.model import AddressState
-from tests.core.stage import of, stage
+from tests.core.stage import of, shared_of, stage
 
-BETA = Address("beta", 1, state=AddressState.RUNNING, agent_boot="b")
+BETA = Address("beta", 1, state=AddressState.RUNNING, incarnation="b")
 CALL = Call("beta-b-1", "stop", "shop:web", "", None, "a", 7, TIMEOUT_S)
 
 
@@ -24,26 +22,32 @@ class Made:
     """The calls of alpha, of agent `a`, which said beat 7 at time 100."""
 
     def __init__(self) -> None:
-        shared = Shared.of(["alpha", "beta"], "alpha", NO_RULES)
-        self.publisher, self.local = shared.publisher, shared.local
+        shared = shared_of("beta")
+        self.outbox, self.local, self.clock = shared.outbox, shared.addresses.local, shared.clock
         self.local.state = AddressState.RUNNING
         self.calls = PeerCalls(shared, "a")
-        self.calls.beat(7, 100.0)
+        self.at(100.0).beat(7)
+        self.accepted: list[Call] = []
         self.outcomes: list[CallResult] = []
+
+    def at(self, now: float) -> PeerCalls:
+        self.clock.advance(now)
+        return self.calls
 
     def outputs(self) -> list[Output]:
         return [
-            o for o in self.publisher.take() if isinstance(o, SendCall | RunLocal | SendCallResult)
+            o for o in self.outbox.take() if isinstance(o, SendCall | RunLocal | SendCallResult)
         ]
 
     def ask(self, address: Address, now: float = 100.0) -> str:
-        self.calls.ask(address, "stop", "shop:web", "", now, self.outcomes.append)
+        self.at(now).ask(address, "stop", "shop:web", "", self.outcomes.append)
         (output,) = self.outputs()
         assert isinstance(output, SendCall | RunLocal)
         return output.call.call_id if isinstance(output, SendCall) else output.call_id
 
     def asked(self, call: Call, now: float = 101.0, obeys: Vote | None = None) -> list[Output]:
-        self.calls.asked(BETA, call, obeys, now)
+        if self.at(now).accept(BETA, call, obeys):
+            self.accepted.append(call)
         return self.outputs()
 
 
@@ -56,7 +60,7 @@ def test_a_call_for_ourselves_goes_to_our_supervisord() -> None:
 
 def test_a_call_for_a_peer_carries_what_it_is_judged_by() -> None:
     made = Made()
-    made.calls.ask(BETA, "start", "shop:web", "-x", 100.0, made.outcomes.append, Vote(3, "m", "b"))
+    made.calls.ask(BETA, "start", "shop:web", "-x", made.outcomes.append, Vote(3, "m", "b"))
     (output,) = made.outputs()
     assert output == SendCall(
         "beta", Call("alpha-a-1", "start", "shop:web", "-x", Vote(3, "m", "b"), "b", 0, TIMEOUT_S)
@@ -67,12 +71,12 @@ def test_each_call_has_one_outcome() -> None:
     made = Made()
     first, second = made.ask(BETA), made.ask(BETA)
     assert first != second
-    made.calls.answered(BETA, CallResult(first, "FAILED", "why"), 101.0)
-    made.calls.answered(BETA, CallResult(first), 101.0)
-    made.calls.expire(100.0 + TIMEOUT_S)
+    made.at(101.0).answered(BETA, CallResult(first, "FAILED", "why"))
+    made.at(101.0).answered(BETA, CallResult(first))
+    made.at(100.0 + TIMEOUT_S).expire()
     assert [(a.call_id, a.fault) for a in made.outcomes] == [(first, "FAILED"), (second, "FAILED")]
     assert "whether it was done is unknown" in made.outcomes[1].text
-    made.calls.answered(BETA, CallResult(second), 106.0)
+    made.at(106.0).answered(BETA, CallResult(second))
     assert len(made.outcomes) == 2
     assert made.calls.due_s is None
 
@@ -80,9 +84,9 @@ def test_each_call_has_one_outcome() -> None:
 def test_the_answer_of_another_peer_does_not_count() -> None:
     made = Made()
     number = made.ask(BETA)
-    made.calls.answered(Address("gamma", 2), CallResult(number), 101.0)
+    made.at(101.0).answered(Address("gamma", 2), CallResult(number))
     assert made.outcomes == []
-    made.calls.answered(BETA, CallResult(number), 101.0)
+    made.at(101.0).answered(BETA, CallResult(number))
     assert made.outcomes == [CallResult(number)]
 
 
@@ -92,20 +96,20 @@ def test_a_call_without_an_answer_is_repeated_under_its_id() -> None:
     number = made.ask(BETA)
     for now in (100.0 + AGAIN_S, 100.0 + 2 * AGAIN_S):
         assert made.calls.due_s == now
-        made.calls.expire(now)
+        made.at(now).expire()
         assert [o.call.call_id for o in made.outputs() if isinstance(o, SendCall)] == [number]
-    made.calls.answered(BETA, CallResult(number), 101.1)
+    made.at(101.1).answered(BETA, CallResult(number))
     assert (made.outcomes, made.calls.due_s) == ([CallResult(number)], None)
 
 
 def test_what_a_peer_asks_is_done_once_and_answered() -> None:
     made = Made()
-    assert made.asked(CALL) == [RunLocal("beta-b-1", "stop", "shop:web", "")]
+    assert (made.asked(CALL), made.accepted) == ([], [CALL])
     assert made.asked(CALL) == []
     made.calls.done(CallResult("beta-b-1", "NOT_RUNNING", "shop:web"))
     answer = SendCallResult("beta", CallResult("beta-b-1", "NOT_RUNNING", "shop:web"))
     assert made.outputs() == [answer]
-    assert made.asked(CALL) == [answer]
+    assert (made.asked(CALL), made.accepted) == ([answer], [CALL])
 
 
 GAMMAS = Vote(3, "gamma", "c")
@@ -121,7 +125,9 @@ REFUSED = [
 
 @pytest.mark.parametrize(("call", "now", "obeys", "why"), REFUSED)
 def test_what_is_not_done_yet(call: Call, now: float, obeys: Vote | None, why: str) -> None:
-    (output,) = Made().asked(call, now, obeys)
+    made = Made()
+    (output,) = made.asked(call, now, obeys)
+    assert made.accepted == []
     assert isinstance(output, SendCallResult)
     assert output.answer.fault == "FAILED"
     assert output.answer.text.startswith("alpha refused it")
@@ -130,37 +136,36 @@ def test_what_is_not_done_yet(call: Call, now: float, obeys: Vote | None, why: s
 
 
 def test_the_master_that_is_obeyed_is_not_refused() -> None:
-    (output,) = Made().asked(replace(CALL, leader=GAMMAS), obeys=GAMMAS)
-    assert isinstance(output, RunLocal)
+    assert Made().at(101.0).accept(BETA, replace(CALL, leader=GAMMAS), GAMMAS)
 
 
 def test_who_is_not_known_yet_asks_again_until_the_deadline() -> None:
     made = Made()
-    beta = Address("beta", 1, state=AddressState.RUNNING, agent_boot="b")
+    beta = Address("beta", 1, state=AddressState.RUNNING, incarnation="b")
     first = made.ask(beta)
-    made.calls.answered(beta, CallResult(first, "FAILED", "not now", not_yet=True), 100.1)
+    made.at(100.1).answered(beta, CallResult(first, "FAILED", "not now", not_yet=True))
     assert (made.outcomes, made.calls.due_s) == ([], 100.1 + AGAIN_S)
-    beta.agent_boot = "its next one"
-    made.calls.expire(100.1 + AGAIN_S)
+    beta.incarnation = "its next one"
+    made.at(100.1 + AGAIN_S).expire()
     (output,) = made.outputs()
     assert isinstance(output, SendCall)
     assert output.call.call_id != first
     assert output.call.agent_boot == "its next one"
     last = CallResult(output.call.call_id, "FAILED", "not now", not_yet=True)
-    made.calls.answered(beta, last, 100.0 + TIMEOUT_S)
+    made.at(100.0 + TIMEOUT_S).answered(beta, last)
     assert made.outcomes == [last]
 
 
 def test_who_is_not_running_is_refused() -> None:
     made = Made()
-    made.calls.asked(replace_state(AddressState.SILENT), CALL, None, 101.0)
+    assert not made.at(101.0).accept(replace_state(AddressState.SILENT), CALL, None)
     (output,) = made.outputs()
     assert isinstance(output, SendCallResult)
     assert "beta is not RUNNING here" in output.answer.text
 
 
 def replace_state(state: AddressState) -> Address:
-    return Address("beta", 1, state=state, agent_boot="b")
+    return Address("beta", 1, state=state, incarnation="b")
 
 
 def test_what_is_remembered_of_calls_is_bounded() -> None:

@@ -7,8 +7,7 @@ import itertools
 import pytest
 
 from supvisors.core.cluster.system_state import LEAVING, TRANSITIONS, StateTrigger, SystemState, way
-from supvisors.core.rulebook import NO_RULES
-from supvisors.core.shared import Shared
+from supvisors.core.outbox import Outbox
 from supvisors.model import SupvisorsState
 
 MOVES = {
@@ -42,7 +41,7 @@ MOVES = {
 
 
 def begun() -> SystemState:
-    return SystemState(Shared.of(["alpha"], "alpha", NO_RULES).publisher)
+    return SystemState(Outbox())
 
 
 def test_the_first_state() -> None:

@@ -138,7 +138,7 @@ def test_who_is_not_the_master_refuses_a_request() -> None:
     it = follower()
     beat = it.core.handle(it.now, it.peers["gamma"].ticked(1))
     assert beat is not None
-    number = max(0, it.core._heartbeats.next_number - 1)  # what gamma heard of us last
+    number = max(0, it.core._coordinator.heartbeats.next_number - 1)  # what gamma heard of us last
     call = Call("c1", "request", "", "", None, "1", number, TIMEOUT_S, request=START)
     it.turn(CallReceived("gamma", call))
     (reply,) = of(SendCallResult, it.outputs)
@@ -167,7 +167,7 @@ def test_a_wish_is_kept_here_and_at_the_master_before_it_is_answered() -> None:
 
 def test_the_master_keeps_what_it_is_told_before_it_answers() -> None:
     it = stage("beta")
-    number = it.core._heartbeats.next_number - 1
+    number = it.core._coordinator.heartbeats.next_number - 1
     intents = (Intent("process", "shop:web", "stopped", 9, "beta"),)
     call = Call("c1", "intend", "", "", None, "1", number, TIMEOUT_S, intents=intents)
     outputs = it.turn(CallReceived("beta", call))

@@ -5,14 +5,17 @@ from __future__ import annotations
 import pytest
 
 from supvisors.core.orchestration.placement import Candidate, allowed, choose, why_not
+from supvisors.core.state.address import Address
 from supvisors.model import AddressMarker, AddressState, ProcessRule, StartingStrategy
 
 R = AddressState.RUNNING
 NAMES = ("alpha", "beta", "gamma")
+AT = {name: Address(name, index, R) for index, name in enumerate((*NAMES, "omega"))}
+SILENT = Address("alpha", 0, AddressState.SILENT)
 
 
 def candidates(*loadings: int) -> list[Candidate]:
-    return [Candidate(n, R, loading=x) for n, x in zip(NAMES, loadings, strict=True)]
+    return [Candidate(AT[n], loading=x) for n, x in zip(NAMES, loadings, strict=True)]
 
 
 @pytest.mark.parametrize(
@@ -36,15 +39,15 @@ def test_the_addresses_that_a_rule_names(
 @pytest.mark.parametrize(
     ("candidate", "reason"),
     [
-        (Candidate("alpha", R), ""),
-        (Candidate("omega", R), "is not an address of its rule"),
-        (Candidate("alpha", AddressState.SILENT), "is SILENT"),
-        (Candidate("alpha", R, drained=True), "is drained"),
-        (Candidate("alpha", R, held=True), "had it until an operator stopped it there"),
-        (Candidate("alpha", R, knows=False), "does not have the program"),
-        (Candidate("alpha", R, present=True), "has it already"),
-        (Candidate("alpha", R, loading=70), ""),
-        (Candidate("alpha", R, loading=71), "is loaded with 71 %, and 30 % more is asked"),
+        (Candidate(AT["alpha"]), ""),
+        (Candidate(AT["omega"]), "is not an address of its rule"),
+        (Candidate(SILENT), "is SILENT"),
+        (Candidate(AT["alpha"], drained=True), "is drained"),
+        (Candidate(AT["alpha"], held=True), "had it until an operator stopped it there"),
+        (Candidate(AT["alpha"], knows=False), "does not have the program"),
+        (Candidate(AT["alpha"], present=True), "has it already"),
+        (Candidate(AT["alpha"], loading=70), ""),
+        (Candidate(AT["alpha"], loading=71), "is loaded with 71 %, and 30 % more is asked"),
     ],
 )
 def test_what_speaks_against_an_address(candidate: Candidate, reason: str) -> None:
@@ -65,24 +68,24 @@ def test_the_choice(
     strategy: StartingStrategy, loadings: tuple[int, int, int], expected: str
 ) -> None:
     rule = ProcessRule(expected_loading=10)
-    assert choose(rule, "web", candidates(*loadings), strategy).address == expected
+    assert choose(rule, "web", candidates(*loadings), strategy).address is AT[expected]
 
 
 def test_config_follows_the_order_of_the_rule() -> None:
     rule = ProcessRule(addresses=("gamma", "alpha"))
     placement = choose(rule, "web", candidates(0, 0, 0), StartingStrategy.CONFIG)
-    assert placement.address == "gamma"
+    assert placement.address is AT["gamma"]
 
 
 def test_a_preferred_address_is_taken_when_it_fits() -> None:
     rule = ProcessRule(expected_loading=10)
     config = StartingStrategy.CONFIG
-    assert choose(rule, "web", candidates(0, 0, 80), config, "gamma").address == "gamma"
-    assert choose(rule, "web", candidates(0, 0, 95), config, "gamma").address == "alpha"
+    assert choose(rule, "web", candidates(0, 0, 80), config, "gamma").address is AT["gamma"]
+    assert choose(rule, "web", candidates(0, 0, 95), config, "gamma").address is AT["alpha"]
 
 
 def test_when_none_fits_each_address_says_why() -> None:
-    found = [Candidate("alpha", AddressState.SILENT), Candidate("beta", R, drained=True)]
+    found = [Candidate(SILENT), Candidate(AT["beta"], drained=True)]
     placement = choose(ProcessRule(), "web", found, StartingStrategy.CONFIG)
     assert placement.address is None
     assert placement.text == "no address fits: alpha is SILENT; beta is drained"

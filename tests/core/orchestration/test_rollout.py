@@ -11,6 +11,7 @@ from supvisors.core.orchestration.rollout import (
     start_waves,
     stop_waves,
 )
+from supvisors.core.state.address import Address
 from supvisors.core.state.process import Process
 from supvisors.model import ApplicationRule, ProcessInfo, ProcessRule
 from supvisors.model import ProcessState as S
@@ -20,7 +21,7 @@ def applications(**ranks: tuple[int, int | None]) -> ApplicationMembers:
     found = {}
     for name, (start, stop) in ranks.items():
         process = Process(name, "web", ProcessRule(start_sequence=1), True)
-        process.put(0, ProcessInfo(name, "web", S.RUNNING))
+        process.put(Address("alpha", 0), ProcessInfo(name, "web", S.RUNNING))
         found[name] = (ApplicationRule(start, stop), [process])
     return found
 

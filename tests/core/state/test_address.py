@@ -64,7 +64,7 @@ def test_records_are_followed_one_by_one() -> None:
     address = loaded_address()
     address.follow(record(seq=8))
     address.follow(record(seq=9))
-    assert address.seq == 9
+    assert address.stream.seq == 9
 
 
 @pytest.mark.parametrize("seq", [6, 7, 9])
@@ -93,4 +93,4 @@ def test_a_newer_list_is_followed_from_its_record_on(boot: str, seq: int) -> Non
     address = loaded_address()
     address.load(ProcessListLoaded("alpha", boot, seq, ()))
     address.follow(record(boot, seq + 1))
-    assert (address.boot, address.seq) == (boot, seq + 1)
+    assert (address.stream.boot, address.stream.seq) == (boot, seq + 1)

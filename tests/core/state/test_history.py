@@ -4,10 +4,13 @@ from __future__ import annotations
 
 import pytest
 
+from supvisors.core.state.address import Address
 from supvisors.core.state.history import TRANSITIONS_MAX, has_failed, remember, why
 from supvisors.core.state.process import Process
 from supvisors.model import BY_AUTORESTART, BY_COMMAND, ExitFacts, ProcessInfo
 from supvisors.model import ProcessState as S
+
+ALPHA = Address("alpha", 0)
 
 
 def info(state: S, *, cause: str = "plan", **fields: object) -> ProcessInfo:
@@ -17,7 +20,7 @@ def info(state: S, *, cause: str = "plan", **fields: object) -> ProcessInfo:
 def lived(*infos: ProcessInfo) -> Process:
     process, before = Process("shop", "web"), None
     for each in infos:
-        remember(process, "alpha", before, each)
+        remember(process, ALPHA, before, each)
         before = each
     return process
 
@@ -66,7 +69,7 @@ CRASH = info(S.EXITED, expected=False)
 )
 def test_what_is_a_failure(before: list[S], last: ProcessInfo, failed: bool) -> None:
     process = lived(*map(info, before), last)
-    assert has_failed(process, "alpha", last) == failed
+    assert has_failed(process, ALPHA, last) == failed
 
 
 def test_a_crash_that_supervisor_could_not_mend_is_a_failure() -> None:
@@ -74,4 +77,4 @@ def test_a_crash_that_supervisor_could_not_mend_is_a_failure() -> None:
     retry = info(S.STARTING, cause=BY_AUTORESTART)
     last = info(S.FATAL, cause=BY_AUTORESTART)
     process = lived(info(S.STARTING), info(S.RUNNING), again, retry, info(S.BACKOFF), last)
-    assert has_failed(process, "alpha", last)
+    assert has_failed(process, ALPHA, last)

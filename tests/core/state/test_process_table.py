@@ -7,12 +7,15 @@ from dataclasses import replace
 import pytest
 
 from supvisors.core.inputs import ProcessChanged
-from supvisors.core.rulebook import NO_RULES, FixedRules
+from supvisors.core.rulebook import NO_RULES
+from supvisors.core.state.address_table import AddressTable
 from supvisors.core.state.process import LostHostState, Process, info_after
 from supvisors.core.state.process_table import ProcessTable
 from supvisors.model import ExitFacts, ProcessInfo, ProcessRule, ProcessState, ProcessStatus
+from tests.core.fixed_rules import FixedRules
 
-ADDRESSES = ("alpha", "beta", "gamma")
+ADDRESSES = AddressTable(("alpha", "beta", "gamma"), "alpha")
+ALPHA, BETA, _ = ADDRESSES
 S = ProcessState
 
 
@@ -25,8 +28,8 @@ def info(
 def known(*infos: ProcessInfo | None, managed: bool = False, single: bool = True) -> Process:
     """Return a process with one info per address, None where it is not known."""
     process = Process("shop", "web", ProcessRule(single=single), managed)
-    for index, each in enumerate(infos):
-        process.put(index, each)
+    for address, each in zip(ADDRESSES, infos, strict=False):
+        process.put(address, each)
     return process
 
 
@@ -36,7 +39,7 @@ def in_states(*states: str | None, managed: bool = True, single: bool = True) ->
 
 
 def merged(process: Process) -> tuple[str, bool]:
-    body = process.body(ADDRESSES)
+    body = process.body()
     return body.state.name, body.expected_exit
 
 
@@ -63,7 +66,7 @@ def test_where_it_is_present_decides(
     states: tuple[str | None, ...], state: str, addresses: list[str], conflict: bool
 ) -> None:
     process = in_states(*states)
-    body = process.body(ADDRESSES)
+    body = process.body()
     assert (body.state.name, list(body.addresses)) == (state, addresses)
     assert process.in_conflict == conflict
 
@@ -92,10 +95,10 @@ def test_where_it_is_nowhere_the_newest_info_decides(
 
 def test_the_last_info_of_an_address_replaces_an_earlier_one_whatever_its_date() -> None:
     process = known(info("FATAL", 9), info("STOPPED", 5))
-    process.put(0, info("EXITED", 4))  # the clock of alpha was set back
+    process.put(ALPHA, info("EXITED", 4))  # the clock of alpha was set back
     assert merged(process) == ("STOPPED", True)
-    assert process.body(ADDRESSES).last_event_time_s == 0
-    process.put(1, None)
+    assert process.body().last_event_time_s == 0
+    process.put(BETA, None)
     assert merged(process) == ("EXITED", True)
 
 
@@ -110,36 +113,36 @@ def test_the_last_info_of_an_address_replaces_an_earlier_one_whatever_its_date()
 )
 def test_a_forced_state_holds_until_a_newer_event(beta: ProcessInfo | None, state: str) -> None:
     process = known(info("UNKNOWN", 5))
-    process.forced = {0: LostHostState(S.FATAL, 9)}
-    process.put(1, beta)
+    process.forced = {ALPHA: LostHostState(S.FATAL, 9)}
+    process.put(BETA, beta)
     assert merged(process) == (state, True)
 
 
 def test_what_a_lost_host_says_itself_ends_what_was_forced() -> None:
     processes = ProcessTable(ADDRESSES, NO_RULES)
-    processes.replace(0, [info("RUNNING", 5)])
-    processes.lose(0, LOST_NS)
-    (process,) = processes.replace(0, [info("UNKNOWN", 5)])
-    assert process.body(ADDRESSES).state is S.UNKNOWN
+    processes.replace(ALPHA, [info("RUNNING", 5)])
+    processes.lose(ALPHA, LOST_NS)
+    (process,) = processes.replace(ALPHA, [info("UNKNOWN", 5)])
+    assert process.body().state is S.UNKNOWN
 
 
 def test_the_order_in_which_hosts_are_lost_and_processes_removed_is_of_no_account() -> None:
     """A verdict counts as soon as the process is nowhere, whenever that is."""
     first, second = ProcessTable(ADDRESSES, NO_RULES), ProcessTable(ADDRESSES, NO_RULES)
     for processes in (first, second):
-        processes.replace(0, [info("RUNNING", 5)])
-        processes.replace(1, [info("RUNNING", 6)])
-    first.lose(0, LOST_NS)
-    first.replace(1, [])
-    second.replace(1, [])
-    second.lose(0, LOST_NS)
-    assert [p.body(ADDRESSES) for p in first] == [p.body(ADDRESSES) for p in second]
-    assert [p.body(ADDRESSES).state for p in first] == [S.FATAL]
+        processes.replace(ALPHA, [info("RUNNING", 5)])
+        processes.replace(BETA, [info("RUNNING", 6)])
+    first.lose(ALPHA, LOST_NS)
+    first.replace(BETA, [])
+    second.replace(BETA, [])
+    second.lose(ALPHA, LOST_NS)
+    assert [p.body() for p in first] == [p.body() for p in second]
+    assert [p.body().state for p in first] == [S.FATAL]
 
 
 def test_last_event_is_the_newest_of_all_addresses_in_whole_seconds() -> None:
     process = known(info("STOPPED", 8_999_999_999), info("STOPPED", 7_000_000_000))
-    assert process.body(ADDRESSES) == ProcessStatus("shop", "web", S.STOPPED, True, 8, ())
+    assert process.body() == ProcessStatus("shop", "web", S.STOPPED, True, 8, ())
 
 
 # --- changes ---------------------------------------------------------------------------------
@@ -159,8 +162,8 @@ def test_a_pid_is_kept_only_where_there_is_a_process(state: ProcessState) -> Non
 
 def test_a_list_is_believed_about_a_pid_only_where_there_is_a_process() -> None:
     processes = ProcessTable(ADDRESSES, NO_RULES)
-    processes.replace(0, [replace(info("EXITED"), pid=12)])
-    assert [process.infos[0].pid for process in processes] == [0]
+    processes.replace(ALPHA, [replace(info("EXITED"), pid=12)])
+    assert [process.infos[ALPHA].pid for process in processes] == [0]
 
 
 def test_how_the_last_run_ended_is_kept_until_the_next_end() -> None:
@@ -187,33 +190,33 @@ def names(touched: list[Process]) -> list[str]:
 def test_replacing_a_list_touches_only_what_differs() -> None:
     processes = ProcessTable(ADDRESSES, NO_RULES)
     web, db, log = (info("STOPPED", name=name) for name in ("web", "db", "log"))
-    assert names(processes.replace(0, [web, db])) == ["shop:web", "shop:db"]
-    assert names(processes.replace(0, [web, db])) == []
+    assert names(processes.replace(ALPHA, [web, db])) == ["shop:web", "shop:db"]
+    assert names(processes.replace(ALPHA, [web, db])) == []
     running = replace(db, state=S.RUNNING)
-    assert names(processes.replace(0, [running, log])) == ["shop:db", "shop:log", "shop:web"]
+    assert names(processes.replace(ALPHA, [running, log])) == ["shop:db", "shop:log", "shop:web"]
 
 
 def test_replacing_a_group_leaves_the_others() -> None:
     processes = ProcessTable(ADDRESSES, NO_RULES)
-    processes.replace(0, [info("STOPPED"), info("STOPPED", group="office")])
-    assert names(processes.replace(0, [], "shop")) == ["shop:web"]
-    assert names(processes.replace(0, [], "nobody")) == []
+    processes.replace(ALPHA, [info("STOPPED"), info("STOPPED", group="office")])
+    assert names(processes.replace(ALPHA, [], "shop")) == ["shop:web"]
+    assert names(processes.replace(ALPHA, [], "nobody")) == []
 
 
 def test_replacing_a_list_leaves_the_other_addresses() -> None:
     processes = ProcessTable(ADDRESSES, NO_RULES)
-    processes.replace(0, [info("STOPPED", 1_000_000_000)])
-    processes.replace(1, [info("RUNNING", 2_000_000_000)])
-    (process,) = processes.replace(1, [])
+    processes.replace(ALPHA, [info("STOPPED", 1_000_000_000)])
+    processes.replace(BETA, [info("RUNNING", 2_000_000_000)])
+    (process,) = processes.replace(BETA, [])
     assert processes.settle(process) == ProcessStatus("shop", "web", S.STOPPED, True, 1, ())
     assert [p.name for p in processes] == ["web"]
 
 
 def test_a_process_that_nobody_knows_any_more_is_unknown_then_forgotten() -> None:
     processes = ProcessTable(ADDRESSES, NO_RULES)
-    (process,) = processes.replace(0, [info("EXITED", 3_000_000_000, expected=False)])
+    (process,) = processes.replace(ALPHA, [info("EXITED", 3_000_000_000, expected=False)])
     processes.settle(process)
-    (process,) = processes.replace(0, [])
+    (process,) = processes.replace(ALPHA, [])
     assert processes.settle(process) == ProcessStatus("shop", "web", S.UNKNOWN, True, 3, ())
     assert list(processes) == []
 
@@ -224,20 +227,20 @@ def test_a_process_that_nobody_knows_any_more_is_unknown_then_forgotten() -> Non
 @pytest.mark.parametrize("state", list(ProcessState))
 def test_a_process_loads_its_address_while_it_is_present(state: ProcessState) -> None:
     processes = ProcessTable(ADDRESSES, FixedRules({"shop:web": ProcessRule(expected_loading=30)}))
-    processes.replace(1, [info(state.name)])
+    processes.replace(BETA, [info(state.name)])
     present = state in (S.STARTING, S.RUNNING, S.BACKOFF, S.STOPPING)
-    assert [processes.loading(index) for index in range(3)] == [0, 30 if present else 0, 0]
-    processes.replace(1, [])
-    assert processes.loading(1) == 0
+    assert [processes.loading(address) for address in ADDRESSES] == [0, 30 if present else 0, 0]
+    processes.replace(BETA, [])
+    assert processes.loading(BETA) == 0
 
 
 def test_a_loading_is_clamped_but_not_forgotten() -> None:
     rule = ProcessRule(expected_loading=60)
     processes = ProcessTable(ADDRESSES, FixedRules({"shop:web": rule, "shop:db": rule}))
-    processes.replace(0, [info("RUNNING", name="web"), info("RUNNING", name="db")])
-    assert processes.loading(0) == 100
-    processes.replace(0, [info("RUNNING", name="web")])
-    assert processes.loading(0) == 60
+    processes.replace(ALPHA, [info("RUNNING", name="web"), info("RUNNING", name="db")])
+    assert processes.loading(ALPHA) == 100
+    processes.replace(ALPHA, [info("RUNNING", name="web")])
+    assert processes.loading(ALPHA) == 60
 
 
 # --- host lost -------------------------------------------------------------------------------
@@ -263,37 +266,37 @@ LOST = [
 def test_host_lost(alpha: str, beta: str | None, state: str, alpha_after: str) -> None:
     processes = ProcessTable(ADDRESSES, FixedRules({"shop:web": ProcessRule(expected_loading=10)}))
     spawned = alpha in ("STARTING", "RUNNING", "STOPPING")
-    processes.replace(0, [replace(info(alpha, 5), pid=12 if spawned else 0)])
+    processes.replace(ALPHA, [replace(info(alpha, 5), pid=12 if spawned else 0)])
     if beta is not None:
-        processes.replace(1, [info(beta, 6)])
+        processes.replace(BETA, [info(beta, 6)])
 
-    touched = processes.lose(0, LOST_NS)
+    touched = processes.lose(ALPHA, LOST_NS)
 
     (process,) = processes
     assert touched == ([process] if alpha_after == "UNKNOWN" else [])
-    assert (process.infos[0].state.name, process.infos[0].pid) == (alpha_after, 0)
-    assert process.body(ADDRESSES).state.name == state
-    assert "alpha" not in process.body(ADDRESSES).addresses
-    assert processes.loading(0) == 0
+    assert (process.infos[ALPHA].state.name, process.infos[ALPHA].pid) == (alpha_after, 0)
+    assert process.body().state.name == state
+    assert "alpha" not in process.body().addresses
+    assert processes.loading(ALPHA) == 0
 
 
 def test_a_newer_event_replaces_the_verdict_on_a_lost_host() -> None:
     processes = ProcessTable(ADDRESSES, NO_RULES)
-    processes.replace(0, [info("RUNNING", 5)])
-    processes.lose(0, LOST_NS)
+    processes.replace(ALPHA, [info("RUNNING", 5)])
+    processes.lose(ALPHA, LOST_NS)
     (process,) = processes
-    assert process.body(ADDRESSES).state is S.FATAL
+    assert process.body().state is S.FATAL
 
     for state, event_ns in (("RUNNING", LOST_NS + 1), ("STOPPED", LOST_NS + 2)):
-        processes.replace(1, [info(state, event_ns)])
-        assert process.body(ADDRESSES).state.name == state
+        processes.replace(BETA, [info(state, event_ns)])
+        assert process.body().state.name == state
 
 
 def test_both_hosts_of_a_process_lost() -> None:
     processes = ProcessTable(ADDRESSES, NO_RULES)
-    processes.replace(0, [info("RUNNING", 5)])
-    processes.replace(1, [info("RUNNING", 6)])
-    processes.lose(0, LOST_NS)
-    processes.lose(1, LOST_NS + 1)
+    processes.replace(ALPHA, [info("RUNNING", 5)])
+    processes.replace(BETA, [info("RUNNING", 6)])
+    processes.lose(ALPHA, LOST_NS)
+    processes.lose(BETA, LOST_NS + 1)
     (process,) = processes
-    assert process.body(ADDRESSES) == ProcessStatus("shop", "web", S.FATAL, True, 0, ())
+    assert process.body() == ProcessStatus("shop", "web", S.FATAL, True, 0, ())

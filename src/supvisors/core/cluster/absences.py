@@ -37,10 +37,10 @@ class Absences:
     """
 
     def __init__(self, shared: Shared, quorum: int | None) -> None:
-        self._addresses = shared.by_name
-        self._local = shared.local
+        self._addresses = shared.addresses
+        self._local = shared.addresses.local
         self._asked = quorum
-        self._publisher = shared.publisher
+        self._outbox = shared.outbox
         self._registers: dict[str, Absence] = {}
         self._left_with_us: set[str] = set()
         self._absent_s: dict[str, float] = {}
@@ -105,8 +105,8 @@ class Absences:
             return self._asked
         if len(self._addresses) < MAJORITY_ADDRESS_COUNT:
             return 1
-        absent = {name for name in self._addresses if self.is_absent(name)}
-        return len(self._addresses.keys() - absent - self._absent_s.keys()) // 2 + 1
+        absent = {name for name in self._addresses.names if self.is_absent(name)}
+        return len(set(self._addresses.names) - absent - self._absent_s.keys()) // 2 + 1
 
     def write(self, name: str, absent: bool, wall_ns: int) -> None:
         """Say that an address is absent, or expected.
@@ -118,8 +118,8 @@ class Absences:
         stamp = max(wall_ns, before.stamp + 1 if before is not None else 0)
         self._registers[name] = Absence(name, absent, stamp, self._local.name)
         reason = "an address is absent on purpose" if absent else "an address is expected again"
-        self._publisher.note(reason, ("address", name), ("by", self._local.name))
-        self._publisher.emit(PersistAbsences(self.all()))
+        self._outbox.note(reason, ("address", name), ("by", self._local.name))
+        self._outbox.emit(PersistAbsences(self.all()))
 
     def be_there(self, wall_ns: int) -> None:
         """Say that our own address is expected, if anybody says that it is not."""
@@ -133,10 +133,10 @@ class Absences:
         for register in higher:
             self._registers[register.address] = register
         if higher:
-            self._publisher.emit(PersistAbsences(self.all()))
+            self._outbox.emit(PersistAbsences(self.all()))
 
     def _is_higher(self, register: Absence) -> bool:
-        if register.address not in self._addresses:
+        if self._addresses.get(register.address) is None:
             return False
         ours = self._registers.get(register.address)
         return ours is None or (register.stamp, register.by) > (ours.stamp, ours.by)

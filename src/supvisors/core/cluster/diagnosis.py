@@ -67,8 +67,8 @@ def diagnose(
         if peer.state is AddressState.RUNNING:
             yield from _about(peer, membership, names, digests, now)
         elif peer.state is AddressState.SILENT and peer.name in agents:
-            yield _about_agent(agents[peer.name], peer.heard_s, now)
-        elif not (peer.is_orphaned or peer.is_forsaken):  # of those `Orphans` tells
+            yield _about_agent(agents[peer.name], peer.liveness.heard_s, now)
+        elif not (peer.is_orphaned or peer.liveness.is_forsaken):  # of those `Orphans` tells
             yield from _about_missing(peer, membership, absences, now)
     without = [p.name for p in membership.peers if p.beat is not None and not p.beat.witness]
     if has_witness and without:
@@ -84,7 +84,8 @@ def diagnose(
 def _about(
     peer: Address, membership: Membership, running: set[str], digests: Digests, now: float
 ) -> Iterator[str]:
-    if peer.relay is not None:
+    unheard_s, relay = now - peer.liveness.heard_s, peer.liveness.relay
+    if relay is not None:
         left_s = membership.believed_until_s(peer, now) - now
         end = (
             f"; it counts as lost in {lasting(left_s)} if nobody else does"
@@ -92,12 +93,12 @@ def _about(
             else ""
         )
         yield (
-            f"{peer.name} is not heard here since {now - peer.heard_s:.0f} s, but {peer.relay} "
+            f"{peer.name} is not heard here since {unheard_s:.0f} s, but {relay} "
             f"hears it and passes it on{end}: look at the network from {peer.name} to here"
         )
     elif peer.beat is not None and peer.beat.leaving == "agent":
         yield (
-            f"the agent of {peer.name} has ended {lasting(now - peer.heard_s)} ago, and is waited "
+            f"the agent of {peer.name} has ended {lasting(unheard_s)} ago, and is waited "
             "for: 'supervisorctl start supvisors' there starts it, if it was not a restart"
         )
     elif not membership.is_usable(peer, now):
@@ -126,11 +127,13 @@ def _about_missing(
 ) -> Iterator[str]:
     """Yield why an address is not RUNNING; nothing when an operator has said that it is off."""
     name = peer.name
-    unheard = f"not heard for {lasting(now - peer.heard_s)}"
-    if peer.heard_s == NEVER:
-        unheard = f"not heard since the agent here began, {lasting(now - peer.unknown_s)} ago"
+    unheard = f"not heard for {lasting(now - peer.liveness.heard_s)}"
+    if peer.liveness.heard_s == NEVER:
+        unheard = (
+            f"not heard since the agent here began, {lasting(now - peer.liveness.unknown_s)} ago"
+        )
     match peer.state:
-        case AddressState.ISOLATED if peer.mirrors:
+        case AddressState.ISOLATED if peer.liveness.is_isolated_mutually:
             yield (
                 f"{name} has fenced this address, so it is isolated here: "
                 f"run 'supvisors unfence' on the side of {name}"
@@ -141,7 +144,7 @@ def _about_missing(
             how = f"{who}, since it was silent" if by is not None and by.auto else who
             yield f"{name} is {peer.state.name}: {how}; 'supvisors unfence {name}' lets it back"
         case AddressState.CHECKING:
-            since = lasting(now - peer.checking_s)
+            since = lasting(now - peer.liveness.checking_s)
             yield (
                 f"{name} is CHECKING for {since}: its process list is on its way; where that takes "
                 "long, 'supervisorctl tail supvisors' there and here shows why"

@@ -33,8 +33,8 @@ from supvisors.core.messages import (
     PlanStatus,
     StateOverride,
 )
+from supvisors.core.outbox import Outbox
 from supvisors.core.outputs import CompleteRequest, SendCallResult
-from supvisors.core.publication import StatusPublisher
 
 
 class Directors:
@@ -45,10 +45,10 @@ class Directors:
         local: the address whose agent this is.
     """
 
-    def __init__(self, names: Iterable[str], local: str, publisher: StatusPublisher) -> None:
+    def __init__(self, names: Iterable[str], local: str, outbox: Outbox) -> None:
         self._names = tuple(names)
         self._local = local
-        self._publisher = publisher
+        self._outbox = outbox
 
     @property
     def words(self) -> str:
@@ -59,7 +59,7 @@ class Directors:
         """Tell whether an address may lead and give orders."""
         return not self._names or address in self._names
 
-    def passes(self, input_: Input) -> Input:
+    def filter(self, input_: Input) -> Input:
         """Return the part of what happens that counts; only time passes where nothing does.
 
         Whoever asked for what does not count gets an answer.
@@ -71,13 +71,11 @@ class Directors:
                 self._local
             ):
                 text = f"{self._local} gives no orders to other hosts: order it at {self.words}"
-                self._publisher.emit(CompleteRequest(request, "FAILED", text))
+                self._outbox.emit(CompleteRequest(request, "FAILED", text))
                 return Wake()
             case CallReceived(address=address, call=call) if not self.may(address):
                 why = f"{self._local} takes orders of {self.words} alone, the directors"
-                self._publisher.emit(
-                    SendCallResult(address, CallResult(call.call_id, "FAILED", why))
-                )
+                self._outbox.emit(SendCallResult(address, CallResult(call.call_id, "FAILED", why)))
                 return Wake()
             case StreamRecordReceived(
                 address=address,
@@ -107,12 +105,5 @@ def _of_itself(address: str, beat: Heartbeat) -> Heartbeat:
     """Return what a beat says of its own address."""
     absences = tuple(each for each in beat.absences if each.address == address)
     return replace(
-        beat,
-        leads=False,
-        obeyed=0,
-        fences=(),
-        away=(),
-        unknown=(),
-        absences=absences,
-        ending=None,
+        beat, leads=False, obeyed=0, fences=(), away=(), unknown=(), absences=absences, ending=None
     )

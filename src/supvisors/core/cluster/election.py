@@ -53,13 +53,7 @@ class Voter:
 
 
 def choose(
-    me: Voter,
-    usable: Sequence[Voter],
-    *,
-    rank: Rank,
-    epoch: int,
-    may_elect: bool,
-    quorum: int = 1,
+    me: Voter, usable: Sequence[Voter], *, rank: Rank, epoch: int, may_elect: bool, quorum: int = 1
 ) -> Vote | None:
     """Return whom to vote for, None while there is nobody.
 

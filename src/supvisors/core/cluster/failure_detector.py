@@ -40,30 +40,23 @@ class FailureDetector:
         losses: HostLosses,
         witnesses: Witnesses,
     ) -> None:
-        self._addresses, self._local, self._limits = shared.by_index, shared.local, limits
+        self._clock, self._local, self._limits = shared.clock, shared.addresses.local, limits
         self._membership, self._leadership = membership, leadership
         self._losses, self._witnesses = losses, witnesses
         self._quorum_s: float | None = None
-        self._now = 0.0
+        self._judged_s = 0.0
 
-    def settle(
-        self,
-        usable: list[Address],
-        now: float,
-        wall_ns: int,
-        *,
-        has_quorum: bool,
-        is_new: bool,
-        is_tick: bool,
+    def judge(
+        self, usable: list[Address], *, has_quorum: bool, is_new: bool, is_tick: bool
     ) -> None:
         """Declare who is lost, or heed what the master has declared.
 
         Args:
             usable: the usable peers, in list order.
-            wall_ns: now, in POSIX ns.
             is_new: the master is another one than before.
         """
-        self._now = now
+        now, wall_ns = self._clock.now, self._clock.wall_ns
+        self._judged_s = now
         if not has_quorum:
             self._quorum_s = None
         elif self._quorum_s is None:
@@ -72,11 +65,11 @@ class FailureDetector:
         if is_tick:
             self._witnesses.attend(peers, now, is_due=self._is_to_attend(usable))
         told = master.beat.away if master is not None and master.beat is not None else ()
-        self._membership.away = frozenset(away.address for away in told)
+        self._membership.heed(told)
         if master is self._local:
             for peer in self._losses.declare(peers, usable, wall_ns, is_new, self.is_certain):
                 if self._witnesses.is_dead(peer) and not peer.has_left:
-                    peer.is_forsaken = True
+                    self._membership.mark_forsaken(peer)
                 if self._limits.auto_fence and not peer.has_left:
                     self._membership.order(peer, True, now, auto=True)
         elif master is not None:
@@ -94,11 +87,11 @@ class FailureDetector:
         if peer.state is not AddressState.SILENT or self._quorum_s is None:
             return False
         if self._witnesses.is_dead(peer):
-            return not self._membership.is_fresh(peer, self._now)
-        if self._now < self._quorum_s + self._limits.inactivity_s:
+            return not self._membership.is_fresh(peer, self._judged_s)
+        if self._judged_s < self._quorum_s + self._limits.inactivity_s:
             return False
-        is_heard = self._membership.who_hears(peer, self._now) is not None
-        return not is_heard and not self._witnesses.may_answer(peer, self._now)
+        is_heard = self._membership.who_hears(peer, self._judged_s) is not None
+        return not is_heard and not self._witnesses.may_answer(peer, self._judged_s)
 
     def is_lost(self, address: Address) -> bool:
         """Tell whether a host was declared lost, and nothing speaks against it now."""
@@ -106,9 +99,9 @@ class FailureDetector:
 
     def awaited_for(self, process: Process) -> Address | None:
         """Return a host that was lost with a process and may have it after all, else None."""
-        for index in process.forced:
-            if not self.is_lost(self._addresses[index]):
-                return self._addresses[index]
+        for address in process.forced:
+            if not self.is_lost(address):
+                return address
         return None
 
     # --- what others are told --------------------------------------------------------------
@@ -135,4 +128,4 @@ class FailureDetector:
         master = self._leadership.master
         if master is None or master is self._local:
             return True
-        return all(peer is master or self._local.index < peer.index for peer in usable)
+        return all(peer is master or self._local < peer for peer in usable)

@@ -13,8 +13,8 @@ from dataclasses import replace
 from typing import Literal
 
 from supvisors.core.messages import Heartbeat
+from supvisors.core.outbox import Outbox
 from supvisors.core.outputs import SendHeartbeat
-from supvisors.core.publication import StatusPublisher
 from supvisors.model import SupvisorsState
 
 SPACING_S = 0.1
@@ -32,8 +32,8 @@ class HeartbeatSender:
         due_s: when a beat is due besides those of the ticks, None for never.
     """
 
-    def __init__(self, address_count: int, publisher: StatusPublisher) -> None:
-        self._publisher = publisher
+    def __init__(self, address_count: int, outbox: Outbox) -> None:
+        self._outbox = outbox
         self._is_alone = address_count == 1
         self._spacing_s = SPACING_S + SPACING_PER_ADDRESS_S * address_count
         self._last: Heartbeat | None = None
@@ -79,4 +79,4 @@ class HeartbeatSender:
 
     def _say(self, now: float, beat: Heartbeat) -> None:
         self._last, self._last_s, self.due_s = beat, now, None
-        self._publisher.emit(SendHeartbeat(beat))
+        self._outbox.emit(SendHeartbeat(beat))

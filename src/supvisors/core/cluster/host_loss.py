@@ -27,28 +27,31 @@ from supvisors.model import PRESENT_STATES, AddressState
 NAMES_MAX: Final = 20
 _GONE = SHUT_OUT | {AddressState.SILENT}
 
+#: Takes a lost host, the verdict, and the processes that changed with it.
+LossObserver = Callable[[Address, HostLost, list[Process]], None]
+
 
 class HostLosses:
     """The hosts that are lost, as this agent shows them.
 
+    Args:
+        on_loss: is called for each loss, after clients were told.
+
     Attributes:
-        known: by address.
-        watch: who has to know of each process that was lost, None for nobody.
-        told: who has to know of each host that was lost, None for nobody.
+        known: by the name of the address.
     """
 
-    def __init__(self, shared: Shared) -> None:
+    def __init__(self, shared: Shared, on_loss: LossObserver) -> None:
+        self._on_loss = on_loss
         self._processes = shared.processes
-        self._publisher = shared.publisher
+        self._publisher, self._outbox = shared.publisher, shared.outbox
         self.known: dict[str, HostLost] = {}
-        self.watch: Callable[[Address, Process], None] | None = None
-        self.told: Callable[[Address, HostLost], None] | None = None
         self._testified: set[tuple[str, str]] = set()
         self._adopted: set[str] = set()
 
     def unknown(self, peers: tuple[Address, ...]) -> tuple[str, ...]:
         """Return who is gone and of whom this agent can say nothing."""
-        gone = (peer for peer in peers if peer.state in _GONE and peer.boot is None)
+        gone = (peer for peer in peers if peer.state in _GONE and peer.stream.boot is None)
         return tuple(peer.name for peer in gone if peer.name not in self.known)
 
     def declare(
@@ -76,9 +79,9 @@ class HostLosses:
                 continue
             if peer.name in self.known:
                 if anew:
-                    self._publisher.emit(AppendRecord(self.known[peer.name]))
+                    self._outbox.emit(AppendRecord(self.known[peer.name]))
             elif is_certain(peer) and (lost := self._verdict(peer, usable, wall_ns)) is not None:
-                self._publisher.emit(AppendRecord(lost))
+                self._outbox.emit(AppendRecord(lost))
                 self._apply(peer, lost)
                 declared.append(peer)
         return declared
@@ -87,27 +90,27 @@ class HostLosses:
         """As a follower: show what the master has declared, and tell it what it does not know."""
         self._testify(master, peers, wall_ns)
         for peer in peers:
-            lost = master.said_lost.get(peer.name)
+            lost = master.claims.lost.get(peer.name)
             if lost is None or peer is master or lost == self.known.get(peer.name):
                 continue
             if not _knows_better(peer, lost):
                 self._apply(peer, lost)
-                peer.loaded_boot = None  # if it beats again after all, it is asked
+                peer.stream.invalidate()  # if it beats again after all, it is asked
 
     def _testify(self, master: Address, peers: tuple[Address, ...], wall_ns: int) -> None:
         asked = master.beat.unknown if master.beat is not None else ()
         for peer in peers:
-            case = (master.agent_boot, peer.name)
-            known = peer.boot is not None or peer.name in self.known
+            case = (master.incarnation, peer.name)
+            known = peer.stream.boot is not None or peer.name in self.known
             if peer.name in asked and peer.state in _GONE and known and case not in self._testified:
                 self._testified.add(case)
                 lost = self.known.get(peer.name) or self._loss_of(peer, wall_ns)
-                self._publisher.emit(AppendRecord(lost))
+                self._outbox.emit(AppendRecord(lost))
 
     def _verdict(self, peer: Address, usable: list[Address], wall_ns: int) -> HostLost | None:
-        if peer.boot is not None or peer.name in self._adopted:
+        if peer.stream.boot is not None or peer.name in self._adopted:
             return self._loss_of(peer, wall_ns)
-        said = [p.said_lost[peer.name] for p in usable if peer.name in p.said_lost]
+        said = [p.claims.lost[peer.name] for p in usable if peer.name in p.claims.lost]
         return max(said, key=lambda lost: (lost.beat, lost.at_ns), default=None)
 
     def found(self, address: Address, leads: bool) -> None:
@@ -117,7 +120,7 @@ class HostLosses:
             leads: this agent is the master, who says so to the others.
         """
         if self.known.pop(address.name, None) is not None and leads:
-            self._publisher.emit(AppendRecord(HostRecovered(address.name)))
+            self._outbox.emit(AppendRecord(HostRecovered(address.name)))
 
     def silent(self, peers: tuple[Address, ...]) -> tuple[HostLost, ...]:
         """Return what was heard last of hosts that may live without their agents."""
@@ -128,7 +131,7 @@ class HostLosses:
             and peer.secret
             and peer.name not in self.known
             and not peer.has_left
-            and (peer.boot is not None or peer.name in self._adopted)
+            and (peer.stream.boot is not None or peer.name in self._adopted)
         )
 
     def adopt(self, peers: tuple[Address, ...], silent: tuple[HostLost, ...]) -> None:
@@ -136,44 +139,40 @@ class HostLosses:
         told = {last.address: last for last in silent}
         for peer in peers:
             last = told.get(peer.name)
-            if last is None or peer.agent_boot or peer.name in self.known:
+            if last is None or peer.incarnation or peer.name in self.known:
                 continue
             self._adopted.add(peer.name)
-            peer.agent_boot, peer.secret = last.boot, last.witness
-            self._publisher.note(
+            peer.introduce(last.boot, last.witness)
+            self._outbox.note(
                 "its agent is down, and others tell what runs there", ("address", peer.name)
             )
-            self._publisher.processes(self._processes.replace(peer.index, last.processes))
+            self._publisher.processes(self._processes.replace(peer, last.processes))
             self._publisher.loading(peer)
 
     def _loss_of(self, peer: Address, wall_ns: int) -> HostLost:
         number = peer.beat.number if peer.beat is not None else 0
-        infos = self._processes.infos_of(peer.index)
+        infos = self._processes.infos_of(peer)
         left = peer.has_left
-        return HostLost(peer.name, peer.agent_boot, number, wall_ns, infos, left, peer.secret)
+        return HostLost(peer.name, peer.incarnation, number, wall_ns, infos, left, peer.secret)
 
     def _apply(self, peer: Address, lost: HostLost) -> None:
         self.known[peer.name] = lost
-        self._publisher.note(
+        self._outbox.note(
             "host lost",
             ("address", peer.name),
             ("ran", _ran(lost)),
             ("left", lost.left),
             level="warn",
         )
-        touched = self._processes.replace(peer.index, lost.processes)
+        touched = self._processes.replace(peer, lost.processes)
         before = {info.namespec: info.state for info in lost.processes}
-        for process in self._processes.lose(peer.index, lost.at_ns, lost.left):
+        for process in self._processes.lose(peer, lost.at_ns, lost.left):
             remember_loss(process, peer, before[process.namespec])
             touched.append(process)
         gone = list(dict.fromkeys(touched))
         self._publisher.processes(gone)
         self._publisher.loading(peer)
-        if self.told is not None:
-            self.told(peer, lost)
-        if self.watch is not None:
-            for process in gone:
-                self.watch(peer, process)
+        self._on_loss(peer, lost, gone)
 
 
 def _ran(lost: HostLost) -> str:
@@ -187,4 +186,4 @@ def _knows_better(peer: Address, lost: HostLost) -> bool:
     """Tell whether this agent heard the host after the master did."""
     if peer.state in _GONE or peer.state is AddressState.UNKNOWN or peer.beat is None:
         return False
-    return peer.agent_boot != lost.boot or peer.beat.number > lost.beat
+    return peer.incarnation != lost.boot or peer.beat.number > lost.beat

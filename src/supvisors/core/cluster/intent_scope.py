@@ -10,46 +10,35 @@ Tests: tests/core/orchestration/test_copies.py, tests/core/orchestration/test_pr
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Mapping
+from collections.abc import Iterable
 
 from supvisors.core.cluster.intents import HELD, Intents, copy_name
 from supvisors.core.messages import Intent
 from supvisors.core.state.address import SHUT_OUT, Address
+from supvisors.core.state.address_table import AddressTable
 from supvisors.core.state.process import Process
 from supvisors.model import AddressState, ProcessState
 
 
-def is_held(process: Process, addresses: Mapping[int, Address], intents: Intents) -> bool:
-    """Tell whether an operator wants a process to run nowhere, be it copy by copy.
-
-    Args:
-        addresses: by list index.
-    """
+def is_held(process: Process, intents: Intents) -> bool:
+    """Tell whether an operator wants a process to run nowhere, be it copy by copy."""
     name = process.namespec
-    known = [addresses[index].name for index in process.infos]
+    known = [address.name for address in process.infos]
     return intents.is_held(name) or (
         known != [] and all(intents.is_held_at(name, address) for address in known)
     )
 
 
-def said_ms(wish: Intent, addresses: Mapping[int, Address]) -> int:
-    """Return when a register was written, by the clock here, in POSIX ms.
-
-    Args:
-        addresses: by list index.
-    """
-    by = [address for address in addresses.values() if address.name == wish.by]
-    return by[0].here_ms(wish.stamp) if by else wish.stamp // 1_000_000
+def said_ms(wish: Intent, addresses: AddressTable) -> int:
+    """Return when a register was written, by the clock here, in POSIX ms."""
+    by = addresses.get(wish.by)
+    return by.here_ms(wish.stamp) if by is not None else wish.stamp // 1_000_000
 
 
-def is_last_word(wish: Intent, process: Process, addresses: Mapping[int, Address]) -> bool:
-    """Tell whether a register was written after all that any host tells of its process.
-
-    Args:
-        addresses: by list index.
-    """
+def is_last_word(wish: Intent, process: Process, addresses: AddressTable) -> bool:
+    """Tell whether a register was written after all that any host tells of its process."""
     said = said_ms(wish, addresses)
-    return all(addresses[i].here_ms(info.event_ns) < said for i, info in process.infos.items())
+    return all(a.here_ms(info.event_ns) < said for a, info in process.infos.items())
 
 
 def has_loaded(process: Process, intents: Intents) -> bool:
@@ -62,30 +51,23 @@ def has_loaded(process: Process, intents: Intents) -> bool:
     return status.state is ProcessState.EXITED and status.expected_exit
 
 
-def reach(process: Process, addresses: Mapping[int, Address]) -> list[int] | None:
+def reach(process: Process, addresses: AddressTable) -> list[Address] | None:
     """Return the addresses whose copies an operator's stop concerns, None for all.
 
     Where a fence leaves this address among half of the others or fewer, only those are meant.
-
-    Args:
-        addresses: by list index.
     """
-    near = [index for index, a in addresses.items() if a.state is AddressState.RUNNING]
-    is_fenced = any(a.state in SHUT_OUT for a in addresses.values())
+    near = [a for a in addresses if a.state is AddressState.RUNNING]
+    is_fenced = any(a.state in SHUT_OUT for a in addresses)
     is_cut_off = is_fenced and 2 * len(near) <= len(addresses)
     return near if is_cut_off and not process.rule.single else None
 
 
-def stopped(process: Process, addresses: Mapping[int, Address]) -> list[str]:
-    """Return the registers of a process that an operator wants stopped wherever it runs.
-
-    Args:
-        addresses: by list index.
-    """
+def stopped(process: Process, addresses: AddressTable) -> list[str]:
+    """Return the registers of a process that an operator wants stopped wherever it runs."""
     near = reach(process, addresses)
     if near is None:
         return [process.namespec]
-    return [copy_name(process.namespec, addresses[index].name) for index in near]
+    return [copy_name(process.namespec, address.name) for address in near]
 
 
 def stopped_at(process: Process, address: Address) -> list[str]:
@@ -95,19 +77,13 @@ def stopped_at(process: Process, address: Address) -> list[str]:
 
 
 def lift_at(
-    process: Process,
-    address: Address,
-    addresses: Mapping[int, Address],
-    intents: Intents,
-    why: str,
-    wall_ns: int,
+    process: Process, address: Address, intents: Intents, why: str, wall_ns: int
 ) -> tuple[Intent, ...]:
     """End what forbids a process to run on the address where an operator starts it.
 
     Where all copies were held, the others stay so.
 
     Args:
-        addresses: by list index.
         wall_ns: now, in POSIX ns.
 
     Returns:
@@ -118,7 +94,7 @@ def lift_at(
     if intents.is_held(name):
         written = intents.want("process", [name], "started", why, wall_ns)
         if written and not process.rule.single:
-            others = [addresses[i] for i in sorted(process.infos) if i not in process.alive]
+            others = [a for a in sorted(process.infos) if a not in process.alive]
             still = [copy_name(name, other.name) for other in others if other is not address]
             written += intents.want("process", still, "stopped", why, wall_ns)
     if intents.wanted(copy) in HELD:
@@ -126,16 +102,10 @@ def lift_at(
     return written
 
 
-def left_running(
-    processes: Iterable[Process], intents: Intents, addresses: Mapping[int, Address]
-) -> list[str]:
-    """Return a line for each of these that runs on since it is disabled.
-
-    Args:
-        addresses: by list index.
-    """
+def left_running(processes: Iterable[Process], intents: Intents) -> list[str]:
+    """Return a line for each of these that runs on since it is disabled."""
     return [
-        f"{process.namespec} runs on at {', '.join(addresses[i].name for i in process.alive)}: "
+        f"{process.namespec} runs on at {', '.join(a.name for a in process.alive)}: "
         f"it is disabled, 'supvisors enable {process.namespec}' first"
         for process in processes
         if process.alive and intents.is_disabled(process.namespec)

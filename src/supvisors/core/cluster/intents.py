@@ -18,13 +18,14 @@ pass it on unheeded. Only that address keeps such a stop on disk.
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable, Sequence
+from collections.abc import Iterable, Sequence
 from dataclasses import replace
 from typing import Final, Literal
 
 from supvisors.core.messages import Intent, Wanted
+from supvisors.core.outbox import Outbox
 from supvisors.core.outputs import AppendRecord, PersistIntents
-from supvisors.core.publication import StatusPublisher
+from supvisors.core.state.process_table import ProcessTable
 from supvisors.model import ExtraArgs
 
 #: What no rule and no repair starts.
@@ -46,18 +47,20 @@ def copy_name(namespec: str, address: str) -> str:
 class Intents:
     """The registers that one agent knows.
 
-    Attributes:
-        allowed: who may add arguments to a process. Where that is not `ALL`, what others say of
-            arguments does not count here, and those that it has here are told to nobody.
+    Args:
+        extra_args: the option; it holds for programs whose rules say nothing.
     """
 
-    def __init__(self, local: str, publisher: StatusPublisher) -> None:
+    def __init__(
+        self, local: str, processes: ProcessTable, outbox: Outbox, extra_args: ExtraArgs
+    ) -> None:
         self._local = local
-        self._publisher = publisher
+        self._processes = processes
+        self._extra_args = extra_args
+        self._outbox = outbox
         self._registers: dict[tuple[Kind, str], Intent] = {}
         self._stamp = 0
         self._is_loaded = False
-        self.allowed: Callable[[str], ExtraArgs] = _all
 
     def load(self, saved: Iterable[Intent]) -> None:
         """Take what was saved when the agent ended."""
@@ -99,7 +102,7 @@ class Intents:
         if self._take_all(written):
             self._keep()
         for intent in written:
-            self._publisher.emit(AppendRecord(intent))
+            self._outbox.emit(AppendRecord(intent))
         return tuple(written)
 
     def run_with(
@@ -142,6 +145,15 @@ class Intents:
         """Return what is wanted of a process."""
         intent = self._registers.get(("process", namespec))
         return intent.wanted if intent is not None else "auto"
+
+    def allowed(self, namespec: str) -> ExtraArgs:
+        """Return which hosts may add arguments to a process.
+
+        Unless that is `ALL`, arguments of peers do not count here, and ours go into no order.
+        """
+        process = self._processes.find(namespec)
+        by_rule = process.rule.extra_args if process is not None else None
+        return by_rule or self._extra_args
 
     def argument(self, namespec: str) -> str:
         """Return the extra arguments with which a process is started, whoever starts it."""
@@ -202,7 +214,7 @@ class Intents:
             return False
         self._registers[key] = intent
         if self._is_loaded and intent.wanted != (before.wanted if before is not None else "auto"):
-            self._publisher.note(
+            self._outbox.note(
                 "wish heard",
                 ("name", intent.name),
                 ("wanted", intent.wanted),
@@ -214,7 +226,7 @@ class Intents:
 
     def _keep(self) -> None:
         kept = [replace(i, wanted=_kept(i)) for i in self.all() if not self._is_elsewhere(i)]
-        self._publisher.emit(PersistIntents(tuple(kept)))
+        self._outbox.emit(PersistIntents(tuple(kept)))
 
     def _is_elsewhere(self, intent: Intent) -> bool:
         """Tell whether a copy is held on another host, whose disk has that."""
@@ -226,17 +238,13 @@ class Intents:
         for intent in written:
             before = self._registers.get((intent.kind, intent.name))
             if before is None or before.wanted != intent.wanted:
-                self._publisher.note(
+                self._outbox.note(
                     "wish written",
                     (intent.kind, intent.name),
                     ("wanted", intent.wanted),
                     ("why", intent.why),
                     level="debug" if intent.wanted == "started" else "info",
                 )
-
-
-def _all(_namespec: str) -> ExtraArgs:
-    return ExtraArgs.ALL
 
 
 def _after(before: Intent | None, wanted: Wanted, argument: str | None) -> tuple[Wanted, str]:

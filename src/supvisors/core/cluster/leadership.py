@@ -42,15 +42,17 @@ class Leadership:
         has_rival: two masters have met and are settling which of them stays.
     """
 
-    def __init__(self, shared: Shared, boot: str, tick_s: float, directors: Directors) -> None:
+    def __init__(
+        self, shared: Shared, incarnation: str, tick_s: float, directors: Directors
+    ) -> None:
         self._addresses = shared.addresses
-        self._local = shared.local
-        self._boot = boot
+        self._local = shared.addresses.local
+        self._incarnation = incarnation
         self._tick_s = tick_s
         self._directors = directors
         self._met_s: float | None = None
         self._doubted_s: float | None = None
-        self._publisher = shared.publisher
+        self._outbox = shared.outbox
         self._epoch = 0
         self.vote: Vote | None = None
         self.leads = False
@@ -58,7 +60,7 @@ class Leadership:
         self.obeyed = 0
         self.has_rival = False
 
-    def settle(
+    def elect(
         self,
         usable: Sequence[Address],
         digests: Digests,
@@ -111,7 +113,7 @@ class Leadership:
         if self.master is not before:
             name = self.master.name if self.master is not None else None
             epoch = vote.epoch if vote is not None else None
-            self._publisher.note("master changed", ("master", name), ("epoch", epoch))
+            self._outbox.note("master changed", ("master", name), ("epoch", epoch))
         return self.master is not before
 
     def _doubt(self, voters: Sequence[Voter], chosen: Vote | None, now: float) -> Vote | None:
@@ -193,7 +195,7 @@ class Leadership:
         return f"no master: this address votes for {voted}, which does not lead yet"
 
     def _me(self) -> Voter:
-        return Voter(self._local.name, self._boot, self.vote, self.leads, self.obeyed)
+        return Voter(self._local.name, self._incarnation, self.vote, self.leads, self.obeyed)
 
     def _master(self, usable: Sequence[Address]) -> Address | None:
         if self.leads:
@@ -209,7 +211,7 @@ class Leadership:
         )
 
     def _note_vote(self, vote: Vote | None) -> None:
-        self._publisher.note(
+        self._outbox.note(
             "vote changed",
             ("to", vote.address if vote is not None else None),
             ("epoch", vote.epoch if vote is not None else None),
@@ -234,7 +236,7 @@ def _voter(peer: Address) -> Voter:
     assert beat is not None, f"{peer.name} is usable and was never heard"
     return Voter(
         peer.name,
-        peer.agent_boot,
+        peer.incarnation,
         beat.vote,
         beat.leads,
         beat.obeyed,

@@ -12,7 +12,7 @@ Source: semantics, section 3. Times are those of `now`, in s.
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator
 from dataclasses import dataclass, replace
 from typing import Final
 
@@ -21,7 +21,7 @@ from supvisors.core.cluster.fences import Fences
 from supvisors.core.cluster.reachability import Reachability
 from supvisors.core.cluster.witnesses import Witnesses
 from supvisors.core.inputs import HeartbeatReceived
-from supvisors.core.messages import Fence, Heartbeat
+from supvisors.core.messages import Away, Fence, Heartbeat
 from supvisors.core.outputs import CutLink, PersistFences, RestoreLink
 from supvisors.core.shared import Shared
 from supvisors.core.state.address import JUDGED, SHUT_OUT, Address, AddressTrigger
@@ -60,21 +60,19 @@ class Membership(Reachability):
         assembled: everyone is usable or was judged, or the time to wait for that is over; once
             true, it stays so.
         due_s: when `judge` is wanted, None for never.
-        away: whom the master does not hear, or has isolated.
     """
 
     def __init__(
         self, shared: Shared, limits: PeerLimits, absences: Absences, witnesses: Witnesses
     ) -> None:
-        self._addresses = shared.by_name
-        self._local = shared.local
-        peers = tuple(address for address in shared.by_name.values() if address is not shared.local)
-        super().__init__(peers, limits.tick_period_s, limits.inactivity_s)
+        self._addresses = shared.addresses
+        self._local = shared.addresses.local
+        super().__init__(shared.addresses.peers, limits.tick_period_s, limits.inactivity_s)
         self._limits = limits
         self._absences, self._witnesses = absences, witnesses
-        self._publisher = shared.publisher
+        self._publisher, self._outbox = shared.publisher, shared.outbox
         self.fences = Fences()
-        self.away: frozenset[str] = frozenset()
+        self._away: frozenset[str] = frozenset()
         self._start_s = 0.0
         self.dropped: dict[str, int] = {}
         self.dropped_s: dict[str, float] = {}
@@ -85,15 +83,15 @@ class Membership(Reachability):
         """Begin to wait for the peers; what was fenced stays so."""
         self._start_s = now
         self.fences = Fences(fences)
-        for address in self._addresses.values():
-            address.unknown_s = now
+        for address in self._addresses:
+            address.liveness.unknown_s = now
         for fence in self.fences.all():
             self._obey(fence, now)
 
     def postpone(self, pause_s: float) -> None:
         """Take no time into account in which we did not look."""
         for peer in self._peers:
-            peer.postpone(pause_s)
+            peer.liveness.postpone(pause_s)
 
     # --- what happens ----------------------------------------------------------------------
 
@@ -102,7 +100,7 @@ class Membership(Reachability):
         before = address.state
         if not address.fire(trigger):
             return False
-        self._publisher.note(
+        self._outbox.note(
             "address state changed",
             ("address", address.name),
             ("from", before.name),
@@ -116,7 +114,7 @@ class Membership(Reachability):
         """Count what is not heard, and say so the first time."""
         self.dropped_s[name] = now
         if name not in self.dropped:
-            self._publisher.note(f"dropped: {why}", ("address", name), level="warn")
+            self._outbox.note(f"dropped: {why}", ("address", name), level="warn")
         self.dropped[name] = self.dropped.get(name, 0) + 1
 
     def beat_unchanged(self, peer: Address, ticked: HeartbeatReceived, now: float) -> bool:
@@ -130,18 +128,18 @@ class Membership(Reachability):
             beat is None
             or last is None
             or peer.state is not AddressState.RUNNING
-            or ticked.boot != peer.agent_boot
-            or peer.loaded_boot != peer.agent_boot
-            or peer.has_hole
-            or peer.relay is not None
+            or ticked.boot != peer.incarnation
+            or peer.stream.loaded_incarnation != peer.incarnation
+            or peer.stream.has_hole
+            or peer.liveness.relay is not None
             or beat.number <= last.number
             or beat != replace(last, number=beat.number)
         ):
             return False
         peer.date(ticked)
-        peer.beat, peer.heard_s = beat, now
+        peer.beat, peer.liveness.heard_s = beat, now
         if self._local.name in beat.heard:
-            peer.hears_us_s = now
+            peer.liveness.hears_us_s = now
         return True
 
     def beat(self, peer: Address, ticked: HeartbeatReceived, now: float) -> None:
@@ -151,7 +149,7 @@ class Membership(Reachability):
         if self._is_old(peer, ticked.boot, beat) or self._is_shut_out(peer, beat, now):
             return
         if self._names_us(beat):
-            peer.mirrors = peer.state is not AddressState.ISOLATING
+            peer.liveness.is_isolated_mutually = peer.state is not AddressState.ISOLATING
             self.step(peer, AddressTrigger.NAMES_US)
             return
         self._remember(peer, ticked, beat, now)
@@ -160,10 +158,13 @@ class Membership(Reachability):
         if peer.state not in SHUT_OUT:
             self._greet(peer, beat, now)
 
-    def loaded(self, peer: Address, agent_boot: str) -> None:
-        """The list of a peer is loaded."""
-        peer.loaded_boot = agent_boot
-        self.step(peer, AddressTrigger.CHECKED)
+    def heed(self, away: Iterable[Away]) -> None:
+        """Take the addresses that the master does not hear, or has isolated."""
+        self._away = frozenset(each.address for each in away)
+
+    def mark_forsaken(self, peer: Address) -> None:
+        """Take note that a supervisord died, and no agent reports the programs that it left."""
+        peer.liveness.is_forsaken = True
 
     def order(self, address: Address, fenced: bool, now: float, auto: bool = False) -> None:
         """Fence a peer, or lift its fence.
@@ -175,8 +176,8 @@ class Membership(Reachability):
         if address is self._local or not self.fences.order(address.name, fenced, own, auto):
             return
         reason = "an address is fenced" if fenced else "a fence is lifted"
-        self._publisher.note(reason, ("address", address.name), ("by", own), ("auto", auto))
-        self._publisher.emit(PersistFences(self.fences.all()))
+        self._outbox.note(reason, ("address", address.name), ("by", own), ("auto", auto))
+        self._outbox.emit(PersistFences(self.fences.all()))
         (register,) = (f for f in self.fences.all() if f.address == address.name)
         self._obey(register, now)
 
@@ -189,17 +190,19 @@ class Membership(Reachability):
         limits = self._limits
         for peer in self._peers:
             match peer.state:
-                case AddressState.UNKNOWN if now >= peer.unknown_s + limits.synchro_timeout_s:
+                case AddressState.UNKNOWN if (
+                    now >= peer.liveness.unknown_s + limits.synchro_timeout_s
+                ):
                     self.step(peer, AddressTrigger.ABSENT)
                 case AddressState.UNKNOWN if not self._absences.is_awaited(peer.name):
                     self.step(peer, AddressTrigger.NOT_EXPECTED)
-                case AddressState.UNKNOWN if peer.name in self.away and peer.beat is None:
+                case AddressState.UNKNOWN if peer.name in self._away and peer.beat is None:
                     self.step(peer, AddressTrigger.TOLD)
-                case AddressState.CHECKING if now >= peer.heard_s + limits.inactivity_s:
+                case AddressState.CHECKING if now >= peer.liveness.heard_s + limits.inactivity_s:
                     self.step(peer, AddressTrigger.INACTIVE)
-                case AddressState.CHECKING if now >= peer.checking_s + limits.inactivity_s:
+                case AddressState.CHECKING if now >= peer.liveness.checking_s + limits.inactivity_s:
                     self.step(peer, AddressTrigger.CHECK_FAILED)
-                case AddressState.RUNNING if now >= peer.heard_s + limits.inactivity_s:
+                case AddressState.RUNNING if now >= peer.liveness.heard_s + limits.inactivity_s:
                     self._judge_silence(peer, now)
                 case AddressState.RUNNING if self._witnesses.is_dead(peer) and not peer.is_orphaned:
                     self._judge_death(peer, now)
@@ -220,18 +223,18 @@ class Membership(Reachability):
 
     def _is_old(self, peer: Address, boot: str, beat: Heartbeat) -> bool:
         """Tell whether a beat comes late: after a newer one, or after the good-bye."""
-        if boot == peer.gone_boot:
+        if boot == peer.liveness.gone_incarnation:
             return True
         last = peer.beat
-        return boot == peer.agent_boot and last is not None and beat.number <= last.number
+        return boot == peer.incarnation and last is not None and beat.number <= last.number
 
     def _is_shut_out(self, peer: Address, beat: Heartbeat, now: float) -> bool:
         if peer.state not in SHUT_OUT:
             return False
-        if not peer.mirrors or self._names_us(beat):
+        if not peer.liveness.is_isolated_mutually or self._names_us(beat):
             self.drop(peer.name, "the address is isolated", now)
             return True
-        peer.mirrors, peer.unknown_s = False, now
+        peer.liveness.is_isolated_mutually, peer.liveness.unknown_s = False, now
         self.step(peer, AddressTrigger.FORGIVES_US)
         return False
 
@@ -242,20 +245,25 @@ class Membership(Reachability):
         self, peer: Address, ticked: HeartbeatReceived, beat: Heartbeat, now: float
     ) -> None:
         peer.date(ticked)
-        if ticked.boot != peer.agent_boot:
-            if peer.agent_boot:
-                self._publisher.note(
+        if ticked.boot != peer.incarnation:
+            if peer.incarnation:
+                self._outbox.note(
                     "an agent was started again", ("address", peer.name), ("boot", ticked.boot)
                 )
-            peer.renewed_s = now if self.is_usable(peer, now) else float("-inf")
-            peer.hears_us_s = float("-inf")
-        if beat.orphaned and now >= peer.heard_s + self._limits.inactivity_s:
-            peer.loaded_boot = None  # its state will not say that its list is needed anew
-        peer.agent_boot, peer.beat, peer.heard_s, peer.relay = ticked.boot, beat, now, None
+            peer.liveness.renewed_s = now if self.is_usable(peer, now) else float("-inf")
+            peer.liveness.hears_us_s = float("-inf")
+        if beat.orphaned and now >= peer.liveness.heard_s + self._limits.inactivity_s:
+            peer.stream.invalidate()  # its state will not say that its list is needed anew
+        peer.incarnation, peer.beat, peer.liveness.heard_s, peer.liveness.relay = (
+            ticked.boot,
+            beat,
+            now,
+            None,
+        )
         peer.secret = beat.witness
-        peer.is_forsaken = False
+        peer.liveness.is_forsaken = False
         if self._local.name in beat.heard:
-            peer.hears_us_s = now
+            peer.liveness.hears_us_s = now
 
     def _greet(self, peer: Address, beat: Heartbeat, now: float) -> None:
         if beat.leaving is not None:
@@ -265,16 +273,17 @@ class Membership(Reachability):
             self.step(peer, AddressTrigger.ORPHANED)
             return
         if self.step(peer, AddressTrigger.BEAT):
-            peer.checking_s, peer.loaded_boot = now, None
+            peer.liveness.checking_s = now
+            peer.stream.invalidate()
 
     def _say_good_bye(self, peer: Address, beat: Heartbeat, now: float) -> None:
-        self._publisher.note(
+        self._outbox.note(
             "good-bye", ("address", peer.name), ("leaving", beat.leaving), ("grace_s", beat.grace_s)
         )
         if beat.leaving == "agent":
-            peer.grace_s = now + min(beat.grace_s, GRACE_S_MAX)
+            peer.liveness.grace_s = now + min(beat.grace_s, GRACE_S_MAX)
             return
-        peer.gone_boot, peer.heard_s = peer.agent_boot, float("-inf")
+        peer.liveness.gone_incarnation, peer.liveness.heard_s = peer.incarnation, float("-inf")
         self.step(peer, AddressTrigger.LEFT)
 
     # --- fences ----------------------------------------------------------------------------
@@ -283,11 +292,11 @@ class Membership(Reachability):
         """Take over what another agent knows of fences, which others may have written."""
         higher = self.fences.merge(fence for fence in fences if self._believes(fence))
         if higher:
-            self._publisher.emit(PersistFences(self.fences.all()))
+            self._outbox.emit(PersistFences(self.fences.all()))
         for fence in higher:
             reason = "an address is fenced" if fence.fenced else "a fence is lifted"
             heard = () if fence.by == teller.name else (("heard_of", teller.name),)
-            self._publisher.note(reason, ("address", fence.address), ("by", fence.by), *heard)
+            self._outbox.note(reason, ("address", fence.address), ("by", fence.by), *heard)
             self._obey(fence, now)
 
     def _believes(self, fence: Fence) -> bool:
@@ -303,39 +312,39 @@ class Membership(Reachability):
         return not (fence.fenced and fence.auto and runs)
 
     def _obey(self, fence: Fence, now: float) -> None:
-        peer = self._addresses.get(fence.address)
-        if peer is None or peer is self._local:
+        peer = self._addresses.peer(fence.address)
+        if peer is None:
             return
         if fence.fenced:
-            peer.mirrors = False
+            peer.liveness.is_isolated_mutually = False
             if self.step(peer, AddressTrigger.FENCED) or peer.state is AddressState.ISOLATED:
-                self._publisher.emit(CutLink(peer.name))
-        elif not peer.mirrors and peer.state in SHUT_OUT:
-            peer.unknown_s = now
-            self._publisher.emit(RestoreLink(peer.name))
+                self._outbox.emit(CutLink(peer.name))
+        elif not peer.liveness.is_isolated_mutually and peer.state in SHUT_OUT:
+            peer.liveness.unknown_s = now
+            self._outbox.emit(RestoreLink(peer.name))
             self.step(peer, AddressTrigger.UNFENCED)
 
     # --- silence ---------------------------------------------------------------------------
 
     def _judge_silence(self, peer: Address, now: float) -> None:
-        if now < peer.grace_s:
+        if now < peer.liveness.grace_s:
             return
         if self.is_shared(peer, now):
-            peer.shared_s = now
+            peer.liveness.shared_s = now
         witness = self.who_hears(peer, now)
         if witness is not None:
-            if now < peer.heard_s + self._limits.inactivity_s + self._limits.tick_period_s:
+            if now < peer.liveness.heard_s + self._limits.inactivity_s + self._limits.tick_period_s:
                 return  # its own judgement may be due in this tick
-            if peer.relay is None:
-                self._publisher.note(
+            if peer.liveness.relay is None:
+                self._outbox.note(
                     "a peer is not heard here, but a peer hears it: followed through that",
                     ("address", peer.name),
                     ("through", witness.name),
                     level="warn",
                 )
-            peer.relay = witness.name
+            peer.liveness.relay = witness.name
         else:
-            peer.relay = None
+            peer.liveness.relay = None
             self.step(peer, AddressTrigger.INACTIVE)
             # a fence of the master did not count while the address was RUNNING here
             for other in self.usable(now):
@@ -344,19 +353,23 @@ class Membership(Reachability):
 
     def _judge_death(self, peer: Address, now: float) -> None:
         """Its supervisord is dead: whether its agent beats on is known after two ticks."""
-        if now >= peer.grace_s and self.is_late(peer, now) and not self.is_fresh(peer, now):
+        if (
+            now >= peer.liveness.grace_s
+            and self.is_late(peer, now)
+            and not self.is_fresh(peer, now)
+        ):
             self.step(peer, AddressTrigger.DIED)
 
     def _kept_until_s(self, peer: Address) -> float:
         """Return until when an agent without supervisord counts as there."""
-        return max(peer.heard_s + self._limits.inactivity_s, peer.grace_s)
+        return max(peer.liveness.heard_s + self._limits.inactivity_s, peer.liveness.grace_s)
 
     def _forsake(self, peer: Address) -> None:
         """Who looked after what outlived a supervisord is silent too: the host is judged."""
         assert peer.beat is not None, "it said that it is orphaned"
-        peer.beat, peer.is_forsaken = replace(peer.beat, orphaned=False), True
+        peer.beat, peer.liveness.is_forsaken = replace(peer.beat, orphaned=False), True
         reason = "the agent of a supervisord that died is silent too: what runs there is not known"
-        self._publisher.note(reason, ("address", peer.name), level="warn")
+        self._outbox.note(reason, ("address", peer.name), level="warn")
 
     def _expiries(self, now: float) -> Iterator[float]:
         limits = self._limits
@@ -365,11 +378,11 @@ class Membership(Reachability):
         for peer in self._peers:
             match peer.state:
                 case AddressState.UNKNOWN:
-                    yield peer.unknown_s + limits.synchro_timeout_s
+                    yield peer.liveness.unknown_s + limits.synchro_timeout_s
                 case AddressState.CHECKING:
-                    yield min(peer.heard_s, peer.checking_s) + limits.inactivity_s
+                    yield min(peer.liveness.heard_s, peer.liveness.checking_s) + limits.inactivity_s
                 case AddressState.SILENT if peer.is_orphaned:
                     yield self._kept_until_s(peer)
                 case AddressState.RUNNING:
-                    end_s = max(peer.heard_s + limits.inactivity_s, peer.grace_s)
+                    end_s = max(peer.liveness.heard_s + limits.inactivity_s, peer.liveness.grace_s)
                     yield max(end_s, now + limits.tick_period_s / 2) if end_s <= now else end_s

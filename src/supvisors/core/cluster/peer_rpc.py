@@ -38,8 +38,6 @@ BEATS_MAX: Final = 64
 
 #: Takes the outcome of a call.
 Outcome = Callable[[CallResult], None]
-#: In the place of an answer: it is given later, by `PeerCalls.done`.
-LATER: Final = CallResult("")
 
 
 def _never() -> bool:
@@ -72,31 +70,30 @@ class PeerCalls:
     """The calls of one agent.
 
     Args:
-        boot: identity of this life of the agent.
+        incarnation: identity of this life of the agent.
 
     Attributes:
         due_s: when `expire` is wanted, None for never.
-        serve: answers a call that no supervisord has to do with, None for the others.
     """
 
-    def __init__(self, shared: Shared, boot: str) -> None:
-        self._local = shared.local
-        self._boot = boot
-        self._publisher = shared.publisher
+    def __init__(self, shared: Shared, incarnation: str) -> None:
+        self._clock = shared.clock
+        self._local = shared.addresses.local
+        self._incarnation = incarnation
+        self._outbox = shared.outbox
         self._count = 0
         self._pending: dict[str, _Pending] = {}
         self._callers: dict[str, str] = {}
         self._answers: dict[str, CallResult | None] = {}
         self._beats: deque[tuple[int, float]] = deque(maxlen=BEATS_MAX)
-        self.serve: Callable[[Call], CallResult | None] = _nothing
 
     @property
     def due_s(self) -> float | None:
         return min((min(p.deadline_s, p.again_s) for p in self._pending.values()), default=None)
 
-    def beat(self, number: int, now: float) -> None:
+    def beat(self, number: int) -> None:
         """Remember when a beat was said: calls are dated by it."""
-        self._beats.append((number, now))
+        self._beats.append((number, self._clock.now))
 
     # --- what we ask -----------------------------------------------------------------------
 
@@ -106,7 +103,6 @@ class PeerCalls:
         verb: Verb,
         namespec: str,
         argument: str,
-        now: float,
         outcome: Outcome,
         leader: Vote | None = None,
         *,
@@ -126,10 +122,10 @@ class PeerCalls:
         """
         number = self.new_id()
         pending = _Pending(
-            address, now + patience_s, outcome, patience_s=patience_s, is_void=is_void
+            address, self._clock.now + patience_s, outcome, patience_s=patience_s, is_void=is_void
         )
         self._pending[number] = pending
-        self._publisher.note(
+        self._outbox.note(
             "ordered",
             ("address", address.name),
             ("verb", verb),
@@ -138,7 +134,7 @@ class PeerCalls:
             ("id", number),
         )
         if address is self._local:
-            self._publisher.emit(RunLocal(number, verb, namespec, argument, cause))
+            self._outbox.emit(RunLocal(number, verb, namespec, argument, cause))
             return
         pending.call = Call(
             number,
@@ -146,63 +142,68 @@ class PeerCalls:
             namespec,
             argument,
             leader,
-            address.agent_boot,
+            address.incarnation,
             _last_beat(address),
             TIMEOUT_S,
             cause,
             request,
             intents,
         )
-        pending.again_s = now + AGAIN_S
-        self._publisher.emit(SendCall(address.name, pending.call))
+        pending.again_s = self._clock.now + AGAIN_S
+        self._outbox.emit(SendCall(address.name, pending.call))
 
     def new_id(self) -> str:
         """Return an identity that no call and no plan of any agent ever had."""
         self._count += 1
-        return f"{self._local.name}-{self._boot}-{self._count}"
+        return f"{self._local.name}-{self._incarnation}-{self._count}"
 
-    def answered(self, peer: Address, answer: CallResult, now: float) -> None:
+    def answered(self, peer: Address, answer: CallResult) -> None:
         """Take the answer of a peer; one that comes too late, or twice, changes nothing."""
         pending = self._pending.get(answer.call_id)
         if pending is None or pending.address.name != peer.name:
             return
         is_start = pending.call is not None and pending.call.verb == "start"
-        if answer.not_yet and not is_start and now + AGAIN_S < pending.deadline_s:
-            pending.again_s, pending.is_refused = now + AGAIN_S, True
+        if answer.not_yet and not is_start and self._clock.now + AGAIN_S < pending.deadline_s:
+            pending.again_s, pending.is_refused = self._clock.now + AGAIN_S, True
         else:
             self._end(answer)
 
-    def expire(self, now: float) -> None:
+    def expire(self) -> None:
         """Give those calls an outcome whose answers did not come; make those again that are due."""
         for number, pending in list(self._pending.items()):
-            if now >= pending.deadline_s:
+            if self._clock.now >= pending.deadline_s:
                 where = pending.address.name
                 text = f"{where} did not answer within {pending.patience_s} s: "
                 text += "whether it was done is unknown"
                 self._end(CallResult(number, "FAILED", text, unheard=True))
-            elif now >= pending.again_s and pending.is_void():
+            elif self._clock.now >= pending.again_s and pending.is_void():
                 pending.again_s = FOREVER_S
-            elif now >= pending.again_s:
-                self._ask_again(number, pending, now)
+            elif self._clock.now >= pending.again_s:
+                self._ask_again(number, pending)
 
-    def _ask_again(self, number: str, pending: _Pending, now: float) -> None:
+    def _ask_again(self, number: str, pending: _Pending) -> None:
         """Repeat a call that may be lost; make one that was refused anew, of who is there now."""
         assert pending.call is not None, "our own supervisord does not say 'not yet'"
-        address, pending.again_s = pending.address, now + AGAIN_S
+        address, pending.again_s = pending.address, self._clock.now + AGAIN_S
         if pending.is_refused:
             del self._pending[number]
             again = self.new_id()
             pending.call = replace(
-                pending.call, call_id=again, agent_boot=address.agent_boot, beat=_last_beat(address)
+                pending.call,
+                call_id=again,
+                agent_boot=address.incarnation,
+                beat=_last_beat(address),
             )
             pending.is_refused = False
             self._pending[again] = pending
-        self._publisher.emit(SendCall(address.name, pending.call))
+        self._outbox.emit(SendCall(address.name, pending.call))
 
     # --- what we are asked -----------------------------------------------------------------
 
-    def asked(self, peer: Address, call: Call, obeys: Vote | None, now: float) -> None:
-        """Do what a peer asks, or answer why not.
+    def accept(self, peer: Address, call: Call, obeys: Vote | None) -> bool:
+        """Accept a call of a peer, or answer why not; return whether it is to be done now.
+
+        The result of an accepted call is given to `done`.
 
         Args:
             obeys: the mastership that is obeyed here, None without one.
@@ -210,31 +211,23 @@ class PeerCalls:
         if call.call_id in self._answers:
             known = self._answers[call.call_id]
             if known is not None:
-                self._publisher.emit(SendCallResult(peer.name, known))
-            return
-        why_not = self._why_not(peer, call, obeys, now)
+                self._outbox.emit(SendCallResult(peer.name, known))
+            return False
+        why_not = self._why_not(peer, call, obeys)
         self._remember(call.call_id, None)
         self._callers[call.call_id] = peer.name
         if why_not:
             text = f"{self._local.name} refused it: {why_not}"
             self.done(CallResult(call.call_id, "FAILED", text, not_yet=True))
-            return
-        self._publisher.note(
+            return False
+        self._outbox.note(
             "asked",
             ("by", peer.name),
             ("verb", call.verb),
             ("process", call.namespec or None),
             ("id", call.call_id),
         )
-        answer = self.serve(call)
-        if answer is LATER:
-            return
-        if answer is not None:
-            self.done(answer)
-        else:
-            self._publisher.emit(
-                RunLocal(call.call_id, call.verb, call.namespec, call.argument, call.cause)
-            )
+        return True
 
     def done(self, answer: CallResult) -> None:
         """The local supervisord has taken or refused something, for us or for a peer."""
@@ -243,15 +236,15 @@ class PeerCalls:
             self._end(answer)
             return
         self._remember(answer.call_id, answer)
-        self._publisher.emit(SendCallResult(caller, answer))
+        self._outbox.emit(SendCallResult(caller, answer))
 
-    def _why_not(self, peer: Address, call: Call, obeys: Vote | None, now: float) -> str:
+    def _why_not(self, peer: Address, call: Call, obeys: Vote | None) -> str:
         if peer.state is not AddressState.RUNNING:
             return f"{peer.name} is not RUNNING here"
-        if call.agent_boot != self._boot:
+        if call.agent_boot != self._incarnation:
             return "it was meant for an agent that has ended"
         said_s = dict(self._beats).get(call.beat)
-        if said_s is None or now > said_s + call.timeout_s:
+        if said_s is None or self._clock.now > said_s + call.timeout_s:
             return "it came too late"
         if call.leader is not None and call.leader != obeys:
             known = f"{obeys.address} is, in epoch {obeys.epoch}" if obeys else "nobody is"
@@ -268,7 +261,7 @@ class PeerCalls:
         if pending is None:
             return
         if answer.fault:
-            self._publisher.note(
+            self._outbox.note(
                 "an order failed", ("id", answer.call_id), ("why", answer.text), level="warn"
             )
         pending.outcome(answer)
@@ -276,7 +269,3 @@ class PeerCalls:
 
 def _last_beat(address: Address) -> int:
     return address.beat.number if address.beat is not None else 0
-
-
-def _nothing(_call: Call) -> CallResult | None:
-    return None

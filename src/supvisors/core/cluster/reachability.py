@@ -44,22 +44,22 @@ class Reachability:
 
     def hears(self, peer: Address, now: float) -> bool:
         """Tell whether a peer's beats arrive here."""
-        return peer.state not in SHUT_OUT and now < peer.heard_s + self._inactivity_s
+        return peer.state not in SHUT_OUT and now < peer.liveness.heard_s + self._inactivity_s
 
     def is_late(self, peer: Address, now: float) -> bool:
         """Tell whether the last beats of a peer did not come."""
-        return now >= peer.heard_s + self._late_s
+        return now >= peer.liveness.heard_s + self._late_s
 
     def vouches_for(self, peer: Address, now: float) -> bool:
         """Tell whether others shall not judge a peer: we hear it, or its agent will be back."""
-        return self.hears(peer, now) or (peer.state not in SHUT_OUT and now < peer.grace_s)
+        return self.hears(peer, now) or (peer.state not in SHUT_OUT and now < peer.liveness.grace_s)
 
     def is_usable(self, peer: Address, now: float) -> bool:
         """Tell whether a peer is RUNNING and each of us hears the other."""
         return (
             peer.state is AddressState.RUNNING
-            and now < peer.heard_s + self._inactivity_s
-            and now < peer.hears_us_s + self._inactivity_s
+            and now < peer.liveness.heard_s + self._inactivity_s
+            and now < peer.liveness.hears_us_s + self._inactivity_s
         )
 
     def usable(self, now: float) -> list[Address]:
@@ -75,7 +75,7 @@ class Reachability:
             peer
             for peer in self._peers
             if peer.state is AddressState.RUNNING
-            and now < peer.renewed_s + self._late_s
+            and now < peer.liveness.renewed_s + self._late_s
             and not self.is_usable(peer, now)
         ]
         return 1 + len(self.usable(now)) + len(renewed)
@@ -98,7 +98,7 @@ class Reachability:
         if self.is_shared(peer, now):
             return float("inf")
         is_outvoted = len(self.usable(now)) > 1
-        since_s = max(peer.heard_s, peer.shared_s, peer.unknown_s)
+        since_s = max(peer.liveness.heard_s, peer.liveness.shared_s, peer.liveness.unknown_s)
         return since_s + (ONE_AGAINST_TWO_S if is_outvoted else ONE_AGAINST_ONE_S)
 
     def _believed(self, peer: Address, now: float) -> list[Address]:

@@ -13,7 +13,8 @@ from collections.abc import Iterable, Mapping
 from enum import Enum
 from typing import Final, Literal
 
-from supvisors.core.publication import StatusPublisher
+from supvisors.core.outbox import Outbox
+from supvisors.core.outputs import Publish
 from supvisors.model import SupvisorsState, SupvisorsStatus
 
 
@@ -117,8 +118,8 @@ class SystemState:
         state: INITIALIZATION at first.
     """
 
-    def __init__(self, publisher: StatusPublisher) -> None:
-        self._publisher = publisher
+    def __init__(self, outbox: Outbox) -> None:
+        self._outbox = outbox
         self.state = SupvisorsState.INITIALIZATION
 
     @property
@@ -132,13 +133,13 @@ class SystemState:
         self.state = TRANSITIONS.get((before, trigger), before)
         if self.state is before:
             return False
-        self._publisher.note(
+        self._outbox.note(
             "Supvisors state changed",
             ("from", before.name),
             ("to", self.state.name),
             ("because", trigger.value),
         )
-        self._publisher.publish(self.status)
+        self._outbox.emit(Publish(self.status))
         return True
 
     def follow(self, goal: SupvisorsState) -> None:

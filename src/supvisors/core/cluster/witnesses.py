@@ -18,8 +18,8 @@ from dataclasses import dataclass
 from typing import Final
 
 from supvisors.core.inputs import WitnessReport
+from supvisors.core.outbox import Outbox
 from supvisors.core.outputs import AttendedWitness, AttendWitnesses
-from supvisors.core.publication import StatusPublisher
 from supvisors.core.state.address import NEVER, Address
 from supvisors.model import AddressState
 
@@ -54,10 +54,10 @@ class Witnesses:
         inactivity_s: how long a witness may be silent before it is taken for dead.
     """
 
-    def __init__(self, tick_s: float, inactivity_s: float, publisher: StatusPublisher) -> None:
+    def __init__(self, tick_s: float, inactivity_s: float, outbox: Outbox) -> None:
         self._tick_s = tick_s
         self._inactivity_s = inactivity_s
-        self._publisher = publisher
+        self._outbox = outbox
         self._known: dict[str, _Witness] = {}
         self._held: tuple[AttendedWitness, ...] = ()
 
@@ -81,7 +81,7 @@ class Witnesses:
         for name, witness in self._known.items():
             if name not in asked:
                 witness.asked_s = None
-        self._publisher.emit(AttendWitnesses(self._held))
+        self._outbox.emit(AttendWitnesses(self._held))
 
     def hear(self, told: WitnessReport, now: float) -> None:
         """Take note of what a witness said."""
@@ -95,7 +95,7 @@ class Witnesses:
             case "silent":
                 return
         if was_gone != (told.answer == "gone") or (told.answer == "lives" and before != told):
-            self._publisher.note(
+            self._outbox.note(
                 "a supervisord was asked whether it lives",
                 ("address", told.address),
                 ("answer", told.answer),
@@ -108,13 +108,15 @@ class Witnesses:
         witness = self._known.get(peer.name)
         if witness is None or peer.has_left or witness.gone_s > NEVER:
             return None
-        is_fresh = peer.heard_s < witness.lives_s and now < witness.lives_s + self._inactivity_s
+        is_fresh = (
+            peer.liveness.heard_s < witness.lives_s and now < witness.lives_s + self._inactivity_s
+        )
         return witness.last if is_fresh else None
 
     def is_dead(self, peer: Address) -> bool:
         """Tell whether a supervisord is known to be gone since its last sign of life."""
         witness = self._known.get(peer.name)
-        return witness is not None and witness.gone_s > peer.heard_s
+        return witness is not None and witness.gone_s > peer.liveness.heard_s
 
     def may_answer(self, peer: Address, now: float) -> bool:
         """Tell whether a supervisord lives, for all that is known: it answered, or still may."""
@@ -128,4 +130,4 @@ class Witnesses:
         return now < witness.asked_s + ASK_TICKS * self._tick_s
 
     def _is_late(self, peer: Address, now: float) -> bool:
-        return now >= peer.heard_s + ASK_TICKS * self._tick_s
+        return now >= peer.liveness.heard_s + ASK_TICKS * self._tick_s

@@ -114,19 +114,15 @@ class _Source:
 
 
 class EventSequencer:
-    """The events of all addresses, on their way to clients.
-
-    Attributes:
-        now: time of the turn, in s.
-    """
+    """The events of all addresses, on their way to clients."""
 
     def __init__(self, shared: Shared) -> None:
-        self._addresses = {address.name: address for address in shared.addresses}
-        self._local = shared.local
-        self._publisher = shared.publisher
+        self._clock = shared.clock
+        self._addresses = shared.addresses
+        self._local = shared.addresses.local
+        self._outbox = shared.outbox
         self._sources: dict[str, _Source] = {}
         self._count = 0
-        self.now = 0.0
 
     @property
     def due_s(self) -> float | None:
@@ -137,7 +133,7 @@ class EventSequencer:
     def load(self, lives: Lives) -> None:
         """Take up what an agent before this one has told."""
         for name, told in lives.items():
-            if name in self._addresses and told:
+            if name in self._addresses.names and told:
                 known = [_Life(boot, number, number) for boot, number in reversed(told)]
                 self._sources[name] = _Source(known)
 
@@ -149,7 +145,7 @@ class EventSequencer:
         if source is None or not self._counts(address):
             # what was before we met it is nobody's loss
             self._sources[address.name] = _Source([_Life(boot, number, number)])
-            self._publisher.emit(EventsBegin(address.name, boot, number))
+            self._outbox.emit(EventsBegin(address.name, boot, number))
             return
         life = source.life(boot)
         if life is not None:
@@ -174,9 +170,9 @@ class EventSequencer:
         is_next = number == life.told + 1 or (number > life.told and not self._counts(address))
         if is_next and not source.is_behind:
             life.told = life.known = number
-            self._publisher.emit(event)
+            self._outbox.emit(event)
         elif address is self._local and number <= life.told:
-            self._publisher.emit(event)  # an agent that was killed may not have told clients
+            self._outbox.emit(event)  # an agent that was killed may not have told clients
         elif number > life.told:
             life.known = max(life.known, number)
             if len(source.held) < HELD_MAX and life is source.lives[-1]:
@@ -215,7 +211,7 @@ class EventSequencer:
         """Ask again where no answer came, and for the end of who is gone."""
         for name, source in self._sources.items():
             address = self._addresses[name]
-            if source.asked is not None and self.now >= source.asked.due_s:
+            if source.asked is not None and self._clock.now >= source.asked.due_s:
                 source.had[source.asked.peer] += 1
                 source.asked = None
                 self._pursue(address, source)
@@ -236,7 +232,7 @@ class EventSequencer:
 
         Those of an agent of the version before are not: nothing can be looked for there.
         """
-        return address is self._local or address.keeps_past
+        return address is self._local or address.stream.keeps_past
 
     # --- what is missing -------------------------------------------------------------------
 
@@ -251,10 +247,10 @@ class EventSequencer:
             peer = self._next_peer(address, source)
             if peer is not None:
                 self._count += 1
-                due_s = self.now + TIMEOUT_S
+                due_s = self._clock.now + TIMEOUT_S
                 source.asked = _Question(self._count, peer.name, life.boot, due_s)
                 wanted = PastWanted(self._count, address.name, life.boot, life.told)
-                self._publisher.emit(FetchPast(peer.name, wanted))
+                self._outbox.emit(FetchPast(peer.name, wanted))
                 return
             if self._may_come(address, source, life):
                 return
@@ -267,13 +263,15 @@ class EventSequencer:
         first = {source.helper: 0, address.name: 1}
         able = [
             peer
-            for peer in self._addresses.values()
-            if peer.state is AddressState.RUNNING and peer.keeps_past and peer.relay is None
+            for peer in self._addresses
+            if peer.state is AddressState.RUNNING
+            and peer.stream.keeps_past
+            and peer.liveness.relay is None
             if peer is not self._local and source.had[peer.name] < TRIES_MAX
         ]
         return min(
             able,
-            key=lambda peer: (source.had[peer.name], first.get(peer.name, 2), peer.index),
+            key=lambda peer: (source.had[peer.name], first.get(peer.name, 2), peer),
             default=None,
         )
 
@@ -281,13 +279,13 @@ class EventSequencer:
         """Tell whether somebody is still to come who may have what all others lack."""
         if address is self._local:
             return False
-        if any(peer.state in _EXPECTED for peer in self._addresses.values()):
+        if any(peer.state in _EXPECTED for peer in self._addresses):
             return True
         if address.state is not AddressState.SILENT:
             source.gone_until_s = None
         elif source.gone_until_s is None:
-            source.gone_until_s = self.now + RETURN_S
-        is_awaited = source.gone_until_s is not None and self.now < source.gone_until_s
+            source.gone_until_s = self._clock.now + RETURN_S
+        is_awaited = source.gone_until_s is not None and self._clock.now < source.gone_until_s
         return is_awaited and life.told < life.known
 
     def _pass_over(self, address: Address, source: _Source, life: _Life) -> None:
@@ -298,14 +296,14 @@ class EventSequencer:
             if life is source.lives[-1]:
                 found += source.held.keys()
             last = min(found, default=life.known + 1) - 1
-            self._publisher.note(
+            self._outbox.note(
                 "process events are missing: nobody has them",
                 ("address", address.name),
                 ("first", life.told + 1),
                 ("last", last),
                 level="warn",
             )
-            self._publisher.emit(EventGap(address.name, life.boot, life.told + 1, last))
+            self._outbox.emit(EventGap(address.name, life.boot, life.told + 1, last))
             life.told = last
         source.begin_round()
 
@@ -340,10 +338,10 @@ class EventSequencer:
                 life.told = event.number
                 facts = ProcessFacts(event.exit, event.restarts, event.reason)
                 origin = (address.name, life.boot, event.number)
-                self._publisher.emit(Publish(event.body, origin, facts))
+                self._outbox.emit(Publish(event.body, origin, facts))
         life.known = max(life.known, life.told)
         if life.told >= first:
-            self._publisher.note(
+            self._outbox.note(
                 "process events that were missed are told now",
                 ("address", address.name),
                 ("first", first),
@@ -356,5 +354,5 @@ class EventSequencer:
             return
         while (event := source.held.pop(life.told + 1, None)) is not None:
             life.told += 1
-            self._publisher.emit(event)
+            self._outbox.emit(event)
         source.held = {n: event for n, event in source.held.items() if n > life.told}

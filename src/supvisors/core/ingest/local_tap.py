@@ -38,27 +38,30 @@ class LocalTap:
     Attributes:
         leaving: whether supervisord stops all its programs, and to what end.
         is_orphaned: supervisord died alone, and what it left running is looked after.
+        troubles: of this host, as the last tick said them.
         recent: its last changes of processes.
     """
 
     def __init__(
-        self, shared: Shared, is_alone: bool, membership: Membership, changes: ProcessChangeHandler
+        self, shared: Shared, membership: Membership, changes: ProcessChangeHandler
     ) -> None:
-        self._local = shared.local
-        self._is_alone = is_alone
+        self._local = shared.addresses.local
+        self._is_alone = not shared.addresses.peers
         self._membership = membership
         self._changes = changes
-        self._publisher = shared.publisher
+        self._publisher, self._outbox = shared.publisher, shared.outbox
         self.leaving: Literal["shutdown", "reload"] | None = None
         self.is_orphaned = False
+        self.troubles: tuple[str, ...] = ()
         self.recent: deque[ProcessChanged] = deque(maxlen=RECENT_MAX)
 
     def beat(self, ticked: HeartbeatReceived) -> None:
         """The local address beats, by our own timer."""
         self._local.date(ticked)
+        self.troubles = ticked.troubles
         if not self.is_orphaned:
             self._membership.step(self._local, AddressTrigger.BEAT)
-            if self._local.boot is not None:
+            if self._local.stream.boot is not None:
                 self._membership.step(self._local, AddressTrigger.CHECKED)
 
     def hear(self, said: ProcessListLoaded | TapRecord | SupervisordDied) -> None:
@@ -95,8 +98,8 @@ class LocalTap:
 
     def _load(self, loaded: ProcessListLoaded) -> None:
         local = self._local
-        is_same_life = local.boot == loaded.boot
-        if local.boot is not None:  # peers follow it already
+        is_same_life = local.stream.boot == loaded.boot
+        if local.stream.boot is not None:  # peers follow it already
             self._record(GroupsReset(local.name, loaded.boot, loaded.seq, loaded.processes))
         local.load(loaded)
         self._changes.sequencer.listed(local, loaded.boot, loaded.number)
@@ -108,4 +111,4 @@ class LocalTap:
         if not self._is_alone:
             if isinstance(record, ProcessChanged):
                 self.recent.append(record)
-            self._publisher.emit(AppendRecord(record))
+            self._outbox.emit(AppendRecord(record))

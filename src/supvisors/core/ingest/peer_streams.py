@@ -9,13 +9,10 @@ Tests: tests/core/ingest/test_peer_streams.py, tests/sim/.
 
 from __future__ import annotations
 
-from dataclasses import replace
 from typing import assert_never
 
-from supvisors.core.cluster.directors import Directors
-from supvisors.core.cluster.host_loss import HostLosses
+from supvisors.core.cluster.coordinator import Coordinator
 from supvisors.core.cluster.intents import Intents
-from supvisors.core.cluster.membership import Membership
 from supvisors.core.ingest.process_changes import ProcessChangeHandler
 from supvisors.core.inputs import (
     GroupAdded,
@@ -32,8 +29,8 @@ from supvisors.core.inputs import (
 from supvisors.core.messages import HostLost, HostRecovered, Intent, PlanStatus, StateOverride
 from supvisors.core.orchestration.plan_log import PlanLog
 from supvisors.core.outputs import FetchStream
-from supvisors.core.publication import StatusPublisher
-from supvisors.core.state.address import SHUT_OUT, Address
+from supvisors.core.shared import Shared
+from supvisors.core.state.address import SHUT_OUT, Address, AddressTrigger
 
 
 class PeerStreams:
@@ -41,28 +38,26 @@ class PeerStreams:
 
     def __init__(
         self,
-        membership: Membership,
+        shared: Shared,
+        coordinator: Coordinator,
         changes: ProcessChangeHandler,
-        losses: HostLosses,
         intents: Intents,
         plan_log: PlanLog,
-        directors: Directors,
-        publisher: StatusPublisher,
     ) -> None:
-        self._membership = membership
+        self._clock = shared.clock
+        self._membership = coordinator.membership
         self._changes = changes
-        self._losses = losses
+        self._losses = coordinator.losses
         self._intents = intents
         self._plans = plan_log
-        self._directors = directors
-        self._publisher = publisher
+        self._directors = coordinator.directors
+        self._publisher, self._outbox = shared.publisher, shared.outbox
 
     def hear(
         self,
         peer: Address,
         fact: StreamRecordReceived | StreamGap | SnapshotReceived | PastReceived,
         leads: bool,
-        now: float,
     ) -> None:
         """Take what a peer tells.
 
@@ -71,11 +66,11 @@ class PeerStreams:
         """
         match fact:
             case StreamRecordReceived():
-                self._got(peer, fact, now)
+                self._got(peer, fact)
             case StreamGap():
                 self._missed(peer, fact)
             case SnapshotReceived():
-                self._fetched(peer, fact, leads, now)
+                self._fetched(peer, fact, leads)
             case PastReceived(past=past):
                 self._changes.sequencer.answered(peer, past)
             case _:
@@ -84,7 +79,7 @@ class PeerStreams:
     def _missed(self, peer: Address, missed: StreamGap) -> None:
         """Ask for the records that did not come."""
         if self._is_heard(peer, missed.boot):
-            peer.has_hole = True
+            peer.stream.has_hole = True
             self.fetch(peer)
 
     def fetch(self, peer: Address) -> None:
@@ -92,64 +87,67 @@ class PeerStreams:
         beat = peer.beat
         if not peer.is_followed or beat is None:
             return
-        if peer.relay is not None:
-            if self._directors.may(peer.relay):
-                self._publisher.emit(
-                    FetchStream(peer.name, peer.agent_boot, whole=False, via=peer.relay)
+        if peer.liveness.relay is not None:
+            if self._directors.may(peer.liveness.relay):
+                self._outbox.emit(
+                    FetchStream(peer.name, peer.incarnation, whole=False, via=peer.liveness.relay)
                 )
-        elif beat.ready and peer.loaded_boot != peer.agent_boot:
-            self._publisher.emit(FetchStream(peer.name, peer.agent_boot, whole=True))
-        elif peer.has_hole:
-            self._publisher.emit(FetchStream(peer.name, peer.agent_boot, whole=False))
+        elif beat.ready and peer.stream.loaded_incarnation != peer.incarnation:
+            self._outbox.emit(FetchStream(peer.name, peer.incarnation, whole=True))
+        elif peer.stream.has_hole:
+            self._outbox.emit(FetchStream(peer.name, peer.incarnation, whole=False))
 
-    def _fetched(self, peer: Address, fetched: SnapshotReceived, leads: bool, now: float) -> None:
+    def _fetched(self, peer: Address, fetched: SnapshotReceived, leads: bool) -> None:
         """Take the list of a peer."""
         if peer.state in SHUT_OUT:
-            self._membership.drop(peer.name, "the address is isolated", now)
+            self._membership.drop(peer.name, "the address is isolated", self._clock.now)
             return
         if not peer.is_followed:
             return
-        if fetched.boot != peer.agent_boot:
-            if peer.relay is None:
+        if fetched.boot != peer.incarnation:
+            if peer.liveness.relay is None:
                 return
-            self._restarted_unheard(peer, fetched.boot)
+            peer.introduce(fetched.boot, peer.secret)
         told = fetched.peer_list
         self._catch_up(peer, told.recent)
-        is_same_life = peer.boot == told.tap_boot
-        peer.boot, peer.seq, peer.has_hole = told.tap_boot, told.tap_seq, False
-        peer.keeps_past = told.tap_number is not None
-        peer.number = told.tap_seq if told.tap_number is None else told.tap_number
-        peer.said_lost = {lost.address: lost for lost in told.lost}
+        is_same_life = peer.stream.boot == told.tap_boot
+        peer.stream.boot, peer.stream.seq, peer.stream.has_hole = told.tap_boot, told.tap_seq, False
+        peer.stream.keeps_past = told.tap_number is not None
+        peer.stream.number = told.tap_seq if told.tap_number is None else told.tap_number
+        peer.claims.lost = {lost.address: lost for lost in told.lost}
         self._intents.hear(told.intents)
         self._plans.listed(peer, told.plans, told.decided, told.left_plans)
         self._losses.found(peer, leads)
         self._losses.adopt(self._membership.peers, told.silent)
         self._changes.load(peer, told.processes, is_same_life=is_same_life)
-        self._membership.loaded(peer, fetched.boot)
-        self._changes.sequencer.listed(peer, told.tap_boot, peer.number)
+        peer.stream.loaded_incarnation = fetched.boot
+        self._membership.step(peer, AddressTrigger.CHECKED)
+        self._changes.sequencer.listed(peer, told.tap_boot, peer.stream.number)
         self._publisher.loading(peer)
 
-    def _got(self, peer: Address, got: StreamRecordReceived, now: float) -> None:
+    def _got(self, peer: Address, got: StreamRecordReceived) -> None:
         """Take the next record of a peer's stream."""
         if peer.state in SHUT_OUT:
-            self._membership.drop(peer.name, "the address is isolated", now)
+            self._membership.drop(peer.name, "the address is isolated", self._clock.now)
             return
         if not self._is_heard(peer, got.boot):
             return
-        peer.has_hole = False
+        peer.stream.has_hole = False
         match got.record:
             case HostLost() as lost:
-                peer.said_lost[lost.address] = lost
+                peer.claims.lost[lost.address] = lost
             case HostRecovered() as found:
-                peer.said_lost.pop(found.address, None)
+                peer.claims.lost.pop(found.address, None)
             case Intent() as intent:
                 self._intents.hear((intent,))
             case PlanStatus() | StateOverride() as said:
                 self._plans.hear(peer, said)
-            case record if record.address == peer.name and record.boot == peer.boot:
+            case record if record.address == peer.name and record.boot == peer.stream.boot:
                 self._record(peer, record)
             case _:
-                self._membership.drop(peer.name, "a record that is not of its own supervisord", now)
+                self._membership.drop(
+                    peer.name, "a record that is not of its own supervisord", self._clock.now
+                )
 
     def _catch_up(self, peer: Address, recent: tuple[ProcessChanged, ...]) -> None:
         """Hear the records that came while we did not hear the peer, or its agent was away.
@@ -157,22 +155,17 @@ class PeerStreams:
         They have to follow on what was heard last; else only the list tells of them.
         """
         for record in recent:
-            of_it = record.address == peer.name and record.boot == peer.boot
-            if of_it and record.seq == peer.seq + 1:
+            of_it = record.address == peer.name and record.boot == peer.stream.boot
+            if of_it and record.seq == peer.stream.seq + 1:
                 self._record(peer, record)
 
-    def _restarted_unheard(self, peer: Address, boot: str) -> None:
-        """A relay tells of an agent whose first beats were not heard here."""
-        assert peer.beat is not None, f"{peer.name} is relayed and was never heard"
-        peer.agent_boot, peer.beat = boot, replace(peer.beat, number=0)
-
     def _is_heard(self, peer: Address, boot: str) -> bool:
-        return peer.is_followed and boot == peer.loaded_boot
+        return peer.is_followed and boot == peer.stream.loaded_incarnation
 
     def _record(self, peer: Address, record: TapRecord) -> None:
-        if record.seq <= peer.seq:  # the list included it
+        if record.seq <= peer.stream.seq:  # the list included it
             return
-        peer.seq = record.seq
+        peer.stream.seq = record.seq
         match record:
             case ProcessChanged():
                 self._changes.change(peer, record)

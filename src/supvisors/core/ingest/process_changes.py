@@ -12,6 +12,7 @@ from __future__ import annotations
 from collections.abc import Iterable, Sequence
 from typing import Final, Protocol
 
+from supvisors.core.clock import NS_PER_S
 from supvisors.core.ingest.event_sequencer import EventSequencer
 from supvisors.core.inputs import (
     GroupAdded,
@@ -23,7 +24,7 @@ from supvisors.core.inputs import (
 from supvisors.core.outputs import Fact, ProcessFacts
 from supvisors.core.shared import Shared
 from supvisors.core.state.address import Address
-from supvisors.core.state.process import NS_PER_S, Process
+from supvisors.core.state.process import Process
 from supvisors.model import PID_STATES, ExitFacts, ProcessEvent, ProcessInfo, ProcessState, namespec
 
 #: Looked up for every change of a process: `Enum.name` takes five times as long.
@@ -50,32 +51,33 @@ class ProcessChangeHandler:
 
     Attributes:
         sequencer: tells their events.
-        watch: who has to know of them, None for nobody.
     """
 
-    def __init__(self, shared: Shared, sequencer: EventSequencer) -> None:
+    def __init__(
+        self, shared: Shared, sequencer: EventSequencer, observer: ProcessObserver
+    ) -> None:
         self._processes = shared.processes
         self.sequencer = sequencer
-        self._publisher = shared.publisher
-        self.watch: ProcessObserver | None = None
+        self._publisher, self._outbox = shared.publisher, shared.outbox
+        self._observer = observer
 
     def load(
         self, address: Address, infos: Iterable[ProcessInfo], *, is_same_life: bool = False
     ) -> None:
-        """Take a whole list, true at record `address.seq` of supervisord `address.boot`.
+        """Take a whole list, true at the position `address.stream`.
 
         Args:
             is_same_life: of that supervisord as of the list before: it may have reloaded.
         """
         listed = tuple(infos)
-        if is_same_life and self.watch is not None:
-            self.watch.replaced(address, None)
-        touched = self._processes.replace(address.index, listed)
-        self._publisher.note(
+        if is_same_life:
+            self._observer.replaced(address, None)
+        touched = self._processes.replace(address, listed)
+        self._outbox.note(
             "process list loaded",
             ("address", address.name),
-            ("boot", address.boot),
-            ("seq", address.seq),
+            ("boot", address.stream.boot),
+            ("seq", address.stream.seq),
             ("processes", len(listed)),
             ("changed", len(touched)),
         )
@@ -95,36 +97,34 @@ class ProcessChangeHandler:
                 reason, infos, group = "supervisord has reloaded", record.processes, None
         if group is not None:
             facts.append(("group", group))
-        if self.watch is not None:
-            self.watch.replaced(address, group)
-        touched = self._processes.replace(address.index, infos, group)
-        self._publisher.note(reason, *facts, ("seq", record.seq), ("changed", len(touched)))
+        self._observer.replaced(address, group)
+        touched = self._processes.replace(address, infos, group)
+        self._outbox.note(reason, *facts, ("seq", record.seq), ("changed", len(touched)))
         self._listed(address, touched)
         self._publisher.loading(address)
 
     def _listed(self, address: Address, touched: Sequence[Process]) -> None:
         self._publisher.processes(touched)
-        if self.watch is not None:
-            for process in touched:
-                self.watch.listed(address, process)
+        for process in touched:
+            self._observer.listed(address, process)
 
     def leaving(self, address: Address, record: SupervisordLeaving) -> None:
         """Say that a supervisord begins to stop all its programs."""
-        self._publisher.note(
+        self._outbox.note(
             "supervisord is leaving", ("address", address.name), ("mode", record.mode)
         )
 
     def change(self, address: Address, change: ProcessChanged) -> None:
         """Take one change of one process."""
-        process, before = self._processes.change(address.index, change)
+        process, before = self._processes.change(address, change)
         self._note_change(address, change, before)
-        info = process.infos[address.index]
+        info = process.infos[address]
         state = info.state
-        address.number = change.number or change.seq  # 0: see `ProcessChanged.number`
+        address.stream.number = change.number or change.seq  # 0: see `ProcessChanged.number`
         self.sequencer.tell(
             address,
             change.boot,
-            address.number,
+            address.stream.number,
             ProcessEvent(
                 info.group,
                 info.name,
@@ -138,8 +138,7 @@ class ProcessChangeHandler:
         )
         self._publisher.process(process)
         self._publisher.loading(address)
-        if self.watch is not None:
-            self.watch.changed(address, process, before, info)
+        self._observer.changed(address, process, before, info)
 
     def _note_change(
         self, address: Address, change: ProcessChanged, before: ProcessInfo | None
@@ -147,8 +146,8 @@ class ProcessChangeHandler:
         name = namespec(change.group, change.name)
         if before is None:
             reason = "a process changed that the list of its address lacks: added"
-            self._publisher.note(reason, ("address", address.name), ("process", name), level="warn")
-        self._publisher.note(
+            self._outbox.note(reason, ("address", address.name), ("process", name), level="warn")
+        self._outbox.note(
             "process changed state",
             ("address", address.name),
             ("process", name),

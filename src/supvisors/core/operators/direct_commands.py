@@ -24,6 +24,7 @@ from supvisors.core.operators.forwarding import LIMIT_S, RequestForwarder
 from supvisors.core.orchestration.plan_log import PlanLog
 from supvisors.core.outputs import CompleteRequest
 from supvisors.core.shared import Shared
+from supvisors.core.state.address import Address
 from supvisors.core.state.process import Process
 from supvisors.model import PRESENT_STATES, AddressState, ProcessInfo, ProcessState
 
@@ -40,7 +41,7 @@ class _Part:
     """
 
     process: Process
-    index: int
+    address: Address
     since_ns: int
     answer: CallResult | None = None
     end: str | None = None
@@ -78,66 +79,63 @@ class DirectCommands:
         plans: PlanLog,
         forwarder: RequestForwarder,
     ) -> None:
+        self._clock = shared.clock
         self._intents = intents
         self._plans = plans
         self._forwarder = forwarder
-        self._addresses = shared.by_index
-        self._local = shared.local
+        self._addresses = shared.addresses
+        self._local = shared.addresses.local
         self._processes = shared.processes
         self._calls = calls
-        self._publisher = shared.publisher
+        self._outbox = shared.outbox
         self._pending: list[_Pending] = []
 
     @property
     def due_s(self) -> float | None:
         return min((pending.deadline_s for pending in self._pending), default=None)
 
-    def take(self, order: DirectCommand, now: float, wall_ns: int) -> None:
-        """Order it where it belongs, and keep what is wanted by it.
-
-        Args:
-            wall_ns: now, in POSIX ns.
-        """
+    def take(self, order: DirectCommand) -> None:
+        """Order it where it belongs, and keep what is wanted by it."""
         refused = self._intents.why_no_start(order.namespecs)
         if refused and order.verb == "start":
-            self._publisher.emit(CompleteRequest(order.request, "FAILED", refused))
+            self._outbox.emit(CompleteRequest(order.request, "FAILED", refused))
             return
         parts = tuple(part for name in order.namespecs for part in self._parts(order, name))
         starting = [name for name in order.namespecs if self._plans.covers(name)]
         if not parts and not starting and not any(map(self._may_start, order.namespecs)):
             text = f"{', '.join(order.namespecs)} runs nowhere: there is nothing to stop"
-            self._publisher.emit(CompleteRequest(order.request, "NOT_RUNNING", text))
+            self._outbox.emit(CompleteRequest(order.request, "NOT_RUNNING", text))
             return
         names = ", ".join(order.namespecs)
         cause = f"operator {self._local.name}#{order.request}: {order.verb} {names}"
-        pending = _Pending(order, parts, now + LIMIT_S, cause)
+        pending = _Pending(order, parts, self._clock.now + LIMIT_S, cause)
         self._pending.append(pending)
-        written = self._want(order, cause, wall_ns)
-        self._forwarder.spread(written, now, partial(setattr, pending, "kept"))
+        written = self._want(order, cause)
+        self._forwarder.spread(written, partial(setattr, pending, "kept"))
         for part in parts:
             if not part.waits:
-                self._ask(pending, part, now)
+                self._ask(pending, part)
 
-    def _ask(self, pending: _Pending, part: _Part, now: float) -> None:
-        order, where, name = pending.order, self._addresses[part.index], part.process.namespec
+    def _ask(self, pending: _Pending, part: _Part) -> None:
+        order, where, name = pending.order, part.address, part.process.namespec
         taker = partial(setattr, part, "answer")
-        self._calls.ask(where, order.verb, name, order.argument, now, taker, cause=pending.cause)
+        self._calls.ask(where, order.verb, name, order.argument, taker, cause=pending.cause)
 
-    def _stop_when_back(self, pending: _Pending, part: _Part, now: float) -> None:
+    def _stop_when_back(self, pending: _Pending, part: _Part) -> None:
         """Stop what its supervisord has started again: it refuses to stop what is not running."""
-        info = part.process.infos.get(part.index)
+        info = part.process.infos.get(part.address)
         if info is None or (info.state not in PRESENT_STATES and not info.again):
             part.waits, part.answer = False, CallResult("")
-        elif not info.again or not self._is_here(part.index):  # who is gone is told as ever
+        elif not info.again or not self._is_here(part.address):  # who is gone is told as ever
             part.waits = False
-            self._ask(pending, part, now)
+            self._ask(pending, part)
 
     def _may_start(self, name: str) -> bool:
         """Tell whether a rule may start what is down, so that a stop has something to say."""
         process = self._processes.find(name)
         return process is not None and process.managed and not self._intents.is_held(name)
 
-    def _want(self, order: DirectCommand, cause: str, wall_ns: int) -> tuple[Intent, ...]:
+    def _want(self, order: DirectCommand, cause: str) -> tuple[Intent, ...]:
         """Write what an operator wants by an order (semantics, section 4).
 
         What no rule names is neither started nor held back by us, so that it has no register but
@@ -147,14 +145,14 @@ class DirectCommands:
         known = [process for process in found if process is not None]
         managed = [process for process in known if process.managed]
         if order.verb == "start":
-            here = (self._local, self._addresses, self._intents, cause, wall_ns)
+            here = (self._local, self._intents, cause, self._clock.wall_ns)
             written = tuple(each for process in managed for each in lift_at(process, *here))
-            known = [process for process in known if self._local.index not in process.alive]
+            known = [process for process in known if self._local not in process.alive]
         else:
             names = [name for process in managed for name in stopped(process, self._addresses)]
-            written = self._intents.want("process", names, "stopped", cause, wall_ns)
+            written = self._intents.want("process", names, "stopped", cause, self._clock.wall_ns)
         run = [process.namespec for process in known]
-        return written + self._intents.run_with(run, order.argument, cause, wall_ns)
+        return written + self._intents.run_with(run, order.argument, cause, self._clock.wall_ns)
 
     def _parts(self, order: DirectCommand, name: str) -> Iterator[_Part]:
         process = self._processes.find(name)
@@ -162,32 +160,32 @@ class DirectCommands:
             return
         starts = order.verb == "start"
         near = reach(process, self._addresses)
-        stopping = [index for index in process.present if near is None or index in near]
-        for index in [self._local.index] if starts else stopping:
-            yield _Part(process, index, _date(process.infos.get(index)))
-        for index, info in process.infos.items():
-            if not starts and info.again and self._is_here(index):
-                yield _Part(process, index, info.event_ns, waits=True)
+        stopping = [address for address in process.present if near is None or address in near]
+        for address in [self._local] if starts else stopping:
+            yield _Part(process, address, _date(process.infos.get(address)))
+        for address, info in process.infos.items():
+            if not starts and info.again and self._is_here(address):
+                yield _Part(process, address, info.event_ns, waits=True)
 
-    def _is_here(self, index: int) -> bool:
-        return self._addresses[index].state is AddressState.RUNNING
+    def _is_here(self, address: Address) -> bool:
+        return address.state is AddressState.RUNNING
 
-    def settle(self, now: float) -> None:
+    def settle(self) -> None:
         """Respond to those that have come to their end, or have waited too long."""
         for pending in list(self._pending):
             for part in pending.parts:
                 if part.waits:
-                    self._stop_when_back(pending, part, now)
+                    self._stop_when_back(pending, part)
                 if part.end is None and part.answer is not None:
                     part.end = _end_of(pending.order, part)
             response = _response_to(pending)
-            if response is None and now >= pending.deadline_s:
+            if response is None and self._clock.now >= pending.deadline_s:
                 names = ", ".join(pending.order.namespecs)
                 text = f"{names}: no end within {LIMIT_S:.0f} s; look at the log of the process"
                 response = CompleteRequest(pending.order.request, "FAILED", text)
             if response is not None:
                 self._pending.remove(pending)
-                self._publisher.emit(response)
+                self._outbox.emit(response)
 
 
 def _response_to(pending: _Pending) -> CompleteRequest | None:
@@ -227,7 +225,7 @@ def _respond(order: DirectCommand, kept: CallResult, failed: str) -> CompleteReq
 def _is_done_anyway(order: DirectCommand, part: _Part) -> bool:
     """Tell whether somebody else's stop came first."""
     assert part.answer is not None, "the caller has looked"
-    info = part.process.infos.get(part.index)
+    info = part.process.infos.get(part.address)
     if order.verb != "stop" or part.answer.fault != "NOT_RUNNING" or info is None:
         return False
     ends = info.state is ProcessState.STOPPING or info.state not in PRESENT_STATES
@@ -236,7 +234,7 @@ def _is_done_anyway(order: DirectCommand, part: _Part) -> bool:
 
 def _end_of(order: DirectCommand, part: _Part) -> str | None:
     """Return how a part ended, '' for well, None while it has not."""
-    info = part.process.infos.get(part.index)
+    info = part.process.infos.get(part.address)
     if info is None:  # removed meanwhile: it runs no more
         return ""
     if order.verb == "stop":

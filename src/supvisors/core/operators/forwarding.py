@@ -18,7 +18,7 @@ from functools import partial
 from typing import Final
 
 from supvisors.core.cluster.intents import Intents
-from supvisors.core.cluster.peer_rpc import LATER, PeerCalls
+from supvisors.core.cluster.peer_rpc import PeerCalls
 from supvisors.core.inputs import MasterRequest, RemoteQuery, SetIntent
 from supvisors.core.messages import Call, CallResult, Intent, Request
 from supvisors.core.operators.rules_reload import RulesReload
@@ -64,7 +64,7 @@ class RequestForwarder:
     """What operators want of others than this supervisord.
 
     Args:
-        serve: takes a request as the master, or tells why not.
+        execute: takes a request as the master, or tells why not.
         master: whom this agent obeys.
         reload: whom the rules concern.
     """
@@ -75,17 +75,18 @@ class RequestForwarder:
         intents: Intents,
         plans: PlanLog,
         calls: PeerCalls,
-        serve: Callable[[Request, str], CallResult],
+        execute: Callable[[Request, str], CallResult],
         master: Callable[[], Address | None],
         reload: RulesReload,
     ) -> None:
-        self._addresses = shared.by_index
-        self._local = shared.local
+        self._clock = shared.clock
+        self._addresses = shared.addresses
+        self._local = shared.addresses.local
         self._intents = intents
         self._plans = plans
         self._calls = calls
-        self._publisher = shared.publisher
-        self._serve = serve
+        self._outbox = shared.outbox
+        self._execute = execute
         self._master = master
         self._reload = reload
         self._waiting: dict[str, _Waiting] = {}
@@ -97,124 +98,129 @@ class RequestForwarder:
 
     # --- for the master --------------------------------------------------------------------
 
-    def plead(self, plea: MasterRequest, now: float) -> None:
+    def forward(self, asked: MasterRequest) -> None:
         """Pass a request on to the master."""
         master = self._master()
         if master is None:
             text = "no master: see 'supvisors status' for the reason, and try again"
-            self._respond(plea.request, CallResult("", "FAILED", text))
+            self._respond(asked.request, CallResult("", "FAILED", text))
             return
-        wanted = replace(plea.wanted, by=f"{self._local.name}#{plea.request}")
+        wanted = replace(asked.wanted, by=f"{self._local.name}#{asked.request}")
         if wanted.verb == "reload_rules":
-            self._reload.order(wanted, master, partial(self._respond, plea.request))
+            self._reload.order(wanted, master, partial(self._respond, asked.request))
             return
+        taken = partial(self._answered, asked, master.name, self._clock.now + LIMIT_S)
         if master is self._local:
-            plan_id = self._calls.new_id()
-            self._answered(plea, master.name, now, self._serve(wanted, plan_id))
-            return
-        taken = partial(self._answered, plea, master.name, now)
-        self._calls.ask(master, "request", "", "", now, taken, request=wanted)
+            taken(self._execute(wanted, self._calls.new_id()))
+        else:
+            self._calls.ask(master, "request", "", "", taken, request=wanted)
 
-    def _answered(self, plea: MasterRequest, master: str, now: float, answer: CallResult) -> None:
-        ends = plea.wanted.verb in ("restart", "shutdown")
-        if answer.fault or not plea.wait or ends:
-            self._respond(plea.request, answer)
+    def _answered(
+        self, asked: MasterRequest, master: str, deadline_s: float, answer: CallResult
+    ) -> None:
+        ends = asked.wanted.verb in ("restart", "shutdown")
+        if answer.fault or not asked.wait or ends:
+            self._respond(asked.request, answer)
             return
-        self._waiting[answer.call_id] = _Waiting(plea.request, master, now + LIMIT_S)
+        self._waiting[answer.call_id] = _Waiting(asked.request, master, deadline_s)
 
-    def settle(self, now: float) -> None:
+    def settle(self) -> None:
         """Respond to those whose plan is over or is left undone, and to who waited too long."""
         for plan_id, waiting in list(self._waiting.items()):
-            answer = self._outcome(plan_id, waiting, now)
+            answer = self._outcome(plan_id, waiting)
             if answer is not None:
                 del self._waiting[plan_id]
                 self._respond(waiting.request, answer)
 
-    def _outcome(self, plan_id: str, waiting: _Waiting, now: float) -> CallResult | None:
+    def _outcome(self, plan_id: str, waiting: _Waiting) -> CallResult | None:
         over = self._plans.ended.get(plan_id)
         if over is not None:
             return CallResult(plan_id, over.fault, over.text)
         if self._master() is not None and self._plans.is_under_way(plan_id):
             waiting.unled_s = None
         elif waiting.unled_s is None:
-            waiting.unled_s = now + UNLED_S
-        elif now >= waiting.unled_s:
+            waiting.unled_s = self._clock.now + UNLED_S
+        elif self._clock.now >= waiting.unled_s:
             text = (
                 f"{waiting.master}, who carried it out, leads no more, and nobody goes on with it: "
                 "look at 'supvisors status' and order again what is missing"
             )
             return CallResult(plan_id, "FAILED", text)
-        if now >= waiting.deadline_s:
+        if self._clock.now >= waiting.deadline_s:
             text = f"no end within {LIMIT_S:.0f} s, it goes on: see 'supvisors plans'"
             return CallResult(plan_id, "FAILED", text)
         return None
 
     # --- registers -------------------------------------------------------------------------
 
-    def wish(self, wish: SetIntent, now: float, wall_ns: int) -> None:
-        """Write registers; answer when the master has them too.
+    def set_intent(self, asked: SetIntent) -> None:
+        """Write registers; answer when the master has them too."""
+        word = _WORDS.get((asked.kind, asked.wanted), asked.wanted)
+        why = f"operator {self._local.name}#{asked.request}: {word}"
+        written = self._intents.want(
+            asked.kind, asked.names, asked.wanted, why, self._clock.wall_ns
+        )
+        self.spread(written, partial(self._respond, asked.request))
 
-        Args:
-            wall_ns: now, in POSIX ns.
-        """
-        word = _WORDS.get((wish.kind, wish.wanted), wish.wanted)
-        why = f"operator {self._local.name}#{wish.request}: {word}"
-        written = self._intents.want(wish.kind, wish.names, wish.wanted, why, wall_ns)
-        self.spread(written, now, partial(self._respond, wish.request))
-
-    def spread(
-        self, written: tuple[Intent, ...], now: float, outcome: Callable[[CallResult], None]
-    ) -> None:
+    def spread(self, written: tuple[Intent, ...], outcome: Callable[[CallResult], None]) -> None:
         """Have registers kept by the master before `outcome` is told."""
         master = self._master()
         if master is None or master is self._local or not written:
             outcome(CallResult(""))
             return
-        self._calls.ask(master, "intend", "", "", now, outcome, intents=written)
+        self._calls.ask(master, "intend", "", "", outcome, intents=written)
 
-    # --- inquiries -------------------------------------------------------------------------
+    # --- queries ---------------------------------------------------------------------------
 
-    def inquire(self, inquiry: RemoteQuery, now: float) -> None:
-        """Ask an address."""
-        (address,) = (a for a in self._addresses.values() if a.name == inquiry.address)
+    def query(self, query: RemoteQuery) -> None:
+        """Ask one address."""
+        address = self._addresses[query.address]
         if address is not self._local and address.state is not AddressState.RUNNING:
             text = f"{address.name} is {address.state.name}: nobody can be asked"
-            self._respond(inquiry.request, CallResult("", "FAILED", text))
+            self._respond(query.request, CallResult("", "FAILED", text))
             return
-        taken = partial(self._respond, inquiry.request)
-        self._calls.ask(address, inquiry.verb, inquiry.namespec, inquiry.argument, now, taken)
+        taken = partial(self._respond, query.request)
+        self._calls.ask(address, query.verb, query.namespec, query.argument, taken)
 
     # --- what others ask of us -------------------------------------------------------------
 
-    def asked(self, call: Call) -> CallResult | None:
-        """Answer a call that no supervisord has to do with, None for the others."""
-        if call.verb == "start":
-            return self._start(call)
-        if call.verb == "intend":
-            self._intents.hear(call.intents)
-            return CallResult(call.call_id)
-        if call.verb == "request":
-            assert call.request is not None, "the bus checks it"
-            if self._master() is not self._local:
-                text = f"{self._local.name} is not the master: try again"
-                return CallResult(call.call_id, "FAILED", text, not_yet=True)
-            if call.request.verb == "reload_rules":
-                return self._reload.lead(call.call_id, call.request)
-            return self._serve(call.request, call.call_id)
-        if call.verb == "read_rules":
-            self._reload.hold(call.argument)
-        return None
+    def serve(self, call: Call) -> None:
+        """Do a call of a peer that was accepted, or have the local supervisord do it."""
+        match call.verb:
+            case "start":
+                self._start(call)
+            case "intend":
+                self._intents.hear(call.intents)
+                self._calls.done(CallResult(call.call_id))
+            case "request":
+                self._take_request(call)
+            case "read_rules":
+                self._reload.hold(call.argument)
+                self._run(call, call.argument)
+            case _:
+                self._run(call, call.argument)
 
-    def _start(self, call: Call) -> CallResult | None:
+    def _take_request(self, call: Call) -> None:
+        assert call.request is not None, "the bus checks it"
+        if self._master() is not self._local:
+            text = f"{self._local.name} is not the master: try again"
+            self._calls.done(CallResult(call.call_id, "FAILED", text, not_yet=True))
+        elif call.request.verb == "reload_rules":
+            self._reload.lead(call.call_id, call.request)
+        else:
+            self._calls.done(self._execute(call.request, call.call_id))
+
+    def _start(self, call: Call) -> None:
         """Start a program with the arguments that were given here, where others may add none."""
         name, allowed = call.namespec, self._intents.allowed(call.namespec)
-        if allowed is ExtraArgs.ALL:
-            return None
-        own = self._intents.argument(name)
-        if call.argument not in ("", own):
-            return CallResult(call.call_id, "FAILED", why_not(name, allowed))
-        self._publisher.emit(RunLocal(call.call_id, "start", name, own, call.cause))
-        return LATER
+        argument = call.argument if allowed is ExtraArgs.ALL else self._intents.argument(name)
+        if call.argument in ("", argument):
+            self._run(call, argument)
+        else:
+            self._calls.done(CallResult(call.call_id, "FAILED", why_not(name, allowed)))
+
+    def _run(self, call: Call, argument: str) -> None:
+        self._outbox.emit(RunLocal(call.call_id, call.verb, call.namespec, argument, call.cause))
 
     def _respond(self, request: int, answer: CallResult) -> None:
-        self._publisher.emit(CompleteRequest(request, answer.fault, answer.text, answer.result))
+        self._outbox.emit(CompleteRequest(request, answer.fault, answer.text, answer.result))

@@ -16,7 +16,8 @@ from functools import partial
 from typing import Final
 
 from supvisors.core.cluster.leadership import Leadership
-from supvisors.core.cluster.peer_rpc import LATER, Outcome, PeerCalls
+from supvisors.core.cluster.peer_rpc import Outcome, PeerCalls
+from supvisors.core.inputs import RulesRead
 from supvisors.core.messages import CallResult, Request, Vote
 from supvisors.core.outputs import RunLocal
 from supvisors.core.shared import Shared
@@ -61,18 +62,20 @@ class _Round:
 class RulesReload:
     """Reloads of the rules at one agent.
 
-    Attributes:
-        now: monotonic time in s.
-        digest: of the rules that are in force here.
+    Args:
+        digest: of the rules that the agent begins with.
     """
 
-    def __init__(self, shared: Shared, calls: PeerCalls, leadership: Leadership) -> None:
-        self._addresses, self._local = shared.by_index, shared.local
-        self._calls, self._leadership, self._publisher = calls, leadership, shared.publisher
+    def __init__(
+        self, shared: Shared, calls: PeerCalls, leadership: Leadership, digest: str
+    ) -> None:
+        self._clock = shared.clock
+        self._addresses, self._local = shared.addresses, shared.addresses.local
+        self._calls, self._leadership = calls, leadership
+        self._publisher, self._outbox = shared.publisher, shared.outbox
         self._round: _Round | None = None
         self._held = ""
-        self.digest = ""
-        self.now = 0.0
+        self._digest = digest
 
     @property
     def due_s(self) -> float | None:
@@ -90,22 +93,27 @@ class RulesReload:
             outcome(CallResult("", "FAILED", text))
         else:
             taken = partial(_told, outcome, master.name)
-            self._calls.ask(
-                master, "request", "", "", self.now, taken, request=wanted, patience_s=PATIENCE_S
-            )
+            self._calls.ask(master, "request", "", "", taken, request=wanted, patience_s=PATIENCE_S)
 
-    def lead(self, number: str, wanted: Request) -> CallResult:
+    def lead(self, number: str, wanted: Request) -> None:
         """Lead a reload that a peer asks for; the answer comes when it is over."""
         self._begin(number, wanted.by, self._calls.done)
-        return LATER
 
     def hold(self, number: str) -> None:
         """Take note for which reload our hands read the rules file, and hold what is in it."""
         self._held = number
 
+    def put_in_force(self, read: RulesRead) -> None:
+        """Let the rules count that were read, and publish the statuses that change with them."""
+        self._digest = read.digest
+        self._publisher.reread(read.rules)
+        for address in self._addresses:
+            self._publisher.loading(address)
+        self._outbox.note("other rules are in force", ("digest", read.digest or None))
+
     def settle(self) -> None:
         """Take the rules that others have in force; tell an operator what has become of his."""
-        if self._held and any(self._has_decided(peer) for peer in self._addresses.values()):
+        if self._held and any(self._has_decided(peer) for peer in self._addresses):
             self._apply()
         if self._round is not None:
             self._go_on(self._round)
@@ -115,7 +123,7 @@ class RulesReload:
         return is_heard and peer.beat is not None and peer.beat.digests.reload == self._held
 
     def _apply(self) -> None:
-        self._publisher.emit(RunLocal(self._calls.new_id(), "apply_rules", "", self._held))
+        self._outbox.emit(RunLocal(self._calls.new_id(), "apply_rules", "", self._held))
         self._held = ""
 
     # --- the master ------------------------------------------------------------------------
@@ -125,7 +133,7 @@ class RulesReload:
             text = "the rules are being read anew for somebody else: try again"
             outcome(CallResult(number, "FAILED", text))
             return
-        awake = [a for a in self._addresses.values() if self._is_awake(a)]
+        awake = [a for a in self._addresses if self._is_awake(a)]
         older = [each for each in awake if each is not self._local and _is_older(each)]
         if older:
             text = f"nothing is changed: {'; '.join(map(_about_version, older))}"
@@ -134,11 +142,11 @@ class RulesReload:
         leader = self._leadership.obeys
         names = {address.name for address in awake}
         asker = by.partition("#")[0]
-        this = _Round(number, asker, leader, outcome, self.now + READ_S, names)
+        this = _Round(number, asker, leader, outcome, self._clock.now + READ_S, names)
         self._round = this
         for address in awake:
             taken = partial(self._answered, this, address.name)
-            self._calls.ask(address, "read_rules", "", number, self.now, taken, leader)
+            self._calls.ask(address, "read_rules", "", number, taken, leader)
 
     def _is_awake(self, address: Address) -> bool:
         return address is self._local or address.state is AddressState.RUNNING
@@ -155,16 +163,16 @@ class RulesReload:
     def _go_on(self, this: _Round) -> None:
         if this.is_decided:
             behind = self._behind(this)
-            if not behind or self.now >= this.due_s:
+            if not behind or self._clock.now >= this.due_s:
                 self._end(this, *_outcome(self._lines(this, behind), is_whole=not behind))
             return
-        if this.missing and self.now < this.due_s:
+        if this.missing and self._clock.now < this.due_s:
             return
         why_not = self._why_not(this)
         if why_not:
             self._end(this, "FAILED", f"nothing is changed: {why_not}")
             return
-        this.is_decided, this.due_s = True, self.now + APPLY_S
+        this.is_decided, this.due_s = True, self._clock.now + APPLY_S
         self._held = this.number
         self._apply()
 
@@ -175,7 +183,7 @@ class RulesReload:
         for name in this.missing:
             this.faults[name] = f"it did not answer within {READ_S} s"
         this.missing.clear()
-        names = [a.name for a in self._addresses.values() if a.name in this.digests]
+        names = [a.name for a in self._addresses if a.name in this.digests]
         said = [f"{name}: {why.rstrip('.')}" for name, why in sorted(this.faults.items())]
         if said:
             return "; ".join([*said, *(f"{name}: its file is right" for name in names)])
@@ -193,25 +201,25 @@ class RulesReload:
     def _about(self, this: _Round, name: str) -> str:
         """Return which rules an address has read, and whether they are news."""
         digest = this.digests[name]
-        (address,) = (a for a in self._addresses.values() if a.name == name)
+        address = self._addresses[name]
         as_before = " as before" if digest == self._in_force(address) else ""
         return f"{digest or NO_FILE}{as_before}"
 
     def _in_force(self, address: Address) -> str | None:
         if address is self._local:
-            return self.digest
+            return self._digest
         return address.beat.digests.rules if address.beat is not None else None
 
     def _behind(self, this: _Round) -> list[str]:
         """Return who has read the new rules and does not say that it has them in force."""
         (digest,) = set(this.digests.values())
-        asked = [a for a in self._addresses.values() if a.name in this.digests]
+        asked = [a for a in self._addresses if a.name in this.digests]
         return [a.name for a in asked if self._in_force(a) != digest]
 
     def _lines(self, this: _Round, behind: list[str]) -> list[str]:
         """Return a line for each address."""
         lines = []
-        for address in self._addresses.values():
+        for address in self._addresses:
             digest = this.digests.get(address.name)
             if digest is None:
                 said = (

@@ -14,7 +14,7 @@ same failures.
 from __future__ import annotations
 
 from collections import deque
-from collections.abc import Callable, Iterable, Iterator, Mapping
+from collections.abc import Callable, Iterable, Iterator
 from dataclasses import replace
 from typing import Final
 
@@ -26,6 +26,7 @@ from supvisors.core.orchestration.plan_executor import PlanExecutor
 from supvisors.core.orchestration.plan_log import PlanLog
 from supvisors.core.shared import Shared
 from supvisors.core.state.address import Address
+from supvisors.core.state.address_table import AddressTable
 from supvisors.core.state.process import Process
 from supvisors.model import (
     BY_COMMAND,
@@ -61,8 +62,9 @@ class Copies:
         leader: Callable[[], Vote | None],
         new_id: Callable[[], str],
     ) -> None:
-        self._addresses = shared.by_index
-        self._local = shared.local
+        self._clock = shared.clock
+        self._addresses = shared.addresses
+        self._local = shared.addresses.local
         self._processes = shared.processes
         self._intents = intents
         self._plans = plans
@@ -71,40 +73,43 @@ class Copies:
         self._publisher = shared.publisher
         self._leader = leader
         self._new_id = new_id
-        self._tried: set[tuple[str, int]] = set()
+        self._tried: set[tuple[str, Address]] = set()
         self._since_s: dict[str, float] = {}
 
     # --- as anybody ------------------------------------------------------------------------
 
-    def lacking(self, process: Process) -> list[int]:
+    def lacking(self, process: Process) -> list[Address]:
         """Return where the rule wants a copy of a process that runs, and there is none.
 
         Returns:
-            list indexes of addresses that run and are not drained, ascending.
+            the addresses that run and are not drained, ascending.
         """
         rule = process.rule
         if rule.single or not process.managed or rule.start_sequence <= 0 or rule.wait_exit:
             return []
-        absent = [i for i, info in sorted(process.infos.items()) if not _is_well(info)]
+        absent = [a for a, info in sorted(process.infos.items()) if not _is_well(info)]
         if not absent:
             return []
-        named = allowed(rule, process.name, [a.name for a in self._addresses.values()])
-        return [i for i in absent if self._addresses[i].name in named and self._is_ready(i)]
+        named = allowed(rule, process.name, self._addresses.names)
+        return [a for a in absent if a.name in named and self._is_ready(a)]
 
-    def look(self, now: float) -> None:
+    def look(self) -> None:
         """Let applications fail that have lacked a copy for some time."""
         lacking = [
             process
             for process in self._processes
             if process.awake and self.lacking(process) and not self._plans.covers(process.namespec)
         ]
-        self._since_s = {p.namespec: self._since_s.get(p.namespec, now) for p in lacking}
+        self._since_s = {
+            p.namespec: self._since_s.get(p.namespec, self._clock.now) for p in lacking
+        }
         self._publisher.lacking(
-            process for process in lacking if now - self._since_s[process.namespec] >= LACKS_S
+            process
+            for process in lacking
+            if self._clock.now - self._since_s[process.namespec] >= LACKS_S
         )
 
-    def _is_ready(self, index: int) -> bool:
-        address = self._addresses[index]
+    def _is_ready(self, address: Address) -> bool:
         return address.state is AddressState.RUNNING and not self._intents.is_drained(address.name)
 
     # --- as the master ---------------------------------------------------------------------
@@ -113,22 +118,18 @@ class Copies:
         """Another master, or another term of ours, tries anew."""
         self._tried.clear()
 
-    def settle(self, now: float, wall_ns: int) -> None:
-        """Start the copies that lack.
-
-        Args:
-            wall_ns: now, in POSIX ns.
-        """
-        due: dict[str, dict[str, tuple[int, ...]]] = {}
-        tried: set[tuple[str, int]] = set()
+    def settle(self) -> None:
+        """Start the copies that lack."""
+        due: dict[str, dict[str, tuple[Address, ...]]] = {}
+        tried: set[tuple[str, Address]] = set()
         for process in self._processes:
             name = process.namespec
             if self._executor.of(name) is not None:
                 tried |= {pair for pair in self._tried if pair[0] == name}
                 continue
             where = tuple(self._due(process))
-            tried |= {(name, index) for index in where}
-            if new := tuple(index for index in where if (name, index) not in self._tried):
+            tried |= {(name, address) for address in where}
+            if new := tuple(address for address in where if (name, address) not in self._tried):
                 due.setdefault(process.group, {})[name] = new
         self._tried = tried
         for group, wanted in due.items():
@@ -136,18 +137,17 @@ class Copies:
             steps = deque(replace(step, where=wanted) for step in start_steps(members))
             # of no application: a copy that fails on one host shall not stop the others
             plan = Plan(self._new_id(), steps, f"every address has a copy: start of {group}")
-            self._executor.begin(plan, now, wall_ns)
+            self._executor.begin(plan)
 
-    def _due(self, process: Process) -> Iterator[int]:
+    def _due(self, process: Process) -> Iterator[Address]:
         """Yield where a copy can be started that shall run."""
         lacking = self.lacking(process)
         if not lacking or not self._shall_run(process):
             return
-        refused = dict(self._placer.of(None, process).refused)
-        for index in lacking:
-            address = self._addresses[index]
-            if address.name not in refused and self._obeys(address) and self._may(process, index):
-                yield index
+        refused = self._placer.of(None, process).refused
+        for address in lacking:
+            if address not in refused and self._obeys(address) and self._may(process, address):
+                yield address
 
     def _shall_run(self, process: Process) -> bool:
         """Tell whether a process runs by its rules, or by the word of an operator to the master.
@@ -160,15 +160,15 @@ class Copies:
         by_itself = self._processes.rule_of(process.group).start_sequence > 0
         return by_itself or self._intents.wanted(name) == "started"
 
-    def _may(self, process: Process, index: int) -> bool:
+    def _may(self, process: Process, address: Address) -> bool:
         """Tell whether a copy never ran, or was stopped for a reason that is over."""
-        info = process.infos[index]
+        info = process.infos[address]
         if info.state is not ProcessState.STOPPED or not info.event_ns:
             return info.state is ProcessState.STOPPED
         if info.cause not in (BY_COMMAND, BY_LOCAL_COMMAND):
             return process.awake != []
         # an operator's stop may be heard before his wish
-        wish = self._intents.of("process", copy_name(process.namespec, self._addresses[index].name))
+        wish = self._intents.of("process", copy_name(process.namespec, address.name))
         return wish is not None and wish.stamp >= info.event_ns
 
     def _obeys(self, address: Address) -> bool:
@@ -182,25 +182,22 @@ def _is_well(info: ProcessInfo) -> bool:
     return info.state in PRESENT_STATES or has_ended or info.cause in _LEAVING
 
 
-def copies_of(process: Process) -> list[int] | list[None]:
+def copies_of(process: Process) -> list[Address] | list[None]:
     """Return the addresses whose copies restart by themselves; None for one that may move."""
     return [None] if process.managed and process.rule.single else list(process.alive)
 
 
 def homes_of(
-    processes: Iterable[Process], placer: Placer, addresses: Mapping[int, Address]
-) -> dict[str, tuple[int, ...]]:
+    processes: Iterable[Process], placer: Placer, addresses: AddressTable
+) -> dict[str, tuple[Address, ...]]:
     """Return where those start again that run on many hosts, by namespec.
 
     That is where they run, and of a managed one also where a copy lacks.
-
-    Args:
-        addresses: by list index.
     """
     homes = {}
     for process in processes:
         if process.alive and copies_of(process) != [None]:
-            refused = dict(placer.of(None, process).refused)
-            lacks = [i for i, a in addresses.items() if process.managed and a.name not in refused]
+            refused = placer.of(None, process).refused
+            lacks = [a for a in addresses if process.managed and a not in refused]
             homes[process.namespec] = tuple(sorted({*process.alive, *lacks}))
     return homes

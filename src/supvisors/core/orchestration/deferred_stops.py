@@ -47,46 +47,42 @@ class DeferredStops:
         executor: PlanExecutor,
         new_id: Callable[[], str],
     ) -> None:
-        self._addresses = shared.by_index
+        self._clock = shared.clock
+        self._addresses = shared.addresses
         self._processes = shared.processes
         self._intents = intents
         self._placer = placer
         self._executor = executor
         self._new_id = new_id
-        self._since_s: dict[tuple[str, int], float] = {}
+        self._since_s: dict[tuple[str, Address], float] = {}
 
-    def settle(self, now: float, wall_ns: int) -> None:
-        """Stop, or move, what has run on for some time.
-
-        Args:
-            wall_ns: now, in POSIX ns.
-        """
+    def settle(self) -> None:
+        """Stop, or move, what has run on for some time."""
         left = {
-            (process.namespec, index): wish
+            (process.namespec, address): wish
             for process in self._processes
             if process.managed and process.present and self._executor.of(process.namespec) is None
-            for index, wish in self._left(process)
+            for address, wish in self._left(process)
         }
-        self._since_s = {copy: self._since_s.get(copy, now) for copy in left}
-        for (name, index), wish in left.items():
-            is_soon = now - self._since_s[name, index] < ON_ITS_WAY_S
+        self._since_s = {copy: self._since_s.get(copy, self._clock.now) for copy in left}
+        for (name, address), wish in left.items():
+            is_soon = self._clock.now - self._since_s[name, address] < ON_ITS_WAY_S
             if is_soon or self._executor.of(name) is not None:  # another copy comes first
                 continue
-            why = f"{wish.why}, when {self._addresses[index].name} was out of reach"
-            steps = deque([Step("stop", (name,), where={name: (index,)})])
+            why = f"{wish.why}, when {address.name} was out of reach"
+            steps = deque([Step("stop", (name,), where={name: (address,)})])
             if wish.kind == "address":
                 steps.append(Step("start", (name,)))
-            self._executor.begin(Plan(self._new_id(), steps, why), now, wall_ns)
+            self._executor.begin(Plan(self._new_id(), steps, why))
 
-    def _left(self, process: Process) -> Iterator[tuple[int, Intent]]:
+    def _left(self, process: Process) -> Iterator[tuple[Address, Intent]]:
         """Yield where a process runs since before an operator ended that, and his wish."""
-        for index in process.awake:
-            address = self._addresses[index]
+        for address in process.awake:
             wish = self._wish(process, address)
             if wish is None or address.state is not AddressState.RUNNING:
                 continue
-            if address.here_ms(process.infos[index].event_ns) < said_ms(wish, self._addresses):
-                yield index, wish
+            if address.here_ms(process.infos[address].event_ns) < said_ms(wish, self._addresses):
+                yield address, wish
 
     def _wish(self, process: Process, address: Address) -> Intent | None:
         """Return by which wish a process shall not run on an address, None for none."""

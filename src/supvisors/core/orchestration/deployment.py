@@ -23,11 +23,7 @@ from supvisors.core.messages import Vote
 from supvisors.core.orchestration.plan import Plan, start_steps
 from supvisors.core.orchestration.plan_executor import PlanExecutor
 from supvisors.core.orchestration.prerequisites import awaited
-from supvisors.core.orchestration.rollout import (
-    ApplicationMembers,
-    Rollout,
-    start_waves,
-)
+from supvisors.core.orchestration.rollout import ApplicationMembers, Rollout, start_waves
 from supvisors.core.orchestration.update_recovery import UpdateRecovery
 from supvisors.core.orchestration.vanished_runs import VanishedRuns
 from supvisors.core.shared import Shared
@@ -58,15 +54,14 @@ class Deployment:
         leader: Callable[[], Vote | None],
         new_id: Callable[[], str],
     ) -> None:
-        self._shared = shared
-        self._addresses = shared.by_index
+        self._clock = shared.clock
+        self._addresses = shared.addresses
         self._processes = shared.processes
         self._intents = intents
         self._executor = executor
         self._vanished_runs = vanished_runs
         self._leader = leader
         self._new_id = new_id
-        self._now, self._wall_ns = 0.0, 0
         self._starts: Rollout | None = None
         self._early: list[Rollout] = []
         self._tried: set[str] = set()
@@ -74,7 +69,7 @@ class Deployment:
         self._given_up: dict[str, frozenset[str]] = {}
         self._is_heir = False
         self._heed_by_s: float | None = None
-        self.recovery = UpdateRecovery(shared.processes, self._begin_anew)
+        self.recovery = UpdateRecovery(shared, self._begin_anew)
 
     @property
     def is_starting(self) -> bool:
@@ -93,15 +88,11 @@ class Deployment:
 
     # --- starts ----------------------------------------------------------------------------
 
-    def start(self, now: float, wall_ns: int, *, may_act: bool) -> bool:
+    def start(self, *, may_act: bool) -> bool:
         """Go on with the automatic starts; return whether none is left.
 
         What has come since the last time, with a host that was late, is started too.
-
-        Args:
-            wall_ns: now, in POSIX ns.
         """
-        self._now, self._wall_ns = now, wall_ns
         if self._starts is None and self._executor.parked:
             if not may_act or not self._is_heeded():
                 return False
@@ -152,7 +143,7 @@ class Deployment:
             if plan.is_automatic:
                 automatic.append(plan)
             else:
-                self._executor.go_on(plan, self._now, self._wall_ns)
+                self._executor.go_on(plan)
         return automatic
 
     def _go_on(self, plan: Plan) -> None:
@@ -160,7 +151,7 @@ class Deployment:
         if plan.is_over:  # an operator ended it meanwhile
             return
         plan.at_end = partial(self._ended, frozenset(plan.names))
-        self._executor.go_on(plan, self._now, self._wall_ns)
+        self._executor.go_on(plan)
 
     def leave_alone(self, names: Iterable[str]) -> None:
         """Do not start these by themselves: their failure was dealt with."""
@@ -192,7 +183,7 @@ class Deployment:
                 due.setdefault(process.group, (rule, []))[1].append(process)
         due = {name: (rule, self._ordered(name, found)) for name, (rule, found) in due.items()}
         may_begin = {name: each for name, each in due.items() if self._may_begin(each[1])}
-        return self.recovery.complete(may_begin, self._is_free, self._now)
+        return self.recovery.complete(may_begin, self._is_free)
 
     def _ordered(self, application: str, due: list[Process]) -> list[Process]:
         """Leave out what follows a required process that is down and not due itself.
@@ -223,7 +214,7 @@ class Deployment:
             return False
         if self._intents.is_disabled(name):
             return process.rule.required  # what follows it waits until it is enabled
-        return not is_held(process, self._addresses, self._intents)
+        return not is_held(process, self._intents)
 
     def _waves(self, due: ApplicationMembers) -> list[list[Plan]]:
         """Return the plans of the starts: by ranks, and what ran without one last."""
@@ -236,7 +227,7 @@ class Deployment:
                 waves.append([Plan(self._new_id(), steps, f"automatic start of {group}")])
         for plan in (plan for wave in waves for plan in wave):
             homes = {name: self.recovery.home(name) for name in plan.names}
-            plan.homes = {n: self._addresses[i].name for n, i in homes.items() if i is not None}
+            plan.homes = {n: a.name for n, a in homes.items() if a is not None}
         return waves
 
     def _may_begin(self, processes: Iterable[Process]) -> bool:
@@ -246,10 +237,10 @@ class Deployment:
     def _is_heeded(self) -> bool:
         """Tell whether all vote for us, so that they show our plans; or do not in time."""
         if self._heed_by_s is None:
-            self._heed_by_s = self._now + FOLLOW_S
-        beats = [address.beat for address in self._shared.running_peers()]
+            self._heed_by_s = self._clock.now + FOLLOW_S
+        beats = [address.beat for address in self._addresses.running_peers()]
         are_ours = all(beat is not None and beat.vote == self._leader() for beat in beats)
-        return are_ours or self._now >= self._heed_by_s
+        return are_ours or self._clock.now >= self._heed_by_s
 
     def _look_again(self) -> None:
         """What found no address is due again when one fits, and so is what was given up for it.
@@ -277,7 +268,7 @@ class Deployment:
             self._tried -= plan.names
             return
         plan.at_end = partial(self._ended, frozenset(plan.names))
-        self._executor.begin(plan, self._now, self._wall_ns)
+        self._executor.begin(plan)
 
     def _ended(self, names: frozenset[str], plan: Plan) -> None:
         for name in plan.nowhere:

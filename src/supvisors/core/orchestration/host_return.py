@@ -59,49 +59,47 @@ class HostReturns:
         executor: PlanExecutor,
         new_id: Callable[[], str],
     ) -> None:
-        self._addresses = shared.by_index
         self._processes = shared.processes
         self._intents = intents
         self._placer = placer
         self._executor = executor
         self._new_id = new_id
-        self._waiting: dict[int, set[str]] = {}
+        self._waiting: dict[Address, set[str]] = {}
         self._starts: Rollout | None = None
-        self._now, self._wall_ns = 0.0, 0
 
     # --- as anybody ------------------------------------------------------------------------
 
     def lost(self, address: Address, lost: HostLost) -> None:
         """Take note of what ran on a host that is lost."""
         ran = {info.namespec for info in lost.processes if _ran(info)}
-        names = {name for name in ran if not self._has_moved(name, address.index, lost)}
-        self._waiting.setdefault(address.index, set()).update(names)
+        names = {name for name in ran if not self._has_moved(name, address, lost)}
+        self._waiting.setdefault(address, set()).update(names)
 
     def look(self) -> None:
         """Forget what runs again, or shall not."""
-        for index, names in list(self._waiting.items()):
-            names -= {name for name in names if not self._is_waiting(name, index)}
+        for address, names in list(self._waiting.items()):
+            names -= {name for name in names if not self._is_waiting(name, address)}
             if not names:
-                del self._waiting[index]
+                del self._waiting[address]
 
-    def _has_moved(self, name: str, index: int, lost: HostLost) -> bool:
+    def _has_moved(self, name: str, address: Address, lost: HostLost) -> bool:
         """Tell whether it ran elsewhere since, as an agent finds it that starts later."""
         process = self._processes.find(name)
         if process is None or not process.rule.single:
             return process is None
-        others = (info for i, info in process.infos.items() if i != index)
+        others = (info for a, info in process.infos.items() if a is not address)
         return any(info.event_ns > lost.at_ns for info in others)
 
-    def _is_waiting(self, name: str, index: int) -> bool:
+    def _is_waiting(self, name: str, address: Address) -> bool:
         process = self._processes.find(name)
-        home = self._addresses[index].name
+        home = address.name
         if process is None or not process.managed or self._intents.is_held_at(name, home):
             return False
-        if process.alive if process.rule.single else index in process.alive:
+        if process.alive if process.rule.single else address in process.alive:
             return False
-        if self._addresses[index].state is not AddressState.RUNNING:
+        if address.state is not AddressState.RUNNING:
             return True
-        info = process.infos.get(index)
+        info = process.infos.get(address)
         # an event in the life of its next supervisord: somebody has seen to it
         return info is not None and not info.event_ns
 
@@ -111,23 +109,18 @@ class HostReturns:
         """Another master, or another term of ours, makes its own plans."""
         self._starts = None
 
-    def settle(self, now: float, wall_ns: int) -> None:
-        """Start what ran on the hosts that are back.
-
-        Args:
-            wall_ns: now, in POSIX ns.
-        """
-        self._now, self._wall_ns = now, wall_ns
+    def settle(self) -> None:
+        """Start what ran on the hosts that are back."""
         if self._starts is None:
-            waves = [wave for index in sorted(self._waiting) for wave in self._waves(index)]
+            waves = [wave for address in sorted(self._waiting) for wave in self._waves(address)]
             self._starts = Rollout(waves, self._begin) if waves else None
         if self._starts is not None and self._starts.go_on():
             self._starts = None
 
-    def _waves(self, index: int) -> list[list[Plan]]:
+    def _waves(self, address: Address) -> list[list[Plan]]:
         """Return the plans that start what ran on a host, by ranks, and what has none last."""
-        home = self._addresses[index].name
-        back = [process for process in self._found(index) if self._fits(process, home)]
+        home = address.name
+        back = [process for process in self._found(address) if self._fits(process, address)]
         applications: dict[str, tuple[ApplicationRule, list[Process]]] = {}
         for process in back:
             if process.awake:  # a copy that fails here shall not stop those of other hosts
@@ -143,21 +136,21 @@ class HostReturns:
         if steps := start_steps(rest, rest):
             plan = Plan(self._new_id(), deque(steps), f"{why} what ran there")
             waves.append([plan])
-        where = {process.namespec: (index,) for process in back}
+        where = {process.namespec: (address,) for process in back}
         for plan in (plan for wave in waves for plan in wave):
             plan.homes = dict.fromkeys(where, home)
             plan.steps = deque(replace(step, where=where) for step in plan.steps)
         return waves
 
-    def _found(self, index: int) -> Iterator[Process]:
+    def _found(self, address: Address) -> Iterator[Process]:
         """Yield what waits for a host, and no plan has to do with."""
-        for name in sorted(self._waiting[index]):
+        for name in sorted(self._waiting[address]):
             process = self._processes.find(name)
             if process is not None and self._executor.of(name) is None:
                 yield process
 
-    def _fits(self, process: Process, home: str) -> bool:
-        return home not in dict(self._placer.of(None, process).refused)
+    def _fits(self, process: Process, home: Address) -> bool:
+        return home not in self._placer.of(None, process).refused
 
     def _stopped_with(self, group: str, back: list[Process]) -> list[Process]:
         """Return what the failure strategy has stopped because of these.
@@ -182,7 +175,7 @@ class HostReturns:
             return
         for names in self._waiting.values():
             names -= plan.names
-        self._executor.begin(plan, self._now, self._wall_ns)
+        self._executor.begin(plan)
 
 
 def _ran(info: ProcessInfo) -> bool:

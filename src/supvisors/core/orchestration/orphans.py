@@ -45,7 +45,8 @@ class OrphanedPrograms:
         repair: Repair,
         calls: PeerCalls,
     ) -> None:
-        self._addresses = shared.by_index
+        self._clock = shared.clock
+        self._addresses = shared.addresses
         self._processes = shared.processes
         self._intents = intents
         self._executor = executor
@@ -55,31 +56,33 @@ class OrphanedPrograms:
         self._moved: set[tuple[str, str]] = set()
         self.due_s: float | None = None
 
-    def settle(self, now: float) -> None:
+    def settle(self) -> None:
         """As the master: have moved what its rule says, once for each program and host."""
-        orphaned = {i: a for i, a in self._addresses.items() if a.is_orphaned}
-        boots = {address.agent_boot for address in orphaned.values()}
-        self._since_s = {boot: self._since_s.get(boot, now) for boot in sorted(boots)}
-        self._moved = {(boot, name) for boot, name in self._moved if boot in boots}
+        orphaned = [address for address in self._addresses if address.is_orphaned]
+        agents = {address.incarnation for address in orphaned}
+        self._since_s = {
+            agent: self._since_s.get(agent, self._clock.now) for agent in sorted(agents)
+        }
+        self._moved = {(agent, name) for agent, name in self._moved if agent in agents}
         self.due_s = None
-        for index, address in orphaned.items():
-            due_s = self._since_s[address.agent_boot] + PATIENCE_S
-            if now < due_s:
+        for address in orphaned:
+            due_s = self._since_s[address.incarnation] + PATIENCE_S
+            if self._clock.now < due_s:
                 self.due_s = due_s if self.due_s is None else min(self.due_s, due_s)
             elif address.beat is not None and address.beat.leaving is None:
-                self._move(index, address)
+                self._move(address)
 
-    def finish(self, local: Address, now: float) -> None:
+    def finish(self, local: Address) -> None:
         """Stop what runs here: our supervisord died while it stopped everything."""
         for process in self._processes:
-            if local.index in process.awake:
+            if local in process.awake:
                 name = process.namespec
-                self._calls.ask(local, "stop", name, "", now, _ignore, cause=BY_SHUTDOWN)
+                self._calls.ask(local, "stop", name, "", _ignore, cause=BY_SHUTDOWN)
 
-    def _move(self, index: int, address: Address) -> None:
+    def _move(self, address: Address) -> None:
         for process in self._processes:
-            case = (address.agent_boot, process.namespec)
-            if index in process.present and case not in self._moved and self._is_to_move(process):
+            case = (address.incarnation, process.namespec)
+            if address in process.present and case not in self._moved and self._is_to_move(process):
                 self._moved.add(case)
                 self._repair.outlived(address, process)
 
@@ -97,8 +100,8 @@ class OrphanedPrograms:
 
     def warnings(self) -> Iterator[str]:
         """Yield what an operator should do about a supervisord that died alone."""
-        for index, address in self._addresses.items():
-            if address.is_forsaken:
+        for address in self._addresses:
+            if address.liveness.is_forsaken:
                 yield (
                     f"the supervisord of {address.name} died, and no agent tells what it left "
                     "running, which may run elsewhere too: start supervisord there again, and it "
@@ -106,7 +109,7 @@ class OrphanedPrograms:
                 )
             if not address.is_orphaned:
                 continue
-            names = [p.namespec for p in self._processes if index in p.present and p.managed]
+            names = [p.namespec for p in self._processes if address in p.present and p.managed]
             what = f": {', '.join(names)} run on without it" if names else ""
             yield (
                 f"the supervisord of {address.name} died alone{what}; "

@@ -12,13 +12,14 @@ Source: semantics, section 7.
 
 from __future__ import annotations
 
-from collections.abc import Collection, Iterable, Sequence
+from collections.abc import Collection, Iterable, Mapping, Sequence
 from dataclasses import dataclass, replace
 from typing import Final
 
 from supvisors.core.cluster.intents import Intents
 from supvisors.core.orchestration.plan import Plan
 from supvisors.core.shared import Shared
+from supvisors.core.state.address import Address
 from supvisors.core.state.process import Process
 from supvisors.model import AddressMarker, AddressState, ProcessRule, StartingStrategy, own_index
 
@@ -41,8 +42,7 @@ class Candidate:
         held: an operator stopped the copy there.
     """
 
-    name: str
-    state: AddressState
+    address: Address
     drained: bool = False
     knows: bool = True
     present: bool = False
@@ -62,13 +62,13 @@ class Placement:
         refused: each address that does not fit, and why not.
     """
 
-    address: str | None
-    refused: tuple[tuple[str, str], ...] = ()
+    address: Address | None
+    refused: Mapping[Address, str]
 
     @property
     def text(self) -> str:
         """Why none fits, for people."""
-        return "no address fits: " + "; ".join(f"{name} {why}" for name, why in self.refused)
+        return "no address fits: " + "; ".join(f"{a.name} {why}" for a, why in self.refused.items())
 
 
 def allowed(rule: ProcessRule, process_name: str, addresses: Sequence[str]) -> tuple[str, ...]:
@@ -91,10 +91,10 @@ def why_not(rule: ProcessRule, named: Sequence[str], candidate: Candidate) -> st
     Args:
         named: the addresses that the rule allows.
     """
-    if candidate.name not in named:
+    if candidate.address.name not in named:
         return "is not an address of its rule"
-    if candidate.state is not AddressState.RUNNING:
-        return f"is {candidate.state.name}"
+    if candidate.address.state is not AddressState.RUNNING:
+        return f"is {candidate.address.state.name}"
     reasons = (
         (candidate.is_leaving, "has no agent at the moment"),
         (candidate.avoided, "does not obey the master yet"),
@@ -125,19 +125,17 @@ def choose(
         candidates: every address, in list order: ties go to the first.
         prefer: an address that is taken whenever it fits.
     """
-    named = allowed(rule, process_name, [candidate.name for candidate in candidates])
-    reasons = {c.name: why_not(rule, named, c) for c in candidates}
-    refused = tuple((name, why) for name, why in reasons.items() if why)
-    fitting = [c for c in candidates if not reasons[c.name]]
+    named = allowed(rule, process_name, [candidate.address.name for candidate in candidates])
+    refused = {c.address: why for c in candidates if (why := why_not(rule, named, c))}
+    fitting = {c.address.name: c for c in candidates if c.address not in refused}
     if not fitting:
         return Placement(None, refused)
-    if prefer is not None and any(c.name == prefer for c in fitting):
-        return Placement(prefer, refused)
+    if prefer in fitting:
+        return Placement(fitting[prefer].address, refused)
     if strategy is StartingStrategy.CONFIG:
-        by_name = {c.name for c in fitting}
-        return Placement(next(name for name in named if name in by_name), refused)
+        return Placement(next(fitting[name].address for name in named if name in fitting), refused)
     sign = 1 if strategy is StartingStrategy.LESS_LOADED else -1
-    return Placement(min(fitting, key=lambda c: sign * c.loading).name, refused)
+    return Placement(min(fitting.values(), key=lambda c: sign * c.loading).address, refused)
 
 
 class Placer:
@@ -148,7 +146,7 @@ class Placer:
     """
 
     def __init__(self, shared: Shared, intents: Intents, strategy: StartingStrategy) -> None:
-        self._addresses = shared.by_index
+        self._addresses = shared.addresses
         self._processes = shared.processes
         self._intents = intents
         self._strategy = strategy
@@ -158,9 +156,9 @@ class Placer:
         plan: Plan | None,
         process: Process,
         under_way: Iterable[Plan] = (),
-        avoided: int | None = None,
-        unable: Collection[int] = (),
-        back: Collection[int] = (),
+        avoided: Address | None = None,
+        unable: Collection[Address] = (),
+        back: Collection[Address] = (),
     ) -> Placement:
         """Return where a process would start now, and why not elsewhere.
 
@@ -168,7 +166,7 @@ class Placer:
             plan: the plan that starts it, None when nobody does.
             under_way: all plans, whose orders count.
             avoided: an address that is chosen only when no other fits.
-            unable: addresses that cannot start it, by list index.
+            unable: addresses that cannot start it.
             back: addresses where it ran until now, and starts again although they are drained.
         """
         by_rule = self._processes.rule_of(process.group).starting_strategy
@@ -177,34 +175,33 @@ class Placer:
         name, pending = process.namespec, _pending(under_way)
         candidates = [
             Candidate(
-                address.name,
-                address.state,
-                self._intents.is_drained(address.name) and index not in back,
-                index in process.infos,
-                index in process.alive,
-                self._processes.load_of(index) + pending.get(index, 0),
-                unable=index in unable,
+                address,
+                self._intents.is_drained(address.name) and address not in back,
+                address in process.infos,
+                address in process.alive,
+                self._processes.load_of(address) + pending.get(address, 0),
+                unable=address in unable,
                 is_leaving=address.beat is not None and address.beat.leaving is not None,
                 held=not process.rule.single and self._intents.is_held_at(name, address.name),
             )
-            for index, address in self._addresses.items()
+            for address in self._addresses
         ]
         strategy = asked or by_rule or self._strategy
         if avoided is not None:
-            others = [replace(c, avoided=i == avoided) for i, c in enumerate(candidates)]
+            others = [replace(c, avoided=c.address is avoided) for c in candidates]
             placement = choose(process.rule, process.name, others, strategy, home)
             if placement.address is not None:
                 return placement
         return choose(process.rule, process.name, candidates, strategy, home)
 
 
-def _pending(executor: Iterable[Plan]) -> dict[int, int]:
+def _pending(plans: Iterable[Plan]) -> dict[Address, int]:
     """Return for each address the loading of the starts that it does not show yet."""
-    pending: dict[int, int] = {}
-    for plan in executor:
+    pending: dict[Address, int] = {}
+    for plan in plans:
         for job in plan.jobs:
             on_its_way = job.verb == "start" and job.ordered
-            if on_its_way and job.index not in job.process.present:
+            if on_its_way and job.address not in job.process.present:
                 loading = job.process.rule.expected_loading
-                pending[job.index] = pending.get(job.index, 0) + loading
+                pending[job.address] = pending.get(job.address, 0) + loading
     return pending

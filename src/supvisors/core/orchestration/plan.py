@@ -16,11 +16,10 @@ from dataclasses import dataclass, field
 from typing import Final, Literal
 
 from supvisors.core.messages import CallResult, PlanStatus
+from supvisors.core.state.address import Address
 from supvisors.core.state.process import Process
-from supvisors.model import StartingStrategy
+from supvisors.model import ProcessInfo, StartingStrategy
 
-#: Index of a start that has no address yet.
-UNPLACED: Final = -1
 #: Allowed beyond what a program's configuration says: calls, beats and records take their time.
 MARGIN_S: Final = 5.0
 #: How a job ends that ends well; else in words, or not yet.
@@ -34,13 +33,13 @@ class Step:
     Attributes:
         names: namespecs.
         rank: of the rule by which they come together, None for none.
-        where: for some of them, the only addresses that are meant, by list index.
+        where: for some of them, the only addresses that are meant.
     """
 
     verb: Literal["start", "stop"]
     names: tuple[str, ...]
     rank: int | None = None
-    where: Mapping[str, tuple[int, ...]] = field(default_factory=dict)
+    where: Mapping[str, tuple[Address, ...]] = field(default_factory=dict)
 
 
 @dataclass(slots=True, eq=False)
@@ -48,7 +47,7 @@ class Job:
     """One process that is started or stopped on one address.
 
     Attributes:
-        index: the address, `UNPLACED` for a start that has none yet.
+        placed: the address, None for a start that has none yet.
         since_ns: date of what the address said of it last before; only what is newer counts.
         deadline_s: when nothing more is waited for; infinite for who may take any time.
         seen_ns: date of what the address said of it last.
@@ -59,27 +58,38 @@ class Job:
         refused_s: since when it does not obey, None when it does.
         again_s: not before then is it ordered again.
         is_given: it is meant for this address, and goes to no other.
-        unable: what supervisords that cannot start it said, by list index of their address.
+        unable: what supervisords that cannot start it said.
         boot: identity of the supervisord that was asked.
         has_ended: it had ended before this master came to it.
     """
 
     process: Process
     verb: Literal["start", "stop"]
-    index: int
+    placed: Address | None
     since_ns: int
     deadline_s: float
     seen_ns: int = 0
     ordered: bool = False
     answer: CallResult | None = None
     moves: int = 0
-    avoided: int | None = None
+    avoided: Address | None = None
     refused_s: float | None = None
     again_s: float = 0.0
     is_given: bool = False
-    unable: dict[int, str] = field(default_factory=dict)
+    unable: dict[Address, str] = field(default_factory=dict)
     boot: str | None = None
     has_ended: bool = False
+
+    @property
+    def address(self) -> Address:
+        """The address of a job that is placed."""
+        assert self.placed is not None, f"the start of {self.process.namespec} has no address yet"
+        return self.placed
+
+    @property
+    def info(self) -> ProcessInfo | None:
+        """The last info of its process on its address, None without one."""
+        return self.process.infos.get(self.placed) if self.placed is not None else None
 
     @property
     def due_s(self) -> float:

@@ -24,6 +24,7 @@ from supvisors.core.orchestration.plan_handover import PlanHandover
 from supvisors.core.orchestration.plan_jobs import FOREVER_S, JobRunner
 from supvisors.core.orchestration.plan_log import PlanLog
 from supvisors.core.shared import Shared
+from supvisors.core.state.address import Address
 from supvisors.core.state.process import Process
 from supvisors.model import ProcessState, StartingFailureStrategy
 
@@ -35,7 +36,7 @@ class PlanExecutor:
         leader: the mastership by which orders are given, None for an operator's.
 
     Attributes:
-        has_ended: a plan came to its end since this was set to False.
+        ended_count: how many plans have come to their end.
     """
 
     def __init__(
@@ -48,27 +49,20 @@ class PlanExecutor:
         detector: FailureDetector,
         leader: Callable[[], Vote | None],
     ) -> None:
+        self._clock = shared.clock
         self._processes = shared.processes
         self._intents = intents
         self._plans = statuses
-        self._publisher = shared.publisher
+        self._outbox = shared.outbox
         self._placer = placer
         self._handover = PlanHandover(shared)
         self._jobs = JobRunner(
-            shared.by_index,
-            intents,
-            calls,
-            placer,
-            detector,
-            leader,
-            lambda: self._active.values(),
-            self._handover,
+            shared, intents, calls, placer, detector, leader, lambda: self._active.values()
         )
         self._active: dict[str, Plan] = {}
         self._of: dict[str, Plan] = {}
         self._left: list[tuple[Plan, Job]] = []
-        self._wall_ns = 0
-        self.has_ended = False
+        self.ended_count = 0
 
     @property
     def due_s(self) -> float | None:
@@ -99,19 +93,14 @@ class PlanExecutor:
         """The plans that were taken over from the master before, and do not go on yet."""
         return [plan for plan in self._active.values() if plan.is_parked]
 
-    def begin(self, plan: Plan, now: float, wall_ns: int) -> None:
-        """Carry out a plan. None that is under way may concern the same processes.
-
-        Args:
-            wall_ns: now, in POSIX ns.
-        """
-        self._wall_ns = wall_ns
+    def begin(self, plan: Plan) -> None:
+        """Carry out a plan. None that is under way may concern the same processes."""
         for name in plan.names:
             assert name not in self._of, f"{name} is in {self._of[name].plan_id} already"
             self._of[name] = plan
         self._active[plan.plan_id] = plan
-        self._publisher.note("plan begins", ("plan", plan.plan_id), ("why", plan.why))
-        self._advance(plan, now)
+        self._outbox.note("plan begins", ("plan", plan.plan_id), ("why", plan.why))
+        self._advance(plan)
 
     def take_over(self, statuses: Iterable[PlanStatus]) -> None:
         """Keep the plans of the master before from being overwritten, until they go on."""
@@ -123,15 +112,11 @@ class PlanExecutor:
                 continue
             self._of.update(dict.fromkeys(plan.names, plan))
 
-    def go_on(self, plan: Plan, now: float, wall_ns: int) -> None:
-        """Go on with a plan that was taken over, with the step that was under way.
-
-        Args:
-            wall_ns: now, in POSIX ns.
-        """
-        self._wall_ns, plan.is_parked = wall_ns, False
-        self._publisher.note("plan goes on", ("plan", plan.plan_id), ("why", plan.why))
-        self._advance(plan, now)
+    def go_on(self, plan: Plan) -> None:
+        """Go on with a plan that was taken over, with the step that was under way."""
+        plan.is_parked = False
+        self._outbox.note("plan goes on", ("plan", plan.plan_id), ("why", plan.why))
+        self._advance(plan)
 
     def cancel(self, plan: Plan, why: str) -> None:
         """End a plan where it stands; what it has ordered goes its way, but against a wish."""
@@ -154,30 +139,28 @@ class PlanExecutor:
         self._active.clear()
         self._of.clear()
 
-    def changed(self, process: Process, now: float, wall_ns: int) -> None:
+    def changed(self, process: Process) -> None:
         """An address said something new of a process."""
-        self._call_off(now)
+        self._call_off()
         plan = self._of.get(process.namespec)
         if plan is not None:
-            self._wall_ns = wall_ns
-            self._judge(plan, [job for job in plan.jobs if job.process is process], now)
+            self._judge(plan, [job for job in plan.jobs if job.process is process])
 
-    def settle(self, now: float, wall_ns: int) -> None:
+    def settle(self) -> None:
         """Judge what time, an answer or the loss of an address has changed."""
-        self._wall_ns = wall_ns
-        self._call_off(now)
+        self._call_off()
         for plan in list(self._active.values()):
-            self._judge(plan, list(plan.jobs), now)
+            self._judge(plan, list(plan.jobs))
 
-    def _call_off(self, now: float) -> None:
+    def _call_off(self) -> None:
         """Stop what a plan had ordered that is over, when it starts against an operator's wish."""
         if self._left:
             held = [each for each in self._left if self._jobs.is_held(each[1])]
-            self._left = [each for each in held if self._jobs.advance(*each, now) is None]
+            self._left = [each for each in held if self._jobs.advance(*each) is None]
 
     # --- steps -----------------------------------------------------------------------------
 
-    def _advance(self, plan: Plan, now: float) -> None:
+    def _advance(self, plan: Plan) -> None:
         """Begin the next step, and the next, until there is something to wait for."""
         while not plan.jobs and plan.steps and not plan.is_cancelled:
             plan.step = plan.steps.popleft()
@@ -185,7 +168,7 @@ class PlanExecutor:
             self._plans.tell(self._handover.status_of(plan))
             for name in plan.step.names:
                 if not plan.is_given_up or plan.step.verb == "stop":
-                    self._begin_job(plan, plan.step, name, now)
+                    self._begin_job(plan, plan.step, name)
             plan.known = None
             self._release(plan)
         if not plan.jobs and not plan.is_cancelled:
@@ -202,18 +185,17 @@ class PlanExecutor:
         plan.steps.clear()
         self._release(plan)
         self._active.pop(plan.plan_id, None)
-        plan.is_over = self.has_ended = True
+        plan.is_over = True
+        self.ended_count += 1
         fault = "ABNORMAL_TERMINATION" if plan.faults else ""
-        self._publisher.note(
-            "plan is over",
-            ("plan", plan.plan_id),
-            ("faults", "; ".join(plan.faults) or None),
+        self._outbox.note(
+            "plan is over", ("plan", plan.plan_id), ("faults", "; ".join(plan.faults) or None)
         )
         self._plans.tell(plan.end(fault))
         if plan.at_end is not None:
             plan.at_end(plan)
 
-    def _begin_job(self, plan: Plan, step: Step, name: str, now: float) -> None:
+    def _begin_job(self, plan: Plan, step: Step, name: str) -> None:
         process = self._processes.find(name)
         if process is None:
             if step.verb == "start":
@@ -221,48 +203,46 @@ class PlanExecutor:
             return
         only = step.where.get(name)
         if step.verb == "stop":
-            for index in list(process.alive):
-                if only is None or index in only:
-                    self._jobs.stops.order(plan, process, index, now)
+            for address in list(process.alive):
+                if only is None or address in only:
+                    self._jobs.stops.order(plan, process, address)
         elif self._intents.is_held(name):
-            self._publisher.note("not started: an operator's wish", ("process", name))
+            self._outbox.note("not started: an operator's wish", ("process", name))
             disabled = self._intents.why_no_start([name])
             if disabled and not process.alive and plan.application:
                 plan.faults.append(disabled)
                 plan.nowhere.append(name)
                 self._heed_failure(plan, process)
         else:
-            self._begin_start(plan, process, only, now)
+            self._begin_start(plan, process, only)
 
-    def _begin_start(
-        self, plan: Plan, process: Process, only: tuple[int, ...] | None, now: float
-    ) -> None:
+    def _begin_start(self, plan: Plan, process: Process, only: tuple[Address, ...] | None) -> None:
         """Order a start, or watch what the master before has begun of it."""
         is_one = process.rule.single and (process.managed or only is None)
         begun = []
         if plan.known is not None:
-            begun = self._jobs.begun(plan, process, now, is_given=not is_one)
-        jobs = begun or ([self._jobs.start_one(process, now)] if is_one else [])
+            begun = self._jobs.begun(plan, process, is_given=not is_one)
+        jobs = begun or ([self._jobs.start_one(process)] if is_one else [])
         plan.jobs += jobs
-        self._judge(plan, jobs, now, advances=False)
+        self._judge(plan, jobs, advances=False)
         if is_one:
             return
         if begun:
-            there = {job.index for job in begun}
-            only = tuple(index for index in only or process.infos if index not in there)
-        placement = self._jobs.start_each(plan, process, only, now)
+            there = {job.address for job in begun}
+            only = tuple(address for address in only or process.infos if address not in there)
+        placement = self._jobs.start_each(plan, process, only)
         is_held = bool(self._intents.held_copies(process.namespec))
         if placement.address is None and not (process.alive or begun or is_held):
             self._no_place(plan, process, placement)
 
     # --- jobs ------------------------------------------------------------------------------
 
-    def _judge(self, plan: Plan, jobs: list[Job], now: float, *, advances: bool = True) -> None:
+    def _judge(self, plan: Plan, jobs: list[Job], *, advances: bool = True) -> None:
         """Take note of jobs that are over; go on with the plan when that was all."""
         for job in jobs:
             if job not in plan.jobs:
                 continue  # what came of another one ended the plan
-            end = self._jobs.advance(plan, job, now)
+            end = self._jobs.advance(plan, job)
             if end is None:
                 continue
             plan.jobs.remove(job)
@@ -272,7 +252,7 @@ class PlanExecutor:
                 self._fail(plan, job, end)
         is_idle = not plan.jobs and not plan.is_parked
         if advances and is_idle and plan.plan_id in self._active:
-            self._advance(plan, now)
+            self._advance(plan)
 
     # --- outcomes --------------------------------------------------------------------------
 
@@ -282,18 +262,18 @@ class PlanExecutor:
         name = job.process.namespec
         plan.started.append(name)
         if job.process.managed and not self._intents.is_held(name):  # its date counts too
-            self._intents.want("process", [name], "started", plan.why, self._wall_ns)
+            self._intents.want("process", [name], "started", plan.why, self._clock.wall_ns)
 
     def _fail(self, plan: Plan, job: Job, why: str) -> None:
         process = job.process
-        self._publisher.note("failed", ("plan", plan.plan_id), ("why", why), level="warn")
+        self._outbox.note("failed", ("plan", plan.plan_id), ("why", why), level="warn")
         plan.faults.append(why)
         held = self._jobs.is_held(job)
         if job.verb == "stop":
             if plan.is_careful:
                 plan.steps.clear()
             return
-        info = process.infos.get(job.index)
+        info = job.info
         is_told = info is not None and info.state is ProcessState.EXITED
         if not process.alive and not held and not is_told:
             self._plans.decide(process, why)
@@ -316,7 +296,7 @@ class PlanExecutor:
         strategy = process.rule.starting_failure_strategy
         if strategy is StartingFailureStrategy.CONTINUE:
             return
-        self._publisher.note(
+        self._outbox.note(
             "start given up",
             ("application", plan.application),
             ("because", process.namespec),

@@ -20,6 +20,7 @@ from typing import Final
 from supvisors.core.messages import PlanRemainder, PlanStatus, RemainingStep
 from supvisors.core.orchestration.plan import Plan, Step
 from supvisors.core.shared import Shared
+from supvisors.core.state.address import Address
 from supvisors.core.state.history import why
 from supvisors.core.state.process import Process
 from supvisors.model import AddressState, ProcessState
@@ -31,8 +32,7 @@ class PlanHandover:
     """What one master leaves to the next."""
 
     def __init__(self, shared: Shared) -> None:
-        self._addresses, self._processes = shared.by_index, shared.processes
-        self._indexes = {address.name: index for index, address in shared.by_index.items()}
+        self._addresses, self._processes = shared.addresses, shared.processes
 
     def status_of(self, plan: Plan) -> PlanStatus:
         """Return how far a plan has come, with what the next master needs to go on with it."""
@@ -76,21 +76,21 @@ class PlanHandover:
             is_parked=True,
         )
 
-    def begun(self, plan: Plan, process: Process) -> Iterator[tuple[int, bool]]:
+    def begun(self, plan: Plan, process: Process) -> Iterator[tuple[Address, bool]]:
         """Yield where a process runs of which the master before has begun the start, or has ended.
 
         Yields:
-            the address by its list index, and whether the process is a loader that has ended there.
+            the address, and whether the process is a loader that has ended there.
         """
         is_one = process.rule.single or not process.managed
-        for index in sorted(process.infos):
-            is_heard = self._addresses[index].state is AddressState.RUNNING
-            if index in process.awake and (is_one or is_heard):
-                yield index, False
-            elif self._has_ended(plan, process, index) and not (is_one and process.awake):
-                yield index, True
+        for address in sorted(process.infos):
+            is_heard = address.state is AddressState.RUNNING
+            if address in process.awake and (is_one or is_heard):
+                yield address, False
+            elif self._has_ended(plan, process, address) and not (is_one and process.awake):
+                yield address, True
 
-    def unable(self, process: Process, begun: list[tuple[int, bool]]) -> dict[int, str]:
+    def unable(self, process: Process, begun: list[tuple[Address, bool]]) -> dict[Address, str]:
         """Return what became of a start that goes once, on the addresses tried before the last.
 
         Args:
@@ -99,15 +99,15 @@ class PlanHandover:
         if not all(has_ended for _, has_ended in begun):
             return {}
         infos = process.infos
-        tried = sorted((infos[i].state is ProcessState.EXITED, i) for i, _ in begun)[:-1]
-        return {i: f"{self._processes.name_of(i)} ({why(infos[i])})" for _, i in tried}
+        tried = sorted((infos[a].state is ProcessState.EXITED, a) for a, _ in begun)[:-1]
+        return {a: f"{a.name} ({why(infos[a])})" for _, a in tried}
 
-    def _has_ended(self, plan: Plan, process: Process, index: int) -> bool:
+    def _has_ended(self, plan: Plan, process: Process, address: Address) -> bool:
         """Tell whether a loader has ended on an address since its turn came, well or not."""
-        info = process.infos[index]
-        if plan.known is None or not process.rule.wait_exit or index in process.forced:
+        info = process.infos[address]
+        if plan.known is None or not process.rule.wait_exit or address in process.forced:
             return False
-        before_ns = plan.known.get((process.namespec, self._processes.name_of(index)), 0)
+        before_ns = plan.known.get((process.namespec, address.name), 0)
         has_ended = info.state in _ENDED and not info.again
         return has_ended and info.event_ns not in (0, before_ns)
 
@@ -115,20 +115,20 @@ class PlanHandover:
         for name in step.names if step.verb == "start" else ():
             process = self._processes.find(name)
             if process is not None and process.rule.wait_exit:
-                for index, info in sorted(process.infos.items()):
+                for address, info in sorted(process.infos.items()):
                     if info.event_ns:
-                        yield name, self._processes.name_of(index), info.event_ns
+                        yield name, address.name, info.event_ns
 
     def _left(self, step: Step) -> RemainingStep:
         where = (
-            (name, tuple(self._processes.name_of(index) for index in indexes))
-            for name, indexes in sorted(step.where.items())
+            (name, tuple(address.name for address in addresses))
+            for name, addresses in sorted(step.where.items())
         )
         return RemainingStep(step.verb, step.names, step.rank, tuple(where))
 
     def _step(self, left: RemainingStep) -> Step:
         where = {
-            name: tuple(self._indexes[each] for each in addresses if each in self._indexes)
+            name: tuple(filter(None, map(self._addresses.get, addresses)))
             for name, addresses in left.where
         }
         return Step(left.verb, left.names, left.rank, where)

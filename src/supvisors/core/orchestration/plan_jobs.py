@@ -12,7 +12,7 @@ Source: semantics, section 7.
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable, Mapping
+from collections.abc import Callable, Iterable
 from functools import partial
 from typing import Final
 
@@ -21,9 +21,10 @@ from supvisors.core.cluster.intents import Intents
 from supvisors.core.cluster.peer_rpc import AGAIN_S, TIMEOUT_S, PeerCalls
 from supvisors.core.messages import CallResult, Vote
 from supvisors.core.orchestration.placement import Placement, Placer
-from supvisors.core.orchestration.plan import DONE, MARGIN_S, UNPLACED, Job, Plan
+from supvisors.core.orchestration.plan import DONE, MARGIN_S, Job, Plan
 from supvisors.core.orchestration.plan_handover import PlanHandover
 from supvisors.core.orchestration.stop_jobs import StopJobs
+from supvisors.core.shared import Shared
 from supvisors.core.state import history
 from supvisors.core.state.address import Address
 from supvisors.core.state.history import has_ended_with_supervisord
@@ -47,10 +48,8 @@ class JobRunner:
     """The jobs of all plans.
 
     Args:
-        addresses: by list index.
         leader: the mastership by which orders are given.
         under_way: returns all plans, whose orders count where there is to be room.
-        handover: what is known of what the master before has begun.
 
     Attributes:
         stops: the jobs that stop something.
@@ -58,35 +57,35 @@ class JobRunner:
 
     def __init__(
         self,
-        addresses: Mapping[int, Address],
+        shared: Shared,
         intents: Intents,
         calls: PeerCalls,
         placer: Placer,
         detector: FailureDetector,
         leader: Callable[[], Vote | None],
         under_way: Callable[[], Iterable[Plan]],
-        handover: PlanHandover,
     ) -> None:
-        self._addresses = addresses
+        self._clock = shared.clock
+        self._addresses = shared.addresses
         self._intents = intents
         self._calls = calls
         self._placer = placer
         self._detector = detector
         self._leader = leader
         self._under_way = under_way
-        self._handover = handover
-        self.stops = StopJobs(addresses, self._ask)
+        self._handover = PlanHandover(shared)
+        self.stops = StopJobs(shared, self._ask)
 
     # --- how they begin --------------------------------------------------------------------
 
-    def start_one(self, process: Process, now: float) -> Job:
+    def start_one(self, process: Process) -> Job:
         """Return the job that starts a process which runs once; `advance` orders it."""
-        job = Job(process, "start", UNPLACED, 0, now + _patience_s(process))
+        job = Job(process, "start", None, 0, self._clock.now + _patience_s(process))
         if process.awake:
             self._watch(job, process.awake[0])
         return job
 
-    def begun(self, plan: Plan, process: Process, now: float, *, is_given: bool) -> list[Job]:
+    def begun(self, plan: Plan, process: Process, *, is_given: bool) -> list[Job]:
         """Return the starts of a process that the master before has begun, as they stand now.
 
         Args:
@@ -95,23 +94,23 @@ class JobRunner:
         jobs = []
         found = list(self._handover.begun(plan, process))
         unable = {} if is_given else self._handover.unable(process, found)
-        for index, has_ended in (each for each in found if each[0] not in unable):
-            is_settled = has_ended or process.infos[index].state is ProcessState.RUNNING
-            deadline_s = FOREVER_S if is_settled else now + _patience_s(process)
-            job = Job(process, "start", index, 0, deadline_s, is_given=is_given)
+        for address, has_ended in (each for each in found if each[0] not in unable):
+            is_settled = has_ended or process.infos[address].state is ProcessState.RUNNING
+            deadline_s = FOREVER_S if is_settled else self._clock.now + _patience_s(process)
+            job = Job(process, "start", address, 0, deadline_s, is_given=is_given)
             job.unable.update(unable)
             job.has_ended = has_ended
-            self._watch(job, index)
+            self._watch(job, address)
             jobs.append(job)
         return jobs
 
-    def _watch(self, job: Job, index: int) -> None:
+    def _watch(self, job: Job, address: Address) -> None:
         """Let a job be what somebody else has begun on an address."""
-        job.index, job.ordered, job.since_ns = index, True, _ANY_NS
-        job.boot = self._addresses[index].boot
+        job.placed, job.ordered, job.since_ns = address, True, _ANY_NS
+        job.boot = address.stream.boot
 
     def start_each(
-        self, plan: Plan, process: Process, only: tuple[int, ...] | None, now: float
+        self, plan: Plan, process: Process, only: tuple[Address, ...] | None
     ) -> Placement:
         """Order copies of a process, one for each address where it fits and does not run.
 
@@ -122,65 +121,65 @@ class JobRunner:
             where it fits: no address means that there is no job.
         """
         placement = self._placer.of(plan, process, self._under_way(), back=only or ())
-        refused = dict(placement.refused)
-        for index, address in self._addresses.items():
-            if only is not None and index not in only:
+        refused = placement.refused
+        for address in self._addresses:
+            if only is not None and address not in only:
                 continue
-            if address.name not in refused:
-                job = Job(process, "start", index, 0, 0.0, is_given=True)
+            if address not in refused:
+                job = Job(process, "start", address, 0, 0.0, is_given=True)
                 plan.jobs.append(job)
-                self._order_start(plan, job, now)
-            elif only is not None and index not in process.alive:
-                why = f"{address.name} {refused[address.name]}"
+                self._order_start(plan, job)
+            elif only is not None and address not in process.alive:
+                why = f"{address.name} {refused[address]}"
                 plan.faults.append(f"{process.namespec} is not started again: {why}")
         return placement
 
     # --- how they end ----------------------------------------------------------------------
 
-    def advance(self, plan: Plan, job: Job, now: float) -> str | None:
-        """Return how a job ended, `DONE` for well, None while it has not."""
-        info = job.process.infos.get(job.index)
+    def advance(self, plan: Plan, job: Job) -> str | None:
+        """Place, order or move a job as needed; return its end, `DONE` for well, else None."""
+        info = job.info
         if job.verb == "stop":
-            return self.stops.advance(plan, job, info, now)
+            return self.stops.advance(plan, job, info)
         if not job.ordered:
-            return self._try_to_place(plan, job, now)
+            return self._try_to_place(plan, job)
         if self.is_held(job):
-            return self._call_off(plan, job, info, now)
+            return self._call_off(plan, job, info)
         if self._is_gone(job, info):
-            return self._without_host(plan, job, info, now)
+            return self._without_host(plan, job, info)
         refusal = _refusal(job)
         if refusal is not None and not (refusal.unheard and _date(info) != job.since_ns):
-            return self._refused(plan, job, refusal, now)
+            return self._refused(plan, job, refusal)
         if info is not None and info.event_ns != job.since_ns:
-            end = self._end_of_run(plan, job, info, now)
+            end = self._end_of_run(plan, job, info)
             if end is not None or job.deadline_s == FOREVER_S:
                 return end
         elif job.deadline_s == FOREVER_S:  # it ran, and its address knows no more of that
-            where = self._addresses[job.index].name
+            where = job.address.name
             return f"{job.process.namespec}: its supervisord on {where} was started again"
-        if now >= job.deadline_s:
-            where = self._addresses[job.index].name
+        if self._clock.now >= job.deadline_s:
+            where = job.address.name
             return f"{job.process.namespec}: no sign of a start on {where} in the time it may take"
         return None
 
     def is_held(self, job: Job) -> bool:
         """Tell whether an operator forbids what is started, perhaps on its address alone."""
         name = job.process.namespec
-        if job.process.rule.single or job.index == UNPLACED:
+        if job.process.rule.single or job.placed is None:
             return self._intents.is_held(name)
-        return self._intents.is_held_at(name, self._addresses[job.index].name)
+        return self._intents.is_held_at(name, job.address.name)
 
     def _is_gone(self, job: Job, info: ProcessInfo | None) -> bool:
         """Tell whether a start has lost its supervisord, which may be back without it."""
-        address, is_there = self._addresses[job.index], job.index in job.process.present
-        if job.has_ended or (is_there and (address.is_orphaned or job.boot != address.boot)):
+        address, is_there = job.address, job.address in job.process.present
+        if job.has_ended or (is_there and (address.is_orphaned or job.boot != address.stream.boot)):
             return False  # what began there may outlive its supervisord
-        if address.state is not AddressState.RUNNING or job.boot != address.boot:
+        if address.state is not AddressState.RUNNING or job.boot != address.stream.boot:
             return True
         was_there = job.seen_ns > 0 or job.deadline_s == FOREVER_S
         return was_there and info is not None and has_ended_with_supervisord(info)
 
-    def _end_of_run(self, plan: Plan, job: Job, info: ProcessInfo, now: float) -> str | None:
+    def _end_of_run(self, plan: Plan, job: Job, info: ProcessInfo) -> str | None:
         """Judge a start by what its address says since."""
         waits = job.process.rule.wait_exit and not plan.by_hand
         state, name = info.state, info.namespec
@@ -189,56 +188,61 @@ class JobRunner:
             return None if waits else DONE
         if state in PRESENT_STATES or info.again:
             if info.event_ns != job.seen_ns:
-                job.seen_ns, job.deadline_s = info.event_ns, now + _patience_s(job.process)
+                job.seen_ns, job.deadline_s = (
+                    info.event_ns,
+                    self._clock.now + _patience_s(job.process),
+                )
             return None
-        if not _is_of_this_start(job, info, now):
+        if not _is_of_this_start(job, info, self._clock.now):
             return None
         if state is ProcessState.EXITED and info.expected:
             return DONE
-        if state is ProcessState.FATAL and self._addresses[job.index].name not in job.process.ran:
-            return self._try_next(plan, job, history.why(info), now)
-        return f"{name} is {state.name} on {self._addresses[job.index].name}"
+        if state is ProcessState.FATAL and job.address not in job.process.ran:
+            return self._try_next(plan, job, history.why(info))
+        return f"{name} is {state.name} on {job.address.name}"
 
-    def _try_to_place(self, plan: Plan, job: Job, now: float) -> str | None:
+    def _try_to_place(self, plan: Plan, job: Job) -> str | None:
         process = job.process
         if self.is_held(job):
             return f"{process.namespec}: {_HELD}"
-        if now < job.again_s:
+        if self._clock.now < job.again_s:
             return None
         job.again_s = 0.0
         if job.is_given:
-            self._order_start(plan, job, now)
+            self._order_start(plan, job)
             return None
         if process.alive:  # it is stopping; or it was started by somebody else meanwhile
             if process.awake:
                 self._watch(job, process.awake[0])
-                return self.advance(plan, job, now)
-            return f"{process.namespec} does not stop" if now >= job.deadline_s else None
+                return self.advance(plan, job)
+            return (
+                f"{process.namespec} does not stop" if self._clock.now >= job.deadline_s else None
+            )
         awaited = self._detector.awaited_for(process)
         if awaited is not None:
-            if now < job.deadline_s:
+            if self._clock.now < job.deadline_s:
                 return None
             return f"{process.namespec} may still run on {awaited.name}, which is no longer lost"
         placement = self._placer.of(plan, process, self._under_way(), job.avoided, job.unable)
         if placement.address is None:
             plan.nowhere.append(process.namespec)
             return placement.text
-        job.index = next(i for i, a in self._addresses.items() if a.name == placement.address)
-        self._order_start(plan, job, now)
+        job.placed = placement.address
+        self._order_start(plan, job)
         return None
 
-    def _order_start(self, plan: Plan, job: Job, now: float) -> None:
-        job.ordered, job.since_ns = True, _date(job.process.infos.get(job.index))
-        job.boot, job.seen_ns = self._addresses[job.index].boot, 0
-        job.deadline_s = now + TIMEOUT_S + _patience_s(job.process)
-        self._ask(plan, job, now)
+    def _order_start(self, plan: Plan, job: Job) -> None:
+        job.ordered, job.since_ns = True, _date(job.info)
+        job.boot, job.seen_ns = job.address.stream.boot, 0
+        job.deadline_s = self._clock.now + TIMEOUT_S + _patience_s(job.process)
+        self._ask(plan, job)
 
-    def _ask(self, plan: Plan, job: Job, now: float) -> None:
+    def _ask(self, plan: Plan, job: Job) -> None:
         rank = plan.step.rank if plan.step is not None else None
         cause = plan.why if rank is None else f"{plan.why}, rank {rank}"
         if job.unable:
             cause += f", since it does not start on {[*job.unable.values()][-1]}"
-        name, address = job.process.namespec, self._addresses[job.index]
+        name, address = job.process.namespec, job.address
         starts = job.verb == "start"
         argument = self._intents.argument_at(name, address.name) if starts else ""
         self._calls.ask(
@@ -246,24 +250,22 @@ class JobRunner:
             job.verb,
             name,
             argument,
-            now,
-            partial(_answered, job, job.index, job.moves),
+            partial(_answered, job, job.address, job.moves),
             self._leader(),
             cause=cause,
             is_void=lambda: job.verb == "start" and self.is_held(job),
         )
 
-    def _call_off(self, plan: Plan, job: Job, info: ProcessInfo | None, now: float) -> str | None:
+    def _call_off(self, plan: Plan, job: Job, info: ProcessInfo | None) -> str | None:
         """An operator stopped what is being started: see to it that it does not run."""
-        late = now >= job.deadline_s
+        late = self._clock.now >= job.deadline_s
         if info is not None and info.state in PRESENT_STATES:
             if info.state is not ProcessState.STOPPING and _date(info) != job.since_ns:
                 self._calls.ask(
-                    self._addresses[job.index],
+                    job.address,
                     "stop",
                     info.namespec,
                     "",
-                    now,
                     _ignore,
                     self._leader(),
                     cause=f"{plan.why}: {_HELD}",
@@ -272,25 +274,23 @@ class JobRunner:
         # the order may still be on its way
         return f"{job.process.namespec}: {_HELD}" if late or _refusal(job) is not None else None
 
-    def _without_host(
-        self, plan: Plan, job: Job, info: ProcessInfo | None, now: float
-    ) -> str | None:
+    def _without_host(self, plan: Plan, job: Job, info: ProcessInfo | None) -> str | None:
         """Judge a start whose address is not RUNNING: only of one that is lost is it placed anew.
 
         What was RUNNING when it was heard last goes on, for all that is known.
         """
-        address = self._addresses[job.index]
+        address = job.address
         is_back = address.state is AddressState.RUNNING
         if is_back or self._detector.is_lost(address) or address.is_orphaned:
-            return self._move(plan, job, now)
+            return self._move(plan, job)
         runs = info is not None and info.state is ProcessState.RUNNING
         if runs and (plan.by_hand or not job.process.rule.wait_exit):
             return DONE
-        if now < job.deadline_s:
+        if self._clock.now < job.deadline_s:
             return None
         return f"{job.process.namespec}: {address.name} is {address.state.name}, and was not lost"
 
-    def _refused(self, plan: Plan, job: Job, answer: CallResult, now: float) -> str | None:
+    def _refused(self, plan: Plan, job: Job, answer: CallResult) -> str | None:
         """Judge a start that was refused.
 
         Where its address does not obey this master yet, it is tried again, and after a while on
@@ -302,29 +302,29 @@ class JobRunner:
         if not (answer.not_yet or answer.unheard or is_ending):
             said = answer.text or answer.fault
             if answer.fault in _UNABLE:
-                return self._try_next(plan, job, said, now)
-            where = self._addresses[job.index].name
+                return self._try_next(plan, job, said)
+            where = job.address.name
             return f"{job.process.namespec} was refused by {where}: {said}"
         if job.refused_s is None:
-            job.refused_s = now
-        is_late = now >= job.refused_s + OBEY_S
+            job.refused_s = self._clock.now
+        is_late = self._clock.now >= job.refused_s + OBEY_S
         if answer.unheard and not is_late:
             return None
         if is_late or is_ending:
-            job.moves, job.avoided, job.refused_s = job.moves + 1, job.index, None
+            job.moves, job.avoided, job.refused_s = job.moves + 1, job.address, None
             if job.moves > len(self._addresses):
                 return f"{job.process.namespec}: {answer.text}"
-        job.ordered, job.answer, job.again_s = False, None, now + AGAIN_S
+        job.ordered, job.answer, job.again_s = False, None, self._clock.now + AGAIN_S
         return None
 
-    def _try_next(self, plan: Plan, job: Job, said: str, now: float) -> str | None:
+    def _try_next(self, plan: Plan, job: Job, said: str) -> str | None:
         """Order a start from the next address that fits, or say why it starts on none.
 
         Args:
             said: why it cannot start where it was ordered.
         """
         process = job.process
-        job.unable[job.index] = f"{self._addresses[job.index].name} ({said})"
+        job.unable[job.address] = f"{job.address.name} ({said})"
         why = f"{process.namespec} does not start on {', '.join(job.unable.values())}"
         if plan.is_careful or job.is_given or process.alive:
             return why
@@ -333,21 +333,21 @@ class JobRunner:
         if placement.address is None:
             return why
         job.moves, job.ordered, job.answer, job.seen_ns = job.moves + 1, False, None, 0
-        return self._try_to_place(plan, job, now)
+        return self._try_to_place(plan, job)
 
-    def _move(self, plan: Plan, job: Job, now: float) -> str | None:
+    def _move(self, plan: Plan, job: Job) -> str | None:
         """The address is gone: that is no failure of the process, so it is placed anew."""
         job.moves += 1
         if job.moves > len(self._addresses):
             return f"{job.process.namespec}: every address that was chosen has gone"
         if job.is_given:
-            if self._addresses[job.index].state is not AddressState.RUNNING:
-                return f"{job.process.namespec}: {self._addresses[job.index].name} has gone"
-            self._order_start(plan, job, now)
+            if job.address.state is not AddressState.RUNNING:
+                return f"{job.process.namespec}: {job.address.name} has gone"
+            self._order_start(plan, job)
             return None
-        job.index, job.ordered, job.answer = UNPLACED, False, None
-        job.deadline_s = now + _patience_s(job.process)
-        return self._try_to_place(plan, job, now)
+        job.placed, job.ordered, job.answer = None, False, None
+        job.deadline_s = self._clock.now + _patience_s(job.process)
+        return self._try_to_place(plan, job)
 
 
 def _is_of_this_start(job: Job, info: ProcessInfo, now: float) -> bool:
@@ -368,8 +368,8 @@ def _patience_s(process: Process) -> float:
     return longest + MARGIN_S
 
 
-def _answered(job: Job, index: int, moves: int, answer: CallResult) -> None:
-    if (job.index, job.moves) == (index, moves):  # else it was placed anew meanwhile
+def _answered(job: Job, address: Address, moves: int, answer: CallResult) -> None:
+    if (job.placed, job.moves) == (address, moves):  # else it was placed anew meanwhile
         job.answer = answer
 
 

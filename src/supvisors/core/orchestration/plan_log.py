@@ -33,22 +33,21 @@ class PlanLog:
     """What is known of plans and decisions.
 
     Attributes:
-        now: time of the turn, in s.
         ended: the plans that are over, by id, the oldest first.
         left: as the master, what the one before has left to us.
     """
 
     def __init__(self, shared: Shared) -> None:
-        self._local = shared.local
-        self._peers = {a.name: a for a in shared.by_index.values() if a is not shared.local}
+        self._clock = shared.clock
+        self._local = shared.addresses.local
+        self._addresses = shared.addresses
         self._processes = shared.processes
-        self._publisher = shared.publisher
+        self._publisher, self._outbox = shared.publisher, shared.outbox
         self._master: tuple[str, str] | None = None
         self._shown: dict[str, PlanStatus] = {}
         self._decided: dict[str, StateOverride] = {}
         self._former: set[str] = set()
         self._late: dict[str, tuple[PlanStatus, float]] = {}
-        self.now = 0.0
         self.ended: dict[str, PlanStatus] = {}
         self.left: tuple[PlanStatus, ...] = ()
         self._overheard: dict[str, PlanStatus] = {}
@@ -62,7 +61,7 @@ class PlanLog:
     @property
     def of_others(self) -> tuple[PlanStatus, ...]:
         """What others have told and may be gone on with, for who was not there to hear it."""
-        own = self._local.said_plans
+        own = self._local.claims.plans
         return tuple(p for p in self.shown if p.rest is not None and p.plan_id not in own)
 
     def is_under_way(self, plan_id: str) -> bool:
@@ -73,54 +72,54 @@ class PlanLog:
         """Tell whether a plan under way concerns a process."""
         return any(namespec in plan.active or namespec in plan.waiting for plan in self.shown)
 
-    def decision(self, namespec: str) -> StateOverride | None:
-        """Return what counts as the state of a process that runs nowhere, None without one."""
-        return self._decided.get(namespec)
-
     # --- as the master ---------------------------------------------------------------------
 
     def tell(self, plan: PlanStatus) -> None:
         """Tell everybody how far a plan has come."""
-        said = self._local.said_plans
+        said = self._local.claims.plans
         if plan.over:
-            heard = ((a.name, a.boot, a.seq) for a in self._peers.values() if a.boot is not None)
+            heard = (
+                (a.name, a.stream.boot, a.stream.seq)
+                for a in self._addresses.peers
+                if a.stream.boot is not None
+            )
             plan = replace(plan, heard=tuple(heard))
         if said.get(plan.plan_id) == plan:
             return
         _keep(said, plan)
-        self._publisher.emit(AppendRecord(plan))
+        self._outbox.emit(AppendRecord(plan))
         self._show(plan)
 
     def decide(self, process: Process, why: str) -> None:
         """Let a process that runs nowhere count as FATAL."""
-        at_ns, index = process.newest
-        after = self._processes.name_of(index) if index >= 0 else ""
+        at_ns, address = process.newest_ns, process.newest
+        after = address.name if address is not None else ""
         self._say(StateOverride(process.namespec, ProcessState.FATAL, why, max(0, at_ns), after))
-        self._publisher.note(
+        self._outbox.note(
             "process declared FATAL", ("process", process.namespec), ("why", why), level="warn"
         )
 
     def take_back(self, process: Process) -> None:
         """Something newer was heard of a process: no decision about it counts any more."""
-        if process.namespec in self._local.said_decided:
+        if process.namespec in self._local.claims.overrides:
             self._say(StateOverride(process.namespec, None))
 
     def _say(self, decided: StateOverride) -> None:
         _keep_decided(self._local, decided)
-        self._publisher.emit(AppendRecord(decided))
+        self._outbox.emit(AppendRecord(decided))
         self._decide(decided)
 
     # --- as anybody ------------------------------------------------------------------------
 
     def hear(self, peer: Address, record: PlanStatus | StateOverride) -> None:
         """Take a record of a peer; it counts while that peer is obeyed."""
-        is_obeyed = self._master == (peer.name, peer.agent_boot)
+        is_obeyed = self._master == (peer.name, peer.incarnation)
         if isinstance(record, PlanStatus):
-            _keep(peer.said_plans, record)
+            _keep(peer.claims.plans, record)
             if record.is_left:
                 return  # shown until the next master tells what becomes of it
             if is_obeyed and self._is_ahead(record):
-                self._late[record.plan_id] = (record, self.now + LATE_S)
+                self._late[record.plan_id] = (record, self._clock.now + LATE_S)
             elif is_obeyed:
                 self._show(record)
         else:
@@ -131,7 +130,7 @@ class PlanLog:
     def settle(self) -> None:
         """Show the end of those plans whose last changes have come, or do not come."""
         for plan, due_s in list(self._late.values()):
-            if self.now >= due_s or not self._is_ahead(plan):
+            if self._clock.now >= due_s or not self._is_ahead(plan):
                 self._show(plan)
 
     def _is_ahead(self, plan: PlanStatus) -> bool:
@@ -142,8 +141,8 @@ class PlanLog:
         if not plan.over or plan.plan_id not in self._shown:
             return False
         for name, boot, seq in plan.heard:
-            peer = self._peers.get(name)
-            if peer is not None and peer.boot == boot and peer.seq < seq:
+            peer = self._addresses.peer(name)
+            if peer is not None and peer.stream.boot == boot and peer.stream.seq < seq:
                 return True
         return False
 
@@ -163,9 +162,9 @@ class PlanLog:
             known = self._overheard.get(plan.plan_id)
             if known is None or _steps_left(plan) < _steps_left(known):
                 self._overheard[plan.plan_id] = plan
-        peer.said_plans = {plan.plan_id: plan for plan in plans}
-        peer.said_decided = {each.namespec: each for each in decided}
-        if self._master == (peer.name, peer.agent_boot):
+        peer.claims.plans = {plan.plan_id: plan for plan in plans}
+        peer.claims.overrides = {each.namespec: each for each in decided}
+        if self._master == (peer.name, peer.incarnation):
             self._show_all(peer)
 
     @property
@@ -173,25 +172,25 @@ class PlanLog:
         """When `settle` is wanted, None for never."""
         return min((due_s for _, due_s in self._late.values()), default=None)
 
-    def heed(self, master: Address | None, boot: str) -> None:
+    def heed(self, master: Address | None, incarnation: str) -> None:
         """Show what the master says, whoever it is now.
 
         Args:
-            boot: identity of the agent of `master`.
+            incarnation: identity of the agent of `master`.
         """
-        obeyed = (master.name, boot) if master is not None else None
+        obeyed = (master.name, incarnation) if master is not None else None
         if obeyed == self._master:
             return
         self._master = obeyed
         if master is self._local and master is not None:
             self._succeed()
             # what was decided about a process still holds
-            master.said_decided = dict(self._decided)
+            master.claims.overrides = dict(self._decided)
             for decided in self._decided.values():
-                self._publisher.emit(AppendRecord(decided))
+                self._outbox.emit(AppendRecord(decided))
             # who follows us again still knows what we decided when we led before
             for namespec in sorted(self._former - self._decided.keys()):
-                self._publisher.emit(AppendRecord(StateOverride(namespec, None)))
+                self._outbox.emit(AppendRecord(StateOverride(namespec, None)))
             self._former.clear()
         if master is not None:
             self._has_obeyed = True
@@ -204,13 +203,13 @@ class PlanLog:
             self._show(over)
         found = {**self._overheard, **self._shown}
         self.left = tuple(plan for _, plan in sorted(found.items()) if plan.rest is not None)
-        self._local.said_plans = {plan.plan_id: plan for plan in self.left}
+        self._local.claims.plans = {plan.plan_id: plan for plan in self.left}
         for plan in self.left:
-            self._publisher.emit(AppendRecord(plan))
+            self._outbox.emit(AppendRecord(plan))
 
     def forget_local(self) -> None:
         """This agent leads no more: who follows it later shows none of its plans."""
-        for plan in self._local.said_plans.values():
+        for plan in self._local.claims.plans.values():
             text = f"{self._local.name}, who carried it out, leads no more"
             over = replace(
                 plan,
@@ -222,22 +221,22 @@ class PlanLog:
                 rest=None,
                 is_left=plan.rest is not None,
             )
-            self._publisher.emit(AppendRecord(over))
-        self._former |= self._local.said_decided.keys()
-        self._local.said_plans, self._local.said_decided = {}, {}
+            self._outbox.emit(AppendRecord(over))
+        self._former |= self._local.claims.overrides.keys()
+        self._local.claims.plans, self._local.claims.overrides = {}, {}
         if self._master is not None and self._master[0] == self._local.name:
             self._master = None  # it may lead anew, in another term, and then begins afresh
 
     def _show_all(self, master: Address) -> None:
         for plan in self.shown:
-            if plan.plan_id not in master.said_plans:
+            if plan.plan_id not in master.claims.plans:
                 del self._shown[plan.plan_id]
                 self._publisher.plan(plan.application, None)
-        for plan in master.said_plans.values():
+        for plan in master.claims.plans.values():
             self._show(plan)
-        for namespec in sorted(self._decided.keys() - master.said_decided.keys()):
+        for namespec in sorted(self._decided.keys() - master.claims.overrides.keys()):
             self._decide(StateOverride(namespec, None))
-        for decided in master.said_decided.values():
+        for decided in master.claims.overrides.values():
             self._decide(decided)
 
     def _show(self, plan: PlanStatus) -> None:
@@ -262,7 +261,7 @@ class PlanLog:
         reason = "a plan begins"
         if plan.over:
             reason = "a plan has failed" if plan.fault else "a plan has ended"
-        self._publisher.note(
+        self._outbox.note(
             reason,
             ("who", plan.application or names),
             ("verb", plan.verb),
@@ -294,6 +293,6 @@ def _keep(said: dict[str, PlanStatus], plan: PlanStatus) -> None:
 
 def _keep_decided(address: Address, decided: StateOverride) -> None:
     if decided.state is None:
-        address.said_decided.pop(decided.namespec, None)
+        address.claims.overrides.pop(decided.namespec, None)
     else:
-        address.said_decided[decided.namespec] = decided
+        address.claims.overrides[decided.namespec] = decided

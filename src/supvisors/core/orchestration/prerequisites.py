@@ -46,7 +46,7 @@ def what_keeps(process: Process, members: Iterable[Process], intents: Intents) -
         members: the processes of its application.
     """
     status = process.status
-    is_lost = process.newest[1] in process.forced
+    is_lost = process.newest in process.forced
     has_run = status is None or status.state not in NEVER_RAN or is_lost
     if has_run or not process.managed or intents.is_held(process.namespec):
         return None

@@ -50,41 +50,40 @@ class ProcessWatch:
         recovery: UpdateRecovery,
         executor: PlanExecutor,
     ) -> None:
-        self._addresses = shared.by_index
-        self._local = shared.local
+        self._clock = shared.clock
+        self._local = shared.addresses.local
         self._intents = intents
         self._plans = plans
         self._repair = repair
-        self._renewals = recovery
+        self._recovery = recovery
         self._executor = executor
-        self.now, self.wall_ns = 0.0, 0
 
     def changed(
         self, address: Address, process: Process, before: ProcessInfo | None, info: ProcessInfo
     ) -> None:
         """An address told one change of a process."""
-        remember(process, address.name, before, info)
+        remember(process, address, before, info)
         if address is self._local and process.managed:
             self._heed_operator(process, before, info)
         if address is self._local and info.cause == BY_COMMAND and info.state in _BEGINS:
             self._forget_arguments(process, info)
-        self._renewals.changed(process, info)
+        self._recovery.changed(process, info)
         self._plans.take_back(process)
-        self._repair.changed(process, address.index, info)
-        self._executor.changed(process, self.now, self.wall_ns)
+        self._repair.changed(process, address, info)
+        self._executor.changed(process)
 
     def listed(self, address: Address, process: Process) -> None:
         """A list of an address told something new of a process."""
-        info = process.infos.get(address.index)
+        info = process.infos.get(address)
         if info is not None and info.state is ProcessState.RUNNING:
             # so that its crash is one, though its start was not heard
-            process.ran.add(address.name)
+            process.ran.add(address)
         if info is not None:
-            self._repair.changed(process, address.index, info)
+            self._repair.changed(process, address, info)
 
     def replaced(self, address: Address, group: str | None) -> None:
         """An address is about to tell a group anew, or that it is gone; None for all groups."""
-        self._renewals.replaced(address, group, self.now)
+        self._recovery.replaced(address, group)
 
     def group_removed(self, removed: GroupRemoved) -> None:
         """The local supervisord stopped some processes only to remove them: that was no wish."""
@@ -99,7 +98,9 @@ class ProcessWatch:
         ]
         why = "its group was removed"
         for intent in intents:
-            self._intents.want("process", [intent.name], "auto", why, self.wall_ns, intent.argument)
+            self._intents.want(
+                "process", [intent.name], "auto", why, self._clock.wall_ns, intent.argument
+            )
 
     def _heed_operator(
         self, process: Process, before: ProcessInfo | None, info: ProcessInfo
@@ -117,9 +118,9 @@ class ProcessWatch:
             names = stopped_at(process, self._local)
             self._intents.want("process", names, "stopped", BY_COMMAND, info.event_ns)
         elif info.state is ProcessState.STARTING:
-            lift_at(process, self._local, self._addresses, self._intents, BY_COMMAND, info.event_ns)
+            lift_at(process, self._local, self._intents, BY_COMMAND, info.event_ns)
 
     def _forget_arguments(self, process: Process, info: ProcessInfo) -> None:
         """Supervisor's own commands end a run with extra arguments, and start without any."""
-        if all(index == self._local.index for index in process.alive):
+        if all(address is self._local for address in process.alive):
             self._intents.run_with([process.namespec], "", BY_COMMAND, info.event_ns)

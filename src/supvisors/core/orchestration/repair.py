@@ -42,12 +42,12 @@ class _Failure(NamedTuple):
     """What has failed, and was not seen to yet.
 
     Attributes:
-        where: the addresses, by list index, when there are several copies.
+        where: the addresses, when there are several copies.
         why: in words.
         is_own: the process failed, and not its host.
     """
 
-    where: frozenset[int]
+    where: frozenset[Address]
     why: str
     is_own: bool = True
 
@@ -62,7 +62,7 @@ class Repair:
 
     Attributes:
         due_s: when `settle` is wanted, None for never.
-        has_news: something has failed since this was set to False.
+        failure_count: how many failures of processes were heard.
     """
 
     def __init__(
@@ -75,7 +75,7 @@ class Repair:
         new_id: Callable[[], str],
         leave_alone: Callable[[Iterable[str]], None],
     ) -> None:
-        self._addresses = shared.by_index
+        self._clock = shared.clock
         self._processes = shared.processes
         self._intents = intents
         self._plans = plans
@@ -86,29 +86,28 @@ class Repair:
         self._leave_alone = leave_alone
         self._failures: dict[str, _Failure] = {}
         self._nowhere: dict[str, str] = {}
-        self._budget = RestartLimiter()
+        self._limiter = RestartLimiter()
         self.due_s: float | None = None
-        self.has_news = False
+        self.failure_count = 0
 
     # --- as anybody ------------------------------------------------------------------------
 
-    def changed(self, process: Process, index: int, info: ProcessInfo) -> None:
+    def changed(self, process: Process, address: Address, info: ProcessInfo) -> None:
         """Take note of a change: perhaps a failure, perhaps the end of one."""
         name = process.namespec
-        where = self._addresses[index].name
-        if process.managed and has_failed(process, where, info) and not self._is_planned(name):
+        if process.managed and has_failed(process, address, info) and not self._is_planned(name):
             if not process.alive or not process.rule.single:
                 before = self._failures.get(name)
-                failed = (before.where if before is not None else frozenset()) | {index}
+                failed = (before.where if before is not None else frozenset()) | {address}
                 reason = process.history[-1].why if process.history else info.state.name
                 self._failures[name] = _Failure(failed, f"{name} failed: {reason}")
-                self.has_news = True
+                self.failure_count += 1
         elif process.present:
             self._nowhere.pop(name, None)
             failure = self._failures.pop(name, None)
             if failure is None or process.rule.single:
                 return
-            if others := failure.where - {index}:  # copies on other addresses
+            if others := failure.where - {address}:  # copies on other addresses
                 self._failures[name] = failure._replace(where=others)
 
     def lost(self, address: Address, process: Process) -> None:
@@ -138,24 +137,23 @@ class Repair:
         for name in names:
             self._failures.pop(name, None)
             self._nowhere.pop(name, None)
-            self._budget.reset(name)
+            self._limiter.reset(name)
 
     # --- as the master ---------------------------------------------------------------------
 
-    def settle(self, now: float, wall_ns: int, strategy: ConciliationStrategy) -> None:
+    def settle(self, strategy: ConciliationStrategy) -> None:
         """Do what the rules say about all that has failed, or runs too often.
 
         Args:
-            wall_ns: now, in POSIX ns.
             strategy: the option `conciliation_strategy`.
         """
         self.due_s = None
         if self._failures or self._nowhere:
-            self._repair(now, wall_ns)
+            self._repair()
         if strategy is not ConciliationStrategy.USER:
-            self.conciliate(strategy, now, wall_ns)
+            self.conciliate(strategy)
 
-    def _repair(self, now: float, wall_ns: int) -> None:
+    def _repair(self) -> None:
         by_application: dict[str, list[Process]] = {}
         for name in sorted(self._failures):
             process = self._processes.find(name)
@@ -164,18 +162,18 @@ class Repair:
             elif self._executor.of(name) is None and self._detector.awaited_for(process) is None:
                 by_application.setdefault(process.group, []).append(process)
         for application, failed in by_application.items():
-            self._heed(application, failed, now, wall_ns)
+            self._heed(application, failed)
         for name, why in sorted(self._nowhere.items()):
-            self._look_again(name, why, now, wall_ns)
+            self._look_again(name, why)
 
-    def _heed(self, application: str, failed: list[Process], now: float, wall_ns: int) -> None:
+    def _heed(self, application: str, failed: list[Process]) -> None:
         strategies = [p.rule.running_failure_strategy for p in failed]
         strategy = max(strategies, key=_STRENGTH.index)
         why = self._failures[failed[strategies.index(strategy)].namespec].why
         if strategy is RunningFailureStrategy.RESTART_PROCESS:
             for process, own in zip(failed, strategies, strict=True):
                 if own is RunningFailureStrategy.RESTART_PROCESS:
-                    self._restart(process, now, wall_ns)
+                    self._restart(process)
                 else:
                     self._failures.pop(process.namespec)
                     self._leave_alone([process.namespec])
@@ -191,32 +189,32 @@ class Repair:
         if strategy is RunningFailureStrategy.STOP_APPLICATION:
             self._clear(failed)
             self._leave_alone(member.namespec for member in members)
-            self._begin(deque(stops), f"STOP_APPLICATION: {why}", application, now, wall_ns)
-        elif self._may(application, failed, now):
-            self._spend(application, failed, now)
+            self._begin(deque(stops), f"STOP_APPLICATION: {why}", application)
+        elif self._may(application, failed):
+            self._spend(application, failed)
             self._clear(failed)
             free = [m for m in members if not self._intents.is_disabled(m.namespec)]
             stops = stop_steps(member for member in free if member.alive)
             ran = [member for member in free if member.alive or member in failed]
             steps = deque([*stops, *start_steps(free, ran)])
-            left = left_running(members, self._intents, self._addresses)
-            self._begin(steps, f"RESTART_APPLICATION: {why}", application, now, wall_ns, left=left)
+            left = left_running(members, self._intents)
+            self._begin(steps, f"RESTART_APPLICATION: {why}", application, left=left)
 
-    def _restart(self, process: Process, now: float, wall_ns: int) -> None:
+    def _restart(self, process: Process) -> None:
         name = process.namespec
-        if not self._may(name, [process], now):
+        if not self._may(name, [process]):
             return
-        self._spend(name, [process], now)
+        self._spend(name, [process])
         where, why, _ = self._failures.pop(name)
         only = {name: tuple(sorted(where))} if where and not process.rule.single else {}
         steps = deque([Step("start", (name,), where=only)])
         if process.present and process.rule.single:  # it outlived its supervisord: end it first
             steps.appendleft(Step("stop", (name,)))
-        self._begin(steps, f"RESTART_PROCESS: {why}", "", now, wall_ns, (name,))
+        self._begin(steps, f"RESTART_PROCESS: {why}", "", (name,))
 
-    def _may(self, name: str, failed: list[Process], now: float) -> bool:
+    def _may(self, name: str, failed: list[Process]) -> bool:
         """Tell whether a restart is due; when its limit is reached, say so and give up."""
-        if self._is_own(failed) and self._budget.is_spent(name, now):
+        if self._is_own(failed) and self._limiter.is_spent(name, self._clock.now):
             why = f"{name} was restarted {TRIES_MAX} times within {WINDOW_S:.0f} s: given up"
             for process in failed:
                 if not process.alive:
@@ -224,15 +222,15 @@ class Repair:
             self._clear(failed)
             self._leave_alone(process.namespec for process in failed)
             return False
-        due_s = self._budget.due_s(name, now)
-        if due_s > now:
+        due_s = self._limiter.due_s(name, self._clock.now)
+        if due_s > self._clock.now:
             self.due_s = due_s if self.due_s is None else min(self.due_s, due_s)
             return False
         return True
 
-    def _spend(self, name: str, failed: list[Process], now: float) -> None:
+    def _spend(self, name: str, failed: list[Process]) -> None:
         if self._is_own(failed):
-            self._budget.spend(name, now)
+            self._limiter.spend(name, self._clock.now)
 
     def _is_own(self, failed: list[Process]) -> bool:
         """Tell whether any of these failed by itself."""
@@ -243,8 +241,6 @@ class Repair:
         steps: deque[Step],
         why: str,
         application: str,
-        now: float,
-        wall_ns: int,
         subjects: tuple[str, ...] = (),
         left: Iterable[str] = (),
     ) -> None:
@@ -252,7 +248,7 @@ class Repair:
             return
         plan = Plan(self._new_id(), steps, why, application, subjects=subjects, at_end=self._ended)
         plan.faults += left
-        self._executor.begin(plan, now, wall_ns)
+        self._executor.begin(plan)
 
     def _ended(self, plan: Plan) -> None:
         """A restart that found no address waits for one; one that failed is tried again."""
@@ -264,7 +260,7 @@ class Repair:
             if name not in plan.nowhere and name not in plan.started:
                 self._failures[name] = _Failure(frozenset(), plan.why.partition(": ")[2])
 
-    def _look_again(self, name: str, why: str, now: float, wall_ns: int) -> None:
+    def _look_again(self, name: str, why: str) -> None:
         process = self._processes.find(name)
         if process is None or process.alive or self._intents.is_held(name):
             del self._nowhere[name]
@@ -272,7 +268,7 @@ class Repair:
             return  # the host that was lost with it tells of itself again
         elif self._executor.of(name) is None and self._executor.has_place(process):
             del self._nowhere[name]
-            self._begin(deque([Step("start", (name,))]), why, "", now, wall_ns, (name,))
+            self._begin(deque([Step("start", (name,))]), why, "", (name,))
 
     def _clear(self, failed: list[Process]) -> None:
         for process in failed:
@@ -285,19 +281,17 @@ class Repair:
         """Whether a process runs more often than its rule wants."""
         return bool(self._processes.conflicts)
 
-    def conciliate(self, strategy: ConciliationStrategy, now: float, wall_ns: int) -> int:
+    def conciliate(self, strategy: ConciliationStrategy) -> int:
         """Resolve every conflict that no plan has to do with; return how many those are."""
         free = [p for p in self._processes.conflicts if self._executor.of(p.namespec) is None]
         for process in sorted(free, key=lambda p: p.namespec):
-            self._resolve(process, strategy, now, wall_ns)
+            self._resolve(process, strategy)
         return len(free)
 
-    def _resolve(
-        self, process: Process, strategy: ConciliationStrategy, now: float, wall_ns: int
-    ) -> None:
+    def _resolve(self, process: Process, strategy: ConciliationStrategy) -> None:
         name = process.namespec
         awake = process.awake
-        ages = sorted(awake, key=lambda i: (self._began_ms(process, i), i))
+        ages = sorted(awake, key=lambda a: (self._began_ms(process, a), a))
         starts = (ConciliationStrategy.RESTART, ConciliationStrategy.RUNNING_FAILURE)
         if strategy in starts and self._intents.is_disabled(name):
             strategy = ConciliationStrategy.INFANTICIDE  # nobody may start it: one has to stay
@@ -307,7 +301,7 @@ class Repair:
             stopped = ages[1:]
         else:
             stopped = awake
-        where = ", ".join(self._addresses[i].name for i in awake)
+        where = ", ".join(a.name for a in awake)
         why = f"{strategy.value}: {name} runs on {where}"
         steps = deque([Step("stop", (name,), where={name: tuple(stopped)})])
         at_end = None
@@ -316,16 +310,16 @@ class Repair:
         elif strategy is ConciliationStrategy.RUNNING_FAILURE:
             at_end = self._fail_after_stop
         plan = Plan(self._new_id(), steps, why, at_end=at_end, subjects=(name,))
-        self._executor.begin(plan, now, wall_ns)
+        self._executor.begin(plan)
 
     def _fail_after_stop(self, plan: Plan) -> None:
         if not plan.is_cancelled:
             for name in plan.subjects:
                 self._failures[name] = _Failure(frozenset(), plan.why)
 
-    def _began_ms(self, process: Process, index: int) -> int:
+    def _began_ms(self, process: Process, address: Address) -> int:
         """Return when a copy began, on a clock that all copies share.
 
         Each host's own clock says how long it runs; the last beat says how that clock stands.
         """
-        return self._addresses[index].here_ms(process.infos[index].event_ns)
+        return address.here_ms(process.infos[address].event_ns)

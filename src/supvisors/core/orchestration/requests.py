@@ -28,6 +28,7 @@ from supvisors.core.orchestration.plan import Plan, Step, start_steps, stop_step
 from supvisors.core.orchestration.plan_executor import PlanExecutor
 from supvisors.core.orchestration.repair import Repair
 from supvisors.core.shared import Shared
+from supvisors.core.state.address import Address
 from supvisors.core.state.process import Process
 from supvisors.model import ConciliationStrategy, StartingStrategy
 
@@ -55,13 +56,13 @@ class Requests:
         executor: PlanExecutor,
         repair: Repair,
     ) -> None:
-        self._addresses = shared.by_index
+        self._clock = shared.clock
+        self._addresses = shared.addresses
         self._processes = shared.processes
         self._intents = intents
         self._placer = placer
         self._executor = executor
         self._repair = repair
-        self._wall_ns = 0
         self._table: dict[str, Callable[[Request, str], Plan | None]] = {
             "start_application": self._start_application,
             "stop_application": self._stop_application,
@@ -72,9 +73,7 @@ class Requests:
             "drain": self._drain,
         }
 
-    def take(
-        self, request: Request, plan_id: str, now: float, wall_ns: int, *, may_act: bool
-    ) -> CallResult:
+    def take(self, request: Request, plan_id: str, *, may_act: bool) -> CallResult:
         """Make a plan of a request; return that it is taken, or why it is not.
 
         `restart` and `shutdown` are the affair of the core. What needs no plan has one that is
@@ -82,25 +81,22 @@ class Requests:
 
         Args:
             plan_id: of the plan, should there be one.
-            wall_ns: now, in POSIX ns.
             may_act: no other master has been met that may stay in our place.
         """
-        self._wall_ns = wall_ns
         try:
             if not may_act and request.verb not in _ALWAYS:
                 raise _Refused(
-                    "FAILED",
-                    "two masters have just met and settle which of them stays: try again",
+                    "FAILED", "two masters have just met and settle which of them stays: try again"
                 )
             self._check_arguments(request)
             if request.verb == "conciliate":
-                self._conciliate(request, now)
+                self._conciliate(request)
                 plan = None
             else:
                 plan = self._table[request.verb](request, plan_id)
         except _Refused as refused:
             return CallResult(plan_id, refused.fault, str(refused))
-        self._executor.begin(plan or Plan(plan_id, deque(), _cause(request)), now, wall_ns)
+        self._executor.begin(plan or Plan(plan_id, deque(), _cause(request)))
         return CallResult(plan_id)
 
     # --- applications ----------------------------------------------------------------------
@@ -112,7 +108,7 @@ class Requests:
         if all(self._runs(self._find(name)) for step in steps for name in step.names):
             raise _Refused("ALREADY_STARTED", f"{application} runs already")
         self._clear(members, _cause(request))
-        return self._sequence(request, plan_id, steps, application)
+        return self._plan(request, plan_id, steps, application)
 
     def _stop_application(self, request: Request, plan_id: str) -> Plan:
         (application,) = request.names
@@ -126,8 +122,8 @@ class Requests:
         for plan in self._plans_of(members):
             self._executor.cancel(plan, f"ended by {_cause(request)}")
         held = [name for process in members for name in stopped(process, self._addresses)]
-        self._intents.want("process", held, "stopped", _cause(request), self._wall_ns)
-        return self._sequence(request, plan_id, stop_steps(alive), application)
+        self._intents.want("process", held, "stopped", _cause(request), self._clock.wall_ns)
+        return self._plan(request, plan_id, stop_steps(alive), application)
 
     def _restart_application(self, request: Request, plan_id: str) -> Plan:
         (application,) = request.names
@@ -142,8 +138,8 @@ class Requests:
         stops = stop_steps(p for p in alive if not self._intents.is_disabled(p.namespec))
         where = homes_of(alive, self._placer, self._addresses)
         steps = [replace(step, where=where) for step in steps]
-        plan = self._sequence(request, plan_id, [*stops, *steps], application)
-        left = left_running(alive, self._intents, self._addresses)
+        plan = self._plan(request, plan_id, [*stops, *steps], application)
+        left = left_running(alive, self._intents)
         plan.faults += _in_part(_NOT_ALL, left)
         return plan
 
@@ -158,7 +154,7 @@ class Requests:
         self._check_places(processes, request)
         self._clear(processes, _cause(request))
         self._run_with(request)
-        return self._sequence(request, plan_id, [Step("start", request.names)])
+        return self._plan(request, plan_id, [Step("start", request.names)])
 
     def _restart_process(self, request: Request, plan_id: str) -> Plan:
         processes, left = self._restartable(request)
@@ -168,7 +164,7 @@ class Requests:
             self._run_with(replace(request, names=names))
         stops = [Step("stop", names)] if any(p.alive for p in processes) else []
         where = homes_of(processes, self._placer, self._addresses)
-        plan = self._sequence(request, plan_id, [*stops, Step("start", names, where=where)])
+        plan = self._plan(request, plan_id, [*stops, Step("start", names, where=where)])
         plan.faults += _in_part(_NOT_ALL, left)
         return plan
 
@@ -178,18 +174,18 @@ class Requests:
         processes = [process for process in enabled if process.alive]
         if not processes:
             raise _Refused("NOT_RUNNING", f"none of {', '.join(request.names)} runs")
-        copies = [(process, index) for process in processes for index in copies_of(process)]
+        copies = [(process, address) for process in processes for address in copies_of(process)]
         count = max(1, request.at_a_time)
         steps = []
         for first in range(0, len(copies), count):
-            where: dict[str, tuple[int, ...]] = {}
-            for process, index in copies[first : first + count]:
-                if index is not None:
-                    where[process.namespec] = (*where.get(process.namespec, ()), index)
+            where: dict[str, tuple[Address, ...]] = {}
+            for process, address in copies[first : first + count]:
+                if address is not None:
+                    where[process.namespec] = (*where.get(process.namespec, ()), address)
             some = tuple(dict.fromkeys(p.namespec for p, _ in copies[first : first + count]))
             steps += [Step("stop", some, where=where), Step("start", some, where=where)]
-        homes = {p.namespec: self._addresses[p.alive[0]].name for p in processes}
-        plan = self._sequence(request, plan_id, steps)
+        homes = {p.namespec: p.alive[0].name for p in processes}
+        plan = self._plan(request, plan_id, steps)
         plan.is_careful, plan.homes = True, homes
         plan.faults += _in_part(_NOT_ALL, left)
         return plan
@@ -199,18 +195,18 @@ class Requests:
     def _drain(self, request: Request, plan_id: str) -> Plan | None:
         """Nothing is placed there any more; what runs there by a rule is moved, one by one."""
         (name,) = request.names
-        index = next((i for i, address in self._addresses.items() if address.name == name), None)
-        if index is None:
+        address = self._addresses.get(name)
+        if address is None:
             raise _Refused("BAD_NAME", f"'{name}' is not in the address list of the master")
-        there = [p for p in self._processes if p.managed and index in p.alive]
+        there = [p for p in self._processes if p.managed and address in p.alive]
         self._check_free(there)
-        stays = left_running(there, self._intents, self._addresses)
-        self._intents.want("address", [name], "drained", _cause(request), self._wall_ns)
+        stays = left_running(there, self._intents)
+        self._intents.want("address", [name], "drained", _cause(request), self._clock.wall_ns)
         steps = []
         for process in sorted(there, key=lambda p: (p.rule.start_sequence, p.namespec)):
             if self._intents.is_disabled(process.namespec):
                 continue
-            stop = Step("stop", (process.namespec,), where={process.namespec: (index,)})
+            stop = Step("stop", (process.namespec,), where={process.namespec: (address,)})
             if not process.rule.single:
                 stays.append(f"{process.namespec} stays on {name}: each address has its own copy")
                 continue
@@ -219,17 +215,17 @@ class Requests:
                 stays.append(f"{process.namespec} stays on {name}: {placement.text}")
             else:
                 steps += [stop, Step("start", (process.namespec,))]
-        plan = self._sequence(request, plan_id, steps)
+        plan = self._plan(request, plan_id, steps)
         plan.faults += _in_part(f"{name} is drained, and not empty", stays)
         return plan
 
-    def _conciliate(self, request: Request, now: float) -> None:
+    def _conciliate(self, request: Request) -> None:
         strategy = ConciliationStrategy(request.strategy)
         if not self._repair.has_conflicts:
             raise _Refused("FAILED", "there is no conflict")
         if strategy is ConciliationStrategy.USER:
             raise _Refused("INCORRECT_PARAMETERS", "USER resolves nothing: name another strategy")
-        if not self._repair.conciliate(strategy, now, self._wall_ns):
+        if not self._repair.conciliate(strategy):
             raise _Refused("FAILED", "every conflict is being resolved already")
 
     # --- checks ----------------------------------------------------------------------------
@@ -273,11 +269,11 @@ class Requests:
         enabled = [p for p in processes if not self._intents.is_disabled(p.namespec)]
         if not enabled:
             self._check_enabled(processes)
-        return enabled, left_running(processes, self._intents, self._addresses)
+        return enabled, left_running(processes, self._intents)
 
     def _check_places(self, processes: Iterable[Process], request: Request) -> None:
         for process in processes:
-            placement = self._placer.of(self._sequence(request, "", []), process)
+            placement = self._placer.of(self._plan(request, "", []), process)
             is_held = bool(self._intents.held_copies(process.namespec))  # which this start ends
             if placement.address is None and not process.alive and not is_held:
                 raise _Refused("FAILED", f"{process.namespec}: {placement.text}")
@@ -331,14 +327,14 @@ class Requests:
         held = [name for name in names if self._intents.wanted(name) == "stopped"]
         whole = [p.namespec for p in processes if not (is_restart and p.alive)]
         held += [copy for name in whole for copy in self._intents.held_copies(name)]
-        self._intents.want("process", held, "auto", why, self._wall_ns)
+        self._intents.want("process", held, "auto", why, self._clock.wall_ns)
 
     def _run_with(self, request: Request) -> None:
         """Whoever starts these again does so with the extra arguments of this request."""
         why = _cause(request)
-        self._intents.run_with(request.names, request.argument, why, self._wall_ns)
+        self._intents.run_with(request.names, request.argument, why, self._clock.wall_ns)
 
-    def _sequence(
+    def _plan(
         self, request: Request, plan_id: str, steps: Iterable[Step], application: str = ""
     ) -> Plan:
         starts = request.verb != "drain" and request.strategy

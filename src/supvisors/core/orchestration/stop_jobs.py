@@ -10,10 +10,11 @@ tests/sim/.
 
 from __future__ import annotations
 
-from collections.abc import Callable, Mapping
+from collections.abc import Callable
 
 from supvisors.core.cluster.peer_rpc import TIMEOUT_S
 from supvisors.core.orchestration.plan import DONE, MARGIN_S, Job, Plan
+from supvisors.core.shared import Shared
 from supvisors.core.state.address import Address
 from supvisors.core.state.process import Process
 from supvisors.model import PRESENT_STATES, ProcessInfo, ProcessState
@@ -23,50 +24,51 @@ class StopJobs:
     """The stops of all plans.
 
     Args:
-        addresses: by list index.
         ask: has a supervisord do a job of a plan.
     """
 
-    def __init__(
-        self, addresses: Mapping[int, Address], ask: Callable[[Plan, Job, float], None]
-    ) -> None:
-        self._addresses = addresses
+    def __init__(self, shared: Shared, ask: Callable[[Plan, Job], None]) -> None:
+        self._clock = shared.clock
         self._ask = ask
 
-    def order(self, plan: Plan, process: Process, index: int, now: float) -> None:
-        """Order the stop of a process on an address, by its list index."""
-        info = process.infos[index]
-        deadline_s = now + TIMEOUT_S + info.timing.stopwaitsecs + MARGIN_S
-        job = Job(process, "stop", index, info.event_ns, deadline_s, ordered=True)
+    def order(self, plan: Plan, process: Process, address: Address) -> None:
+        """Order the stop of a process on an address."""
+        info = process.infos[address]
+        deadline_s = self._clock.now + TIMEOUT_S + info.timing.stopwaitsecs + MARGIN_S
+        job = Job(process, "stop", address, info.event_ns, deadline_s, ordered=True)
         plan.jobs.append(job)
         if info.again:  # its supervisord refuses to stop what is not running: `advance` does it
             job.seen_ns = info.event_ns
         elif info.state is not ProcessState.STOPPING:
-            self._ask(plan, job, now)
+            self._ask(plan, job)
 
-    def advance(self, plan: Plan, job: Job, info: ProcessInfo | None, now: float) -> str | None:
+    def advance(self, plan: Plan, job: Job, info: ProcessInfo | None) -> str | None:
         """Return how a stop ended, `DONE` for well, None while it has not."""
         if info is None or (info.state not in PRESENT_STATES and not info.again):
             return DONE
         if info.again:  # it ended by itself, and its supervisord is about to start it again
             job.seen_ns = info.event_ns
-            return None if now < job.deadline_s else DONE
+            return None if self._clock.now < job.deadline_s else DONE
         if job.seen_ns and info.state is not ProcessState.STOPPING:
             job.seen_ns, job.answer = 0, None
-            self._ask(plan, job, now)
+            self._ask(plan, job)
             return None
         fault = job.answer.fault if job.answer is not None else ""
-        where = self._addresses[job.index].name
-        if fault and self._addresses[job.index].is_orphaned and not job.moves:
+        where = job.address.name
+        if fault and job.address.is_orphaned and not job.moves:
             # its supervisord died with the order: now its agent does it
             job.moves, job.answer = 1, None
-            self._ask(plan, job, now)
+            self._ask(plan, job)
             return None
         if fault not in ("", "NOT_RUNNING"):
             assert job.answer is not None, "a fault is one of an answer"
-            if job.answer.not_yet and now < job.deadline_s:
+            if job.answer.not_yet and self._clock.now < job.deadline_s:
                 job.answer = None
-                self._ask(plan, job, now)
+                self._ask(plan, job)
                 return None
             return f"{info.namespec} on {where}: {job.answer.text or fault}"
-        return f"{info.namespec} does not stop on {where}" if now >= job.deadline_s else None
+        return (
+            f"{info.namespec} does not stop on {where}"
+            if self._clock.now >= job.deadline_s
+            else None
+        )

@@ -53,9 +53,9 @@ class SystemStop:
         calls: PeerCalls,
         leader: Callable[[], Vote | None],
     ) -> None:
-        self._shared, self._processes = shared, shared.processes
+        self._clock = shared.clock
+        self._addresses, self._processes = shared.addresses, shared.processes
         self._executor, self._calls, self._leader = executor, calls, leader
-        self._now, self._wall_ns = 0.0, 0
         self.reset()
 
     def reset(self) -> None:
@@ -66,28 +66,28 @@ class SystemStop:
         self._awaited: set[str] = set()
         self._follow_by_s = 0.0
 
-    def settle(self, ending: Ending, now: float, wall_ns: int) -> None:
+    def settle(self, ending: Ending) -> None:
         """Go on as far as nothing has to be waited for.
 
         Args:
             ending: the operator's request.
-            wall_ns: now, in POSIX ns.
         """
-        self._now, self._wall_ns = now, wall_ns
         if self._phase is Phase.NOT_BEGUN:
             self._stop_applications(ending)
         if self._phase is Phase.APPLICATIONS_STOP and self._stops.go_on():
-            self._phase, self._follow_by_s = Phase.PEERS_FOLLOW, now + FOLLOW_S
+            self._phase, self._follow_by_s = Phase.PEERS_FOLLOW, self._clock.now + FOLLOW_S
         if self._phase is Phase.PEERS_FOLLOW:
             self._end_peers(ending)
         if self._phase is Phase.PEERS_END and not self._awaited:
             self._phase = Phase.LOCAL_ENDS
-            self._order(self._shared.local, ending)
+            self._order(self._addresses.local, ending)
 
     def _stop_applications(self, ending: Ending) -> None:
         self._executor.cancel_all(f"ended by {_cause(ending)}")
-        peers = self._shared.running_peers()
-        self._boots = {peer.name: peer.boot for peer in peers if peer.boot is not None}
+        peers = self._addresses.running_peers()
+        self._boots = {
+            peer.name: peer.stream.boot for peer in peers if peer.stream.boot is not None
+        }
         members = {name: self._processes.members(name) for name in self._processes.applications}
         managed = {
             name: (self._processes.rule_of(name), processes)
@@ -101,16 +101,16 @@ class SystemStop:
         if any(self._executor.of(name) is not None for name in plan.names):
             plan.is_over = True  # an operator was faster with some of it
         else:
-            self._executor.begin(plan, self._now, self._wall_ns)
+            self._executor.begin(plan)
 
     def _end_peers(self, ending: Ending) -> None:
         """Tell the others once all of them say that everything ends, so that clients hear it."""
-        peers = self._shared.running_peers()
+        peers = self._addresses.running_peers()
         # a supervisord that was started meanwhile is left alone
-        told = [peer for peer in peers if self._boots.get(peer.name, "") == peer.boot]
+        told = [peer for peer in peers if self._boots.get(peer.name, "") == peer.stream.boot]
         beats = [peer.beat for peer in told]
         is_said = all(beat is not None and beat.state in ENDING for beat in beats)
-        if not is_said and self._now < self._follow_by_s:
+        if not is_said and self._clock.now < self._follow_by_s:
             return
         self._phase, self._awaited = Phase.PEERS_END, {peer.name for peer in told}
         for peer in told:
@@ -119,7 +119,7 @@ class SystemStop:
     def _order(self, address: Address, ending: Ending) -> None:
         taken, leader = partial(self._taken, address.name), self._leader()
         cause = _cause(ending)
-        self._calls.ask(address, ending.verb, "", "", self._now, taken, leader, cause=cause)
+        self._calls.ask(address, ending.verb, "", "", taken, leader, cause=cause)
 
     def _taken(self, name: str, _answer: CallResult) -> None:
         self._awaited.discard(name)

@@ -19,9 +19,9 @@ from dataclasses import dataclass
 from typing import Final
 
 from supvisors.core.orchestration.rollout import ApplicationMembers
+from supvisors.core.shared import Shared
 from supvisors.core.state.address import Address
 from supvisors.core.state.process import Process
-from supvisors.core.state.process_table import ProcessTable
 from supvisors.model import (
     BY_COMMAND,
     BY_LOCAL_COMMAND,
@@ -42,11 +42,11 @@ class InterruptedRun:
     """A process that was interrupted.
 
     Attributes:
-        index: where it ran.
+        address: where it ran.
         at_s: when its group went, on the clock of the core.
     """
 
-    index: int
+    address: Address
     at_s: float
 
 
@@ -57,22 +57,19 @@ class UpdateRecovery:
         begin_anew: is told of those of which it does not matter any more what became of them.
     """
 
-    def __init__(
-        self,
-        processes: ProcessTable,
-        begin_anew: Callable[[Iterable[str]], None],
-    ) -> None:
-        self._processes = processes
+    def __init__(self, shared: Shared, begin_anew: Callable[[Iterable[str]], None]) -> None:
+        self._clock = shared.clock
+        self._processes = shared.processes
         self._begin_anew = begin_anew
         self._ended: dict[str, InterruptedRun] = {}
         self._loaded: set[str] = set()
 
-    def replaced(self, address: Address, group: str | None, now: float) -> None:
+    def replaced(self, address: Address, group: str | None) -> None:
         """An address is about to tell a group anew, or that it is gone; None for all groups."""
         members = self._processes if group is None else self._processes.members(group)
         ended = [p.namespec for p in members if p.managed and self._is_ended(p, address)]
-        self._ended.update((name, InterruptedRun(address.index, now)) for name in ended)
-        self._loaded -= {p.namespec for p in members if p.newest[1] == address.index}
+        self._ended.update((name, InterruptedRun(address, self._clock.now)) for name in ended)
+        self._loaded -= {p.namespec for p in members if p.newest is address}
         self._begin_anew(ended)
 
     def changed(self, process: Process, info: ProcessInfo) -> None:
@@ -83,10 +80,10 @@ class UpdateRecovery:
         if process.rule.wait_exit and has_ended and self._ended:
             self._loaded.add(process.namespec)
 
-    def look(self, now: float) -> None:
+    def look(self) -> None:
         """Forget what runs again, or what somebody has seen to."""
         if self._ended:
-            over = [name for name, ended in self._ended.items() if self._is_over(name, ended, now)]
+            over = [name for name, ended in self._ended.items() if self._is_over(name, ended)]
             for name in over:
                 del self._ended[name]
         else:
@@ -97,13 +94,13 @@ class UpdateRecovery:
         """Whether anything waits."""
         return self._ended != {}
 
-    def home(self, namespec: str) -> int | None:
-        """Return where a process ran that was interrupted, by list index; None for any other."""
+    def home(self, namespec: str) -> Address | None:
+        """Return where a process ran that was interrupted; None for any other."""
         ended = self._ended.get(namespec)
-        return ended.index if ended is not None else None
+        return ended.address if ended is not None else None
 
     def complete(
-        self, due: ApplicationMembers, is_free: Callable[[Process], bool], now: float
+        self, due: ApplicationMembers, is_free: Callable[[Process], bool]
     ) -> ApplicationMembers:
         """Return what is to be started, with all that belongs to it, and without what has to wait.
 
@@ -119,7 +116,7 @@ class UpdateRecovery:
         whole = {}
         for group, (rule, processes) in due.items():
             members = self._processes.members(group)
-            if any(self._is_awaited(member, now) for member in members):
+            if any(self._is_awaited(member) for member in members):
                 continue
             is_down = not any(member.alive for member in members)
             if is_down and any(process.namespec in self._ended for process in processes):
@@ -129,27 +126,27 @@ class UpdateRecovery:
             whole[group] = rule, processes
         return whole
 
-    def _is_awaited(self, process: Process, now: float) -> bool:
+    def _is_awaited(self, process: Process) -> bool:
         """Tell whether the group of a process that was interrupted may still come back."""
         ended = self._ended.get(process.namespec)
-        if ended is None or ended.index in process.infos:
+        if ended is None or ended.address in process.infos:
             return False
-        return now < ended.at_s + COMES_BACK_S
+        return self._clock.now < ended.at_s + COMES_BACK_S
 
     def _is_ended(self, process: Process, address: Address) -> bool:
         """Tell whether this address had the last word on a process, and did not end it well."""
-        info = process.infos.get(address.index)
-        if info is None or any(index != address.index for index in process.alive):
+        info = process.infos.get(address)
+        if info is None or any(other is not address for other in process.alive):
             return False
         if process.history:
             return process.history[-1].address == address.name and _is_interrupted(info)
-        return process.newest[1] == address.index and _is_interrupted(info)
+        return process.newest is address and _is_interrupted(info)
 
-    def _is_over(self, name: str, ended: InterruptedRun, now: float) -> bool:
+    def _is_over(self, name: str, ended: InterruptedRun) -> bool:
         process = self._processes.find(name)
         if process is None:
-            return now >= ended.at_s + COMES_BACK_S
-        info = process.infos.get(ended.index)
+            return self._clock.now >= ended.at_s + COMES_BACK_S
+        info = process.infos.get(ended.address)
         return bool(process.present) or (info is not None and info.event_ns > 0)
 
 

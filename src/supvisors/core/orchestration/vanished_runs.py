@@ -31,26 +31,27 @@ class VanishedRuns:
     """The processes that are due again since their last run has vanished."""
 
     def __init__(self, shared: Shared, intents: Intents, detector: FailureDetector) -> None:
-        self._addresses = shared.by_index
+        self._clock = shared.clock
+        self._addresses = shared.addresses
         self._processes = shared.processes
         self._intents = intents
         self._detector = detector
         self._since_s: dict[str, float] = {}
-        self._now = 0.0
+        self._looked_s = 0.0
 
-    def look(self, now: float) -> None:
+    def look(self) -> None:
         """See which ones there are."""
-        self._now = now
+        self._looked_s = self._clock.now
         all_tell = all(
             address.state is AddressState.RUNNING or self._detector.is_lost(address)
-            for address in self._addresses.values()
+            for address in self._addresses
         )
         names = [p.namespec for p in self._processes if self._is_one(p)] if all_tell else []
-        self._since_s = {name: self._since_s.get(name, now) for name in names}
+        self._since_s = {name: self._since_s.get(name, self._clock.now) for name in names}
 
     def has(self, namespec: str) -> bool:
         """Tell whether the last run of a process has vanished."""
-        return self._now - self._since_s.get(namespec, self._now) >= SURE_S
+        return self._looked_s - self._since_s.get(namespec, self._looked_s) >= SURE_S
 
     def _is_one(self, process: Process) -> bool:
         if process.present or process.forced or not process.managed or process.rule.wait_exit:

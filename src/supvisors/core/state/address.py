@@ -13,7 +13,7 @@ What does not fit the table: a list may be loaded before the first beat. It is r
 from __future__ import annotations
 
 from collections.abc import Mapping
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from enum import Enum
 from typing import Final
 
@@ -79,23 +79,11 @@ _FOLLOWED: Final = frozenset({_CHECKING, _RUNNING})
 JUDGED: Final = frozenset({_RUNNING, _SILENT, _ISOLATED})
 
 
-@dataclass(slots=True, eq=False)
-class Address:
-    """What is known of one address. Times are those of `now`, in s.
+@dataclass(slots=True)
+class Liveness:
+    """The signs of life of an address; `Membership` writes them. Times are those of `now`, in s.
 
     Attributes:
-        index: its place in the address list.
-        remote_time_ms, local_time_ms: dates of its newest beat, in POSIX ms, 0 before the first.
-        boot: supervisord whose records are followed, None before its list is loaded.
-        seq: number of the last record seen of that supervisord.
-        number: number of its last process event that was seen, or that its list includes.
-        status: the body that clients know, None before the first.
-        agent_boot: identity of its agent, '' before its first beat; always so for the local one.
-        secret: of the witness of its supervisord, '' when none is known.
-        beat: the last one, None before the first; always so for the local one.
-        loaded_boot: identity of the agent whose list is loaded, None when none is.
-        has_hole: records of it are missing, and it was asked for them.
-        keeps_past: its agent can be asked for events of the past; one of the version before cannot.
         heard_s: when it was heard last.
         shared_s: when two peers or more heard it last, while it was not heard here.
         hears_us_s: when it last said that it hears this address.
@@ -103,29 +91,12 @@ class Address:
         unknown_s: since when it is waited for.
         checking_s: since when its list is waited for.
         grace_s: until when it is not judged.
-        gone_boot: identity of the agent that said good-bye for its supervisord.
-        is_forsaken: its supervisord died without an agent to tell what it left running.
+        gone_incarnation: of the agent that said good-bye for its supervisord.
+        is_forsaken: its supervisord died without an agent to report the programs that it left.
         relay: the peer that we follow it through, None when we hear it ourselves.
-        mirrors: it is isolated only because it fences this address.
-        said_lost: by address, what its agent declared lost; its word counts while it leads.
-        said_plans, said_decided: its plans under way, and its decisions by namespec; the same.
+        is_isolated_mutually: it is isolated only because it fences this address.
     """
 
-    name: str
-    index: int
-    state: AddressState = AddressState.UNKNOWN
-    remote_time_ms: int = 0
-    local_time_ms: int = 0
-    boot: str | None = None
-    seq: int = 0
-    number: int = 0
-    status: AddressStatus | None = None
-    agent_boot: str = ""
-    secret: str = ""
-    beat: Heartbeat | None = None
-    loaded_boot: str | None = None
-    has_hole: bool = False
-    keeps_past: bool = False
     heard_s: float = NEVER
     shared_s: float = NEVER
     hears_us_s: float = NEVER
@@ -133,13 +104,90 @@ class Address:
     unknown_s: float = 0.0
     checking_s: float = NEVER
     grace_s: float = NEVER
-    gone_boot: str | None = None
+    gone_incarnation: str | None = None
     is_forsaken: bool = False
     relay: str | None = None
-    mirrors: bool = False
-    said_lost: dict[str, HostLost] = field(default_factory=dict)
-    said_plans: dict[str, PlanStatus] = field(default_factory=dict)
-    said_decided: dict[str, StateOverride] = field(default_factory=dict)
+    is_isolated_mutually: bool = False
+
+    def postpone(self, pause_s: float) -> None:
+        """Judge it as if the time in which we did not look had not passed."""
+        self.heard_s += pause_s
+        self.shared_s += pause_s
+        self.hears_us_s += pause_s
+        self.unknown_s += pause_s
+        self.checking_s += pause_s
+        self.grace_s += pause_s
+
+
+@dataclass(slots=True)
+class StreamPosition:
+    """How far the records of an address were heard; `core/ingest/` writes it.
+
+    Attributes:
+        boot: supervisord whose records are followed, None before its list is loaded.
+        seq: number of the last record seen of that supervisord.
+        number: number of its last process event that was seen, or that its list includes.
+        loaded_incarnation: of the agent whose list is loaded, None when none is.
+        has_hole: records of it are missing, and it was asked for them.
+        keeps_past: its agent can be asked for events of the past; one of the version before cannot.
+    """
+
+    boot: str | None = None
+    seq: int = 0
+    number: int = 0
+    loaded_incarnation: str | None = None
+    has_hole: bool = False
+    keeps_past: bool = False
+
+    def invalidate(self) -> None:
+        """Let no record count until the whole list is fetched again."""
+        self.loaded_incarnation = None
+
+
+@dataclass(slots=True)
+class Claims:
+    """The decisions that the agent of an address has announced; they count while it leads.
+
+    Attributes:
+        lost: hosts by name; `PeerStreams` writes them.
+        plans, overrides: by id and by namespec; `PlanLog` writes them.
+    """
+
+    lost: dict[str, HostLost] = field(default_factory=dict)
+    plans: dict[str, PlanStatus] = field(default_factory=dict)
+    overrides: dict[str, StateOverride] = field(default_factory=dict)
+
+
+@dataclass(slots=True, eq=False)
+class Address:
+    """One entry of the address list. It is a key by its identity, and sorts in list order.
+
+    `StatusPublisher` writes `status`, and `Membership` the fields that come from heartbeats.
+
+    Attributes:
+        index: its place in the address list.
+        remote_time_ms, local_time_ms: dates of its newest beat, in POSIX ms, 0 before the first.
+        status: the body that clients know, None before the first.
+        incarnation: identity of its agent, '' before its first beat; always so for the local one.
+        secret: of the witness of its supervisord, '' when none is known.
+        beat: the last one, None before the first; always so for the local one.
+    """
+
+    name: str
+    index: int
+    state: AddressState = AddressState.UNKNOWN
+    remote_time_ms: int = 0
+    local_time_ms: int = 0
+    status: AddressStatus | None = None
+    incarnation: str = ""
+    secret: str = ""
+    beat: Heartbeat | None = None
+    liveness: Liveness = field(default_factory=Liveness)
+    stream: StreamPosition = field(default_factory=StreamPosition)
+    claims: Claims = field(default_factory=Claims)
+
+    def __lt__(self, other: Address) -> bool:
+        return self.index < other.index
 
     def fire(self, trigger: AddressTrigger) -> bool:
         """Move by the table; return whether the state changed."""
@@ -161,7 +209,7 @@ class Address:
     @property
     def has_left(self) -> bool:
         """Whether its supervisord said good-bye, and nothing was heard since."""
-        return self.gone_boot is not None and self.gone_boot == self.agent_boot
+        return self.liveness.gone_incarnation == self.incarnation
 
     @property
     def ahead_ms(self) -> int:
@@ -176,14 +224,11 @@ class Address:
         """Remember the dates of its newest beat."""
         self.remote_time_ms, self.local_time_ms = ticked.remote_ms, ticked.local_ms
 
-    def postpone(self, pause_s: float) -> None:
-        """Judge it as if the time in which we did not look had not passed."""
-        self.heard_s += pause_s
-        self.shared_s += pause_s
-        self.hears_us_s += pause_s
-        self.unknown_s += pause_s
-        self.checking_s += pause_s
-        self.grace_s += pause_s
+    def introduce(self, incarnation: str, secret: str) -> None:
+        """Take from a peer the identity of an agent whose beats were not heard here."""
+        self.incarnation, self.secret = incarnation, secret
+        if self.beat is not None:
+            self.beat = replace(self.beat, number=0)
 
     def load(self, loaded: ProcessListLoaded) -> None:
         """Follow the supervisord of a process list, from the record that the list includes.
@@ -191,11 +236,15 @@ class Address:
         Raises:
             AssertionError: the list is older than what was seen of the same supervisord.
         """
-        assert loaded.boot != self.boot or loaded.seq >= self.seq, (
+        assert loaded.boot != self.stream.boot or loaded.seq >= self.stream.seq, (
             f"the process list of {self.name} is true at record {loaded.seq}, "
-            f"but record {self.seq} of boot {self.boot} was seen before it"
+            f"but record {self.stream.seq} of boot {self.stream.boot} was seen before it"
         )
-        self.boot, self.seq, self.number = loaded.boot, loaded.seq, loaded.number
+        self.stream.boot, self.stream.seq, self.stream.number = (
+            loaded.boot,
+            loaded.seq,
+            loaded.number,
+        )
 
     def follow(self, record: TapRecord) -> None:
         """Accept the next record of the local supervisord.
@@ -204,17 +253,17 @@ class Address:
             AssertionError: it is not the next one. The link promises order, and says what is
                 lost by a new list, so that a hole here is a mistake of ours.
         """
-        assert self.boot is not None, (
+        assert self.stream.boot is not None, (
             f"record {record.seq} of {self.name} came before its process list was loaded"
         )
-        assert record.boot == self.boot, (
+        assert record.boot == self.stream.boot, (
             f"record {record.seq} of {self.name} is of boot {record.boot}, "
-            f"the list that was loaded is of boot {self.boot}"
+            f"the list that was loaded is of boot {self.stream.boot}"
         )
-        assert record.seq == self.seq + 1, (
-            f"record {record.seq} of {self.name} follows record {self.seq}"
+        assert record.seq == self.stream.seq + 1, (
+            f"record {record.seq} of {self.name} follows record {self.stream.seq}"
         )
-        self.seq = record.seq
+        self.stream.seq = record.seq
 
     def body(self, loading: int) -> AddressStatus:
         """Return its status, with the dates of its newest beat.

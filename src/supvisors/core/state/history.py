@@ -14,6 +14,7 @@ from __future__ import annotations
 
 from typing import Final
 
+from supvisors.core.clock import NS_PER_MS
 from supvisors.core.state.address import Address
 from supvisors.core.state.process import Process
 from supvisors.model import (
@@ -27,17 +28,18 @@ from supvisors.model import (
 )
 
 TRANSITIONS_MAX: Final = 8
-_NS_PER_MS: Final = 1_000_000
 
 _AT_REST: Final = frozenset(
     {ProcessState.STOPPED, ProcessState.EXITED, ProcessState.FATAL, ProcessState.UNKNOWN}
 )
 
 
-def remember(process: Process, address: str, before: ProcessInfo | None, info: ProcessInfo) -> None:
+def remember(
+    process: Process, address: Address, before: ProcessInfo | None, info: ProcessInfo
+) -> None:
     """Take note of a change of a process on an address."""
     state_before = before.state if before is not None else None
-    _add(process, Transition(info.event_ns, address, state_before, info.state, why(info)))
+    _add(process, Transition(info.event_ns, address.name, state_before, info.state, why(info)))
     if info.state is ProcessState.RUNNING:
         process.ran.add(address)
     elif info.state in (ProcessState.STOPPING, ProcessState.STOPPED):
@@ -52,8 +54,8 @@ def remember_loss(process: Process, address: Address, before: ProcessState) -> N
     Args:
         before: its state there until then.
     """
-    lost = process.forced[address.index]
-    at_ns = lost.since_ns + address.ahead_ms * _NS_PER_MS  # as that address would date it
+    lost = process.forced[address]
+    at_ns = lost.since_ns + address.ahead_ms * NS_PER_MS  # as that address would date it
     _add(process, Transition(at_ns, address.name, before, ProcessState.UNKNOWN, lost.why))
 
 
@@ -61,7 +63,7 @@ def _add(process: Process, change: Transition) -> None:
     process.history = (*process.history[-(TRANSITIONS_MAX - 1) :], change)
 
 
-def has_failed(process: Process, address: str, info: ProcessInfo) -> bool:
+def has_failed(process: Process, address: Address, info: ProcessInfo) -> bool:
     """Tell whether a process that was RUNNING there has ended for good and not as it should.
 
     Supervisor has given up, or was not to start it again (semantics, section 7). One that never

@@ -6,19 +6,17 @@ Must not touch: applications, the states of addresses, other processes.
 Invariants: the merged state depends on the set of infos alone, not on the order in which they
 came (semantics, section 5), so that agents that heard the same in another order agree.
 Tests: tests/core/state/test_process_table.py, tests/core/test_properties.py.
-
-An address is given here by its index in the address list: that is also the order in which
-`addresses` are published.
 """
 
 from __future__ import annotations
 
 from bisect import insort
-from collections.abc import Sequence
 from dataclasses import dataclass, field
 from typing import Final
 
+from supvisors.core.clock import NS_PER_S
 from supvisors.core.inputs import ProcessChanged
+from supvisors.core.state.address import Address
 from supvisors.model import (
     PRESENT_STATES,
     USUAL_TIMING,
@@ -29,8 +27,6 @@ from supvisors.model import (
     Transition,
     namespec,
 )
-
-NS_PER_S: Final = 1_000_000_000
 
 #: The merged state is the first of these that any address reports.
 _PRECEDENCE: Final = (
@@ -47,7 +43,7 @@ SPAWNED_STATES: Final = PRESENT_STATES - {ProcessState.BACKOFF}
 _NO_RULE: Final = ProcessRule()
 
 #: Older than any info.
-NOBODY: Final = (-1, -1)
+NEVER_NS: Final = -1
 
 
 @dataclass(frozen=True, slots=True)
@@ -72,13 +68,12 @@ class Override:
     """What the master decided about a process that runs nowhere.
 
     Attributes:
-        after: date in POSIX ns, and index, of the newest info that the master knew: a newer one
-            counts more.
+        after_ns: POSIX date of the newest info that the master knew; a newer one counts more.
     """
 
     state: ProcessState
     why: str
-    after: tuple[int, int]
+    after_ns: int
 
 
 @dataclass(frozen=True, slots=True)
@@ -104,11 +99,11 @@ class Process:
     Attributes:
         rule: what the operator declares about it, or the default.
         managed: the rules name its application.
-        infos: the last info of each address that knows it, by list index.
-        present: indexes of the addresses where it is present, ascending.
+        infos: the last info of each address that knows it.
+        present: the addresses where it is present, ascending.
         returning: those where it has ended, and its supervisord is about to start it again.
-        newest: date in POSIX ns, and index, of the newest info.
-        forced: for the hosts that are lost, by list index, what counts in the place of their
+        newest_ns, newest: POSIX date and address of the newest info; None without any.
+        forced: for the hosts that are lost, what counts in the place of their
             infos. What such a host says itself ends it.
         decided: what counts where it runs nowhere, by the master's word, or None.
         history: its last changes, oldest first; empty until the first is heard.
@@ -125,14 +120,15 @@ class Process:
     name: str
     rule: ProcessRule = _NO_RULE
     managed: bool = False
-    infos: dict[int, ProcessInfo] = field(init=False, default_factory=dict)
-    present: list[int] = field(init=False, default_factory=list)
-    returning: set[int] = field(init=False, default_factory=set)
-    newest: tuple[int, int] = field(init=False, default=NOBODY)
-    forced: dict[int, LostHostState] = field(default_factory=dict)
+    infos: dict[Address, ProcessInfo] = field(init=False, default_factory=dict)
+    present: list[Address] = field(init=False, default_factory=list)
+    returning: set[Address] = field(init=False, default_factory=set)
+    newest_ns: int = field(init=False, default=NEVER_NS)
+    newest: Address | None = field(init=False, default=None)
+    forced: dict[Address, LostHostState] = field(default_factory=dict)
     decided: Override | None = None
     history: tuple[Transition, ...] = ()
-    ran: set[str] = field(default_factory=set)
+    ran: set[Address] = field(default_factory=set)
     status: ProcessStatus | None = None
     counted: ProcessStatus | None = None
 
@@ -141,48 +137,53 @@ class Process:
         return namespec(self.group, self.name)
 
     @property
+    def newest_info(self) -> ProcessInfo | None:
+        """The newest info of any address, None without one."""
+        return self.infos[self.newest] if self.newest is not None else None
+
+    @property
     def in_conflict(self) -> bool:
         """Whether it runs more often than its rule wants (semantics, section 5)."""
         return self.managed and self.rule.single and len(self.awake) > 1
 
     @property
-    def alive(self) -> list[int]:
-        """Indexes of the addresses where it is present, or will be again by itself, ascending."""
+    def alive(self) -> list[Address]:
+        """The addresses where it is present, or will be again by itself, ascending."""
         return sorted([*self.present, *self.returning]) if self.returning else self.present
 
     @property
-    def awake(self) -> list[int]:
-        """Indexes of the addresses where it is alive and not about to be stopped, ascending."""
+    def awake(self) -> list[Address]:
+        """The addresses where it is alive and not about to be stopped, ascending."""
         infos = self.infos
-        return [i for i in self.alive if infos[i].state is not ProcessState.STOPPING]
+        return [a for a in self.alive if infos[a].state is not ProcessState.STOPPING]
 
     @property
     def decision(self) -> str:
         """Why it is in its state by the master's word, '' where that does not count."""
         decided = self.decided
-        if decided is None or self.present or self.newest > decided.after:
+        if decided is None or self.present or self.newest_ns > decided.after_ns:
             return ""
         return decided.why
 
     @property
     def cause(self) -> str:
         """Why it is in its state: decided by the master, lost with its host, or as was told."""
-        if self.decision or not self.infos:
+        if self.decision or self.newest is None:
             return self.decision
-        index = self.newest[1] if self.present else self._last
-        forced = self.forced.get(index)
-        return forced.why if forced is not None else self.infos[index].cause
+        address = self.newest if self.present else self._last
+        forced = self.forced.get(address)
+        return forced.why if forced is not None else self.infos[address].cause
 
     @property
-    def _last(self) -> int:
-        """Index of the address whose word is the newest: that it is lost counts as one."""
-        if not self.forced:
-            return self.newest[1]
-        said = {index: info.event_ns for index, info in self.infos.items()}
-        said |= {index: forced.at_ns for index, forced in self.forced.items()}
-        return max((at_ns, index) for index, at_ns in said.items())[1]
+    def _last(self) -> Address:
+        """The address whose word is the newest: that it is lost counts as one."""
+        if not self.forced and self.newest is not None:
+            return self.newest
+        said = {address: info.event_ns for address, info in self.infos.items()}
+        said |= {address: forced.at_ns for address, forced in self.forced.items()}
+        return max((at_ns, address) for address, at_ns in said.items())[1]
 
-    def put(self, index: int, info: ProcessInfo | None) -> int:
+    def put(self, address: Address, info: ProcessInfo | None) -> int:
         """Set what an address says, None for nothing.
 
         Infos of one address come in the sequence of its records: the last one replaces the one
@@ -191,30 +192,31 @@ class Process:
         Returns:
             on how many addresses more it is present now: 1, 0 or -1.
         """
-        before = self.infos.pop(index, None)
+        before = self.infos.pop(address, None)
         was, now = _is_present(before), _is_present(info)
         if now and not was:
-            insort(self.present, index)
+            insort(self.present, address)
         elif was and not now:
-            self.present.remove(index)
-        self.returning.discard(index)
+            self.present.remove(address)
+        self.returning.discard(address)
         if info is not None and info.again:
-            self.returning.add(index)
+            self.returning.add(address)
         if info is not None:
-            self.infos[index] = info
-        if info is not None and (info.event_ns, index) >= self.newest:
-            self.newest = (info.event_ns, index)
-        elif self.newest[1] == index:
-            dates = [(other.event_ns, i) for i, other in self.infos.items()]
-            self.newest = max(dates, default=NOBODY)
+            self.infos[address] = info
+        if info is not None and self._is_newest(address, info):
+            self.newest_ns, self.newest = info.event_ns, address
+        elif self.newest is address:
+            dates = [(other.event_ns, a) for a, other in self.infos.items()]
+            self.newest_ns, self.newest = max(dates, default=(NEVER_NS, None))
         return now - was
 
-    def body(self, addresses: Sequence[str]) -> ProcessStatus:
-        """Return its status; UNKNOWN and nowhere when no address knows it any more.
+    def _is_newest(self, address: Address, info: ProcessInfo) -> bool:
+        """Tell whether no info is newer; of one date, the last in list order counts."""
+        newest = self.newest.index if self.newest is not None else -1
+        return (info.event_ns, address.index) >= (self.newest_ns, newest)
 
-        Args:
-            addresses: names of the address list.
-        """
+    def body(self) -> ProcessStatus:
+        """Return its status; UNKNOWN and nowhere when no address knows it any more."""
         if not self.infos:
             assert self.status is not None, f"nobody ever knew {self.group}:{self.name}"
             last_s = self.status.last_event_time_s
@@ -225,8 +227,8 @@ class Process:
             self.name,
             state,
             expected,
-            self.newest[0] // NS_PER_S,
-            tuple([addresses[index] for index in self.present]),
+            self.newest_ns // NS_PER_S,
+            tuple([address.name for address in self.present]),
         )
 
     def _merged(self) -> tuple[ProcessState, bool]:
@@ -235,11 +237,11 @@ class Process:
         Source: semantics, section 5. It is the state where it is present, the most alive first;
         when it is nowhere, that of the newest info, a forced one in its place.
         """
-        states = [self.infos[index].state for index in self.present]
+        states = [self.infos[address].state for address in self.present]
         for state in _PRECEDENCE:
             if state in states:
                 return state, True
-        if self.decided is not None and self.newest <= self.decided.after:
+        if self.decided is not None and self.newest_ns <= self.decided.after_ns:
             return self.decided.state, True
         last = self._last
         if last in self.forced:

@@ -9,14 +9,16 @@ Tests: tests/core/state/test_process_table.py, tests/core/test_properties.py.
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator, Sequence
+from collections.abc import Iterable, Iterator
 from dataclasses import replace
 
 from supvisors.core.inputs import ProcessChanged
 from supvisors.core.messages import StateOverride
 from supvisors.core.rulebook import RuleBook
+from supvisors.core.state.address import Address
+from supvisors.core.state.address_table import AddressTable
 from supvisors.core.state.process import (
-    NOBODY,
+    NEVER_NS,
     SPAWNED_STATES,
     LostHostState,
     Override,
@@ -31,19 +33,18 @@ class ProcessTable:
     """All processes that any address knows.
 
     Args:
-        addresses: names of the address list.
         rules: what operators declare.
 
     Attributes:
         conflicts: those that run more often than their rule wants, in no order.
     """
 
-    def __init__(self, addresses: Sequence[str], rules: RuleBook) -> None:
-        self._addresses = tuple(addresses)
+    def __init__(self, addresses: AddressTable, rules: RuleBook) -> None:
+        self._addresses = addresses
         self._rules = rules
         self._groups: dict[str, dict[str, Process]] = {}
         self._overrides: dict[str, Override] = {}
-        self._loadings = [0] * len(self._addresses)
+        self._loadings = dict.fromkeys(self._addresses, 0)
         self.conflicts: set[Process] = set()
 
     def __iter__(self) -> Iterator[Process]:
@@ -60,11 +61,9 @@ class ProcessTable:
         return (
             tuple(p.status for p in processes if p.status is not None),
             tuple(
-                ProcessOnAddress(
-                    self._addresses[index], info, process.forced.get(index), process.decision
-                )
+                ProcessOnAddress(address.name, info, process.forced.get(address), process.decision)
                 for process in processes
-                for index, info in sorted(process.infos.items())
+                for address, info in sorted(process.infos.items())
             ),
             tuple(sorted(process.namespec for process in self.conflicts)),
         )
@@ -74,13 +73,9 @@ class ProcessTable:
         group, _, name = named.partition(":")
         return self._groups.get(group, {}).get(name)
 
-    def loading(self, index: int) -> int:
+    def loading(self, address: Address) -> int:
         """Return the sum of the expected loadings of what is present there, in [0;100] %."""
-        return min(100, self._loadings[index])
-
-    def name_of(self, index: int) -> str:
-        """Return the name of an address."""
-        return self._addresses[index]
+        return min(100, self._loadings[address])
 
     def decide(self, decided: StateOverride) -> Process | None:
         """Take note of a decision of the master, or that it was taken back.
@@ -88,12 +83,12 @@ class ProcessTable:
         Returns:
             the process, None when nobody has told of it yet: it counts as soon as somebody does.
         """
-        is_listed = decided.after in self._addresses
+        is_listed = decided.after in self._addresses.names
         # lists may differ in order: of what is of one date the decision counts
-        after = (decided.after_ns, len(self._addresses)) if is_listed else NOBODY
+        after_ns = decided.after_ns if is_listed else NEVER_NS
         self._overrides.pop(decided.namespec, None)
         if decided.state is not None:
-            self._overrides[decided.namespec] = Override(decided.state, decided.why, after)
+            self._overrides[decided.namespec] = Override(decided.state, decided.why, after_ns)
         process = self.find(decided.namespec)
         if process is not None:
             process.decided = self._overrides.get(decided.namespec)
@@ -102,18 +97,18 @@ class ProcessTable:
     def reread(self, rules: RuleBook) -> None:
         """Let other rules be in force. Who counts by the rules has to count anew."""
         self._rules = rules
-        self._loadings = [0] * len(self._addresses)
+        self._loadings = dict.fromkeys(self._addresses, 0)
         self.conflicts.clear()
         for process in self:
             process.rule = rules.process(process.group, process.name)
             process.managed = rules.is_managed(process.group)
-            for index in process.present:
-                self._loadings[index] += process.rule.expected_loading
+            for address in process.present:
+                self._loadings[address] += process.rule.expected_loading
             self._judge_conflict(process)
 
-    def load_of(self, index: int) -> int:
+    def load_of(self, address: Address) -> int:
         """Return the sum of the expected loadings of what is present there, in %, over 100 too."""
-        return self._loadings[index]
+        return self._loadings[address]
 
     def rule_of(self, application: str) -> ApplicationRule:
         """Return the rule of an application, the default when it is not managed."""
@@ -128,19 +123,21 @@ class ProcessTable:
         """The applications that anybody knows, by name."""
         return sorted(self._groups)
 
-    def change(self, index: int, change: ProcessChanged) -> tuple[Process, ProcessInfo | None]:
+    def change(
+        self, address: Address, change: ProcessChanged
+    ) -> tuple[Process, ProcessInfo | None]:
         """Take note of a change on an address.
 
         Returns:
             the process, and what the address said of it before, None when it did not know it.
         """
         process = self._find_or_create(change.group, change.name)
-        before = process.infos.get(index)
-        self._put(index, process, info_after(change, before))
+        before = process.infos.get(address)
+        self._put(address, process, info_after(change, before))
         return process, before
 
     def replace(
-        self, index: int, infos: Iterable[ProcessInfo], group: str | None = None
+        self, address: Address, infos: Iterable[ProcessInfo], group: str | None = None
     ) -> list[Process]:
         """Replace all that an address says, or all that it says of one group.
 
@@ -153,21 +150,21 @@ class ProcessTable:
             if info.pid and info.state not in SPAWNED_STATES:
                 info = replace(info, pid=0)
             process = self._find_or_create(info.group, info.name)
-            if index in process.forced or process.infos.get(index) != info:
-                self._put(index, process, info)
+            if address in process.forced or process.infos.get(address) != info:
+                self._put(address, process, info)
                 touched.append(process)
             kept.add(process)
-        for process in self._known_to(index, group):
+        for process in self._known_to(address, group):
             if process not in kept:
-                self._put(index, process, None)
+                self._put(address, process, None)
                 touched.append(process)
         return touched
 
-    def infos_of(self, index: int) -> tuple[ProcessInfo, ...]:
+    def infos_of(self, address: Address) -> tuple[ProcessInfo, ...]:
         """Return what an address says of its processes, by application and name."""
-        return tuple(process.infos[index] for process in self if index in process.infos)
+        return tuple(process.infos[address] for process in self if address in process.infos)
 
-    def lose(self, index: int, at_ns: int, left: bool = False) -> list[Process]:
+    def lose(self, address: Address, at_ns: int, left: bool = False) -> list[Process]:
         """Take note that a host is lost, with all that was alive there.
 
         What was not keeps its last state. A process that has no address left is FATAL
@@ -182,17 +179,17 @@ class ProcessTable:
             the processes that were alive there.
         """
         touched = []
-        name = self._addresses[index]
+        name = address.name
         why = f"the supervisord of {name} was shut down" if left else f"lost with {name}"
-        for process in self._known_to(index, None):
-            if index not in process.alive:
+        for process in self._known_to(address, None):
+            if address not in process.alive:
                 continue
-            info = process.infos[index]
+            info = process.infos[address]
             gone = replace(info, state=ProcessState.UNKNOWN, pid=0, again=False)
-            self._put(index, process, gone)
+            self._put(address, process, gone)
             stopping = left or info.state is ProcessState.STOPPING
             verdict = ProcessState.STOPPED if stopping else ProcessState.FATAL
-            process.forced[index] = LostHostState(verdict, max(at_ns, info.event_ns), at_ns, why)
+            process.forced[address] = LostHostState(verdict, max(at_ns, info.event_ns), at_ns, why)
             touched.append(process)
         return touched
 
@@ -201,7 +198,7 @@ class ProcessTable:
 
         A process that no address knows any more is forgotten.
         """
-        process.status = process.body(self._addresses)
+        process.status = process.body()
         if not process.infos:
             members = self._groups[process.group]
             del members[process.name]
@@ -220,10 +217,10 @@ class ProcessTable:
             process.decided = self._overrides.get(process.namespec)
         return process
 
-    def _put(self, index: int, process: Process, info: ProcessInfo | None) -> None:
+    def _put(self, address: Address, process: Process, info: ProcessInfo | None) -> None:
         """Set what an address says of a process, None for nothing; keep its loading right."""
-        process.forced.pop(index, None)
-        self._loadings[index] += process.put(index, info) * process.rule.expected_loading
+        process.forced.pop(address, None)
+        self._loadings[address] += process.put(address, info) * process.rule.expected_loading
         if process.managed:
             self._judge_conflict(process)
 
@@ -233,8 +230,11 @@ class ProcessTable:
         else:
             self.conflicts.discard(process)
 
-    def _known_to(self, index: int, group: str | None) -> list[Process]:
+    def _known_to(self, address: Address, group: str | None) -> list[Process]:
         groups = self._groups.values() if group is None else [self._groups.get(group, {})]
         return [
-            process for members in groups for process in members.values() if index in process.infos
+            process
+            for members in groups
+            for process in members.values()
+            if address in process.infos
         ]

@@ -1,0 +1,37 @@
+"""The outputs of the turn under way.
+
+Must not touch: the meaning of an output.
+Invariants: outputs leave in the order in which they were given, each once.
+Tests: tests/core/test_core.py.
+"""
+
+from __future__ import annotations
+
+from typing import Literal
+
+from supvisors.core.outputs import Fact, LogEntry, Output
+
+
+class Outbox:
+    """Collects the outputs that `Core.handle` returns."""
+
+    def __init__(self) -> None:
+        self._outputs: list[Output] = []
+
+    def emit(self, output: Output) -> None:
+        """Ask the adapters for something."""
+        self._outputs.append(output)
+
+    def note(
+        self,
+        reason: str,
+        *facts: tuple[str, Fact],
+        level: Literal["debug", "info", "warn"] = "info",
+    ) -> None:
+        """Give the log the reason of a decision; see `LogEntry`."""
+        self._outputs.append(LogEntry(reason, facts, level))
+
+    def take(self) -> list[Output]:
+        """Return the outputs of the turn that ends, and begin another."""
+        outputs, self._outputs = self._outputs, []
+        return outputs

@@ -1,0 +1,35 @@
+"""Rules that a test writes out one by one."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+
+from supvisors.model import ApplicationRule, ProcessRule
+
+
+class FixedRules:
+    """Rules by name.
+
+    Args:
+        processes: by namespec.
+        applications: by name. One is also managed when a process of it has a rule.
+    """
+
+    def __init__(
+        self,
+        processes: Mapping[str, ProcessRule] | None = None,
+        applications: Mapping[str, ApplicationRule] | None = None,
+    ) -> None:
+        self._processes = dict(processes or {})
+        self._applications = dict(applications or {})
+        for namespec in self._processes:
+            self._applications.setdefault(namespec.partition(":")[0], ApplicationRule())
+
+    def is_managed(self, application: str) -> bool:
+        return application in self._applications
+
+    def application(self, name: str) -> ApplicationRule:
+        return self._applications.get(name, ApplicationRule())
+
+    def process(self, application: str, name: str) -> ProcessRule:
+        return self._processes.get(f"{application}:{name}", ProcessRule())
