@@ -123,7 +123,7 @@ lock: $(DEV)  ## write requirements.lock: exact versions with hashes; newer ones
 lock-java:  ## write clients/java/checksums.txt: of all that Maven fetches for a build, which takes minutes
 	@sh $(SETUP) java
 	rm -rf build/m2
-	$(MVN) -Dmaven.repo.local=$(CURDIR)/build/m2 clean verify -Dtest=PlaceTest
+	$(MVN) -Dmaven.repo.local=$(CURDIR)/build/m2 clean verify -Dtest=JournalPositionTest
 	cd build/m2 && find * -name '*.jar' -o -name '*.pom' | LC_ALL=C sort | xargs sha256sum > $(CHECKSUMS)
 
 fmt: $(DEV)  ## put the sources into the form that `make check` asks for

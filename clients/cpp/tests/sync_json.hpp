@@ -102,13 +102,13 @@ inline json of_sources(const detail::Sources& sources) {
     return found;
 }
 
-inline json of_stand(const detail::Stand& stand) {
+inline json of_positions(const detail::Positions& positions) {
     return {{"v", 2},
-            {"stream", stand.stream},
-            {"t", stand.time_ms},
-            {"seqs", stand.seqs},
-            {"journal", of_position(stand.journal)},
-            {"sources", of_sources(stand.sources)}};
+            {"stream", positions.stream},
+            {"t", positions.time_ms},
+            {"seqs", positions.seqs},
+            {"journal", of_position(positions.journal)},
+            {"sources", of_sources(positions.sources)}};
 }
 
 inline json of_statuses(const std::vector<detail::StatusItem>& items) {
@@ -155,12 +155,12 @@ inline json of_message(const detail::Message& message) {
                             {"removed", of_gone(removed.gone)}};
             },
             [](const detail::Beat& beat) {
-                return json{{"kind", "beat"}, {"stand", of_stand(beat.stand)}};
+                return json{{"kind", "beat"}, {"stand", of_positions(beat.positions)}};
             },
             [](const detail::Snapshot& snapshot) {
                 return json{{"kind", "snapshot"},
                             {"topic", snapshot.topic},
-                            {"stand", of_stand(snapshot.stand)},
+                            {"stand", of_positions(snapshot.positions)},
                             {"statuses", of_statuses(snapshot.statuses)}};
             },
             [](const detail::Page& page) {

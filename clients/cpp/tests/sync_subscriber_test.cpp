@@ -47,10 +47,10 @@ public:
     }
 
     void answer_snapshot(const std::string& topic, const json& processes) {
-        publisher.send({topic, stand().dump(), json{{"process", processes}}.dump()});
+        publisher.send({topic, positions().dump(), json{{"process", processes}}.dump()});
     }
 
-    void beat() { publisher.send({"\1beat", stand().dump()}); }
+    void beat() { publisher.send({"\1beat", positions().dump()}); }
 
     void tell_process(const std::string& name, int code, const std::string& state) {
         json meta = next("process");
@@ -81,7 +81,7 @@ public:
                                {"facts", nullptr},
                                {"body", event("p" + std::to_string(seq))}});
         }
-        json meta = stand();
+        json meta = positions();
         meta["live_from"] = seqs_["event"].get<std::int64_t>() + 1;
         publisher.send({topic, meta.dump(), records.dump()});
     }
@@ -100,7 +100,7 @@ private:
         return {{"v", 2}, {"stream", stream_}, {"seq", seqs_[name]}, {"t", 1}};
     }
 
-    json stand() const {
+    json positions() const {
         return {{"v", 2},
                 {"stream", stream_},
                 {"t", 1},

@@ -190,13 +190,13 @@ TEST_CASE("a cursor is read again, and nothing else is") {
 }
 
 TEST_CASE("what was told stays ahead of a position that moves on, and of no other") {
-    using detail::Place;
+    using detail::JournalPosition;
     using detail::Position;
     const Cursor cursor{"j1", 10, {}, 14};
     const auto told_after = [&](const std::optional<Position>& position) {
-        Place place(cursor);
-        place.move(position);
-        return place.told();
+        JournalPosition journal_position(cursor);
+        journal_position.move(position);
+        return journal_position.told();
     };
     CHECK(told_after(Position{"j1", 10}) == 14);
     CHECK(told_after(Position{"j1", 12}) == 14);
@@ -204,22 +204,22 @@ TEST_CASE("what was told stays ahead of a position that moves on, and of no othe
     CHECK(told_after(Position{"j1", 9}) == 9);
     CHECK(told_after(Position{"j2", 12}) == 12);
     CHECK(told_after(std::nullopt) == 0);
-    CHECK(Place(Cursor{"j1", 10, {}, 3}).told() == 10);
+    CHECK(JournalPosition(Cursor{"j1", 10, {}, 3}).told() == 10);
 }
 
 TEST_CASE("a record that is told moves what was told, and not the position") {
-    const detail::High high;
-    detail::Place place(std::nullopt);
-    place.tell(7);
-    CHECK(place.told() == 0);
-    CHECK_FALSE(place.cursor(high));
-    place.move(detail::Position{"j1", 10});
-    CHECK_FALSE(place.cursor(high)->told);
-    place.tell(12);
-    place.tell(11);
-    place.tell(std::nullopt);
-    CHECK(place.cursor(high)->seq == 10);
-    CHECK(place.cursor(high)->told == 12);
+    const detail::HighWatermarks high;
+    detail::JournalPosition journal_position(std::nullopt);
+    journal_position.tell(7);
+    CHECK(journal_position.told() == 0);
+    CHECK_FALSE(journal_position.cursor(high));
+    journal_position.move(detail::Position{"j1", 10});
+    CHECK_FALSE(journal_position.cursor(high)->told);
+    journal_position.tell(12);
+    journal_position.tell(11);
+    journal_position.tell(std::nullopt);
+    CHECK(journal_position.cursor(high)->seq == 10);
+    CHECK(journal_position.cursor(high)->told == 12);
 }
 
 TEST_CASE("a wish that makes no sense is refused") {

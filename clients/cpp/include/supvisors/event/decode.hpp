@@ -18,9 +18,9 @@
 #include <vector>
 
 #include "errors.hpp"
-#include "forms.hpp"
 #include "json.hpp"
 #include "model.hpp"
+#include "schema.hpp"
 
 namespace supvisors::event::detail {
 

@@ -24,8 +24,8 @@
 #include "connection.hpp"
 #include "decode.hpp"
 #include "errors.hpp"
-#include "forms.hpp"
 #include "model.hpp"
+#include "schema.hpp"
 
 namespace supvisors::event {
 

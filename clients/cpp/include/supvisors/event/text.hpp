@@ -14,8 +14,8 @@
 #include <variant>
 #include <vector>
 
-#include "forms.hpp"
 #include "model.hpp"
+#include "schema.hpp"
 
 namespace supvisors::event::detail {
 

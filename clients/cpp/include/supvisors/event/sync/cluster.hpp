@@ -17,7 +17,7 @@
 #include <vector>
 
 #include "../model.hpp"
-#include "happenings.hpp"
+#include "outputs.hpp"
 #include "values.hpp"
 
 namespace supvisors::event {

@@ -17,7 +17,7 @@
 
 #include "../decode.hpp"
 #include "../errors.hpp"
-#include "reading.hpp"
+#include "dialect2_decode.hpp"
 #include "requests.hpp"
 #include "values.hpp"
 
@@ -68,9 +68,9 @@ auto read_frame(const Frames& frames, std::size_t index, Reason reason, Read&& r
 
 [[nodiscard]] inline Message read_snapshot(const Frames& frames) {
     check_count(frames, 3);
-    Stand stand = read_frame(frames, 1, Reason::bad_meta, read_stand);
+    Positions positions = read_frame(frames, 1, Reason::bad_meta, read_positions);
     constexpr auto all = std::make_index_sequence<std::variant_size_v<Event>>();
-    return Snapshot{std::string(frames.front()), std::move(stand),
+    return Snapshot{std::string(frames.front()), std::move(positions),
                     read_frame(frames, 2, Reason::bad_content, [&](const Json& value) {
                         return read_all_statuses(value, all);
                     })};
@@ -97,7 +97,7 @@ auto read_frame(const Frames& frames, std::size_t index, Reason reason, Read&& r
     }
     if (name == beat_name) {
         check_count(frames, 2);
-        return Beat{read_frame(frames, 1, Reason::bad_meta, read_stand)};
+        return Beat{read_frame(frames, 1, Reason::bad_meta, read_positions)};
     }
     switch (parse_request(topic)) {
         case RequestKind::snapshot: return read_snapshot(frames);
@@ -112,8 +112,10 @@ auto read_frame(const Frames& frames, std::size_t index, Reason reason, Read&& r
         overloaded{
             [](const Live& live) -> const std::string& { return live.meta.stream; },
             [](const Removed& removed) -> const std::string& { return removed.meta.stream; },
-            [](const Beat& beat) -> const std::string& { return beat.stand.stream; },
-            [](const Snapshot& snapshot) -> const std::string& { return snapshot.stand.stream; },
+            [](const Beat& beat) -> const std::string& { return beat.positions.stream; },
+            [](const Snapshot& snapshot) -> const std::string& {
+                return snapshot.positions.stream;
+            },
             [](const Page& page) -> const std::string& { return page.meta.stream; },
         },
         message);

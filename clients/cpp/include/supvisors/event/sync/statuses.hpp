@@ -1,7 +1,7 @@
 // The statuses and removals of a client: numbers, gaps, and the mirror.
 //
 // Holds: Statuses.
-// Must not touch: events; subscriptions, but through its Question.
+// Must not touch: events; subscriptions, but through its RetryingRequest.
 // Invariants: the mirror is what the outputs add up to.
 // Tests: clients/cpp/tests/sync_test.cpp.
 
@@ -17,18 +17,18 @@
 #include <utility>
 #include <vector>
 
-#include "asking.hpp"
 #include "cluster.hpp"
 #include "outputs.hpp"
 #include "requests.hpp"
+#include "retry.hpp"
 #include "values.hpp"
 
 namespace supvisors::event::detail {
 
 class Statuses {
 public:
-    Statuses(const std::vector<std::string_view>& headers, Question& question)
-        : question_(&question) {
+    Statuses(const std::vector<std::string_view>& headers, RetryingRequest& request)
+        : request_(&request) {
         std::copy_if(headers.begin(), headers.end(), std::back_inserter(names_),
                      [](std::string_view name) { return name != header_of<ProcessEvent>; });
         names_.push_back(removed_name);
@@ -61,10 +61,10 @@ public:
     }
 
     // Notices that the last messages were lost.
-    [[nodiscard]] Outputs compare(Instant now, const Stand& stand) {
-        Outputs outputs = catch_up(stand);
+    [[nodiscard]] Outputs compare(Instant now, const Positions& positions) {
+        Outputs outputs = catch_up(positions);
         if (!outputs.empty()) {
-            question_->want(now);
+            request_->want(now);
         }
         return outputs;
     }
@@ -72,16 +72,16 @@ public:
     // Makes the mirror what a snapshot says, unless it is older than the mirror.
     [[nodiscard]] Outputs adopt(const Snapshot& snapshot) {
         const bool is_old = std::any_of(held_.begin(), held_.end(), [&](const auto& held) {
-            return snapshot.stand.seq_of(held.first) < held.second;
+            return snapshot.positions.seq_of(held.first) < held.second;
         });
         if (is_old) {
             return {};
         }
-        Outputs outputs = catch_up(snapshot.stand);
+        Outputs outputs = catch_up(snapshot.positions);
         for (const std::string_view name : names_) {
-            held_[name] = snapshot.stand.seq_of(name);
+            held_[name] = snapshot.positions.seq_of(name);
         }
-        question_->answered();
+        request_->answered();
         Outputs changes = difference(snapshot);
         if (std::exchange(has_joined_, true)) {
             append(outputs, std::move(changes));
@@ -104,17 +104,17 @@ private:
         }
         append(outputs, advance(name, seq - 1));
         if (!outputs.empty()) {
-            question_->want(now);
+            request_->want(now);
         }
         held->second = seq;
         return true;
     }
 
-    Outputs catch_up(const Stand& stand) {
+    Outputs catch_up(const Positions& positions) {
         Outputs outputs;
         for (const std::string_view name : names_) {
             if (held_.count(name) != 0) {
-                append(outputs, advance(name, stand.seq_of(name)));
+                append(outputs, advance(name, positions.seq_of(name)));
             }
         }
         return outputs;
@@ -133,7 +133,7 @@ private:
         Outputs outputs;
         for (const StatusItem& item : snapshot.statuses) {
             if (cluster_.apply(item)) {
-                outputs.emplace_back(change(item, snapshot.stand.time_ms));
+                outputs.emplace_back(change(item, snapshot.positions.time_ms));
             }
         }
         for (Vanished& gone : cluster_.keep_only(snapshot.statuses)) {
@@ -142,7 +142,7 @@ private:
         return outputs;
     }
 
-    Question* question_;
+    RetryingRequest* request_;
     std::vector<std::string_view> names_;            // of what has numbers of its own
     std::map<std::string_view, std::int64_t> held_;  // the last of each; empty before a snapshot
     Cluster cluster_;

@@ -42,8 +42,8 @@ public:
     explicit SyncSubscriber(const Options& options, Wish wish = {})
         : connection_(options, zmq::socket_type::xsub),
           machine_(std::make_unique<Synchroniser>(named(wish))),
-          high_(wish.cursor ? wish.cursor->high : Lives{}),
-          place_(machine_->place()) {
+          watermarks_(wish.cursor ? wish.cursor->high : Lives{}),
+          journal_position_(machine_->journal_position()) {
         perform(machine_->start(now()));
     }
 
@@ -61,10 +61,10 @@ public:
         Happening next = std::move(waiting_.front());
         waiting_.pop_front();
         if (const auto* change = std::get_if<Change>(&next); change != nullptr && change->id) {
-            high_.take(*change->id);
-            place_.tell(change->record);
+            watermarks_.take(*change->id);
+            journal_position_.tell(change->record);
         } else if (const auto* missed = std::get_if<Missed>(&next)) {
-            high_.take({missed->address, missed->boot, missed->last});
+            watermarks_.take({missed->address, missed->boot, missed->last});
         }
         if (waiting_.empty()) {
             settle();
@@ -78,7 +78,7 @@ public:
     // Where to go on later: after the events that receive gave. None before Joined, and without
     // a journal on the agent's side.
     [[nodiscard]] std::optional<Cursor> cursor() const {
-        return place_.cursor(high_);
+        return journal_position_.cursor(watermarks_);
     }
 
     // Whom to tell of a message that was dropped, in the thread that receives.
@@ -109,9 +109,9 @@ private:
 
     // Everything that the machine told was handed out.
     void settle() {
-        place_ = machine_->place();
+        journal_position_ = machine_->journal_position();
         for (const SourceId& source : machine_->take_noted()) {
-            high_.take(source);
+            watermarks_.take(source);
         }
     }
 
@@ -153,8 +153,8 @@ private:
 
     detail::Connection connection_;
     std::unique_ptr<Synchroniser> machine_;
-    detail::High high_;    // of what was handed out
-    detail::Place place_;  // the same
+    detail::HighWatermarks watermarks_;         // of what was handed out
+    detail::JournalPosition journal_position_;  // the same
     std::deque<Happening> waiting_;
     RefusedHandler handler_;
     std::uint64_t refused_ = 0;

@@ -23,14 +23,14 @@
 #include <variant>
 #include <vector>
 
-#include "asking.hpp"
 #include "cluster.hpp"
-#include "eventlog.hpp"
-#include "high.hpp"
+#include "event_log.hpp"
 #include "messages.hpp"
 #include "outputs.hpp"
 #include "requests.hpp"
+#include "retry.hpp"
 #include "statuses.hpp"
+#include "watermarks.hpp"
 
 namespace supvisors::event {
 
@@ -123,7 +123,9 @@ public:
     [[nodiscard]] std::optional<Cursor> cursor() const { return events_.cursor(); }
 
     // The journal and numbers of the cursor alone.
-    [[nodiscard]] const detail::Place& place() const noexcept { return events_.place(); }
+    [[nodiscard]] const detail::JournalPosition& journal_position() const noexcept {
+        return events_.journal_position();
+    }
 
     // Sources that are known since the last call, though no event of them was told. The cursor of
     // who hands out the happenings one by one is to have them, too.
@@ -217,14 +219,14 @@ private:
     }
 
     Outputs take(Instant now, const detail::Beat& beat) {
-        Outputs outputs = statuses_.compare(now, beat.stand);
-        detail::append(outputs, compare(now, beat.stand));
+        Outputs outputs = statuses_.compare(now, beat.positions);
+        detail::append(outputs, compare(now, beat.positions));
         return outputs;
     }
 
     Outputs take(Instant now, const detail::Snapshot& snapshot) {
         Outputs outputs = statuses_.adopt(snapshot);
-        detail::append(outputs, compare(now, snapshot.stand));
+        detail::append(outputs, compare(now, snapshot.positions));
         return outputs;
     }
 
@@ -234,16 +236,16 @@ private:
         return outputs;
     }
 
-    Outputs compare(Instant now, const detail::Stand& stand) {
-        return has_events_ && statuses_.has_joined() ? events_.compare(now, stand) : Outputs{};
+    Outputs compare(Instant now, const detail::Positions& positions) {
+        return has_events_ && statuses_.has_joined() ? events_.compare(now, positions) : Outputs{};
     }
 
     std::string client_;
     std::vector<std::string_view> headers_;
     bool has_events_;
     detail::Slots slots_;
-    detail::Question snapshot_{slots_};
-    detail::Question replay_{slots_};
+    detail::RetryingRequest snapshot_{slots_};
+    detail::RetryingRequest replay_{slots_};
     std::string stream_;
     std::deque<std::string> past_;
     detail::Statuses statuses_;

@@ -12,10 +12,10 @@
 #include <type_traits>
 #include <variant>
 
-#include "../forms.hpp"
 #include "../model.hpp"
+#include "../schema.hpp"
 #include "../text.hpp"
-#include "happenings.hpp"
+#include "outputs.hpp"
 
 namespace supvisors::event::detail {
 

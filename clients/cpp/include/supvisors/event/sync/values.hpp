@@ -18,7 +18,7 @@
 #include <vector>
 
 #include "../model.hpp"
-#include "happenings.hpp"
+#include "outputs.hpp"
 
 namespace supvisors::event::detail {
 
@@ -45,7 +45,7 @@ struct Position {
 // or can be had nowhere.
 using Sources = std::map<std::string, std::pair<std::string, std::int64_t>, std::less<>>;
 
-struct Stand {
+struct Positions {
     std::string stream;
     std::int64_t time_ms = 0;
     std::map<std::string, std::int64_t, std::less<>> seqs;
@@ -77,7 +77,7 @@ struct Removed {
 };
 
 struct Beat {
-    Stand stand;
+    Positions positions;
 };
 
 struct StatusItem {
@@ -87,7 +87,7 @@ struct StatusItem {
 
 struct Snapshot {
     std::string topic;
-    Stand stand;
+    Positions positions;
     std::vector<StatusItem> statuses;
 };
 

@@ -21,9 +21,9 @@ final class EventLog {
 
     private static final long NOTHING_HELD = -1;
 
-    private final Question question;
-    private final High high;
-    private final Place place;
+    private final RetryingRequest request;
+    private final HighWatermarks watermarks;
+    private final JournalPosition journalPosition;
     private final SortedMap<Long, SyncMessage.Live> waiting = new TreeMap<>();
 
     private Long sinceMs;
@@ -35,26 +35,26 @@ final class EventLog {
 
     private List<EventSource> noted = new ArrayList<>();
 
-    EventLog(Question question, Cursor cursor, Long sinceMs) {
-        this.question = question;
+    EventLog(RetryingRequest request, Cursor cursor, Long sinceMs) {
+        this.request = request;
         this.sinceMs = sinceMs;
-        high = new High(cursor == null ? Map.of() : cursor.high());
-        place = new Place(cursor);
+        watermarks = new HighWatermarks(cursor == null ? Map.of() : cursor.high());
+        journalPosition = new JournalPosition(cursor);
     }
 
     /** Journal, and number of the record after which to go on; null when it is not known. */
     SyncMessage.Position position() {
-        return place.position();
+        return journalPosition.position();
     }
 
     /** Number in that journal up to which everything was told, live events included. */
     long told() {
-        return place.told();
+        return journalPosition.told();
     }
 
     /** Where to go on later; null before the first snapshot or without a journal. */
     Cursor cursor() {
-        return place.cursor(high);
+        return journalPosition.cursor(watermarks);
     }
 
     /** Sources that are known since the last call, though no event of them was told. */
@@ -104,10 +104,10 @@ final class EventLog {
     }
 
     /** Notices that the last events were lost, or that all up to here are there. */
-    void compare(double nowS, SyncMessage.Stand stand, List<SyncOutput> outputs) {
-        long seq = stand.seqs().get(EVENT);
+    void compare(double nowS, SyncMessage.Positions positions, List<SyncOutput> outputs) {
+        long seq = positions.seqs().get(EVENT);
         if (held == NOTHING_HELD) {
-            begin(nowS, stand, seq, outputs);
+            begin(nowS, positions, seq, outputs);
             return;
         }
         if (isReplaying) {
@@ -116,33 +116,33 @@ final class EventLog {
         if (seq > held) {
             miss(nowS, seq, outputs);
         } else if (seq == held) {
-            standAt(stand);
+            moveTo(positions);
         }
         if (seq == held) {
-            reach(stand.sources(), outputs);
+            reach(positions.sources(), outputs);
         }
     }
 
     private void begin(
-            double nowS, SyncMessage.Stand stand, long seq, List<SyncOutput> outputs) {
+            double nowS, SyncMessage.Positions positions, long seq, List<SyncOutput> outputs) {
         held = seq;
         if (position() == null && sinceMs == null) {
-            standAt(stand);
-        } else if (stand.journal() != null) {
+            moveTo(positions);
+        } else if (positions.journal() != null) {
             replay(nowS);
             return;
         } else {
             giveUp(outputs);
         }
-        reach(stand.sources(), outputs);
+        reach(positions.sources(), outputs);
     }
 
     /** Everything up to a stand was told. */
-    private void standAt(SyncMessage.Stand stand) {
-        if (stand.journal() == null) {
-            place.move(null);
+    private void moveTo(SyncMessage.Positions positions) {
+        if (positions.journal() == null) {
+            journalPosition.move(null);
         } else {
-            settle(stand.journal());
+            settle(positions.journal());
         }
     }
 
@@ -158,7 +158,7 @@ final class EventLog {
         }
         if (meta.next() != null) {
             settle(new SyncMessage.Position(meta.journal().journal(), meta.next()));
-            question.goOn(nowS);
+            request.goOn(nowS);
             return;
         }
         if (position() == null) {
@@ -175,13 +175,13 @@ final class EventLog {
         if (position == null
                 || !position.journal().equals(safe.journal())
                 || position.seq() < safe.seq()) {
-            place.move(safe);
+            journalPosition.move(safe);
         }
     }
 
     private void replay(double nowS) {
         isReplaying = true;
-        question.want(nowS);
+        request.want(nowS);
     }
 
     private void read(String journal, SyncMessage.Entry entry, List<SyncOutput> outputs) {
@@ -189,12 +189,12 @@ final class EventLog {
             if (entry.seq() <= position().seq()) {
                 return;
             }
-            long missing = place.told() + 1;
+            long missing = journalPosition.told() + 1;
             if (entry.seq() > missing) {
                 outputs.add(new Gap(EVENT, missing, entry.seq() - 1));
             }
         }
-        place.move(new SyncMessage.Position(journal, entry.seq()));
+        journalPosition.move(new SyncMessage.Position(journal, entry.seq()));
         tell(entry.event(), outputs);
     }
 
@@ -207,27 +207,27 @@ final class EventLog {
         }
         String journal = meta.journal().journal();
         if (position() != null) {
-            long missing = place.told() + 1;
+            long missing = journalPosition.told() + 1;
             if (!position().journal().equals(journal)) {
                 outputs.add(new Gap(EVENT, missing, 0));
             } else if (meta.gone() > missing) {
                 outputs.add(new Gap(EVENT, missing, meta.gone() - 1));
             }
         }
-        place.move(new SyncMessage.Position(journal, Math.max(0, meta.gone() - 1)));
-        question.goOn(nowS);
+        journalPosition.move(new SyncMessage.Position(journal, Math.max(0, meta.gone() - 1)));
+        request.goOn(nowS);
     }
 
     /** There is no journal any more. */
     private void giveUp(List<SyncOutput> outputs) {
-        outputs.add(new Gap(EVENT, place.told() + 1, 0));
-        place.move(null);
+        outputs.add(new Gap(EVENT, journalPosition.told() + 1, 0));
+        journalPosition.move(null);
         sinceMs = null;
     }
 
     private void endReplay(double nowS, List<SyncOutput> outputs) {
         isReplaying = false;
-        question.answered();
+        request.answered();
         drain(nowS, outputs);
     }
 
@@ -256,9 +256,9 @@ final class EventLog {
     }
 
     private void tell(SyncOutput.Event event, List<SyncOutput> outputs) {
-        place.tell(event.record());
-        high.missingBefore(event.source()).ifPresent(outputs::add);
-        if (high.take(event.source())) {
+        journalPosition.tell(event.record());
+        watermarks.missingBefore(event.source()).ifPresent(outputs::add);
+        if (watermarks.take(event.source())) {
             outputs.add(event);
         }
     }
@@ -267,10 +267,10 @@ final class EventLog {
     private void reach(List<EventSource> sources, List<SyncOutput> outputs) {
         for (EventSource last : sources) {
             Optional<Missed> missed =
-                    high.missingBefore(
+                    watermarks.missingBefore(
                             new EventSource(last.address(), last.boot(), last.number() + 1));
             missed.ifPresent(outputs::add);
-            if (high.take(last) && missed.isEmpty()) {
+            if (watermarks.take(last) && missed.isEmpty()) {
                 noted.add(last);
             }
         }

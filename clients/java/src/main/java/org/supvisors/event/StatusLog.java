@@ -9,16 +9,16 @@ import java.util.Map;
 final class StatusLog {
     private final List<String> names;
     private final SupvisorsCluster cluster;
-    private final Question question;
+    private final RetryingRequest request;
 
     /** Number of the last message of each name; null before the snapshot of a stream. */
     private Map<String, Long> held;
 
     private boolean hasJoined;
 
-    StatusLog(List<EventHeader> headers, SupvisorsCluster cluster, Question question) {
+    StatusLog(List<EventHeader> headers, SupvisorsCluster cluster, RetryingRequest request) {
         this.cluster = cluster;
-        this.question = question;
+        this.request = request;
         List<String> sequenced = new ArrayList<>();
         for (EventHeader header : headers) {
             if (header != EventHeader.EVENT) {
@@ -62,29 +62,29 @@ final class StatusLog {
             return false;
         }
         if (advance(name, seq - 1, outputs)) {
-            question.want(nowS);
+            request.want(nowS);
         }
         held.put(name, seq);
         return true;
     }
 
     /** Notices that the last messages were lost. */
-    void compare(double nowS, SyncMessage.Stand stand, List<SyncOutput> outputs) {
-        if (catchUp(stand, outputs)) {
-            question.want(nowS);
+    void compare(double nowS, SyncMessage.Positions positions, List<SyncOutput> outputs) {
+        if (catchUp(positions, outputs)) {
+            request.want(nowS);
         }
     }
 
     /** Makes the mirror what a snapshot says, unless it is older than the mirror. */
     void adopt(SyncMessage.Snapshot snapshot, List<SyncOutput> outputs) {
-        Map<String, Long> seqs = snapshot.stand().seqs();
+        Map<String, Long> seqs = snapshot.positions().seqs();
         if (held != null && names.stream().anyMatch(name -> seqs.get(name) < held.get(name))) {
             return;
         }
-        catchUp(snapshot.stand(), outputs);
+        catchUp(snapshot.positions(), outputs);
         held = new HashMap<>(seqs);
         held.keySet().retainAll(names);
-        question.answered();
+        request.answered();
         List<SyncOutput> changes = new ArrayList<>();
         for (SyncOutput.Status status : snapshot.statuses()) {
             if (cluster.apply(status.body(), status.facts())) {
@@ -100,11 +100,11 @@ final class StatusLog {
         }
     }
 
-    private boolean catchUp(SyncMessage.Stand stand, List<SyncOutput> outputs) {
+    private boolean catchUp(SyncMessage.Positions positions, List<SyncOutput> outputs) {
         boolean isBehind = false;
         if (held != null) {
             for (String name : names) {
-                isBehind |= advance(name, stand.seqs().get(name), outputs);
+                isBehind |= advance(name, positions.seqs().get(name), outputs);
             }
         }
         return isBehind;

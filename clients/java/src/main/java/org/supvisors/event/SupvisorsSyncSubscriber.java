@@ -33,8 +33,8 @@ public final class SupvisorsSyncSubscriber implements Runnable, AutoCloseable {
     private EnumSet<EventHeader> headers = EnumSet.allOf(EventHeader.class);
     private Cursor start;
     private Instant since;
-    private Place place = new Place(null);
-    private High high = new High(Map.of());
+    private JournalPosition journalPosition = new JournalPosition(null);
+    private HighWatermarks watermarks = new HighWatermarks(Map.of());
     private volatile SupvisorsSyncListener listener = new SupvisorsSyncListener() {};
     private volatile SupvisorsErrorHandler errorHandler = new SupvisorsErrorHandler() {};
 
@@ -99,8 +99,8 @@ public final class SupvisorsSyncSubscriber implements Runnable, AutoCloseable {
         start = Objects.requireNonNull(cursor);
         since = null;
         synchronized (cursorLock) {
-            place = new Place(cursor);
-            high = new High(cursor.high());
+            journalPosition = new JournalPosition(cursor);
+            watermarks = new HighWatermarks(cursor.high());
         }
     }
 
@@ -117,8 +117,8 @@ public final class SupvisorsSyncSubscriber implements Runnable, AutoCloseable {
         since = time;
         start = null;
         synchronized (cursorLock) {
-            place = new Place(null);
-            high = new High(Map.of());
+            journalPosition = new JournalPosition(null);
+            watermarks = new HighWatermarks(Map.of());
         }
     }
 
@@ -148,7 +148,7 @@ public final class SupvisorsSyncSubscriber implements Runnable, AutoCloseable {
      */
     public Optional<Cursor> getCursor() {
         synchronized (cursorLock) {
-            return Optional.ofNullable(place.cursor(high));
+            return Optional.ofNullable(journalPosition.cursor(watermarks));
         }
     }
 
@@ -249,15 +249,16 @@ public final class SupvisorsSyncSubscriber implements Runnable, AutoCloseable {
         private void moveCursor(Optional<SyncOutput> output, boolean isLast) {
             synchronized (cursorLock) {
                 if (output.isPresent() && output.get() instanceof SyncOutput.Event event) {
-                    high.take(event.source());
-                    place.tell(event.record());
+                    watermarks.take(event.source());
+                    journalPosition.tell(event.record());
                 } else if (output.isPresent() && output.get() instanceof Missed missed) {
-                    high.take(new EventSource(missed.address(), missed.boot(), missed.last()));
+                    watermarks.take(
+                            new EventSource(missed.address(), missed.boot(), missed.last()));
                 }
                 if (isLast) {
-                    place.move(machine.position());
-                    place.tell(machine.told());
-                    machine.takeNoted().forEach(high::take);
+                    journalPosition.move(machine.position());
+                    journalPosition.tell(machine.told());
+                    machine.takeNoted().forEach(watermarks::take);
                 }
             }
         }

@@ -34,11 +34,11 @@ final class SyncDecoder {
         }
         if (topic.equals(Topics.BEAT)) {
             checkCount(2);
-            return new SyncMessage.Beat(stand());
+            return new SyncMessage.Beat(positions());
         }
         if (Topics.isSnapshot(topic)) {
             checkCount(3);
-            return new SyncMessage.Snapshot(topic, stand(), statuses());
+            return new SyncMessage.Snapshot(topic, positions(), statuses());
         }
         if (Topics.isReplay(topic)) {
             checkCount(3);
@@ -104,9 +104,9 @@ final class SyncDecoder {
                 fields.numberOrNull("record"));
     }
 
-    private SyncMessage.Stand stand() throws WireException {
+    private SyncMessage.Positions positions() throws WireException {
         MetaFields fields = second();
-        return new SyncMessage.Stand(
+        return new SyncMessage.Positions(
                 fields.identity("stream"),
                 fields.number("t"),
                 fields.seqs("seqs"),
@@ -146,7 +146,7 @@ final class SyncDecoder {
 
     private List<SyncOutput.Status> statuses() throws WireException {
         MetaFields lists = MetaFields.of(read(2, this::badContent), this::badContent);
-        long timeMs = stand().timeMs();
+        long timeMs = positions().timeMs();
         List<SyncOutput.Status> statuses = new ArrayList<>();
         for (EventHeader header : EventHeader.values()) {
             if (header == EventHeader.EVENT) {

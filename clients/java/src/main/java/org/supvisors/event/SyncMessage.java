@@ -24,7 +24,7 @@ sealed interface SyncMessage {
      * Where a publisher stands at one instant. The sources are the last events that were published, or
      * can be had nowhere, in the order of the names of their addresses.
      */
-    record Stand(
+    record Positions(
             String stream,
             long timeMs,
             Map<String, Long> seqs,
@@ -60,19 +60,19 @@ sealed interface SyncMessage {
     }
 
     /** The publisher is there, and has published so much. */
-    record Beat(Stand stand) implements SyncMessage {
+    record Beat(Positions positions) implements SyncMessage {
         @Override
         public String stream() {
-            return stand.stream();
+            return positions.stream();
         }
     }
 
     /** All statuses that were asked for. */
-    record Snapshot(String topic, Stand stand, List<SyncOutput.Status> statuses)
+    record Snapshot(String topic, Positions positions, List<SyncOutput.Status> statuses)
             implements SyncMessage {
         @Override
         public String stream() {
-            return stand.stream();
+            return positions.stream();
         }
     }
 

@@ -19,8 +19,8 @@ final class Synchroniser {
 
     private final String client;
     private final List<EventHeader> headers;
-    private final Question snapshot;
-    private final Question replay;
+    private final RetryingRequest snapshot;
+    private final RetryingRequest replay;
     private final SupvisorsCluster cluster;
     private final StatusLog statuses;
     private final EventLog events;
@@ -46,9 +46,9 @@ final class Synchroniser {
         this.client = client;
         this.headers = headers;
         this.cluster = cluster;
-        Question.Slots slots = new Question.Slots();
-        snapshot = new Question(slots);
-        replay = new Question(slots);
+        RetryingRequest.Slots slots = new RetryingRequest.Slots();
+        snapshot = new RetryingRequest(slots);
+        replay = new RetryingRequest(slots);
         statuses = new StatusLog(headers, cluster, snapshot);
         events = new EventLog(replay, cursor, sinceMs);
         hasEvents = headers.contains(EventHeader.EVENT);
@@ -173,20 +173,21 @@ final class Synchroniser {
         } else if (message instanceof SyncMessage.Removal removal) {
             statuses.take(nowS, removal, outputs);
         } else if (message instanceof SyncMessage.Beat beat) {
-            statuses.compare(nowS, beat.stand(), outputs);
-            compareEvents(nowS, beat.stand(), outputs);
+            statuses.compare(nowS, beat.positions(), outputs);
+            compareEvents(nowS, beat.positions(), outputs);
         } else if (message instanceof SyncMessage.Snapshot answer) {
             statuses.adopt(answer, outputs);
-            compareEvents(nowS, answer.stand(), outputs);
+            compareEvents(nowS, answer.positions(), outputs);
         } else if (message instanceof SyncMessage.Page page) {
             outputs.add(new SyncOutput.Unsubscribe(replay.release()));
             events.turn(nowS, page, outputs);
         }
     }
 
-    private void compareEvents(double nowS, SyncMessage.Stand stand, List<SyncOutput> outputs) {
+    private void compareEvents(
+            double nowS, SyncMessage.Positions positions, List<SyncOutput> outputs) {
         if (hasEvents && statuses.hasJoined()) {
-            events.compare(nowS, stand, outputs);
+            events.compare(nowS, positions, outputs);
         }
     }
 }

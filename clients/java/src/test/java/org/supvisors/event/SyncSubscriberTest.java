@@ -70,7 +70,7 @@ class SyncSubscriberTest {
         context.term();
     }
 
-    private static String stand(long processes, long events) {
+    private static String positions(long processes, long events) {
         return "{\"v\":2,\"stream\":\"s\",\"t\":1,\"seqs\":{\"supvisors\":0,\"address\":0,"
                 + "\"application\":0,\"process\":" + processes + ",\"event\":" + events
                 + ",\"removed\":0},\"journal\":{\"id\":\"j\",\"seq\":" + events + "}}";
@@ -90,7 +90,7 @@ class SyncSubscriberTest {
         String told =
                 answer(
                         "snap",
-                        stand(4, 7),
+                        positions(4, 7),
                         "{\"process\":[{\"body\":" + Bodies.PROCESS + ",\"facts\":null}]}");
         assertEquals("joined Optional[RUNNING], cursor Optional[" + cursor + "]", told);
     }
@@ -164,7 +164,7 @@ class SyncSubscriberTest {
         publisher.send("\u0001process", meta(5, ""), Bodies.PROCESS);
         assertEquals("process nginx", recorder.next());
         assertEquals(cursor(7, 4, ",\"told\":9"), subscriber.getCursor().orElseThrow().encode());
-        publisher.send("\u0001beat", stand(5, 10));
+        publisher.send("\u0001beat", positions(5, 10));
         publisher.send("\u0001process", meta(6, ""), Bodies.PROCESS);
         assertEquals("process nginx", recorder.next());
         assertEquals(cursor(10, 4, ""), subscriber.getCursor().orElseThrow().encode());

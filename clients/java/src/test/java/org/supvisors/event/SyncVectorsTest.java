@@ -58,11 +58,11 @@ class SyncVectorsTest {
             found.putAll(Told.output(removal.gone()));
         } else if (message instanceof SyncMessage.Beat beat) {
             found.put("kind", "beat");
-            found.put("stand", stand(beat.stand()));
+            found.put("stand", positions(beat.positions()));
         } else if (message instanceof SyncMessage.Snapshot snapshot) {
             found.put("kind", "snapshot");
             found.put("topic", snapshot.topic());
-            found.put("stand", stand(snapshot.stand()));
+            found.put("stand", positions(snapshot.positions()));
             found.put("statuses", statuses(snapshot.statuses()));
         } else if (message instanceof SyncMessage.Page page) {
             found.put("kind", "page");
@@ -90,12 +90,12 @@ class SyncVectorsTest {
         return found;
     }
 
-    private static Map<String, Object> stand(SyncMessage.Stand stand) {
-        Map<String, Object> found = head(stand.stream());
-        found.put("t", stand.timeMs());
-        found.put("seqs", stand.seqs());
-        found.put("journal", position(stand.journal()));
-        found.put("sources", sources(stand.sources()));
+    private static Map<String, Object> positions(SyncMessage.Positions positions) {
+        Map<String, Object> found = head(positions.stream());
+        found.put("t", positions.timeMs());
+        found.put("seqs", positions.seqs());
+        found.put("journal", position(positions.journal()));
+        found.put("sources", sources(positions.sources()));
         return found;
     }
 

@@ -1,7 +1,7 @@
 // The process events of a client: live ones, joined to those of the journal.
 //
 // Holds: EventLog: numbers, what waits for a replay, the cursor.
-// Must not touch: subscriptions, but through its Question; statuses.
+// Must not touch: subscriptions, but through its RetryingRequest; statuses.
 // Invariants: an event is told once, by its source. Live events wait while a replay goes on, so
 //     that all are told in the order of their publication. The numbers of a life of a supervisord
 //     have no holes: those that were not told are Missed.
@@ -20,34 +20,38 @@
 #include <vector>
 
 #include "../model.hpp"
-#include "asking.hpp"
-#include "high.hpp"
 #include "outputs.hpp"
 #include "requests.hpp"
+#include "retry.hpp"
 #include "values.hpp"
+#include "watermarks.hpp"
 
 namespace supvisors::event::detail {
 
 class EventLog {
 public:
     // Begins where the cursor or the time says; without them, with what is published next.
-    EventLog(Question& question, const std::optional<Cursor>& cursor,
+    EventLog(RetryingRequest& request, const std::optional<Cursor>& cursor,
              std::optional<std::int64_t> since_ms)
-        : question_(&question),
+        : request_(&request),
           since_ms_(since_ms),
-          high_(cursor ? cursor->high : Lives{}),
-          place_(cursor) {}
+          watermarks_(cursor ? cursor->high : Lives{}),
+          journal_position_(cursor) {}
 
     // How far everything was told.
-    [[nodiscard]] const Place& place() const noexcept { return place_; }
-    [[nodiscard]] std::optional<Cursor> cursor() const { return place_.cursor(high_); }
+    [[nodiscard]] const JournalPosition& journal_position() const noexcept {
+        return journal_position_;
+    }
+    [[nodiscard]] std::optional<Cursor> cursor() const {
+        return journal_position_.cursor(watermarks_);
+    }
 
     // Sources that are known since the last call, though no event of them was told.
     [[nodiscard]] std::vector<SourceId> take_noted() { return std::exchange(noted_, {}); }
 
     // The page that is wanted now: journal, and from where on.
     [[nodiscard]] std::pair<std::string, std::string> wanted() const {
-        if (const auto& position = place_.position()) {
+        if (const auto& position = journal_position_.position()) {
             return {position->journal, std::to_string(position->seq)};
         }
         return {std::string(any_journal), "t" + std::to_string(since_ms_.value_or(0))};
@@ -64,7 +68,7 @@ public:
         if (is_replaying_) {
             return {};
         }
-        if (!place_.position()) {
+        if (!journal_position_.position()) {
             return {gap(lost_from, 0)};
         }
         replay(now);
@@ -84,10 +88,10 @@ public:
     }
 
     // Notices that the last events were lost, or that all up to here are there.
-    [[nodiscard]] Outputs compare(Instant now, const Stand& stand) {
-        const std::int64_t seq = stand.seq_of(header_of<ProcessEvent>);
+    [[nodiscard]] Outputs compare(Instant now, const Positions& positions) {
+        const std::int64_t seq = positions.seq_of(header_of<ProcessEvent>);
         if (!held_) {
-            return begin(now, stand, seq);
+            return begin(now, positions, seq);
         }
         if (is_replaying_) {
             return {};
@@ -96,10 +100,10 @@ public:
         if (seq > *held_) {
             outputs = miss(now, seq);
         } else if (seq == *held_) {
-            stand_at(stand);
+            move_to(positions);
         }
         if (seq == *held_) {
-            append(outputs, reach(stand.sources));
+            append(outputs, reach(positions.sources));
         }
         return outputs;
     }
@@ -116,10 +120,10 @@ public:
         }
         if (page.meta.next) {
             settle({journal.journal, *page.meta.next});
-            question_->go_on(now);
+            request_->go_on(now);
             return outputs;
         }
-        if (!place_.position()) {
+        if (!journal_position_.position()) {
             settle(journal);
         }
         held_ = std::max(*held_, *page.meta.live_from - 1);
@@ -136,54 +140,54 @@ private:
         return {std::string(header_of<ProcessEvent>), first, last};
     }
 
-    Outputs begin(Instant now, const Stand& stand, std::int64_t seq) {
+    Outputs begin(Instant now, const Positions& positions, std::int64_t seq) {
         held_ = seq;
         Outputs outputs;
-        if (!place_.position() && !since_ms_) {
-            stand_at(stand);
-        } else if (stand.journal) {
+        if (!journal_position_.position() && !since_ms_) {
+            move_to(positions);
+        } else if (positions.journal) {
             replay(now);
             return {};
         } else {
             outputs = give_up();
         }
-        append(outputs, reach(stand.sources));
+        append(outputs, reach(positions.sources));
         return outputs;
     }
 
     // Everything up to a stand was told.
-    void stand_at(const Stand& stand) {
-        if (stand.journal) {
-            settle(*stand.journal);
+    void move_to(const Positions& positions) {
+        if (positions.journal) {
+            settle(*positions.journal);
         } else {
-            place_.move(std::nullopt);
+            journal_position_.move(std::nullopt);
         }
     }
 
     // Everything up to this number of the journal was told.
     void settle(const Position& position) {
-        const auto& before = place_.position();
+        const auto& before = journal_position_.position();
         if (!before || before->journal != position.journal || before->seq < position.seq) {
-            place_.move(position);
+            journal_position_.move(position);
         }
     }
 
     void replay(Instant now) {
         is_replaying_ = true;
-        question_->want(now);
+        request_->want(now);
     }
 
     Outputs read(const std::string& journal, const Record& record) {
         Outputs outputs;
-        if (const auto& position = place_.position()) {
+        if (const auto& position = journal_position_.position()) {
             if (record.seq <= position->seq) {
                 return {};
             }
-            if (record.seq > place_.told() + 1) {
-                outputs.emplace_back(gap(place_.told() + 1, record.seq - 1));
+            if (record.seq > journal_position_.told() + 1) {
+                outputs.emplace_back(gap(journal_position_.told() + 1, record.seq - 1));
             }
         }
-        place_.move(Position{journal, record.seq});
+        journal_position_.move(Position{journal, record.seq});
         append(outputs, tell({record.body, record.facts, record.id, record.time_ms, record.seq}));
         return outputs;
     }
@@ -196,29 +200,30 @@ private:
             return outputs;
         }
         Outputs outputs;
-        const auto& position = place_.position();
-        const std::int64_t lost_from = place_.told() + 1;
+        const auto& position = journal_position_.position();
+        const std::int64_t lost_from = journal_position_.told() + 1;
         if (position && position->journal != meta.journal->journal) {
             outputs.emplace_back(gap(lost_from, 0));
         } else if (position && first_held > lost_from) {
             outputs.emplace_back(gap(lost_from, first_held - 1));
         }
-        place_.move(Position{meta.journal->journal, std::max<std::int64_t>(0, first_held - 1)});
-        question_->go_on(now);
+        journal_position_.move(
+            Position{meta.journal->journal, std::max<std::int64_t>(0, first_held - 1)});
+        request_->go_on(now);
         return outputs;
     }
 
     // There is no journal any more.
     Outputs give_up() {
-        const std::int64_t lost_from = place_.told() + 1;
-        place_.move(std::nullopt);
+        const std::int64_t lost_from = journal_position_.told() + 1;
+        journal_position_.move(std::nullopt);
         since_ms_.reset();
         return {gap(lost_from, 0)};
     }
 
     Outputs end_replay(Instant now) {
         is_replaying_ = false;
-        question_->answered();
+        request_->answered();
         return drain(now);
     }
 
@@ -246,9 +251,9 @@ private:
 
     Outputs tell(Change change) {
         Outputs outputs;
-        place_.tell(change.record);
+        journal_position_.tell(change.record);
         miss_before(*change.id, outputs);
-        if (high_.take(*change.id)) {
+        if (watermarks_.take(*change.id)) {
             outputs.emplace_back(std::move(change));
         }
         return outputs;
@@ -260,7 +265,7 @@ private:
         for (const auto& [address, life] : sources) {
             const SourceId last{address, life.first, life.second};
             const bool is_missed = miss_before({address, life.first, life.second + 1}, outputs);
-            if (high_.take(last) && !is_missed) {
+            if (watermarks_.take(last) && !is_missed) {
                 noted_.push_back(last);
             }
         }
@@ -268,7 +273,7 @@ private:
     }
 
     bool miss_before(const SourceId& source, Outputs& outputs) const {
-        const auto numbers = high_.missing(source);
+        const auto numbers = watermarks_.missing(source);
         if (numbers) {
             outputs.emplace_back(
                 Missed{source.address, source.boot, numbers->first, numbers->second});
@@ -278,7 +283,7 @@ private:
 
     // Events up to `last` did not come: have them replayed, or say that they are lost.
     Outputs miss(Instant now, std::int64_t last) {
-        if (place_.position()) {
+        if (journal_position_.position()) {
             replay(now);
             return {};
         }
@@ -287,10 +292,10 @@ private:
         return {gap(first, last)};
     }
 
-    Question* question_;
+    RetryingRequest* request_;
     std::optional<std::int64_t> since_ms_;
-    High high_;
-    Place place_;
+    HighWatermarks watermarks_;
+    JournalPosition journal_position_;
     std::optional<std::int64_t> held_;  // number in the stream of the last event told
     bool is_replaying_ = false;
     std::map<std::int64_t, Live> waiting_;

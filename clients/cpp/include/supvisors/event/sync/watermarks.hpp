@@ -1,7 +1,7 @@
 // Which process events somebody has: a number for each address, and cursors.
 //
-// Holds: High, which tells a new event from one that was had before; Place, how far somebody is in
-//     a journal; Cursor, what a client saves to go on where it stopped.
+// Holds: HighWatermarks, which tells new events from repeated ones; JournalPosition, how far a
+//     client is in a journal; Cursor, what a client saves to go on where it stopped.
 // Must not touch: events beyond their source id.
 // Invariants: of one life of a supervisord, an id is new only if its number is above all that
 //     were taken before. decode(encode()) is the same cursor.
@@ -21,8 +21,8 @@
 #include <utility>
 #include <vector>
 
-#include "happenings.hpp"
-#include "reading.hpp"
+#include "dialect2_decode.hpp"
+#include "outputs.hpp"
 #include "values.hpp"
 
 namespace supvisors::event {
@@ -95,10 +95,10 @@ namespace detail {
 
 // Identities of boots have no order, so several are kept for each address: the event that a
 // restarted agent tells again may be of the life before this one.
-class High {
+class HighWatermarks {
 public:
-    High() = default;
-    explicit High(Lives lives) : lives_(std::move(lives)) {}
+    HighWatermarks() = default;
+    explicit HighWatermarks(Lives lives) : lives_(std::move(lives)) {}
 
     // The first and the last number that lack before an event of its life. Of an address of which
     // nothing is known nothing lacks: who has just come does not miss what was before.
@@ -145,10 +145,10 @@ private:
 };
 
 // How far somebody is in a journal, if he is in one.
-class Place {
+class JournalPosition {
 public:
     // Where the cursor is; without one, nowhere.
-    explicit Place(const std::optional<Cursor>& cursor) {
+    explicit JournalPosition(const std::optional<Cursor>& cursor) {
         if (cursor) {
             position_ = Position{cursor->journal, cursor->seq};
             told_ = std::max(cursor->seq, cursor->told.value_or(0));
@@ -179,7 +179,7 @@ public:
     }
 
     // The cursor of who has come so far; none in no journal.
-    [[nodiscard]] std::optional<Cursor> cursor(const High& high) const {
+    [[nodiscard]] std::optional<Cursor> cursor(const HighWatermarks& high) const {
         if (!position_) {
             return std::nullopt;
         }

@@ -1,7 +1,7 @@
 package org.supvisors.event;
 
 /** How far somebody is in a journal, if it is in one. */
-final class Place {
+final class JournalPosition {
     /** Journal, and number of the record after which to go on; null outside of any journal. */
     private SyncMessage.Position position;
 
@@ -12,7 +12,7 @@ final class Place {
     private long told;
 
     /** Where a cursor is; without one (null) outside of any journal. */
-    Place(Cursor cursor) {
+    JournalPosition(Cursor cursor) {
         position = cursor == null ? null : cursor.position();
         told = cursor == null ? 0 : cursor.told();
     }
@@ -50,7 +50,7 @@ final class Place {
     }
 
     /** Where to go on later; null outside of any journal. */
-    Cursor cursor(High high) {
-        return position == null ? null : new Cursor(position, told, high.lives());
+    Cursor cursor(HighWatermarks watermarks) {
+        return position == null ? null : new Cursor(position, told, watermarks.lives());
     }
 }

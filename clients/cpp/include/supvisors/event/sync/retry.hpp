@@ -1,6 +1,6 @@
 // Requests that are answered, or asked again.
 //
-// Holds: Slots, the eight of a client; Question, one kind of request with its back-off.
+// Holds: Slots, the eight of a client; RetryingRequest, one kind of request with its back-off.
 // Must not touch: what is asked for; clocks: the time is given.
 // Invariants: at most one topic of a question is subscribed at any time; two first tries of one
 //     question are at least retry_first apart.
@@ -34,9 +34,9 @@ private:
     int last_ = -1;
 };
 
-class Question {
+class RetryingRequest {
 public:
-    explicit Question(Slots& slots) noexcept : slots_(&slots) {}
+    explicit RetryingRequest(Slots& slots) noexcept : slots_(&slots) {}
 
     // Asks as soon as may be, if nothing is under way.
     void want(Instant now) {

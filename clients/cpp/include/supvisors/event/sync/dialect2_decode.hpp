@@ -25,7 +25,7 @@
 #include "../decode.hpp"
 #include "../errors.hpp"
 #include "../json.hpp"
-#include "happenings.hpp"
+#include "outputs.hpp"
 #include "requests.hpp"
 #include "values.hpp"
 
@@ -160,21 +160,21 @@ auto optional_at(const Json& object, const char* key, Read&& read)
     return meta;
 }
 
-[[nodiscard]] inline Stand read_stand(const Json& value) {
+[[nodiscard]] inline Positions read_positions(const Json& value) {
     check_version(value);
-    Stand stand;
-    stand.stream = identity(at(value, "stream"));
-    stand.time_ms = number(at(value, "t"));
+    Positions positions;
+    positions.stream = identity(at(value, "stream"));
+    positions.time_ms = number(at(value, "t"));
     for (const auto& item : at(value, "seqs").items()) {
-        stand.seqs.emplace(item.key(), number(item.value()));
+        positions.seqs.emplace(item.key(), number(item.value()));
     }
-    const auto is_told = [&](std::string_view name) { return stand.seqs.count(name) != 0; };
+    const auto is_told = [&](std::string_view name) { return positions.seqs.count(name) != 0; };
     if (!std::all_of(all_headers.begin(), all_headers.end(), is_told) || !is_told(removed_name)) {
         throw Misfit{"seqs lacks one of the headers, or removed"};
     }
-    stand.journal = optional_at(value, "journal", read_position);
-    stand.sources = read_sources(value);
-    return stand;
+    positions.journal = optional_at(value, "journal", read_position);
+    positions.sources = read_sources(value);
+    return positions;
 }
 
 [[nodiscard]] inline PageMeta read_page_meta(const Json& value) {

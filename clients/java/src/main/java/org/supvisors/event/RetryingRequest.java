@@ -6,7 +6,7 @@ import java.util.function.IntFunction;
  * One request that is wanted, under way, or answered; without an answer it is asked again. At most
  * one topic of it is subscribed at any time.
  */
-final class Question {
+final class RetryingRequest {
     /** How long an answer is waited for at first, and at the most: twice as long each time. */
     private static final double RETRY_FIRST_S = 1.0;
 
@@ -28,7 +28,7 @@ final class Question {
     private double dueS = Double.POSITIVE_INFINITY;
     private String topic = "";
 
-    Question(Slots slots) {
+    RetryingRequest(Slots slots) {
         this.slots = slots;
     }
 

@@ -10,13 +10,13 @@ import java.util.Optional;
  * The highest number taken of each life of each supervisord. Identities of lives have no order, so
  * several are kept for each address: what a restarted agent tells again may be of the life before.
  */
-final class High {
+final class HighWatermarks {
     private static final int LIVES_MAX = 4;
 
     /** Lives of each address, the latest first. */
     private final Map<String, List<Cursor.Life>> lives = new LinkedHashMap<>();
 
-    High(Map<String, List<Cursor.Life>> known) {
+    HighWatermarks(Map<String, List<Cursor.Life>> known) {
         known.forEach((address, list) -> lives.put(address, new ArrayList<>(list)));
     }
 
