@@ -113,7 +113,8 @@ def test_the_console_command_is_the_same() -> None:
         (["check", "a", "-c", "b"], ["name the file once", "See 'supvisors check --help'"]),
         (["events", "foo"], ["'foo' is not a header", "supvisors, address, application"]),
         (["events", "--port", "0"], ["--port", "1<=x<=65535"]),
-        (["events", "--port", "x"], ["--port", "integer"]),
+        # The type's name is typer's: "int range" or "integer range", by its version.
+        (["events", "--port", "x"], ["--port", "'x' is not a valid int", "events --help'"]),
         (["events", "--count", "0"], ["--count"]),
         (["events", "--seconds", "-1"], ["--seconds"]),
         (["events", "--since", "yesterday"], ["'yesterday'", "2h"]),
