@@ -44,9 +44,16 @@ def test_headers() -> None:
 
 
 def test_headers_are_subscribed_as_shown(context: zmq.Context[Any]) -> None:
-    with context.socket(zmq.SUB) as socket:
+    with context.socket(zmq.XPUB) as publisher, context.socket(zmq.SUB) as socket:
+        publisher.rcvtimeo = socket.rcvtimeo = 5000
+        publisher.bind("inproc://headers")
+        socket.connect("inproc://headers")
         socket.setsockopt(zmq.SUBSCRIBE, SUPVISORS_STATUS_HEADER.encode("utf-8"))
         socket.setsockopt(zmq.SUBSCRIBE, PROCESS_STATUS_HEADER.encode("utf-8"))
+        assert {publisher.recv(), publisher.recv()} == {b"\x01supvisors", b"\x01process"}
+        for header in (b"address", b"supvisors", b"application", b"event", b"process"):
+            publisher.send(header)
+        assert [socket.recv(), socket.recv()] == [b"supvisors", b"process"]
 
 
 def test_star_brings_what_the_snippet_uses_and_nothing_unasked() -> None:
