@@ -11,7 +11,7 @@ from typing import Any
 
 import pytest
 
-from supvisors.cli.commands.history import Between, history, line
+from supvisors.cli.commands.history import InterleavedHistory, history, line
 from tests.cli.stub import Stub, refused, serving
 
 LOST: dict[str, Any] = {
@@ -62,7 +62,7 @@ def test_it_begins_when_asked_to(
 def test_it_is_told_between_events(tmp_path: Path) -> None:
     told: list[str] = []
     with serving(Stub(get_history=[LOST, {**LOST, **AGAIN}]), tmp_path) as conf:
-        between = Between(conf, timedelta(hours=1), told.append)
+        between = InterleavedHistory(conf, timedelta(hours=1), told.append)
     between.before(LOST["date_ms"] - 1)
     assert told == []
     between.before(LOST["date_ms"])
@@ -76,11 +76,11 @@ def test_it_is_told_of_what_is_asked_for(tmp_path: Path) -> None:
     lost = {**LOST, "what": "is lost: shop:web_1, shop:web_2 ran there", "why": ""}
     with serving(Stub(get_history=[LOST, lost]), tmp_path) as conf:
         for about in ("shop:web_1", "shop:*", "shop:web", "gamma"):
-            Between(conf, timedelta(hours=1), told.append, [about]).before(math.inf)
+            InterleavedHistory(conf, timedelta(hours=1), told.append, [about]).before(math.inf)
     assert told == [line({**READ, **lost, "date_ms": READ["date_ms"]})] * 2
 
 
 def test_events_are_shown_without_it(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
     with serving(Stub(get_history=refused("UNKNOWN_METHOD", "get_history")), tmp_path) as conf:
-        Between(conf, timedelta(hours=1), print).before(math.inf)
+        InterleavedHistory(conf, timedelta(hours=1), print).before(math.inf)
     assert "only what programs did is shown" in capsys.readouterr().err

@@ -21,7 +21,7 @@ from supvisors.cli.commands.record import record
 from supvisors.client import Event, Gap, Status, Vanished, connect
 from supvisors.client.subscriber import SupvisorsEventInterface
 from supvisors.model import ApplicationState, ApplicationStatus, ProcessState, ProcessStatus
-from supvisors.recording.format import Moment, Recorder, read
+from supvisors.recording.format import Recorder, RecordingEntry, read
 from tests.cli.harness import BASE, COMMAND, TIMEOUT_S, check_one_line, run, start, write
 from tests.client.conftest import make_site
 from tests.client.harness import BODIES
@@ -110,21 +110,21 @@ def recording(tmp_path: Path) -> Path:
     file = tmp_path / "recording.jsonl"
     with file.open("w", encoding="utf-8") as stream:
         recorder = Recorder(stream)
-        recorder.write(Moment(0, Status(BODIES["supvisors"], None, 1)))
-        recorder.write(Moment(0, Status(BODIES["address"], None, 1)))
+        recorder.write(RecordingEntry(0, Status(BODIES["supvisors"], None, 1)))
+        recorder.write(RecordingEntry(0, Status(BODIES["address"], None, 1)))
         for number in range(1, 201):
             at_ms = 5 * number
             state = (RUNNING, STOPPED)[number % 2]
             status = ProcessStatus("web", "nginx", state, True, number)
-            recorder.write(Moment(at_ms, Event(event, ("alpha", "b1", number), None, 1)))  # type: ignore[arg-type]
-            recorder.write(Moment(at_ms, Status(status, None, 1)))
+            recorder.write(RecordingEntry(at_ms, Event(event, ("alpha", "b1", number), None, 1)))  # type: ignore[arg-type]
+            recorder.write(RecordingEntry(at_ms, Status(status, None, 1)))
         last = ProcessStatus("web", "nginx", ProcessState.UNKNOWN)
-        recorder.write(Moment(2000, Status(last, None, 1)))
-        recorder.write(Moment(2000, Vanished("web", "nginx")))
-        recorder.write(Moment(2000, Vanished("db", "")))
-        recorder.write(Moment(2000, Gap("event", 1, 2)))
+        recorder.write(RecordingEntry(2000, Status(last, None, 1)))
+        recorder.write(RecordingEntry(2000, Vanished("web", "nginx")))
+        recorder.write(RecordingEntry(2000, Vanished("db", "")))
+        recorder.write(RecordingEntry(2000, Gap("event", 1, 2)))
         running_web = ApplicationStatus("web", ApplicationState.RUNNING)
-        recorder.write(Moment(2000, Status(running_web, None, 1)))
+        recorder.write(RecordingEntry(2000, Status(running_web, None, 1)))
     return file
 
 

@@ -6,12 +6,12 @@ import pytest
 
 from supvisors.client.event_filter import EventFilter, as_set
 from supvisors.model import ProcessEvent
-from supvisors.wire.sync.outputs import Event, Gap, Happening, Joined, Missed, Status, Vanished
+from supvisors.wire.sync.outputs import Event, Gap, Joined, Missed, Notification, Status, Vanished
 from tests.client.harness import BODIES
 
 EVENT = BODIES["event"]
 assert isinstance(EVENT, ProcessEvent)
-HAPPENINGS: dict[str, Happening] = {
+HAPPENINGS: dict[str, Notification] = {
     **{name: Status(body, None, 1) for name, body in BODIES.items() if name != "event"},
     "event": Event(EVENT, ("alpha", "b", 1), None, 1),
     "removed process": Vanished("web", "nginx"),
@@ -22,7 +22,7 @@ OF_WEB = {"application", "process", "event", "removed process", "removed applica
 
 
 @pytest.mark.parametrize(
-    ("choice", "passing"),
+    ("event_filter", "passing"),
     [
         (EventFilter(), ALL),
         (EventFilter(frozenset({"process"})), {"process", "removed process"}),
@@ -47,16 +47,18 @@ OF_WEB = {"application", "process", "event", "removed process", "removed applica
         (EventFilter(frozenset({"event"}), addresses=frozenset({"alpha"})), {"event"}),
     ],
 )
-def test_what_passes(choice: EventFilter, passing: set[str]) -> None:
-    assert {name for name, happening in HAPPENINGS.items() if choice.takes(happening)} == passing
+def test_what_passes(event_filter: EventFilter, passing: set[str]) -> None:
+    assert {
+        name for name, notification in HAPPENINGS.items() if event_filter.takes(notification)
+    } == passing
 
 
 def test_gaps_pass_where_something_may_be_missed() -> None:
-    choice = EventFilter(frozenset({"process"}), applications=frozenset({"web"}))
-    assert choice.takes(Joined())
-    assert choice.takes(Gap("process", 1, 2))
-    assert choice.takes(Gap("removed", 1, 2))
-    assert not choice.takes(Gap("event", 1, 2))
+    event_filter = EventFilter(frozenset({"process"}), applications=frozenset({"web"}))
+    assert event_filter.takes(Joined())
+    assert event_filter.takes(Gap("process", 1, 2))
+    assert event_filter.takes(Gap("removed", 1, 2))
+    assert not event_filter.takes(Gap("event", 1, 2))
 
 
 def test_missed_events_pass_where_theirs_might() -> None:

@@ -87,8 +87,8 @@ def test_a_snapshot_is_what_was_published_last_and_goes_to_who_asked() -> None:
             process("n", ProcessState.FATAL),
             process("m"),
         }
-        assert snapshot.stand.seqs["process"] == 3
-        assert snapshot.stand.seqs["event"] == 1
+        assert snapshot.positions.seqs["process"] == 3
+        assert snapshot.positions.seqs["event"] == 1
         assert not other.poll(50), "it asked once and was answered"
 
 
@@ -116,8 +116,8 @@ def test_beats_tell_how_far_we_are() -> None:
         it.publisher.beat()
         (beat,) = heard(it, client, 1)
         assert isinstance(beat, BeatMessage)
-        assert beat.stand.seqs["event"] == 1
-        assert beat.stand.journal is None
+        assert beat.positions.seqs["event"] == 1
+        assert beat.positions.journal is None
 
 
 def test_nothing_of_dialect_2_is_encoded_for_stock_clients() -> None:
@@ -174,7 +174,7 @@ class Joiner:
         while self._socket.poll(0):
             message = decode(self._socket.recv_multipart())
             if isinstance(message, SnapshotMessage):
-                self.last = message.stand.seqs["process"]
+                self.last = message.positions.seqs["process"]
                 for seq in self._early:
                     self._follow(seq)
             elif isinstance(message, Live) and self.last is None:

@@ -5,7 +5,7 @@ from __future__ import annotations
 from hypothesis import given
 from hypothesis import strategies as st
 
-from supvisors.rules.diagnostics import Mistakes
+from supvisors.rules.diagnostics import Diagnostics
 from supvisors.rules.document import parse
 from supvisors.rules.reader import read
 from supvisors.rules.resolve import resolve
@@ -74,7 +74,7 @@ def test_any_damage(text: str, at: int, damage: bytes) -> None:
 def test_the_schema_has_nothing_against_what_the_reader_accepts(text: str) -> None:
     """So the schema's own words, which are worse than ours, are never shown."""
     document = parse(text.encode(), FILE)
-    said = Mistakes(FILE)
+    said = Diagnostics(FILE)
     resolve(read(document.root, ADDRESSES, said), FILE, said)
     if not said.mistakes:
         assert document.complaints == ()

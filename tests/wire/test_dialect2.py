@@ -93,9 +93,9 @@ def as_decoded(message: Message) -> dict[str, Any]:
             return {"kind": "live", **told}
         case RemovedMessage(meta, gone):
             return {"kind": "removed", "meta": plain(meta), "removed": plain(gone)}
-        case BeatMessage(stand):
-            return {"kind": "beat", "stand": plain(stand)}
-        case SnapshotMessage(topic, stand, statuses):
+        case BeatMessage(positions):
+            return {"kind": "beat", "stand": plain(positions)}
+        case SnapshotMessage(topic, positions, statuses):
             lists: dict[str, list[Any]] = {header: [] for header in STATUS_HEADERS}
             for body, facts in statuses:
                 told = body_as_dict(body)
@@ -106,7 +106,7 @@ def as_decoded(message: Message) -> dict[str, Any]:
             return {
                 "kind": "snapshot",
                 "topic": topic.decode(),
-                "stand": plain(stand),
+                "stand": plain(positions),
                 "statuses": lists,
             }
         case Page(topic, page, records):
@@ -128,16 +128,16 @@ def encoded(message: Message) -> list[bytes]:
             return encode_live(header, meta, wire.encode(body)[1])
         case RemovedMessage(meta, gone):
             return encode_removed(meta, gone)
-        case BeatMessage(stand):
-            return encode_beat(stand)
-        case SnapshotMessage(topic, stand, statuses):
+        case BeatMessage(positions):
+            return encode_beat(positions)
+        case SnapshotMessage(topic, positions, statuses):
             asked = topic.decode().rpartition("|")[2].split(",")
             items: dict[str, list[bytes]] = {h: [] for h in STATUS_HEADERS if h in asked}
             for body, facts in statuses:
                 data = wire.encode(body)[1]
                 header = header_of(body)
                 items[header].append(process_item(data, facts) if header == "process" else data)
-            return encode_snapshot(topic, stand, encode_statuses(items))
+            return encode_snapshot(topic, positions, encode_statuses(items))
         case Page(topic, page, records):
             return encode_page(
                 topic,

@@ -86,8 +86,8 @@ TWINS: Final = (
     twin(
         "events come before statuses in a beat",
         "synchroniser",
-        "return self._statuses.compare(now, stand) + self._compare(now, stand)",
-        "return self._compare(now, stand) + self._statuses.compare(now, stand)",
+        "return self._statuses.compare(now, positions) + self._compare(now, positions)",
+        "return self._compare(now, positions) + self._statuses.compare(now, positions)",
     ),
     twin(
         "the first snapshot of each stream begins the events",
@@ -101,14 +101,14 @@ TWINS: Final = (
         "event_log",
         "        outputs: list[Output] = []\n        if seq > self._held:\n",
         "        outputs: list[Output] = []\n"
-        "        if stand.journal is None:\n"
-        "            self._place.move(None)\n"
+        "        if positions.journal is None:\n"
+        "            self._journal_position.move(None)\n"
         "        if seq > self._held:\n",
     ),
     twin(
         "a hole is counted from the position",
         "event_log",
-        "self._place.told + 1, record.seq - 1)",
+        "self._journal_position.told + 1, record.seq - 1)",
         "self.position[1] + 1, record.seq - 1)",
     ),
     twin(
@@ -127,8 +127,8 @@ TWINS: Final = (
     twin(
         "what waits is dropped at the end of a replay",
         "event_log",
-        "        self._question.answered()\n",
-        "        self._question.answered()\n        self._waiting.clear()\n",
+        "        self._request.answered()\n",
+        "        self._request.answered()\n        self._waiting.clear()\n",
     ),
     twin(
         "three events wait", "event_log", "WAITING_MAX: Final = 100_000", "WAITING_MAX: Final = 3"

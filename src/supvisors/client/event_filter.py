@@ -1,4 +1,4 @@
-"""Which happenings a user wants to hear of.
+"""Which notifications a user wants to hear of.
 
 Holds: `EventFilter`, of headers, applications, processes and addresses.
 Must not touch: sockets; the mirror, which is always whole.
@@ -14,12 +14,12 @@ from dataclasses import dataclass
 from supvisors.model import AddressStatus, ApplicationStatus, ProcessEvent, ProcessStatus, namespec
 from supvisors.utils import PROCESS_EVENT_HEADER
 from supvisors.wire import HEADERS
-from supvisors.wire.sync.outputs import Event, Gap, Happening, Joined, Missed, Status, Vanished
+from supvisors.wire.sync.outputs import Event, Gap, Joined, Missed, Notification, Status, Vanished
 
 
 @dataclass(frozen=True, slots=True)
 class _About:
-    """What a happening is about; '' where that is nothing of the kind."""
+    """What a notification is about; '' where that is nothing of the kind."""
 
     application: str = ""
     process: str = ""
@@ -45,9 +45,9 @@ class EventFilter:
     processes: frozenset[str] | None = None
     addresses: frozenset[str] | None = None
 
-    def takes(self, happening: Happening) -> bool:
-        """Tell whether a happening is wanted."""
-        match happening:
+    def takes(self, notification: Notification) -> bool:
+        """Tell whether a notification is wanted."""
+        match notification:
             case Joined():
                 return True
             case Gap(header):
@@ -55,9 +55,9 @@ class EventFilter:
             case Missed(address):
                 is_ours = self.addresses is None or address in self.addresses
                 return is_ours and PROCESS_EVENT_HEADER in self.headers
-        if _header_of(happening) not in self.headers:
+        if _header_of(notification) not in self.headers:
             return False
-        about = _about(happening)
+        about = _about(notification)
         return (
             (self.applications is None or about.application in self.applications)
             and (self.processes is None or _is_one_of(about, self.processes))
@@ -72,10 +72,10 @@ def as_set(names: str | Collection[str] | None) -> frozenset[str] | None:
     return frozenset([names] if isinstance(names, str) else names)
 
 
-def _header_of(happening: Status | Event | Vanished) -> str:
-    if isinstance(happening, Vanished):
-        return "process" if happening.process else "application"
-    return happening.header
+def _header_of(notification: Status | Event | Vanished) -> str:
+    if isinstance(notification, Vanished):
+        return "process" if notification.process else "application"
+    return notification.header
 
 
 def _is_one_of(about: _About, processes: Collection[str]) -> bool:
@@ -85,10 +85,10 @@ def _is_one_of(about: _About, processes: Collection[str]) -> bool:
     return any(name in processes for name in names)
 
 
-def _about(happening: Status | Event | Vanished) -> _About:
-    if isinstance(happening, Vanished):
-        return _About(happening.application, happening.process)
-    match happening.body:
+def _about(notification: Status | Event | Vanished) -> _About:
+    if isinstance(notification, Vanished):
+        return _About(notification.application, notification.process)
+    match notification.body:
         case AddressStatus(name):
             return _About(addresses=(name,))
         case ApplicationStatus(application):

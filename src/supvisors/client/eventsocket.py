@@ -88,7 +88,7 @@ class Curve:
         with open(file, encoding="ascii") as stream:
             curve = cls(server_key, stream.read().strip())
             info = os.fstat(stream.fileno())
-        # the group of a file that somebody gave us is his choice
+        # the group of a file that somebody gave us is their choice
         if info.st_mode & (0o077 if info.st_uid == os.geteuid() else 0o007):
             raise PermissionError(errno.EPERM, "others may read this secret key", file)
         return curve

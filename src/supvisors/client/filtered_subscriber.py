@@ -17,7 +17,7 @@ import zmq
 from supvisors.client.event_filter import EventFilter
 from supvisors.client.eventsocket import EventSubscriber
 from supvisors.wire import HEADERS
-from supvisors.wire.sync.outputs import Happening
+from supvisors.wire.sync.outputs import Notification
 
 
 class FilteredSubscriber(EventSubscriber):
@@ -29,7 +29,7 @@ class FilteredSubscriber(EventSubscriber):
         super().__init__(*args, **kwargs)
         self._lock = threading.Lock()
         self._prefixes: Counter[str] = Counter()
-        self._choice = EventFilter()
+        self._filter = EventFilter()
 
     def subscribe(self, prefix: str) -> None:
         with self._lock:
@@ -42,10 +42,10 @@ class FilteredSubscriber(EventSubscriber):
                 self._prefixes[prefix] -= 1
             self._choose()
 
-    def wants(self, happening: Happening) -> bool:
+    def wants(self, notification: Notification) -> bool:
         """Tell whether something is to be told."""
-        return self._choice.takes(happening)
+        return self._filter.takes(notification)
 
     def _choose(self) -> None:
         prefixes = tuple(prefix for prefix, count in self._prefixes.items() if count)
-        self._choice = EventFilter(frozenset(h for h in HEADERS if h.startswith(prefixes)))
+        self._filter = EventFilter(frozenset(h for h in HEADERS if h.startswith(prefixes)))

@@ -4,7 +4,7 @@ Holds: `connect`, `EventStream`.
 Must not touch: how holes are mended (`sync_session.py`).
 Invariants: one XSUB socket, read when the loop finds its descriptor readable and then until
     it is empty, since that descriptor tells of a change only. Who does not iterate stops the
-    reading once `WAITING_MAX` happenings wait.
+    reading once `WAITING_MAX` notifications wait.
 Tests: tests/client/test_stream.py.
 """
 
@@ -23,9 +23,9 @@ from supvisors.client.eventsocket import LOCALHOST, Curve, connected, endpoint_o
 from supvisors.client.sync_session import SyncSession
 from supvisors.wire import HEADERS, WireError
 from supvisors.wire.sync.cluster import Cluster
-from supvisors.wire.sync.outputs import Event, Gap, Happening, Joined, Missed, Status, Vanished
+from supvisors.wire.sync.outputs import Event, Gap, Joined, Missed, Notification, Status, Vanished
 
-#: Happenings that wait for who iterates; then the socket waits too, and the state with it.
+#: Notifications that wait for the reader; then the socket waits too, and the state with it.
 WAITING_MAX: Final = 100_000
 #: Messages that are taken at once before the loop may do something else.
 BATCH: Final = 100
@@ -53,14 +53,14 @@ class EventStream:
     def __init__(
         self,
         endpoint: str,
-        choice: EventFilter,
+        event_filter: EventFilter,
         headers: Sequence[str],
         cursor: str | None,
         since: Since | None,
         curve: Curve | None,
     ) -> None:
         self._endpoint = endpoint
-        self._choice = choice
+        self._filter = event_filter
         self._curve = curve
         self._refused = 0
         since_ms = ago_ms = None
@@ -68,7 +68,7 @@ class EventStream:
             ago_ms = int(since.total_seconds() * 1000)
         elif since is not None:
             since_ms = as_posix_ms(since)
-        self._follower = SyncSession(self._set, self._refuse, headers, cursor, since_ms, ago_ms)
+        self._session = SyncSession(self._set, self._refuse, headers, cursor, since_ms, ago_ms)
         self._socket: zmq.Socket[bytes] | None = None
         self._context: zmq.Context[Any] | None = None
         self._loop: asyncio.AbstractEventLoop | None = None
@@ -79,7 +79,7 @@ class EventStream:
     @property
     def cluster(self) -> Cluster:
         """The present state. It is ahead of what was not iterated over yet."""
-        return self._follower.cluster
+        return self._session.cluster
 
     @property
     def cursor(self) -> str | None:
@@ -87,7 +87,7 @@ class EventStream:
 
         None where the publisher keeps no journal.
         """
-        return self._follower.cursor
+        return self._session.cursor
 
     @property
     def refused(self) -> int:
@@ -100,7 +100,7 @@ class EventStream:
         try:
             self._socket = connected(self._context, self._endpoint, self._curve, zmq.XSUB)
             self._loop.add_reader(_descriptor(self._socket), self._read)
-            self._follower.start()
+            self._session.start()
             self._read()
             while not isinstance(await self._next(), Joined):
                 pass
@@ -124,33 +124,33 @@ class EventStream:
         if self._socket is None:
             raise StopAsyncIteration
         while True:
-            happening = await self._next()
-            if not isinstance(happening, Joined) and self._choice.takes(happening):
-                return happening
+            notification = await self._next()
+            if not isinstance(notification, Joined) and self._filter.takes(notification):
+                return notification
 
     async def history(self) -> AsyncIterator[Event | Gap | Missed]:
         """What was asked for with `since` or `cursor`, and no more: it ends where now begins."""
         while self._socket is not None:
-            happening = self._follower.hand_out()
-            if isinstance(happening, Event | Gap | Missed) and self._choice.takes(happening):
-                yield happening
-            elif happening is None and not self._follower.is_replaying:
+            notification = self._session.hand_out()
+            if isinstance(notification, Event | Gap | Missed) and self._filter.takes(notification):
+                yield notification
+            elif notification is None and not self._session.is_replaying:
                 return
-            elif happening is None:
+            elif notification is None:
                 await self._wait()
 
-    async def _next(self) -> Happening:
+    async def _next(self) -> Notification:
         while True:
-            happening = self._follower.hand_out()
-            if happening is not None:
-                return happening
+            notification = self._session.hand_out()
+            if notification is not None:
+                return notification
             await self._wait()
 
     async def _wait(self) -> None:
         """Return when something may be there to be handed out."""
         self._news.clear()
         self._read()
-        if not self._follower.waiting:
+        if not self._session.waiting:
             await self._news.wait()
 
     def _read(self) -> None:
@@ -158,20 +158,20 @@ class EventStream:
         if self._socket is None or self._loop is None:
             return
         for _ in range(BATCH):
-            if self._follower.waiting >= WAITING_MAX:
+            if self._session.waiting >= WAITING_MAX:
                 break
             try:
                 frames = self._socket.recv_multipart(zmq.NOBLOCK)
             except zmq.Again:
                 break
-            self._follower.take(frames)
+            self._session.take(frames)
             self._news.set()
         else:
             if self._again is None:
                 self._again = self._loop.call_soon(self._read_again)
-        self._follower.look()
+        self._session.look()
         self._arm()
-        if self._follower.waiting:
+        if self._session.waiting:
             self._news.set()
 
     def _read_again(self) -> None:
@@ -179,11 +179,11 @@ class EventStream:
         self._read()
 
     def _arm(self) -> None:
-        """Have the loop call again when the follower is due."""
+        """Have the loop call again when the session is due."""
         if self._timer is not None:
             self._timer.cancel()
             self._timer = None
-        due_s = self._follower.due_s
+        due_s = self._session.due_s
         if due_s is not None and self._loop is not None:
             self._timer = self._loop.call_later(due_s, self._read)
 
@@ -240,8 +240,10 @@ def connect(
     if unknown:
         raise ValueError(f"{unknown[0]!r} is not a header; write some of {', '.join(HEADERS)}")
     chosen = [header for header in HEADERS if header in headers]
-    choice = EventFilter(frozenset(chosen), as_set(application), as_set(process), as_set(address))
-    return EventStream(endpoint_of(host, port), choice, chosen, cursor, since, curve)
+    event_filter = EventFilter(
+        frozenset(chosen), as_set(application), as_set(process), as_set(address)
+    )
+    return EventStream(endpoint_of(host, port), event_filter, chosen, cursor, since, curve)
 
 
 def as_posix_ms(since: datetime | float) -> int:

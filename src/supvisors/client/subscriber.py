@@ -35,7 +35,7 @@ from supvisors.utils import (
     SUPVISORS_STATUS_HEADER,
 )
 from supvisors.wire.sync.cluster import Cluster
-from supvisors.wire.sync.outputs import Event, Gap, Happening, Joined, Missed, Status, Vanished
+from supvisors.wire.sync.outputs import Event, Gap, Joined, Missed, Notification, Status, Vanished
 
 __all__ = ["EventSubscriber", "SupvisorsEventInterface", "create_logger", "zmq"]
 
@@ -139,9 +139,9 @@ class SupvisorsEventInterface(Subscriptions, threading.Thread):
         self.logger = logger
         kind = FilteredSubscriber if synchronised else EventSubscriber
         self.subscriber: EventSubscriber = kind(zmq_context, event_port, host, curve)
-        self._follower: SyncSession | None = None
+        self._session: SyncSession | None = None
         if synchronised:
-            self._follower = SyncSession(self.subscriber.request, self._refuse, cursor=cursor)
+            self._session = SyncSession(self.subscriber.request, self._refuse, cursor=cursor)
         self.stop_event = threading.Event()
         self._ended = threading.Event()
         self._received = 0
@@ -155,7 +155,7 @@ class SupvisorsEventInterface(Subscriptions, threading.Thread):
         Of its tables `supvisors`, `addresses`, `applications`, `processes` and `facts` take a copy
         before you go through one in another thread than this.
         """
-        return self._follower.cluster if self._follower is not None else Cluster()
+        return self._session.cluster if self._session is not None else Cluster()
 
     @property
     def cursor(self) -> str | None:
@@ -163,7 +163,7 @@ class SupvisorsEventInterface(Subscriptions, threading.Thread):
 
         None before the first snapshot, and where the publisher keeps no journal.
         """
-        return self._follower.cursor if self._follower is not None else None
+        return self._session.cursor if self._session is not None else None
 
     @property
     def received(self) -> int:
@@ -208,8 +208,8 @@ class SupvisorsEventInterface(Subscriptions, threading.Thread):
     def run(self) -> None:
         """Receive until `stop_event` is set. Called by the thread, not by you."""
         try:
-            if self._follower is not None:
-                self._follower.start()
+            if self._session is not None:
+                self._session.start()
             with closing(self.subscriber.messages(self._is_over, self._wait_ms)) as messages:
                 for frames in messages:
                     self._take(frames)
@@ -289,23 +289,23 @@ class SupvisorsEventInterface(Subscriptions, threading.Thread):
         print(header, text, flush=True)  # flushed, for whoever reads the other end of a pipe
 
     def _wait_ms(self) -> int:
-        due_s = self._follower.due_s if self._follower is not None else None
+        due_s = self._session.due_s if self._session is not None else None
         if due_s is None:
             return self._Poll_timeout
         return min(self._Poll_timeout, math.ceil(due_s * 1000))
 
     def _take(self, frames: list[bytes] | None) -> None:
-        follower = self._follower
-        if follower is None:
+        session = self._session
+        if session is None:
             if frames is not None:
                 self._take_plain(frames)
             return
         if frames is None:
-            follower.look()
+            session.look()
         else:
-            follower.take(frames)
-        while not self._is_over() and (happening := follower.hand_out()) is not None:
-            self._pass_on(happening)
+            session.take(frames)
+        while not self._is_over() and (notification := session.hand_out()) is not None:
+            self._pass_on(notification)
 
     def _take_plain(self, frames: list[bytes]) -> None:
         try:
@@ -316,16 +316,16 @@ class SupvisorsEventInterface(Subscriptions, threading.Thread):
         self._received += 1
         self._call(CALLBACKS[wire.header_of(body)], wire.body_as_dict(body))
 
-    def _pass_on(self, happening: Happening) -> None:
+    def _pass_on(self, notification: Notification) -> None:
         assert isinstance(self.subscriber, FilteredSubscriber)
-        if not self.subscriber.wants(happening):
+        if not self.subscriber.wants(notification):
             return
         self._received += 1
-        match happening:
+        match notification:
             case Joined():
                 self._call("on_snapshot", self.cluster)
             case Status(body) | Event(body):
-                self._call(CALLBACKS[happening.header], wire.body_as_dict(body))
+                self._call(CALLBACKS[notification.header], wire.body_as_dict(body))
             case Vanished(application, process):
                 self._call("on_removed", application, process)
             case Gap(header, first, last):

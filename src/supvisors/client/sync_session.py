@@ -1,6 +1,6 @@
 """A synchroniser with its counters, as the clients use it.
 
-Holds: `SyncSession`: frames in, happenings out; who applies the subscriptions is given to it.
+Holds: `SyncSession`: frames in, notifications out; who applies the subscriptions is given to it.
 Must not touch: sockets, threads, loops.
 Invariants: no message ends it. Its cursor is behind what was handed out, and not further.
 Tests: tests/client/test_synchronised.py, tests/client/test_stream.py.
@@ -18,7 +18,7 @@ import zmq
 
 from supvisors.wire import HEADERS, WireError
 from supvisors.wire.sync.cluster import Cluster
-from supvisors.wire.sync.outputs import Event, Happening, Missed, Output, Subscribe, Unsubscribe
+from supvisors.wire.sync.outputs import Event, Missed, Notification, Output, Subscribe, Unsubscribe
 from supvisors.wire.sync.synchroniser import Synchroniser
 from supvisors.wire.sync.watermarks import Cursor, DeliveredCursor
 
@@ -58,21 +58,21 @@ class SyncSession:
     ) -> None:
         begin = None if cursor is None else Cursor.decode(cursor)
         self._machine = Synchroniser(secrets.token_hex(8), headers, begin, since_ms, ago_ms)
-        self._bookmark = DeliveredCursor(begin)
+        self._delivered = DeliveredCursor(begin)
         self._marked = _Mark(self._machine.position, self._machine.told)
-        self._waiting: deque[Happening | _Mark] = deque()
+        self._waiting: deque[Notification | _Mark] = deque()
         self._set_option = set_option
         self._refuse = refuse
 
     @property
     def cluster(self) -> Cluster:
-        """The mirror; it is ahead of happenings that were not handed out yet."""
+        """The mirror; it is ahead of notifications that were not handed out yet."""
         return self._machine.cluster
 
     @property
     def cursor(self) -> str | None:
         """Where to go on after what was handed out; None without a journal."""
-        cursor = self._bookmark.cursor
+        cursor = self._delivered.cursor
         return None if cursor is None else cursor.encode()
 
     @property
@@ -108,7 +108,7 @@ class SyncSession:
             return
         self._perform(outputs)
 
-    def hand_out(self) -> Happening | None:
+    def hand_out(self) -> Notification | None:
         """Return what the user is to hear next; None when there is nothing."""
         self._settle()
         if not self._waiting:
@@ -117,9 +117,9 @@ class SyncSession:
         assert not isinstance(item, _Mark)
         match item:
             case Event(id=source, record=record):
-                self._bookmark.take(source, record)
+                self._delivered.take(source, record)
             case Missed(address, boot, last=last):
-                self._bookmark.take((address, boot, last), None)
+                self._delivered.take((address, boot, last), None)
         # A cursor saved behind the last of many is behind all of them: who saves it as soon as he
         # has joined, or with a gap, neither misses what follows nor hears the gap again.
         self._settle()
@@ -129,8 +129,8 @@ class SyncSession:
         """Pass the marks that nothing stands before."""
         while self._waiting and isinstance(mark := self._waiting[0], _Mark):
             for source in mark.sources:
-                self._bookmark.take(source, None)
-            self._bookmark.settle(mark.position, mark.told)
+                self._delivered.take(source, None)
+            self._delivered.settle(mark.position, mark.told)
             self._waiting.popleft()
 
     def _perform(self, outputs: Sequence[Output]) -> None:

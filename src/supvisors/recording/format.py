@@ -33,7 +33,7 @@ class NotARecording(Exception):
 
 
 @dataclass(frozen=True, slots=True)
-class Moment:
+class RecordingEntry:
     """Something that was told, at a time in ms after the beginning of the recording."""
 
     at_ms: int
@@ -51,7 +51,7 @@ class Recorder:
         self._file = file
         self._write(FORMAT)
 
-    def write(self, moment: Moment) -> None:
+    def write(self, moment: RecordingEntry) -> None:
         """Write one line."""
         self._write({"at_ms": moment.at_ms, **_as_json(moment.told)})
 
@@ -60,7 +60,7 @@ class Recorder:
         self._file.write(f"{text.encode('utf-8', 'backslashreplace').decode()}\n")
 
 
-def read(file: IO[str]) -> Iterator[Moment]:
+def read(file: IO[str]) -> Iterator[RecordingEntry]:
     """Everything in a recording, in order.
 
     Raises:
@@ -75,7 +75,7 @@ def read(file: IO[str]) -> Iterator[Moment]:
             if number == 1:
                 _check(line)
             else:
-                yield Moment(int(line["at_ms"]), _told(line))
+                yield RecordingEntry(int(line["at_ms"]), _told(line))
         except (ValueError, KeyError, TypeError, WireError, msgspec.ValidationError) as error:
             raise NotARecording(f"line {number}: {error}") from error
     if number == 0:

@@ -1,6 +1,6 @@
 """A recording, played to any client: the event interface of an agent, without one.
 
-Holds: `play`; `FaultyPort`, whose messages are lost, doubled and swapped on purpose; `Faults`.
+Holds: `play`; `FaultyPort`, whose messages are lost, doubled and swapped on purpose; `FaultRates`.
 Must not touch: the meaning of what it plays; how it is published (`publisher/service.py`).
 Invariants: clients of both dialects see what they would see of an agent. Nothing of it is left,
 unless it is killed.
@@ -31,7 +31,7 @@ from supvisors.model import (
 )
 from supvisors.publisher import HOST, Port
 from supvisors.publisher.service import EventService
-from supvisors.recording.format import Moment
+from supvisors.recording.format import RecordingEntry
 from supvisors.system.log import Log
 from supvisors.wire import HEADERS
 from supvisors.wire.dialect2 import Facts
@@ -43,12 +43,12 @@ PATIENCE_S: Final = 3.0
 _LOOK_S: Final = 0.02
 #: From the subscription of a first client to the beginning: its others are under way.
 SETTLE_S: Final = 0.3
-#: The journal of a rehearsal, in a directory that goes with it.
+#: The journal of the player, in a directory that goes with it.
 LIMITS: Final = JournalLimits(bytes_max=256_000_000, age_max_days=36_500)
 
 
 @dataclass(frozen=True, slots=True)
-class Faults:
+class FaultRates:
     """What becomes of messages, as probabilities; `seed` makes it the same each time."""
 
     drop: float = 0.0
@@ -67,7 +67,7 @@ class Faults:
 class FaultyPort(Port):
     """A port that loses, doubles and swaps what it sends, snapshots and pages included."""
 
-    def __init__(self, context: zmq.Context[Any], port: int, faults: Faults) -> None:
+    def __init__(self, context: zmq.Context[Any], port: int, faults: FaultRates) -> None:
         super().__init__(context, HOST, port)
         self._faults = faults
         self._held: list[bytes] | None = None
@@ -87,7 +87,7 @@ class FaultyPort(Port):
 
 
 async def play(
-    moments: Iterable[Moment], port: int, speed: float, faults: Faults, stay_s: float
+    moments: Iterable[RecordingEntry], port: int, speed: float, faults: FaultRates, stay_s: float
 ) -> int:
     """Play a recording on `127.0.0.1:port`, once a client is there; return how much it was.
 
@@ -115,7 +115,7 @@ async def play(
 
 
 async def _play(
-    moments: Iterable[Moment], port: Port, events: EventService, speed: float, stay_s: float
+    moments: Iterable[RecordingEntry], port: Port, events: EventService, speed: float, stay_s: float
 ) -> int:
     loop = asyncio.get_running_loop()
     count = 0
@@ -142,9 +142,9 @@ async def _wait_for_client(port: Port) -> None:
     await asyncio.sleep(SETTLE_S)
 
 
-def _outputs(moments: Iterable[Moment]) -> Iterator[tuple[int, Publish]]:
+def _outputs(moments: Iterable[RecordingEntry]) -> Iterator[tuple[int, Publish]]:
     """What to publish when. A removal is joined to the last status before it."""
-    before: Moment | None = None
+    before: RecordingEntry | None = None
     for moment in moments:
         gone = moment.told
         if not isinstance(gone, Vanished):
@@ -161,7 +161,7 @@ def _outputs(moments: Iterable[Moment]) -> Iterator[tuple[int, Publish]]:
         yield from _output(before)
 
 
-def _output(moment: Moment) -> Iterator[tuple[int, Publish]]:
+def _output(moment: RecordingEntry) -> Iterator[tuple[int, Publish]]:
     match moment.told:
         case Status(body, facts):
             yield moment.at_ms, Publish(body, facts=_core_facts(facts))
@@ -169,7 +169,7 @@ def _output(moment: Moment) -> Iterator[tuple[int, Publish]]:
             yield moment.at_ms, Publish(body, source, _core_facts(facts))
 
 
-def _last_status(moment: Moment, gone: Vanished) -> Body | None:
+def _last_status(moment: RecordingEntry, gone: Vanished) -> Body | None:
     """The status that a moment tells, if it is of what is gone."""
     match moment.told:
         case Status(body=ProcessStatus(application, process) as body):

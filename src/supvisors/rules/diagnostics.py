@@ -1,6 +1,6 @@
 """What was found wrong so far in one reading of a rules file.
 
-Holds: `Mistakes`, which collects them with file, line, element, value, problem and cure.
+Holds: `Diagnostics`, which collects them with file, line, element, value, problem and cure.
 Must not touch: what is right or wrong.
 Tests: tests/rules/test_diagnostics.py.
 """
@@ -13,7 +13,7 @@ from collections.abc import Iterable
 from supvisors.config import Mistake
 
 
-class Mistakes:
+class Diagnostics:
     """All that is to be said about one file."""
 
     def __init__(self, file: str) -> None:

@@ -13,7 +13,7 @@ from typing import Final
 from supvisors.config import Mistake
 from supvisors.model import AddressMarker, own_index
 from supvisors.rules.book import ManagedApplication, Program, SiteRules
-from supvisors.rules.diagnostics import Mistakes, cure_of_name, join
+from supvisors.rules.diagnostics import Diagnostics, cure_of_name, join
 
 _ELSEWHERE: Final = ", unless only other hosts have it"
 
@@ -27,7 +27,7 @@ def against(
         processes: names of the processes by the name of their group.
         address_count: length of the address list, for `#`.
     """
-    said = Mistakes(book.file)
+    said = Diagnostics(book.file)
     for managed in book.applications.values():
         names = processes.get(managed.name)
         if names is None:
@@ -41,7 +41,7 @@ def against(
 
 
 def _programs(
-    managed: ManagedApplication, names: Sequence[str], address_count: int, said: Mistakes
+    managed: ManagedApplication, names: Sequence[str], address_count: int, said: Diagnostics
 ) -> None:
     holding = {name: managed.program_of(name) for name in names}
     for program in managed.programs:
@@ -58,7 +58,7 @@ def _programs(
             _indexes(program, held, address_count, said)
 
 
-def _indexes(program: Program, names: Sequence[str], address_count: int, said: Mistakes) -> None:
+def _indexes(program: Program, names: Sequence[str], address_count: int, said: Diagnostics) -> None:
     """Warn of processes for which `#` gives no address."""
     if program.rule.addresses is not AddressMarker.OWN_INDEX:
         return
@@ -74,7 +74,7 @@ def _indexes(program: Program, names: Sequence[str], address_count: int, said: M
         said.warn(program.line, path, problem, "Write addresses, or rename the process", "#")
 
 
-def _ranks(managed: ManagedApplication, names: Sequence[str], said: Mistakes) -> None:
+def _ranks(managed: ManagedApplication, names: Sequence[str], said: Diagnostics) -> None:
     """Warn of ranks that no automatic start reaches."""
     holding = [managed.program_of(name) for name in names]
     ranked = [each for each in holding if each is not None and each.rule.start_sequence > 0]

@@ -13,7 +13,7 @@ from typing import Final
 from supvisors.config import ConfigError, Mistake
 from supvisors.rules import document, reader
 from supvisors.rules.book import SiteRules
-from supvisors.rules.diagnostics import Mistakes
+from supvisors.rules.diagnostics import Diagnostics
 from supvisors.rules.resolve import resolve
 
 _CURE_OF_FORM: Final = "Write it as rules.xsd asks for"
@@ -28,7 +28,7 @@ def parse_text(
         ConfigError: with every mistake, in the order of the file.
     """
     parsed = document.parse(data, file)
-    said = Mistakes(file)
+    said = Diagnostics(file)
     book = resolve(reader.read(parsed.root, addresses, said), file, said)
     if not said.mistakes:
         # the reader finds all that the schema does and says it better; but the schema decides

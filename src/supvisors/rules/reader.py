@@ -1,6 +1,6 @@
 """From elements to what is written in them, one by one.
 
-Holds: `read`, which gives `Written` for every application, program and model.
+Holds: `read`, which gives `Declaration` for every application, program and model.
 Must not touch: XML (`document.py`); what the elements mean together (`resolve.py`).
 Invariants: it goes on behind every mistake, so that one reading finds them all.
 Tests: tests/rules/test_diagnostics.py, tests/rules/test_elements.py.
@@ -13,7 +13,7 @@ from dataclasses import dataclass, field
 from typing import Any, Final
 
 from supvisors.model import AddressMarker
-from supvisors.rules.diagnostics import Mistakes, cure_of_name, join
+from supvisors.rules.diagnostics import Diagnostics, cure_of_name, join
 from supvisors.rules.document import Element
 from supvisors.rules.table import (
     ADDRESS_LIST,
@@ -35,7 +35,7 @@ _ROWS: Final = {
 
 
 @dataclass(frozen=True, slots=True)
-class Written:
+class Declaration:
     """What one application, program or model says.
 
     Attributes:
@@ -53,18 +53,18 @@ class Written:
     line: int
     values: Mapping[str, Any]
     lines: Mapping[str, int]
-    programs: tuple[Written, ...] = ()
+    programs: tuple[Declaration, ...] = ()
 
 
 @dataclass(frozen=True, slots=True)
-class Sheet:
+class Declarations:
     """All that is written in a file."""
 
-    applications: tuple[Written, ...]
-    models: Mapping[str, Written]
+    applications: tuple[Declaration, ...]
+    models: Mapping[str, Declaration]
 
 
-def read(root: Element, addresses: Sequence[str] | None, said: Mistakes) -> Sheet:
+def read(root: Element, addresses: Sequence[str] | None, said: Diagnostics) -> Declarations:
     """Return what a file says.
 
     Args:
@@ -73,7 +73,7 @@ def read(root: Element, addresses: Sequence[str] | None, said: Mistakes) -> Shee
     """
     if root.tag != "root":
         said.refuse(root.line, f"<{root.tag}>", "the first element is not <root>", "Write <root>")
-        return Sheet((), {})
+        return Declarations((), {})
     return _Reader(addresses or (), addresses is not None, said).read(root)
 
 
@@ -81,10 +81,10 @@ def read(root: Element, addresses: Sequence[str] | None, said: Mistakes) -> Shee
 class _Reader:
     addresses: Sequence[str]
     knows_addresses: bool
-    said: Mistakes
+    said: Diagnostics
     aliases: dict[str, tuple[str, ...]] = field(default_factory=dict)
 
-    def read(self, root: Element) -> Sheet:
+    def read(self, root: Element) -> Declarations:
         self._check(root, "", (), _ROOT_HOLDS)
         found: dict[str, list[Element]] = {tag: [] for tag in _ROOT_HOLDS}
         for child in root.children:
@@ -98,7 +98,9 @@ class _Reader:
             if application.name == OWN_GROUP:
                 problem = "this is the agent itself, which supervisord looks after"
                 self.said.refuse(application.line, application.path, problem, "Remove it")
-        return Sheet(tuple(applications), {model.name: model for model in models if model.name})
+        return Declarations(
+            tuple(applications), {model.name: model for model in models if model.name}
+        )
 
     # --- names and addresses ---------------------------------------------------------------
 
@@ -156,7 +158,7 @@ class _Reader:
 
     # --- elements --------------------------------------------------------------------------
 
-    def _read_application(self, element: Element) -> Written:
+    def _read_application(self, element: Element) -> Declaration:
         application = self._read_rows(element, "", "application", ("program",))
         programs = tuple(
             self._read_rows(child, application.path, "program")
@@ -164,7 +166,7 @@ class _Reader:
             if child.tag == "program"
         )
         self._refuse_doubles(programs)
-        return Written(
+        return Declaration(
             application.name,
             False,
             application.path,
@@ -176,7 +178,7 @@ class _Reader:
 
     def _read_rows(
         self, element: Element, path: str, kind: str, besides: tuple[str, ...] = ()
-    ) -> Written:
+    ) -> Declaration:
         """Return what the elements of an application, program or model say."""
         names = ("name", "pattern") if kind == "program" else ("name",)
         name, path = self._name(element, path, names)
@@ -199,7 +201,7 @@ class _Reader:
                 value = self._addresses(child, own, value)
             if value is not None:
                 values[row.field] = value
-        return Written(name, "pattern" in element.attributes, path, element.line, values, lines)
+        return Declaration(name, "pattern" in element.attributes, path, element.line, values, lines)
 
     def _addresses(
         self, element: Element, path: str, value: tuple[str, ...] | AddressMarker
@@ -237,7 +239,7 @@ class _Reader:
 
     # --- what is written twice -------------------------------------------------------------
 
-    def _refuse_doubles(self, written: Sequence[Written]) -> None:
+    def _refuse_doubles(self, written: Sequence[Declaration]) -> None:
         first: dict[tuple[str, bool], int] = {}
         for each in written:
             key = each.name, each.is_pattern

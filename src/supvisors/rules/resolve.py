@@ -14,14 +14,14 @@ from typing import Any
 
 from supvisors.model import ApplicationRule, ProcessRule
 from supvisors.rules.book import ManagedApplication, Program, SiteRules
-from supvisors.rules.diagnostics import Mistakes, cure_of_name, join
-from supvisors.rules.reader import Sheet, Written
+from supvisors.rules.diagnostics import Diagnostics, cure_of_name, join
+from supvisors.rules.reader import Declaration, Declarations
 
 #: What a program that is silent about it has of its application.
 _INHERITED = ("starting_failure_strategy", "running_failure_strategy")
 
 
-def resolve(sheet: Sheet, file: str, said: Mistakes) -> SiteRules:
+def resolve(sheet: Declarations, file: str, said: Diagnostics) -> SiteRules:
     """Return the rules of a file.
 
     Args:
@@ -33,7 +33,9 @@ def resolve(sheet: Sheet, file: str, said: Mistakes) -> SiteRules:
     )
 
 
-def _application(written: Written, sheet: Sheet, said: Mistakes) -> ManagedApplication:
+def _application(
+    written: Declaration, sheet: Declarations, said: Diagnostics
+) -> ManagedApplication:
     inherited = {name: written.values[name] for name in _INHERITED if name in written.values}
     programs = tuple(
         Program(
@@ -55,7 +57,9 @@ def _application(written: Written, sheet: Sheet, said: Mistakes) -> ManagedAppli
     )
 
 
-def _process_rule(program: Written, values: Mapping[str, Any], said: Mistakes) -> ProcessRule:
+def _process_rule(
+    program: Declaration, values: Mapping[str, Any], said: Diagnostics
+) -> ProcessRule:
     fields = dict(values)
     fields.pop("reference", None)
     if "instances" in fields:
@@ -73,13 +77,13 @@ def _process_rule(program: Written, values: Mapping[str, Any], said: Mistakes) -
     return rule
 
 
-def _merged(written: Written, sheet: Sheet) -> dict[str, Any]:
+def _merged(written: Declaration, sheet: Declarations) -> dict[str, Any]:
     """Return what a program says, and what those say to which it refers."""
     chain = [written, *_referred(written, sheet)]
     return {name: value for each in reversed(chain) for name, value in each.values.items()}
 
 
-def _referred(written: Written, sheet: Sheet) -> Iterator[Written]:
+def _referred(written: Declaration, sheet: Declarations) -> Iterator[Declaration]:
     """Yield the model to which an element refers, that model's, and so on, each once."""
     seen = set()
     name: Any = written.values.get("reference")
@@ -89,7 +93,7 @@ def _referred(written: Written, sheet: Sheet) -> Iterator[Written]:
         name = sheet.models[name].values.get("reference")
 
 
-def _check_references(sheet: Sheet, said: Mistakes) -> None:
+def _check_references(sheet: Declarations, said: Diagnostics) -> None:
     programs = [program for each in sheet.applications for program in each.programs]
     for written in (*sheet.models.values(), *programs):
         name = written.values.get("reference")
@@ -103,5 +107,5 @@ def _check_references(sheet: Sheet, said: Mistakes) -> None:
             said.refuse(*_at_reference(model), problem, "Remove one of the references", name)
 
 
-def _at_reference(written: Written) -> tuple[int, str]:
+def _at_reference(written: Declaration) -> tuple[int, str]:
     return written.lines["reference"], join(written.path, "reference")

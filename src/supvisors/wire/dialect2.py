@@ -157,7 +157,7 @@ class RemovedMessage(msgspec.Struct, frozen=True):
 class BeatMessage(msgspec.Struct, frozen=True):
     """A publisher is there, and has published so much."""
 
-    stand: Positions
+    positions: Positions
 
 
 class SnapshotMessage(msgspec.Struct, frozen=True):
@@ -168,7 +168,7 @@ class SnapshotMessage(msgspec.Struct, frozen=True):
     """
 
     topic: bytes
-    stand: Positions
+    positions: Positions
     statuses: tuple[tuple[Body, Facts | None], ...]
 
 
@@ -217,9 +217,9 @@ def encode_removed(meta: Meta, gone: Gone) -> list[bytes]:
     return [REMOVED, _written(meta), _written(gone)]
 
 
-def encode_beat(stand: Positions) -> list[bytes]:
+def encode_beat(positions: Positions) -> list[bytes]:
     """Frames of a beat."""
-    return [BEAT, _written(stand)]
+    return [BEAT, _written(positions)]
 
 
 def process_item(data: bytes, facts: Facts | None) -> bytes:
@@ -241,9 +241,9 @@ def encode_statuses(items: Mapping[str, Iterable[bytes]]) -> bytes:
     return b"{%b}" % b",".join(lists)
 
 
-def encode_snapshot(topic: bytes, stand: Positions, statuses: bytes) -> list[bytes]:
+def encode_snapshot(topic: bytes, positions: Positions, statuses: bytes) -> list[bytes]:
     """Frames of a snapshot: `topic` as it was subscribed, `statuses` of `encode_statuses`."""
-    return [topic, _written(stand), statuses]
+    return [topic, _written(positions), statuses]
 
 
 def encode_record(

@@ -75,7 +75,7 @@ _Statuses: Final = msgspec.defstruct(
 )
 _HEADER_OF: Final = {topic: header for header, topic in TOPICS.items()}
 _META: Final = msgspec.json.Decoder(Meta)
-_STAND: Final = msgspec.json.Decoder(Positions)
+_POSITIONS: Final = msgspec.json.Decoder(Positions)
 _PAGE_META: Final = msgspec.json.Decoder(PageMeta)
 _GONE: Final = msgspec.json.Decoder(Gone)
 _STATUSES: Final = msgspec.json.Decoder(_Statuses)
@@ -98,11 +98,11 @@ def decode(frames: Sequence[bytes]) -> Message:
         return RemovedMessage(_meta(frames), _read(_GONE, frames, 2, Reason.BAD_CONTENT))
     if topic == BEAT:
         _check_count(frames, 2)
-        return BeatMessage(_stand(frames))
+        return BeatMessage(_positions(frames))
     match parse(topic):
         case SnapshotRequest():
             _check_count(frames, 3)
-            return SnapshotMessage(topic, _stand(frames), _statuses(frames))
+            return SnapshotMessage(topic, _positions(frames), _statuses(frames))
         case ReplayRequest():
             _check_count(frames, 3)
             return Page(topic, _page_meta(frames), _records(frames))
@@ -141,12 +141,12 @@ def _meta(frames: Sequence[bytes]) -> Meta:
     return meta
 
 
-def _stand(frames: Sequence[bytes]) -> Positions:
-    stand: Positions = _read(_STAND, frames, 1, Reason.BAD_META)
-    missing = [name for name in SEQUENCED if name not in stand.seqs]
+def _positions(frames: Sequence[bytes]) -> Positions:
+    positions: Positions = _read(_POSITIONS, frames, 1, Reason.BAD_META)
+    missing = [name for name in SEQUENCED if name not in positions.seqs]
     if missing:
         raise WireError(Reason.BAD_META, _name(frames), f"seqs lacks {missing}")
-    return stand
+    return positions
 
 
 def _page_meta(frames: Sequence[bytes]) -> PageMeta:

@@ -18,7 +18,7 @@ from rich.console import Console
 from rich.text import Text
 
 from supvisors.cli.conf import supervisor_conf as conf_files
-from supvisors.cli.conf.config_checks import Examination, Finding, Severity, examine
+from supvisors.cli.conf.config_checks import ConfFindings, Finding, Severity, examine
 from supvisors.cli.conf.supervisor_conf import ConfOption, ConfReading
 from supvisors.cli.errors import FAILURE, SUCCESS
 from supvisors.cli.show.show import EventConsole
@@ -66,7 +66,7 @@ def _option_lines() -> str:
 check.__doc__ = f"{inspect.cleandoc(check.__doc__ or '')}\n\n{_option_lines()}"
 
 
-def _as_dict(reading: ConfReading, examination: Examination) -> dict[str, object]:
+def _as_dict(reading: ConfReading, examination: ConfFindings) -> dict[str, object]:
     """Return the whole result as JSON has it; `summary` is null unless all is well."""
     settings = examination.settings
     return {
@@ -85,7 +85,7 @@ def _as_dict(reading: ConfReading, examination: Examination) -> dict[str, object
     }
 
 
-def _print_lines(reading: ConfReading, examination: Examination) -> None:
+def _print_lines(reading: ConfReading, examination: ConfFindings) -> None:
     console = print_findings(examination.findings)
     settings = examination.settings
     if settings is None or not examination.is_good:

@@ -24,7 +24,7 @@ import zmq
 from rich.text import Text
 from zmq.utils.monitor import recv_monitor_message
 
-from supvisors.cli.commands.history import Between
+from supvisors.cli.commands.history import InterleavedHistory
 from supvisors.cli.conf.event_port import (
     HostOption,
     KeyOption,
@@ -39,7 +39,7 @@ from supvisors.cli.conf.supervisor_conf import ConfOption
 from supvisors.cli.errors import CommandError, until_reader_leaves
 from supvisors.cli.remote.reachability import HINT_DELAY_S, EventPortProbe
 from supvisors.cli.show.event_history import Emit as EmitPast
-from supvisors.cli.show.event_history import Wanted, show_past
+from supvisors.cli.show.event_history import EventQuery, show_past
 from supvisors.cli.show.interrupt import Interrupt, interruptible
 from supvisors.cli.show.missed import MissedEvents
 from supvisors.cli.show.show import EventConsole, clock_text, line
@@ -123,7 +123,7 @@ def events(
     event_port = port or port_of(conf)
     curve = curve_of(server_key, key)
     if since is not None:
-        past = Wanted(
+        past = EventQuery(
             host=host,
             port=event_port,
             curve=curve,
@@ -141,7 +141,7 @@ def events(
             return show_past(past, _print_json_of if as_json else _line_printer_of_past())
         about = [*(application or ()), *(process or ()), *(address or ())]
         return _show_all_past(past, conf, about)
-    choice = EventFilter(
+    event_filter = EventFilter(
         applications=as_set(application), processes=as_set(process), addresses=as_set(address)
     )
     emit = _print_json if as_json else _line_printer()
@@ -150,7 +150,7 @@ def events(
     with (
         interruptible(signal.SIGINT, signal.SIGTERM) as interrupt,
         until_reader_leaves(),
-        _subscribed(host, event_port, curve, chosen, choice) as feed,
+        _subscribed(host, event_port, curve, chosen, event_filter) as feed,
     ):
         was_asked = _listen(feed, hearing, emit, interrupt, count, deadline)
         hearing.is_there = feed.line.is_up() or (hearing.is_there and not feed.line.is_cut())
@@ -163,13 +163,13 @@ class _Feed:
 
     Attributes:
         headers: first frames of the messages to show.
-        choice: what else decides which ones.
+        event_filter: what else decides which ones.
         line: the connection to the publisher.
     """
 
     address: str
     headers: frozenset[bytes]
-    choice: EventFilter
+    event_filter: EventFilter
     socket: zmq.Socket[bytes]
     line: _Line
 
@@ -212,7 +212,7 @@ def _chosen(headers: Sequence[str]) -> frozenset[bytes]:
 
 @contextmanager
 def _subscribed(
-    host: str, port: int, curve: Curve | None, headers: frozenset[bytes], choice: EventFilter
+    host: str, port: int, curve: Curve | None, headers: frozenset[bytes], event_filter: EventFilter
 ) -> Iterator[_Feed]:
     address = f"[{host}]:{port}" if ":" in host else f"{host}:{port}"
     context = zmq.Context()
@@ -228,7 +228,7 @@ def _subscribed(
         if curve is not None:
             curve.apply(socket)
         socket.connect(f"tcp://{address}")
-        yield _Feed(address, headers, choice, socket, connection)
+        yield _Feed(address, headers, event_filter, socket, connection)
     except ValueError as error:
         raise CommandError(str(error), "correct --key or --server-key") from error
     except zmq.ZMQError as error:
@@ -259,7 +259,7 @@ def _listen(
     poller.register(stdout, zmq.POLLERR)  # the reader of a pipe may leave while all is quiet
     hint_time = time.monotonic() + HINT_DELAY_S
     shown, malformed = 0, itertools.count(1)
-    watch = MissedEvents(feed.socket.subscribe, feed.choice.takes)
+    watch = MissedEvents(feed.socket.subscribe, feed.event_filter.takes)
     while count is None or shown < count:
         now = time.monotonic()
         if deadline is not None and now >= deadline:
@@ -290,7 +290,7 @@ def _body_of(feed: _Feed, frames: list[bytes], malformed: Iterator[int]) -> Body
     except WireError as error:
         tell(f"left out malformed message number {next(malformed)}: {error}")
         return None
-    return body if feed.choice.takes(Status(body, None, 0)) else None
+    return body if feed.event_filter.takes(Status(body, None, 0)) else None
 
 
 def _hint(feed: _Feed, hearing: EventPortProbe) -> None:
@@ -315,28 +315,28 @@ def _line_printer() -> Emit:
     return lambda body: console.print(line(body, clock_text()))
 
 
-def _print_json_of(happening: Status | Event) -> None:
-    _print_json(happening.body)
+def _print_json_of(notification: Status | Event) -> None:
+    _print_json(notification.body)
 
 
 def _line_printer_of_past() -> EmitPast:
     """Return what prints a line with the date of its publication."""
     console = EventConsole()
 
-    def emit(happening: Status | Event) -> None:
-        console.print(line(happening.body, date_text(happening.t)))
+    def emit(notification: Status | Event) -> None:
+        console.print(line(notification.body, date_text(notification.t)))
 
     return emit
 
 
-def _show_all_past(past: Wanted, conf: str | None, about: Sequence[str]) -> int:
+def _show_all_past(past: EventQuery, conf: str | None, about: Sequence[str]) -> int:
     """Show what programs did, and between it what happened to hosts and by masters."""
     console = EventConsole()
-    between = Between(conf, past.since, lambda text: console.print(Text(text)), about)
+    between = InterleavedHistory(conf, past.since, lambda text: console.print(Text(text)), about)
 
-    def emit(happening: Status | Event) -> None:
-        between.before(happening.t)
-        console.print(line(happening.body, date_text(happening.t)))
+    def emit(notification: Status | Event) -> None:
+        between.before(notification.t)
+        console.print(line(notification.body, date_text(notification.t)))
 
     status = show_past(past, emit)
     with until_reader_leaves():

@@ -1,6 +1,6 @@
-"""`supvisors history`: what happened to the system, one line a happening.
+"""`supvisors history`: what happened to the system, one line for each entry.
 
-Holds: the command, and how a happening reads.
+Holds: the command, and how an entry reads.
 Must not touch: the way to the agent (`cli/remote/server.py`); what is told
 (`supvisors.journal.system_history`).
 Tests: tests/cli/test_history.py.
@@ -48,21 +48,21 @@ def history(
         if as_json:
             print(json_text(found, indent=2))
             return
-        for happening in found:
-            print(line(happening))
+        for entry in found:
+            print(line(entry))
         if not found:
             print(f"nothing happened since {since}")
 
 
-def line(happening: Mapping[str, Any]) -> str:
-    """Return a happening as a line, with the date by the clock and the zone of this host."""
-    who = f"{happening['who']}: " if happening["who"] else ""
-    why = f" ({happening['why']})" if happening["why"] else ""
-    return printable(f"{date_text(happening['date_ms'])}  {who}{happening['what']}{why}")
+def line(entry: Mapping[str, Any]) -> str:
+    """Return an entry as a line, with the date by the clock and the zone of this host."""
+    who = f"{entry['who']}: " if entry["who"] else ""
+    why = f" ({entry['why']})" if entry["why"] else ""
+    return printable(f"{date_text(entry['date_ms'])}  {who}{entry['what']}{why}")
 
 
-class Between:
-    """The happenings since a time, to be printed between process events.
+class InterleavedHistory:
+    """The entries since a time, to be printed between process events.
 
     Args:
         conf: of the supervisord whose agent is asked.
@@ -79,20 +79,20 @@ class Between:
         about: Collection[str] = (),
     ) -> None:
         self._write = write
-        self._happenings: deque[Mapping[str, Any]] = deque()
+        self._entries: deque[Mapping[str, Any]] = deque()
         names = [name.removesuffix(":*") for name in about]
         try:
-            for happening in server.call(conf, "get_history", _seconds(since)):
-                words = (happening["who"], happening["what"], happening["why"])
+            for entry in server.call(conf, "get_history", _seconds(since)):
+                words = (entry["who"], entry["what"], entry["why"])
                 if not names or any(is_named(name, words) for name in names):
-                    self._happenings.append(happening)
+                    self._entries.append(entry)
         except CommandError as error:
             tell(f"only what programs did is shown, since supervisord does not answer: {error}")
 
     def before(self, t_ms: float) -> None:
         """Print what happened up to a POSIX time in ms."""
-        while self._happenings and self._happenings[0]["date_ms"] <= t_ms:
-            self._write(line(self._happenings.popleft()))
+        while self._entries and self._entries[0]["date_ms"] <= t_ms:
+            self._write(line(self._entries.popleft()))
 
 
 def _seconds(since: datetime | timedelta) -> int:

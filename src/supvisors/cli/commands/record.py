@@ -34,7 +34,7 @@ from supvisors.cli.remote.reachability import EventPortProbe
 from supvisors.cli.show.streaming import entered, streaming
 from supvisors.client import Status, connect
 from supvisors.config import EVENT_HOST
-from supvisors.recording.format import Moment, Recorder
+from supvisors.recording.format import Recorder, RecordingEntry
 
 _NEW: Final = os.O_WRONLY | os.O_CREAT | os.O_EXCL | os.O_CLOEXEC
 
@@ -70,10 +70,12 @@ def record(
         async with entered(connect(host, event_port, curve=curve), hearing) as events:
             now_ms = time.time_ns() // 1_000_000
             for body, facts in events.cluster.statuses():
-                recorder.write(Moment(0, Status(body, facts, now_ms)))
+                recorder.write(RecordingEntry(0, Status(body, facts, now_ms)))
             began_s = time.monotonic()
             async for event in events:
-                recorder.write(Moment(max(1, int((time.monotonic() - began_s) * 1000)), event))
+                recorder.write(
+                    RecordingEntry(max(1, int((time.monotonic() - began_s) * 1000)), event)
+                )
                 written += 1
                 if written == count:
                     return

@@ -18,7 +18,7 @@ from supvisors.cli.errors import CommandError
 from supvisors.cli.show.streaming import streaming
 from supvisors.publisher import EventPortTaken
 from supvisors.recording.format import NotARecording, read
-from supvisors.recording.player import Faults, play
+from supvisors.recording.player import FaultRates, play
 
 #: How long clients are served after the end, in s: a beat tells them what they lost at last.
 STAY_S: Final = 3.0
@@ -70,7 +70,7 @@ def replay(
         raise CommandError(f"{file}: {error}", "make another one with 'supvisors record'") from None
 
     async def publish() -> None:
-        faults = Faults(drop, duplicate, reorder, seed)
+        faults = FaultRates(drop, duplicate, reorder, seed)
         await play(moments, event_port, speed, faults, stay)
 
     tell(f"publishing {file} on 127.0.0.1:{event_port}")

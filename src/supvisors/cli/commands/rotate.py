@@ -15,14 +15,14 @@ import typer
 from supvisors.cli.conf.key_target import KeyTarget, site_of, tell
 from supvisors.cli.conf.supervisor_conf import ConfOption
 from supvisors.cli.errors import FAILURE, SUCCESS, CommandError
-from supvisors.cli.remote.key_probe import Answer, Peer, ask
+from supvisors.cli.remote.key_probe import KeyProbeResult, KeyProbeTarget, ask
 from supvisors.keys.change import Change
 
 _WORDS = {
-    Answer.KNOWS: "knows the new key",
-    Answer.REFUSES: "does not know the new key",
-    Answer.SILENT: "does not answer",
-    Answer.STRANGER: "has no key here, so it cannot be asked",
+    KeyProbeResult.KNOWS: "knows the new key",
+    KeyProbeResult.REFUSES: "does not know the new key",
+    KeyProbeResult.SILENT: "does not answer",
+    KeyProbeResult.STRANGER: "has no key here, so it cannot be asked",
 }
 _HAND_ON = (
     "let them know it: 'supvisors keys export' here, 'supvisors keys import' there; then run "
@@ -73,7 +73,7 @@ def rotate(
     answers = ask(peers, pair)
     for name, answer in answers.items():
         print(f"{name:{max(map(len, answers))}}  {_WORDS[answer]}")
-    lacking = [name for name, answer in answers.items() if answer is not Answer.KNOWS]
+    lacking = [name for name, answer in answers.items() if answer is not KeyProbeResult.KNOWS]
     if set(lacking) - set(without or ()):
         tell(_HAND_ON)
         return FAILURE
@@ -90,7 +90,7 @@ def rotate(
     return SUCCESS
 
 
-def _peers(site: KeyTarget) -> list[Peer]:
+def _peers(site: KeyTarget) -> list[KeyProbeTarget]:
     """Return the other addresses, with the keys that are held for them."""
     held, coming = site.store.peers(), site.store.coming()
     peers = []
@@ -98,5 +98,5 @@ def _peers(site: KeyTarget) -> list[Peer]:
         if entry != site.settings.local:
             assert entry.port is not None, f"settings leave {entry} without a port"
             keys = [keys[entry.name] for keys in (held, coming) if entry.name in keys]
-            peers.append(Peer(entry.name, entry.host, entry.port, tuple(keys)))
+            peers.append(KeyProbeTarget(entry.name, entry.host, entry.port, tuple(keys)))
     return peers

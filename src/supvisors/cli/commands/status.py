@@ -117,7 +117,7 @@ def show_status(console: Console, found: Body, now_ms: int) -> None:
     master = found["master"]
     leader = (f"master {printable(master)}", "bold") if master else ("no master", BAD)
     console.print(Text.assemble("Supvisors  ", state_text(found["supvisors"]), "  ", leader))
-    wishes = {(each["kind"], each["name"]): each["wanted"] for each in found["intents"]}
+    intents = {(each["kind"], each["name"]): each["wanted"] for each in found["intents"]}
     rules = found.get("rules", {})
     has_rules = any(rules.values())
     print_table(
@@ -130,7 +130,7 @@ def show_status(console: Console, found: Body, now_ms: int) -> None:
                 f"{body['loading']} %",
                 _age(body["local_time"], now_ms),
                 *([_digest(rules.get(name))] if has_rules else []),
-                _marks(name, master, wishes, found.get("absent", ())),
+                _marks(name, master, intents, found.get("absent", ())),
             )
             for body in found["addresses"]
         ),
@@ -151,7 +151,7 @@ def show_status(console: Console, found: Body, now_ms: int) -> None:
                 printable(name := namespec(body["application_name"], body["process_name"])),
                 state_text(body, is_bad=not body["expected_exit"]),
                 _where(body),
-                _held(name, wishes),
+                _held(name, intents),
             )
             for body in found["processes"]
         ),
@@ -164,23 +164,23 @@ def show_status(console: Console, found: Body, now_ms: int) -> None:
 
 
 def _marks(
-    address: str, master: str, wishes: Mapping[tuple[str, str], str], absent: Collection[str]
+    address: str, master: str, intents: Mapping[tuple[str, str], str], absent: Collection[str]
 ) -> Text:
     """Return what is special about an address."""
-    is_drained = wishes.get(("address", address)) == "drained"
+    is_drained = intents.get(("address", address)) == "drained"
     marks = [("master", "bold")] if address == master else []
     marks += [("drained", BUSY)] if is_drained else []
     marks += [("absent on purpose", QUIET)] if address in absent else []
     return Text(", ").join(Text(*mark) for mark in marks)
 
 
-def _held(process: str, wishes: Mapping[tuple[str, str], str]) -> Text:
+def _held(process: str, intents: Mapping[tuple[str, str], str]) -> Text:
     """Return what operators hold back of a process: all of it, or its copies on some hosts."""
-    whole = _HELD.get(wishes.get(("process", process), ""), "")
+    whole = _HELD.get(intents.get(("process", process), ""), "")
     begin = f"{process} at "
     copies = (
         printable(name.removeprefix(begin))
-        for (kind, name), wanted in wishes.items()
+        for (kind, name), wanted in intents.items()
         if kind == "process" and name.startswith(begin) and wanted in _HELD
     )
     places = ", ".join(copies)

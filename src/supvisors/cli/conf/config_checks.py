@@ -56,7 +56,7 @@ class Finding:
 
 
 @dataclass(frozen=True)
-class Examination:
+class ConfFindings:
     """All that was found.
 
     Attributes:
@@ -71,7 +71,7 @@ class Examination:
         return all(finding.severity is not Severity.FAULT for finding in self.findings)
 
 
-def examine(reading: ConfReading) -> Examination:
+def examine(reading: ConfReading) -> ConfFindings:
     """Return all that there is to say about a configuration."""
     faults = [
         mistake for complaint in reading.complaints for mistake in as_mistakes(complaint, reading)
@@ -95,7 +95,7 @@ def examine(reading: ConfReading) -> Examination:
         )
         faults += [*section.faults, *port_faults]
         warnings += [*section.warnings, *port_warnings]
-    return Examination(
+    return ConfFindings(
         (
             *(Finding(Severity.FAULT, mistake) for mistake in faults),
             *(Finding(Severity.WARNING, mistake) for mistake in warnings),

@@ -32,7 +32,7 @@ _OF_APPLICATION: Final = frozenset(
 
 
 @dataclass(frozen=True, slots=True)
-class Section:
+class SectionFindings:
     """What was found.
 
     Attributes:
@@ -49,7 +49,7 @@ class Section:
 
 
 @dataclass(frozen=True, slots=True)
-class Ruled:
+class RulesFindings:
     """What was found in a rules file, whose lines faults and warnings name.
 
     Attributes:
@@ -61,7 +61,7 @@ class Ruled:
     warnings: tuple[Mistake, ...]
 
 
-def examine_section(reading: ConfReading) -> Section:
+def examine_section(reading: ConfReading) -> SectionFindings:
     """Return all that there is to say, whatever is wrong."""
     faults: list[Mistake] = []
     wrong: set[str] = set()
@@ -74,17 +74,17 @@ def examine_section(reading: ConfReading) -> Section:
         told_besides = error.warnings
         sound, wrong = _sound_part(reading, error)
     if sound is None:
-        return Section(None, None, tuple(faults), told_besides)
+        return SectionFindings(None, None, tuple(faults), told_besides)
     where = locate_in_files(*reading.files)
     state_dir = directory_check.examine(sound, where)
     log_faults = (
         *_missing_log_directory(reading, sound),
         *directory_check.examine_logfile(sound, where),
     )
-    ruled = Ruled(None, (), ())
+    ruled = RulesFindings(None, (), ())
     if sound.rules_file is not None:
         ruled = _ruled(sound.rules_file, reading, _names(reading, sound, wrong))
-    return Section(
+    return SectionFindings(
         settings,
         None if "event_port" in wrong else sound.event_port,
         (*faults, *log_faults, *state_dir.faults, *ruled.faults),
@@ -93,7 +93,7 @@ def examine_section(reading: ConfReading) -> Section:
     )
 
 
-def examine_rules(file: str, reading: ConfReading | None) -> Ruled:
+def examine_rules(file: str, reading: ConfReading | None) -> RulesFindings:
     """Return all that there is to say of a rules file.
 
     Args:
@@ -165,7 +165,7 @@ def _missing_log_directory(reading: ConfReading, settings: Settings) -> Iterator
         yield mistake_at(reading, SECTION, "logfile", problem, cure, settings.logfile)
 
 
-def _ruled(file: str, reading: ConfReading | None, names: Sequence[str] | None) -> Ruled:
+def _ruled(file: str, reading: ConfReading | None, names: Sequence[str] | None) -> RulesFindings:
     """Return what a rules file says, and what is wrong there.
 
     Args:
@@ -175,12 +175,12 @@ def _ruled(file: str, reading: ConfReading | None, names: Sequence[str] | None) 
     try:
         rules, warnings = load_rules(file, names, where)
     except ConfigError as error:
-        return Ruled(None, error.mistakes, error.warnings)
+        return RulesFindings(None, error.mistakes, error.warnings)
     if reading is None or names is None:
-        return Ruled(rules, (), warnings)
+        return RulesFindings(rules, (), warnings)
     missed = against(rules, reading.processes, len(names))
     besides = (*_autostarted(reading, rules), *_restarted(reading, rules))
-    return Ruled(rules, (), (*warnings, *missed, *besides))
+    return RulesFindings(rules, (), (*warnings, *missed, *besides))
 
 
 def _restarted(reading: ConfReading, rules: SiteRules) -> Iterator[Mistake]:

@@ -43,7 +43,7 @@ ConfOption = Annotated[
 
 
 @dataclass(frozen=True)
-class Complaint:
+class SupervisorComplaint:
     """What Supervisor says of a configuration.
 
     Attributes:
@@ -85,7 +85,7 @@ class ConfReading:
     servers: tuple[Mapping[str, Any], ...]
     pidfile: str
     has_own_program: bool
-    complaints: tuple[Complaint, ...]
+    complaints: tuple[SupervisorComplaint, ...]
     warnings: tuple[str, ...]
 
     @property
@@ -172,7 +172,7 @@ class _Reader(ServerOptions):  # type: ignore[misc]
         super().__init__()
         self.configfile = file
         self.parser: Any = None
-        self.complaints: list[Complaint] = []
+        self.complaints: list[SupervisorComplaint] = []
         self.autostarted: dict[tuple[str, str], None] = {}
         self.restarted: dict[tuple[str, str], tuple[str, ...]] = {}
         self.server_count = 0
@@ -267,5 +267,5 @@ class _Reader(ServerOptions):  # type: ignore[misc]
         try:
             return call(*args)
         except Exception as error:  # noqa: BLE001 - it, and each plugin, raises what it likes
-            self.complaints.append(Complaint(sections, error))
+            self.complaints.append(SupervisorComplaint(sections, error))
             return []

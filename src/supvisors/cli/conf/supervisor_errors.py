@@ -18,7 +18,7 @@ import re
 from dataclasses import dataclass
 from typing import Final
 
-from supvisors.cli.conf.supervisor_conf import Complaint, ConfReading
+from supvisors.cli.conf.supervisor_conf import ConfReading, SupervisorComplaint
 from supvisors.config import Mistake, locate_in_files
 from supvisors.plugin.config_hook import FACTORY
 
@@ -82,7 +82,7 @@ _BRACKETED = re.compile(r"\[(?P<section>[^\[\]]+)\]")
 _UNITS = ("", "kb", "mb", "gb")
 
 
-def as_mistakes(complaint: Complaint, reading: ConfReading) -> list[Mistake]:
+def as_mistakes(complaint: SupervisorComplaint, reading: ConfReading) -> list[Mistake]:
     """Return a complaint of Supervisor as lines for the operator, mostly one."""
     parsing = _parsing_error(complaint.error)
     if parsing is not None:
@@ -132,7 +132,7 @@ def _as_written(line: str) -> str:
         return line.strip()
 
 
-def _sections(words: str, complaint: Complaint, reading: ConfReading) -> list[str]:
+def _sections(words: str, complaint: SupervisorComplaint, reading: ConfReading) -> list[str]:
     """Return the sections that a complaint may be about: those it names, if it does."""
     if reading.parser is None:
         return []

@@ -29,7 +29,7 @@ POLL_MS: Final = 50
 _EVENTS: Final = zmq.EVENT_HANDSHAKE_SUCCEEDED | zmq.EVENT_HANDSHAKE_FAILED_AUTH
 
 
-class Answer(Enum):
+class KeyProbeResult(Enum):
     """What becomes of a call."""
 
     KNOWS = auto()
@@ -39,7 +39,7 @@ class Answer(Enum):
 
 
 @dataclass(frozen=True, slots=True)
-class Peer:
+class KeyProbeTarget:
     """An agent that is asked.
 
     Attributes:
@@ -80,7 +80,7 @@ class _Call:
         self._monitor.close(linger=0)
         self._socket.close()
 
-    def answer(self) -> Answer | None:
+    def answer(self) -> KeyProbeResult | None:
         """Return what was answered since, None for nothing; who refuses is called again."""
         if self.again_s and time.monotonic() > self.again_s:
             self.again_s = 0.0
@@ -90,28 +90,30 @@ class _Call:
             return None
         (event,) = struct.unpack("=H", self._monitor.recv_multipart()[0][:2])
         if event == zmq.EVENT_HANDSHAKE_SUCCEEDED:
-            return Answer.KNOWS
+            return KeyProbeResult.KNOWS
         self.again_s = time.monotonic() + AGAIN_S
-        return Answer.REFUSES
+        return KeyProbeResult.REFUSES
 
 
-def ask(peers: Sequence[Peer], pair: tuple[str, str]) -> dict[str, Answer]:
+def ask(peers: Sequence[KeyProbeTarget], pair: tuple[str, str]) -> dict[str, KeyProbeResult]:
     """Return name -> what an agent answers to who has these keys, a public and a secret one."""
-    answers = {peer.name: Answer.SILENT if peer.keys else Answer.STRANGER for peer in peers}
-    found: queue.SimpleQueue[tuple[Peer, str]] = queue.SimpleQueue()
+    answers = {
+        peer.name: KeyProbeResult.SILENT if peer.keys else KeyProbeResult.STRANGER for peer in peers
+    }
+    found: queue.SimpleQueue[tuple[KeyProbeTarget, str]] = queue.SimpleQueue()
     for peer in peers:
         # daemons, so that nobody waits for a name server longer than for an agent
         threading.Thread(target=_look_up, args=(peer, found), daemon=True).start()
     ends_s = time.monotonic() + LOOK_S
     with _calls() as (context, calls):
         while time.monotonic() < ends_s:
-            if not {Answer.SILENT, Answer.REFUSES} & set(answers.values()):
+            if not {KeyProbeResult.SILENT, KeyProbeResult.REFUSES} & set(answers.values()):
                 break
             with suppress(queue.Empty):
                 peer, url = found.get(timeout=POLL_MS / 1000)
                 calls += (_Call(context, peer.name, url, key, pair) for key in peer.keys)
             for call in calls:
-                if answers[call.name] is not Answer.KNOWS:
+                if answers[call.name] is not KeyProbeResult.KNOWS:
                     answers[call.name] = call.answer() or answers[call.name]
     return answers
 
@@ -128,7 +130,7 @@ def _calls() -> Iterator[tuple[zmq.Context[Any], list[_Call]]]:
                 call.close()
 
 
-def _look_up(peer: Peer, found: queue.SimpleQueue[tuple[Peer, str]]) -> None:
+def _look_up(peer: KeyProbeTarget, found: queue.SimpleQueue[tuple[KeyProbeTarget, str]]) -> None:
     with suppress(OSError, UnicodeError):
         info = socket.getaddrinfo(peer.host, peer.port, type=socket.SOCK_STREAM)
         host = info[0][4][0]

@@ -25,7 +25,7 @@ Emit = Callable[[Status | Event], None]
 
 
 @dataclass(frozen=True, slots=True)
-class Wanted:
+class EventQuery:
     """What to show, as `connect` takes it.
 
     Attributes:
@@ -47,15 +47,15 @@ class Wanted:
     seconds: float | None
 
 
-def show_past(wanted: Wanted, emit: Emit) -> int:
+def show_past(wanted: EventQuery, emit: Emit) -> int:
     """Show the process events since a time, oldest first; return the exit status."""
     hearing = EventPortProbe(wanted.host, wanted.port, wanted.curve)
 
     async def show() -> None:
         async with entered(_connected(wanted), hearing) as stream:
             shown = 0
-            async for happening in _happenings(stream, follow=wanted.follow):
-                shown += _show(happening, emit)
+            async for notification in _notifications(stream, follow=wanted.follow):
+                shown += _show(notification, emit)
                 if shown == wanted.count:
                     return
 
@@ -65,7 +65,7 @@ def show_past(wanted: Wanted, emit: Emit) -> int:
         raise CommandError(f"cannot listen to {wanted.host}: {error}", "correct it") from error
 
 
-def _connected(wanted: Wanted) -> EventStream:
+def _connected(wanted: EventQuery) -> EventStream:
     return connect(
         wanted.host,
         wanted.port,
@@ -78,13 +78,13 @@ def _connected(wanted: Wanted) -> EventStream:
     )
 
 
-async def _happenings(stream: EventStream, *, follow: bool) -> AsyncIterator[StreamEvent]:
-    async for happening in stream if follow else stream.history():
-        yield happening
+async def _notifications(stream: EventStream, *, follow: bool) -> AsyncIterator[StreamEvent]:
+    async for notification in stream if follow else stream.history():
+        yield notification
 
 
-def _show(happening: StreamEvent, emit: Emit) -> int:
-    match happening:
+def _show(notification: StreamEvent, emit: Emit) -> int:
+    match notification:
         case Gap(header, first, 0):
             tell(
                 f"messages of '{header}' from number {first} on are lost, it is not known how many"
@@ -92,8 +92,8 @@ def _show(happening: StreamEvent, emit: Emit) -> int:
         case Gap(header, first, last):
             tell(f"messages {first} to {last} of '{header}' are lost")
         case Missed():
-            tell_missed(happening)
+            tell_missed(notification)
         case Status() | Event():
-            emit(happening)
+            emit(notification)
             return 1
     return 0

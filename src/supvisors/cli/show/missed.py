@@ -47,7 +47,7 @@ class MissedEvents:
         self._subscribe = subscribe
         self._is_wanted = is_wanted
         self._has_begun = False
-        self._high = HighWatermarks()
+        self._watermarks = HighWatermarks()
 
     def take(self, frames: Sequence[bytes]) -> bool:
         """Look at a message; return whether it was one of those that are not shown.
@@ -67,15 +67,15 @@ class MissedEvents:
         match message:
             case Live(meta=meta) if meta.id is not None:
                 self._reach(*meta.id, is_heard=True)
-            case BeatMessage(stand) if stand.sources:
+            case BeatMessage(positions) if positions.sources:
                 # It comes behind all events that it knows of.
-                for address, (boot, last) in sorted(stand.sources.items()):
+                for address, (boot, last) in sorted(positions.sources.items()):
                     self._reach(address, boot, last, is_heard=False)
         return True
 
     def _reach(self, address: str, boot: str, number: int, *, is_heard: bool) -> None:
-        numbers = self._high.missing((address, boot, number if is_heard else number + 1))
-        self._high.take((address, boot, number))
+        numbers = self._watermarks.missing((address, boot, number if is_heard else number + 1))
+        self._watermarks.take((address, boot, number))
         if numbers is not None:
             missed = Missed(address, boot, *numbers)
             if self._is_wanted(missed):

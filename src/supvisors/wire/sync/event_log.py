@@ -30,25 +30,24 @@ class EventLog:
     """Which process events were told, and which are still to be had.
 
     Args:
-        question: the request for a replay.
+        request: the request for a replay.
         cursor, since_ms, ago_ms: where to begin; without them, with what is published next.
 
     Attributes:
         is_replaying: a replay is under way.
         beginning: the first position that was known, before anything was told from there on.
-        noted: sources whose beginning the last message told, without any event.
     """
 
     def __init__(
         self,
-        question: RetryingRequest,
+        request: RetryingRequest,
         cursor: Cursor | None,
         since_ms: int | None,
         ago_ms: int | None = None,
     ) -> None:
-        self._question = question
-        self._high = HighWatermarks(cursor.high if cursor else None)
-        self._place = JournalPosition(cursor)
+        self._request = request
+        self._watermarks = HighWatermarks(cursor.high if cursor else None)
+        self._journal_position = JournalPosition(cursor)
         self.beginning = self.position
         self._since_ms = since_ms
         self._ago_ms = ago_ms
@@ -56,21 +55,21 @@ class EventLog:
         self._held: int | None = None
         self.is_replaying = False
         self._waiting: dict[int, Live] = {}
-        self.noted: list[tuple[str, str, int]] = []
+        self._noted: list[tuple[str, str, int]] = []
 
     @property
     def position(self) -> tuple[str, int] | None:
         """Journal, and number up to which everything was told and is safe; None outside."""
-        return self._place.position
+        return self._journal_position.position
 
     @property
     def told(self) -> int:
         """Number in that journal up to which everything was told, live events included."""
-        return self._place.told
+        return self._journal_position.told
 
     @property
     def cursor(self) -> Cursor | None:
-        return self._place.cursor(self._high)
+        return self._journal_position.cursor(self._watermarks)
 
     @property
     def wanted(self) -> tuple[str, int | None, int | None]:
@@ -78,6 +77,11 @@ class EventLog:
         if self.position is None:
             return ANY_JOURNAL, None, self._since_ms or 0
         return *self.position, None
+
+    def take_noted(self) -> list[tuple[str, str, int]]:
+        """Return and forget the sources that became known without any event of theirs."""
+        noted, self._noted = self._noted, []
+        return noted
 
     def enter(self, now: float) -> list[Output]:
         """Another stream: its numbers begin anew, and the end of the last one may be lost."""
@@ -104,19 +108,19 @@ class EventLog:
             self._waiting[seq] = message
         return [] if self.is_replaying else self._drain(now)
 
-    def compare(self, now: float, stand: Positions) -> list[Output]:
+    def compare(self, now: float, positions: Positions) -> list[Output]:
         """Notice that the last events were lost, or that all up to here are there."""
-        seq = stand.seqs[PROCESS_EVENT_HEADER]
+        seq = positions.seqs[PROCESS_EVENT_HEADER]
         if self._held is None:
-            return self._begin(now, stand, seq)
+            return self._begin(now, positions, seq)
         if self.is_replaying:
             return []
         outputs: list[Output] = []
         if seq > self._held:
             outputs = self._miss(now, seq)
         elif seq == self._held:
-            self._stand_at(stand)
-        return outputs + self._reach(stand.sources) if seq == self._held else outputs
+            self._move_to(positions)
+        return outputs + self._reach(positions.sources) if seq == self._held else outputs
 
     def turn(self, now: float, page: Page) -> list[Output]:
         """Take a page of the replay that is under way."""
@@ -129,7 +133,7 @@ class EventLog:
             outputs += self._read(meta.journal.id, record)
         if meta.next is not None:
             self._settle(meta.journal.id, meta.next)
-            self._question.go_on(now)
+            self._request.go_on(now)
             return outputs
         assert meta.live_from is not None
         assert self._held is not None
@@ -138,45 +142,47 @@ class EventLog:
         self._held = max(self._held, meta.live_from - 1)
         return outputs + self._reach(meta.sources) + self._end_replay(now)
 
-    def _begin(self, now: float, stand: Positions, seq: int) -> list[Output]:
+    def _begin(self, now: float, positions: Positions, seq: int) -> list[Output]:
         self._held = seq
         if self._ago_ms is not None:  # by the clock that dated the records, not by ours
-            self._since_ms = max(0, stand.t - self._ago_ms)
+            self._since_ms = max(0, positions.t - self._ago_ms)
         if self.position is not None or self._since_ms is not None:
-            if stand.journal is not None:
+            if positions.journal is not None:
                 self._replay(now)
                 return []
-            return self._give_up() + self._reach(stand.sources)
-        self._stand_at(stand)
-        return self._reach(stand.sources)
+            return self._give_up() + self._reach(positions.sources)
+        self._move_to(positions)
+        return self._reach(positions.sources)
 
-    def _stand_at(self, stand: Positions) -> None:
+    def _move_to(self, positions: Positions) -> None:
         """Everything up to a stand was told."""
-        if stand.journal is None:
-            self._place.move(None)
+        if positions.journal is None:
+            self._journal_position.move(None)
         else:
-            self._settle(stand.journal.id, stand.journal.seq)
+            self._settle(positions.journal.id, positions.journal.seq)
 
     def _settle(self, journal: str, seq: int) -> None:
         """Everything up to this number of the journal was told."""
         if self.position is None or self.position[0] != journal or self.position[1] < seq:
-            self._place.move((journal, seq))
+            self._journal_position.move((journal, seq))
 
     def _replay(self, now: float) -> None:
         self.is_replaying = True
-        self._question.want(now)
+        self._request.want(now)
 
     def _read(self, journal: str, record: RecordMessage) -> list[Output]:
         outputs: list[Output] = []
         if self.position is None:  # the first record since a time
             self.beginning = (journal, max(0, record.seq - 1))
-            self._place.move(self.beginning)
+            self._journal_position.move(self.beginning)
         assert self.position is not None
         if record.seq <= self.position[1]:
             return []
-        if record.seq > self._place.told + 1:
-            outputs.append(Gap(PROCESS_EVENT_HEADER, self._place.told + 1, record.seq - 1))
-        self._place.move((journal, record.seq))
+        if record.seq > self._journal_position.told + 1:
+            outputs.append(
+                Gap(PROCESS_EVENT_HEADER, self._journal_position.told + 1, record.seq - 1)
+            )
+        self._journal_position.move((journal, record.seq))
         event = Event(record.body, record.id, record.facts, record.t, record.seq)
         return outputs + self._tell(event)
 
@@ -186,25 +192,25 @@ class EventLog:
             return [*self._give_up(), *self._end_replay(now)]
         outputs: list[Output] = []
         if self.position is not None:
-            told = self._place.told
+            told = self._journal_position.told
             if self.position[0] != meta.journal.id:
                 outputs.append(Gap(PROCESS_EVENT_HEADER, told + 1, 0))
             elif first_held > told + 1:
                 outputs.append(Gap(PROCESS_EVENT_HEADER, told + 1, first_held - 1))
-        self._place.move((meta.journal.id, max(0, first_held - 1)))
-        self._question.go_on(now)
+        self._journal_position.move((meta.journal.id, max(0, first_held - 1)))
+        self._request.go_on(now)
         return outputs
 
     def _give_up(self) -> list[Output]:
         """There is no journal any more."""
-        told = self._place.told
-        self._place.move(None)
+        told = self._journal_position.told
+        self._journal_position.move(None)
         self._since_ms = None
         return [Gap(PROCESS_EVENT_HEADER, told + 1, 0)]
 
     def _end_replay(self, now: float) -> list[Output]:
         self.is_replaying = False
-        self._question.answered()
+        self._request.answered()
         return self._drain(now)
 
     def _drain(self, now: float) -> list[Output]:
@@ -223,9 +229,9 @@ class EventLog:
         return outputs
 
     def _tell(self, event: Event) -> list[Output]:
-        self._place.tell(event.record)
+        self._journal_position.tell(event.record)
         missed = self._missed_before(event.id)
-        return [*missed, event] if self._high.take(event.id) else []
+        return [*missed, event] if self._watermarks.take(event.id) else []
 
     def _reach(self, sources: Sources | msgspec.UnsetType) -> list[Output]:
         """All that was published up to here was told: what its sources had beyond is missed."""
@@ -233,12 +239,12 @@ class EventLog:
         for address, (boot, last) in sorted((sources or {}).items()):
             missed = self._missed_before((address, boot, last + 1))
             outputs += missed
-            if self._high.take((address, boot, last)) and not missed:
-                self.noted.append((address, boot, last))
+            if self._watermarks.take((address, boot, last)) and not missed:
+                self._noted.append((address, boot, last))
         return outputs
 
     def _missed_before(self, source: tuple[str, str, int]) -> list[Output]:
-        numbers = self._high.missing(source)
+        numbers = self._watermarks.missing(source)
         return [] if numbers is None else [Missed(source[0], source[1], *numbers)]
 
     def _miss(self, now: float, last: int) -> list[Output]:

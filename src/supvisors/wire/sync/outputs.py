@@ -127,5 +127,5 @@ class Missed:
 
 
 #: What a user is told.
-Happening = Joined | Status | Event | Vanished | Gap | Missed
-Output = Subscribe | Unsubscribe | Happening
+Notification = Joined | Status | Event | Vanished | Gap | Missed
+Output = Subscribe | Unsubscribe | Notification

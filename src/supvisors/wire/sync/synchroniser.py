@@ -131,8 +131,7 @@ class Synchroniser:
 
         The cursor of who hands out the outputs one by one is to have them, too.
         """
-        noted, self._events.noted = self._events.noted, []
-        return noted
+        return self._events.take_noted()
 
     def start(self, now: float) -> list[Output]:
         """Begin: subscribe to all that is wanted. Call it once, before anything else."""
@@ -200,25 +199,25 @@ class Synchroniser:
                 return self._events.take(now, message) if self._has_events else []
             case Live() | RemovedMessage():
                 return self._statuses.take(now, message)
-            case BeatMessage(stand):
-                return self._statuses.compare(now, stand) + self._compare(now, stand)
-            case SnapshotMessage(_, stand):
-                return self._statuses.adopt(message) + self._compare(now, stand)
+            case BeatMessage(positions):
+                return self._statuses.compare(now, positions) + self._compare(now, positions)
+            case SnapshotMessage(_, positions):
+                return self._statuses.adopt(message) + self._compare(now, positions)
             case Page():
                 return [Unsubscribe(self._replay.release()), *self._events.turn(now, message)]
 
-    def _compare(self, now: float, stand: Positions) -> list[Output]:
+    def _compare(self, now: float, positions: Positions) -> list[Output]:
         joined = self._statuses.has_joined
-        return self._events.compare(now, stand) if self._has_events and joined else []
+        return self._events.compare(now, positions) if self._has_events and joined else []
 
 
 class _Statuses:
     """Statuses and removals: numbers, gaps, and the mirror."""
 
-    def __init__(self, headers: Sequence[str], cluster: Cluster, question: RetryingRequest) -> None:
+    def __init__(self, headers: Sequence[str], cluster: Cluster, request: RetryingRequest) -> None:
         self._names = (*(h for h in headers if h != PROCESS_EVENT_HEADER), REMOVED_NAME)
         self._cluster = cluster
-        self._question = question
+        self._request = request
         self._held: dict[str, int] | None = None
         self.has_joined = False
 
@@ -234,7 +233,7 @@ class _Statuses:
             return []
         outputs = self._advance(name, seq - 1)
         if outputs:
-            self._question.want(now)
+            self._request.want(now)
         self._held[name] = seq
         if isinstance(message, RemovedMessage):
             if self._cluster.remove(message.gone):
@@ -244,31 +243,31 @@ class _Statuses:
         outputs.append(Status(message.body, message.meta.facts, message.meta.t))
         return outputs
 
-    def compare(self, now: float, stand: Positions) -> list[Output]:
+    def compare(self, now: float, positions: Positions) -> list[Output]:
         """Notice that the last messages were lost."""
-        outputs = self._catch_up(stand)
+        outputs = self._catch_up(positions)
         if outputs:
-            self._question.want(now)
+            self._request.want(now)
         return outputs
 
     def adopt(self, snapshot: SnapshotMessage) -> list[Output]:
         """Make the mirror what a snapshot says, unless it is older than the mirror."""
-        seqs = snapshot.stand.seqs
+        seqs = snapshot.positions.seqs
         if self._held is not None and any(seqs[name] < seq for name, seq in self._held.items()):
             return []
-        outputs = self._catch_up(snapshot.stand)
+        outputs = self._catch_up(snapshot.positions)
         self._held = {name: seqs[name] for name in self._names}
-        self._question.answered()
+        self._request.answered()
         changes = self._difference(snapshot)
         if not self.has_joined:
             self.has_joined = True
             return [*outputs, Joined()]
         return outputs + changes
 
-    def _catch_up(self, stand: Positions) -> list[Output]:
+    def _catch_up(self, positions: Positions) -> list[Output]:
         if self._held is None:
             return []
-        return [gap for name in self._names for gap in self._advance(name, stand.seqs[name])]
+        return [gap for name in self._names for gap in self._advance(name, positions.seqs[name])]
 
     def _advance(self, name: str, seq: int) -> list[Output]:
         assert self._held is not None
@@ -280,7 +279,7 @@ class _Statuses:
     def _difference(self, snapshot: SnapshotMessage) -> list[Output]:
         keys = [key_of(body) for body, _ in snapshot.statuses]
         outputs: list[Output] = [
-            Status(body, facts, snapshot.stand.t)
+            Status(body, facts, snapshot.positions.t)
             for body, facts in snapshot.statuses
             if self._cluster.apply(body, facts)
         ]
@@ -304,8 +303,8 @@ def _check(headers: Sequence[str], *beginnings: Cursor | int | None) -> None:
 
 def _stream_of(message: Message) -> str:
     match message:
-        case BeatMessage(stand) | SnapshotMessage(_, stand):
-            return stand.stream
+        case BeatMessage(positions) | SnapshotMessage(_, positions):
+            return positions.stream
         case Page(_, meta):
             return meta.stream
     return message.meta.stream

@@ -149,19 +149,19 @@ class DeliveredCursor:
     """
 
     def __init__(self, cursor: Cursor | None) -> None:
-        self._place = JournalPosition(cursor)
-        self._high = HighWatermarks(cursor.high if cursor else None)
+        self._journal_position = JournalPosition(cursor)
+        self._watermarks = HighWatermarks(cursor.high if cursor else None)
 
     @property
     def cursor(self) -> Cursor | None:
-        return self._place.cursor(self._high)
+        return self._journal_position.cursor(self._watermarks)
 
     def take(self, source: tuple[str, str, int], record: int | None) -> None:
         """The client is handed this event, and has all before it."""
-        self._high.take(source)
-        self._place.tell(record)
+        self._watermarks.take(source)
+        self._journal_position.tell(record)
 
     def settle(self, position: tuple[str, int] | None, told: int) -> None:
         """The client was handed everything up to this place of the synchroniser."""
-        self._place.move(position)
-        self._place.tell(told)
+        self._journal_position.move(position)
+        self._journal_position.tell(told)
