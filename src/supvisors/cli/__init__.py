@@ -1,6 +1,5 @@
 """The command `supvisors`: words in, text out.
 
-Holds: `main`. The table of commands is `command_table.py`; commands of one subject share a file.
 Must not touch: the agent's insides.
 Invariants: whatever goes wrong is told in one line on standard error, with the cure.
 Tests: tests/cli/.

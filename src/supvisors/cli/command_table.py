@@ -1,6 +1,5 @@
 """The verbs of the command line: what each is called, and where it lives.
 
-Holds: `COMMANDS`, the table, and `command_of`.
 Must not touch: what a command does.
 Invariants: a command's file is imported only when it is run, so that `--help` and completion are
 quick.

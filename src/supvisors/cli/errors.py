@@ -1,6 +1,5 @@
 """How a command fails.
 
-Holds: the exit statuses, `CommandError`, `complain`, and what to do when nobody reads on.
 Must not touch: what a command does.
 Tests: tests/cli/test_main.py.
 """

@@ -1,8 +1,8 @@
 """What programs import to hear a Supvisors system.
 
-Holds: `subscriber`, with the thread `SupvisorsEventInterface` that the specification of the
-    event interface names (section "Python Client"); `stream`, with the asyncio client `connect`;
-    `eventsocket`, the socket behind them, and `follower`, which makes their stories whole.
+Holds: `subscriber.py`, the thread that the specification of the event interface names (section
+"Python Client"); `stream.py`, the asyncio client; `eventsocket.py`, the socket behind them;
+`sync_session.py`, which repairs what they missed.
 Must not touch: the agent's insides; only `wire`, `model`, `utils` and pyzmq.
 Invariants: nothing that a publisher sends ends a client.
 Tests: tests/client/. For users: docs/python-client.md.

@@ -1,6 +1,5 @@
 """Which notifications a user wants to hear of.
 
-Holds: `EventFilter`, of headers, applications, processes and addresses.
 Must not touch: sockets; the mirror, which is always whole.
 Invariants: gaps pass where anything could have been missed.
 Tests: tests/client/test_event_filter.py.

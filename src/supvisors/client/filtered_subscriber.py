@@ -1,6 +1,5 @@
 """The subscriptions of a synchronised client: they choose what is told, not what is received.
 
-Holds: `FilteredSubscriber`.
 Must not touch: what is subscribed on the socket, which is the synchroniser's.
 Invariants: prefixes count as those of ZeroMQ do. Without any call, everything is wanted.
 Tests: tests/client/test_synchronised.py.

@@ -1,6 +1,5 @@
 """The asyncio client: everything that happens, as a stream without holes.
 
-Holds: `connect`, `EventStream`.
 Must not touch: how holes are mended (`sync_session.py`).
 Invariants: one XSUB socket, read when the loop finds its descriptor readable and then until
     it is empty, since that descriptor tells of a change only. Who does not iterate stops the

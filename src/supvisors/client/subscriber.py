@@ -1,7 +1,7 @@
 """The Python client of the event interface, as its specification names it.
 
-Holds: `SupvisorsEventInterface`, a thread that calls one method for each message;
-    `create_logger`; and, for `import *`, all that the specification's snippet uses.
+Holds: `SupvisorsEventInterface`, a thread that calls one method for each message; `create_logger`.
+A star import brings all that the specification's snippet uses.
 Must not touch: the socket, but through `EventSubscriber`; how holes are mended (`sync_session.py`).
 Invariants: neither a message nor a callback ends the loop; the caller's ZeroMQ context is
     never terminated here.

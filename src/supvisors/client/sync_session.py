@@ -1,6 +1,5 @@
 """A synchroniser with its counters, as the clients use it.
 
-Holds: `SyncSession`: frames in, notifications out; who applies the subscriptions is given to it.
 Must not touch: sockets, threads, loops.
 Invariants: no message ends it. Its cursor is behind what was handed out, and not further.
 Tests: tests/client/test_synchronised.py, tests/client/test_stream.py.

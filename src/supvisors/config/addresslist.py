@@ -1,6 +1,5 @@
 """The grammar of `address_list`, and which of its entries is this host.
 
-Holds: `AddressEntry`, `HostFacts`, `parse_address_list`, `find_local`, `leaves_loopback`.
 Must not touch: the running system; whatever is known of the host comes in as `HostFacts`.
 Invariants: names are never resolved. A host is compared as it is written, so that no DNS
 server can delay or change what a configuration means (semantics, section 10).

@@ -1,6 +1,5 @@
 """Where in a configuration file an option is written.
 
-Holds: `locate`, and `locate_in_files`, which reads the files when a place is asked for.
 Must not touch: the meaning of a value.
 Invariants: agrees with Supervisor's reader (`configparser`) on every file which that accepts:
 when an option is written more than once, the last one holds.

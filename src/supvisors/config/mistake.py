@@ -1,6 +1,5 @@
 """What an operator is told about his configuration.
 
-Holds: `Mistake`, whose text is one line, and `ConfigError`, which carries all of them.
 Must not touch: what is right or wrong.
 Tests: tests/config/test_mistake.py.
 """

@@ -1,7 +1,5 @@
 """From the words of `[supvisors]` to settings.
 
-Holds: `Settings`; `parse_settings`, with the rules that join options to one another and to
-the host.
 Must not touch: the running system; what is known of the host comes in as `HostFacts`.
 Invariants: any mapping of texts gives settings or `ConfigError`, nothing else.
 Tests: tests/config/test_settings.py.

@@ -1,6 +1,5 @@
 """A recording of what clients are told, as a file: one JSON object a line.
 
-Holds: `Recorder`, which writes; `read`; the lines. Of use for tests of clients, without a cluster.
 Must not touch: sockets, the clock.
 Invariants: what was written is read again. A file that ends in the middle of a line, as one does
 whose writer was killed, is read up to there.

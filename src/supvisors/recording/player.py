@@ -1,6 +1,5 @@
 """A recording, played to any client: the event interface of an agent, without one.
 
-Holds: `play`; `FaultyPort`, whose messages are lost, doubled and swapped on purpose; `FaultRates`.
 Must not touch: the meaning of what it plays; how it is published (`publisher/service.py`).
 Invariants: clients of both dialects see what they would see of an agent. Nothing of it is left,
 unless it is killed.

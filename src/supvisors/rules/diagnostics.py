@@ -1,6 +1,5 @@
 """What was found wrong so far in one reading of a rules file.
 
-Holds: `Diagnostics`, which collects them with file, line, element, value, problem and cure.
 Must not touch: what is right or wrong.
 Tests: tests/rules/test_diagnostics.py.
 """

@@ -1,6 +1,5 @@
 """Rules held against the programs of one host: what they name and do not find.
 
-Holds: `against`.
 Must not touch: how programs are configured; it is told their names.
 Tests: tests/rules/test_lint.py, tests/cli/test_check.py.
 """

@@ -1,6 +1,5 @@
 """One reading of a rules file, from its bytes to rules.
 
-Holds: `parse_text`, which asks the rooms in their order.
 Must not touch: what they find.
 Tests: tests/rules/test_diagnostics.py, tests/rules/test_properties.py.
 """

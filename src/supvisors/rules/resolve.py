@@ -1,6 +1,5 @@
 """From what is written to rules: references, what is inherited, and what holds by default.
 
-Holds: `resolve`, which gives the `SiteRules` of what was read.
 Must not touch: XML, files.
 Invariants: an element wins over a reference beside it, a program over its application
 (semantics, section 9).

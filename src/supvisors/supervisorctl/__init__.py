@@ -1,7 +1,7 @@
 """Commands of Supvisors in supervisorctl.
 
-Holds: the factory that `[ctlplugin:supvisors]` names; what runs the commands of `commands.py`,
-whose words `arguments.py` reads and whose results `rendering.py` forms.
+Holds: the factory that the configuration names; the plugin that runs the commands of `commands.py`.
+`arguments.py` reads their words, and `rendering.py` forms their results.
 Must not touch: anything but the standard library, `supervisor` and `plain_text.py`; what a command
 means.
 Invariants: every fault is printed with its reason, and sets the exit status that Supervisor's

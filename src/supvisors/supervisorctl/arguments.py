@@ -1,6 +1,5 @@
 """What is written behind a command of supervisorctl, and what it means.
 
-Holds: the flags and words that commands take, and `read`.
 Must not touch: what is done with them.
 Invariants: what is not understood is an error that names it.
 Tests: tests/cli/test_supervisorctl.py.

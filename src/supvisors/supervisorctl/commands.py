@@ -1,6 +1,5 @@
 """The commands of Supvisors in supervisorctl.
 
-Holds: `COMMANDS`, the table of them: name, method of `supvisors.*`, words, text of its result.
 Must not touch: what a command means.
 Tests: tests/cli/test_supervisorctl.py.
 """

@@ -1,6 +1,5 @@
 """Results of `supvisors.*` as lines.
 
-Holds: the form of each result, and `tree` for any other.
 Must not touch: how a result was come by.
 Tests: tests/cli/test_supervisorctl.py.
 """

@@ -1,6 +1,5 @@
 """The public protocol of the event interface: values of the model to frames, and back.
 
-Holds: `dialect1`, the two frames that any ZeroMQ SUB client understands.
 Must not touch: sockets, clocks, threads, loggers; any import of ours but `model` and `utils`.
 Invariants: pure and total. A body gives its frames; frames give a body or `WireError`, never
     anything else.

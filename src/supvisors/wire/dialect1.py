@@ -1,6 +1,5 @@
 """Dialect 1 of the event interface: a header frame and a JSON frame.
 
-Holds: `encode` and `decode`, over the forms of `schema.py`.
 Must not touch: sockets; the keys, which stand in the forms only.
 Invariants: `decode(encode(body)) == body`.
 Tests: tests/wire/.

@@ -1,6 +1,5 @@
 """Frames of dialect 2 to values, for clients.
 
-Holds: `decode`.
 Must not touch: sockets; what a client makes of a message (`synchroniser.py`).
 Invariants: a value or `WireError` for any frames. Unknown keys are ignored outside the bodies of
     dialect 1, so that more can be added.

@@ -1,6 +1,5 @@
 """What can be wrong with a message that arrived.
 
-Holds: the reasons, spelt as the vectors spell them, and the one error of this room.
 Must not touch: anything else.
 Invariants: a reason is never renamed; wire/README.md explains each.
 Tests: tests/wire/test_vectors.py (every reason has a vector), tests/wire/test_readme.py.

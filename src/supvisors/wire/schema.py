@@ -1,8 +1,7 @@
 """The forms of the JSON bodies: which keys each header has, their types and their ranges.
 
-Holds: one form for each header (the keys that the specification of the event interface gives
-    it, in its order) and `TABLE`, which joins header, body and form. A new header is one form
-    and one row.
+Holds: one form for each header, with the keys of the specification in its order; `TABLE`, which
+joins header, body and form. A new header is one form and one row.
 Must not touch: bytes; the keys anywhere but here.
 Invariants: every key is always present, and no other (semantics, section 2).
 Tests: tests/wire/.

@@ -1,6 +1,5 @@
 """`supvisors check`: what is wrong with a supervisord.conf.
 
-Holds: the command; `print_findings`, `as_dicts` and `count`, how findings are told.
 Must not touch: what is right or wrong (`config_checks.py`).
 Tests: tests/cli/test_check.py.
 """

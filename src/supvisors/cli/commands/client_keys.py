@@ -1,6 +1,5 @@
 """`supvisors keys client`: which clients on other hosts may hear the events.
 
-Holds: the commands `make`, `show`, `add`, `remove` and `list`.
 Must not touch: what a key is and where it lies (`supvisors.keys`).
 Invariants: no secret key is printed. Standard output of `make` and `show` is the public key
 and nothing else.

@@ -1,6 +1,5 @@
 """`supvisors conflicts` and `conciliate`: processes that run more often than they should.
 
-Holds: the two commands.
 Must not touch: which copy is kept.
 Tests: tests/cli/test_conflicts.py.
 """

@@ -1,6 +1,5 @@
 """`supvisors start`, `stop` and `restart`.
 
-Holds: the three commands.
 Must not touch: whether something may be started, and where: the agents decide that.
 Invariants: a name with a colon is one of processes, any other one of an application.
 Tests: tests/cli/test_control.py.

@@ -1,6 +1,5 @@
 """`supvisors events`: what the event port publishes, as it is published.
 
-Holds: the command, and a plain subscriber of dialect 1.
 Must not touch: how an event reads (`show.py`).
 Invariants: only the headers asked for are shown, although ZeroMQ filters by prefix. Each line
 is flushed before the next message is received.

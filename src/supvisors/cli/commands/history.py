@@ -1,6 +1,5 @@
 """`supvisors history`: what happened to the system, one line for each entry.
 
-Holds: the command, and how an entry reads.
 Must not touch: the way to the agent (`cli/remote/server.py`); what is told
 (`supvisors.journal.system_history`).
 Tests: tests/cli/test_history.py.

@@ -1,6 +1,5 @@
 """`supvisors drain`, `undrain` and `site`: one host, or all of them.
 
-Holds: the commands `drain` and `undrain`, and `restart` and `shutdown` of `site`.
 Must not touch: what moves where.
 Invariants: nobody ends a whole site by mistake: he is asked, or has said --yes.
 Tests: tests/cli/test_hosts.py.

@@ -1,7 +1,8 @@
 """`supvisors keys export` and `import`: the keys of a site in one file, the same for all hosts.
 
-Holds: both commands, and the form of the file: a line `ADDRESS KEY` for each host, and
-`ADDRESS KEY NEW_KEY` for one that changes its key.
+The file has a line `ADDRESS KEY` for each host, and `ADDRESS KEY NEW_KEY` for one that changes
+its key.
+
 Must not touch: what a key is and where it lies (`supvisors.keys`).
 Invariants: no secret key is printed or read. A file with a mistake changes nothing.
 Tests: tests/cli/test_key_files.py.

@@ -1,6 +1,5 @@
 """`supvisors keys`: who may join the system.
 
-Holds: the commands `init`, `show`, `add`, `remove` and `list`.
 Must not touch: what a key is and where it lies (`supvisors.keys`).
 Invariants: no secret key is printed. Standard output of `show` is the public key and nothing
 else.

@@ -1,6 +1,5 @@
 """`supvisors plans`: what is being started and stopped, and how far it is.
 
-Holds: the command, and how a plan reads.
 Must not touch: the way to the agent (`cli/remote/server.py`).
 Tests: tests/cli/test_plans.py.
 """

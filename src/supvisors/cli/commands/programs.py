@@ -1,6 +1,5 @@
 """`supvisors enable`, `disable` and `tail`: one program, on whichever host.
 
-Holds: the three commands.
 Must not touch: what follows from a wish.
 Tests: tests/cli/test_programs.py.
 """

@@ -1,6 +1,5 @@
 """`supvisors replay`: a recording, published again.
 
-Holds: the command.
 Must not touch: how it is published (`supvisors.recording.player`).
 Invariants: the whole file is read before a port is opened.
 Tests: tests/cli/test_record.py.

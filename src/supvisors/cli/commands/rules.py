@@ -1,6 +1,5 @@
 """`supvisors rules`: the rules in force, and reading them anew.
 
-Holds: the commands `show` and `reload`, and how a rule reads.
 Must not touch: the rules file: agents read it, each its own, and `rules_check.py`.
 Tests: tests/cli/test_rules.py.
 """

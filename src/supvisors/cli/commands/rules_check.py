@@ -1,6 +1,5 @@
 """`supvisors rules check`: what is wrong with a rules file, before any host reads it.
 
-Holds: the command.
 Must not touch: a running system; what is right or wrong (`section.py`).
 Tests: tests/cli/test_rules_check.py.
 """

@@ -1,6 +1,5 @@
 """`supvisors status`: what the agent of this host knows of all hosts, at one instant.
 
-Holds: the command, and how a status reads.
 Must not touch: the way to the agent (`cli/remote/server.py`); which part is shown (`selection.py`).
 Invariants: warnings come last, where they are seen; nothing is cut when the output is no
 terminal.

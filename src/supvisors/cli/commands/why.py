@@ -1,6 +1,5 @@
 """`supvisors why` and `supvisors facts`: why a process is as it is, and what is known of it.
 
-Holds: the two commands, and how their answers read.
 Must not touch: how a reason is found.
 Tests: tests/cli/test_why.py.
 """

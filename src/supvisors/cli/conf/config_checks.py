@@ -1,7 +1,5 @@
 """Everything there is to say about a configuration.
 
-Holds: `examine`, which gives the findings in order of weight, and our own rules about what
-`[rpcinterface:supvisors]` and the names of sections should be.
 Must not touch: how a finding is printed.
 Tests: tests/cli/test_check.py.
 """

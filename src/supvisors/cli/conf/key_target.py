@@ -1,6 +1,5 @@
 """Which store of keys a command of `supvisors keys` means.
 
-Holds: `site_of`, from a configuration to its store; how what is wrong is told.
 Must not touch: what is in the store.
 Tests: tests/cli/test_keys.py.
 """

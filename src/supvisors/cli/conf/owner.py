@@ -1,6 +1,5 @@
 """Working as the user to whom `state_dir` belongs, when root runs a command.
 
-Holds: `Owner`, that user; `owner_of`; `acting_as`; `make_for`, which makes the directory for him.
 Must not touch: what is done meanwhile.
 Invariants: he may put anything in the place of what is his, between any two calls. So root makes
 names where only root may, and all else is done with his rights.

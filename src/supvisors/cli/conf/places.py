@@ -1,6 +1,5 @@
 """Where a finding about a configuration is written.
 
-Holds: `mistake_at`, `value_of`.
 Must not touch: what is right or wrong.
 Tests: tests/cli/test_check.py.
 """

@@ -1,6 +1,5 @@
 """Whether the ports and sockets of a configuration can be opened.
 
-Holds: `examine_ports`.
 Must not touch: whoever listens on a port.
 Invariants: each port is tried as its server would open it, and let go at once. What this very
 supervisord and its agent hold is as it should be.

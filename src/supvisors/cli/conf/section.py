@@ -1,6 +1,5 @@
 """What is wrong in `[supvisors]`, and in the files that it names.
 
-Holds: `examine_section`; `examine_rules`, the same of a rules file; `settings_of`.
 Must not touch: how a finding is printed.
 Invariants: a mistake in one option hides none in another one, nor in the rules file.
 Tests: tests/cli/test_check.py.

@@ -1,7 +1,5 @@
 """Find a supervisord.conf and read it as supervisord would, without starting anything.
 
-Holds: `find`, which looks where supervisorctl looks; `read`, which gives what was read and
-every complaint that Supervisor has about it.
 Must not touch: what a complaint means to the user (`supervisor_errors.py`).
 Invariants: reading goes on behind a fault as far as that can be done, so that one `check`
 shows them all. It starts no program and opens no port; it imports what `[rpcinterface:…]`

@@ -1,7 +1,5 @@
 """What Supervisor says of a configuration, in the words of a mistake with its cure.
 
-Holds: `as_mistakes`, which finds file, line, option and value behind Supervisor's words, and
-`CURES`, the table of what to do about them.
 Must not touch: rules of our own (`config_checks.py`).
 Tests: tests/cli/test_supervisor_errors.py.
 

@@ -1,6 +1,5 @@
 """`supvisors demo`: real hosts on one machine.
 
-Holds: the command, its script, its hosts, and what removes them.
 Must not touch: anything outside the demo's directory.
 Tests: tests/live/test_demo.py, tests/cli/test_script.py.
 """

@@ -1,6 +1,5 @@
 """`supvisors demo`: real hosts with sample programs, what is done to them, and the events.
 
-Holds: the command and the show on the terminal.
 Must not touch: how hosts are made and ended (`hosts.py`); what is done to them
 (`script.py`).
 Invariants: a signal or the end of its time ends it at once, whatever is under way.

@@ -1,7 +1,5 @@
 """The hosts of the demo: each a real supervisord with its agent and sample programs.
 
-Holds: `SupervisordHost`, with what is done to one; `hosts`, which makes them and removes them
-again; their configurations.
 Must not touch: anything outside the temporary directory; the agent's insides.
 Invariants: however it ends, nothing is left: no process, no directory, no port.
 Tests: tests/live/test_demo.py.

@@ -1,7 +1,5 @@
 """What the demo does to its hosts, one thing after the other.
 
-Holds: `DemoStep`, `steps_for`, and `DemoScript`, which goes on when the events tell what was
-awaited.
 Must not touch: sockets, the terminal, the clock.
 Invariants: nothing is slept for: each step waits for what the agents publish, and has a limit.
 Tests: tests/cli/test_script.py, tests/live/test_demo.py.

@@ -1,6 +1,5 @@
 """Ordering something, and what is said of its outcome.
 
-Holds: `order`, for what may take its time; `confirm`, what is printed when it is done.
 Must not touch: what is ordered.
 Invariants: a command that did what it was asked for prints one line, or one JSON object; one
 that did not ends by `CommandError`.

@@ -1,6 +1,5 @@
 """Whether the agents of other hosts let a key in.
 
-Holds: `ask`, which calls them with it and says nothing.
 Must not touch: files.
 Invariants: it ends after `LOOK_S`, whoever is silent.
 Tests: tests/cli/test_keys_rotate.py.

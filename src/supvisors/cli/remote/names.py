@@ -1,7 +1,5 @@
 """Names on the command line: of processes, applications and addresses.
 
-Holds: `is_process`, what is meant by a name; arguments and options that several commands take;
-completion of names by asking the agent.
 Must not touch: what is done with a name.
 Invariants: completion is quick or silent: whatever goes wrong, there is just nothing to choose.
 Tests: tests/cli/test_names.py.

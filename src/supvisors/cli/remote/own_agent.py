@@ -1,6 +1,5 @@
 """Starting and stopping the agent itself, which is a program of its supervisord like any other.
 
-Holds: `is_own_agent`, `carry_out`.
 Must not touch: the agents of other hosts.
 Invariants: supervisord is asked, since an agent that ends cannot say what became of it, and one
 that is down cannot be asked to start. Nobody stops the agents of all hosts with one word.

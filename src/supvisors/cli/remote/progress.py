@@ -1,6 +1,5 @@
 """Waiting for a command that takes its time, and showing how far it is.
 
-Holds: `carry_out`.
 Must not touch: what is waited for.
 Invariants: the answer is what counts; progress that cannot be had is left out. On a terminal it
 is one line that goes away; elsewhere, a line for each change. Ctrl-C ends the wait, not the

@@ -1,7 +1,5 @@
 """Why nobody is heard at an event port.
 
-Holds: `why_unheard`, which goes there and looks; `EventPortProbe`, which says it to the user of a
-command that listens, and knows how that command ends.
 Must not touch: the socket that listens.
 Invariants: the words name the one thing that is wrong, and what to do; no command waits longer
 for them than `LOOK_S`.

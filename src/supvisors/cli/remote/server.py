@@ -1,7 +1,5 @@
 """Asking the agent of one host, through its supervisord.
 
-Holds: `call`, one XML-RPC call of the namespace `supvisors`; `find_server`, where supervisord is
-reached.
 Must not touch: what a method means; the words of a fault, which are the agent's.
 Invariants: supervisord is found as supervisorctl finds it, and where `[supervisorctl]` is
 missing, by its own HTTP servers; whatever goes wrong is a `CommandError` with the cure, also

@@ -1,6 +1,5 @@
 """Commands that take several names.
 
-Holds: `several`, which makes one of a command that takes a single name.
 Must not touch: what a command does.
 Invariants: one name after the other; one that fails is told, and the others are done all the same;
 the exit status tells whether all of it was done.

@@ -1,6 +1,5 @@
 """`supvisors events --since`: what happened, and with `--follow` what happens.
 
-Holds: `show_past`.
 Must not touch: how an event reads.
 Invariants: oldest first; what is lost is said.
 Tests: tests/cli/test_event_history.py.

@@ -1,6 +1,5 @@
 """Ctrl-C, and whatever else asks a command to end.
 
-Holds: `interruptible`, which makes signals a descriptor to wait for.
 Must not touch: what a command does when it ends.
 Invariants: such a signal raises nothing, so nothing is left half done, and it is never lost:
 not one that comes just before a wait begins, and not while nobody takes the output.

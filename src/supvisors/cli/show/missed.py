@@ -1,6 +1,5 @@
 """Process events that nobody will tell any more, in the words of `supvisors events`.
 
-Holds: `tell_missed`; `MissedEvents`, which notices them beside a plain subscription.
 Must not touch: what is shown of an event.
 Invariants: a plain message says nothing of what came before it. So the same events are heard a
 second time, as dialect 2 numbers them: these are not shown.

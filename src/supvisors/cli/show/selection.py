@@ -1,6 +1,5 @@
 """A part of a status: of some names, on some addresses, or what is not as it should be.
 
-Holds: `select`.
 Must not touch: how a status reads (`status.py`), or comes here (`cli/remote/server.py`).
 Invariants: the part has the same keys as the whole; a warning that names nobody is everybody's.
 Tests: tests/cli/test_selection.py.

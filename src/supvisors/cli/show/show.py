@@ -1,6 +1,5 @@
 """How an event reads on a terminal.
 
-Holds: a line for each body, and the colours.
 Must not touch: sockets.
 Tests: tests/cli/test_show.py.
 """

@@ -1,6 +1,5 @@
 """How tables read on a terminal and in a file.
 
-Holds: the console, tables, states, dates.
 Must not touch: what a table is about.
 Invariants: nothing is cut, and nothing is folded when the output is no terminal; a name does not
 steer the terminal, since every cell that is a text goes through `printable`.

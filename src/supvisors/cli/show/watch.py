@@ -1,6 +1,5 @@
 """A terminal that shows something, and shows it anew.
 
-Holds: `watch`.
 Must not touch: what is shown.
 Invariants: Ctrl-C and SIGTERM are good ends; the terminal is afterwards as it was before.
 Tests: tests/cli/test_watch.py.

@@ -1,6 +1,5 @@
 """What a client knows of the cluster: the last status of everything.
 
-Holds: `Cluster`, a mirror of what the publisher knows.
 Must not touch: where statuses come from (`synchroniser.py`).
 Invariants: one status for each name; nothing that was removed.
 Tests: tests/wire/test_synchroniser.py.

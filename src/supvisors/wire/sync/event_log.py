@@ -1,6 +1,5 @@
 """The process events of a client: live ones, joined to those of the journal.
 
-Holds: `EventLog`: numbers, what waits for a replay, the cursor.
 Must not touch: subscriptions, but through its `RetryingRequest`; statuses.
 Invariants: an event is told once, by its source. Live events wait while a replay goes on, so
     that all are told in the order of their publication. The numbers of a life of a supervisord

@@ -1,6 +1,5 @@
 """What the synchroniser asks for and tells.
 
-Holds: one frozen value for each output.
 Must not touch: behaviour.
 Tests: tests/wire/test_synchroniser.py.
 """

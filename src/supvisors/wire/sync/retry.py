@@ -1,6 +1,5 @@
 """Requests that are answered, or asked again.
 
-Holds: `Slots`, the eight of a client; `RetryingRequest`, one kind of request with its back-off.
 Must not touch: what is asked for.
 Invariants: at most one topic of a question is subscribed at any time; two first tries of one
     question are at least `RETRY_FIRST_S` apart.

@@ -1,7 +1,5 @@
 """The synchroniser: what a client makes of the messages of dialect 2, in any language.
 
-Holds: `Synchroniser`, messages in, outputs out; the outputs. It owns the streams and the
-    requests; statuses are put together in `_Statuses` here, events in `event_log.py`.
 Must not touch: sockets, clocks, threads: `now` is given, and subscriptions are outputs.
 Invariants: first `Joined`, then every change in order, each once; the mirror is what the
     outputs add up to; what was published and did not come is told as a `Gap`.
