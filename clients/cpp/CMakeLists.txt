@@ -25,7 +25,7 @@ target_include_directories(
                             $<INSTALL_INTERFACE:include>)
 target_link_libraries(supvisors_event INTERFACE cppzmq nlohmann_json::nlohmann_json)
 
-# What is ours is compiled under all warnings; who uses the client compiles as he likes. No new
+# What is ours is compiled under all warnings; users of the client compile as they like. No new
 # compiler may end the build of a user by a new warning.
 add_library(supvisors_strict INTERFACE)
 target_compile_options(supvisors_strict INTERFACE -Wall -Wextra -Wpedantic -Wshadow -Wconversion)

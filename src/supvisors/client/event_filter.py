@@ -29,8 +29,8 @@ class _About:
 class EventFilter:
     """What is wanted; None stands for everything.
 
-    What is about no application does not pass where applications are chosen, and likewise for
-    the others. A process is about the addresses where it is; its events are about theirs.
+    A notification about no application does not pass where applications are chosen, and likewise
+    for the others. A process is about the addresses where it is; its events are about theirs.
 
     Attributes:
         headers: some of the five headers. A removal passes with the header of what is removed.

@@ -150,7 +150,7 @@ def set_topic(socket: zmq.Socket[bytes], option: int, topic: bytes) -> None:
     """Subscribe or unsubscribe, on a SUB or an XSUB socket.
 
     The topics of dialect 2 need an XSUB socket. They begin with 0x01, and a SUB socket of ZeroMQ
-    4.3 never forgets such a topic: at each connection it would ask again whatever it ever asked.
+    4.3 never forgets such a topic. At each connection it would ask again whatever it ever asked.
     """
     if socket.type == zmq.XSUB:
         socket.send((b"\x01" if option == zmq.SUBSCRIBE else b"\x00") + topic)
@@ -161,10 +161,10 @@ def set_topic(socket: zmq.Socket[bytes], option: int, topic: bytes) -> None:
 class Subscriptions:
     """Which messages are wanted. Callable from any thread, at any time.
 
-    ZeroMQ counts: what was subscribed twice is heard until it is unsubscribed twice. Likewise
-    `unsubscribe_all` takes back one `subscribe_all` and no other subscription, and
-    `unsubscribe_process_event` changes nothing while `subscribe_all` holds. Taking back what
-    was not subscribed is no error.
+    ZeroMQ counts: a header that was subscribed twice is heard until it is unsubscribed twice.
+    Likewise `unsubscribe_all` takes back one `subscribe_all` and no other subscription, and
+    `unsubscribe_process_event` changes nothing while `subscribe_all` holds. Taking back what was
+    not subscribed is no error.
     """
 
     def subscribe(self, prefix: str) -> None:

@@ -2,8 +2,8 @@
 
 Must not touch: how holes are mended (`sync_session.py`).
 Invariants: one XSUB socket, read when the loop finds its descriptor readable and then until
-    it is empty, since that descriptor tells of a change only. Who does not iterate stops the
-    reading once `WAITING_MAX` notifications wait.
+    it is empty, since that descriptor tells of a change only. Reading pauses once `WAITING_MAX`
+    notifications wait for the caller.
 Tests: tests/client/test_stream.py.
 """
 

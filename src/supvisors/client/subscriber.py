@@ -94,7 +94,7 @@ class SupvisorsEventInterface(Subscriptions, threading.Thread):
 
     With `synchronised` nothing is missed, and `cluster` is always the present state:
     `on_snapshot` is called first and once, then every change in order; after a restart or a
-    loss of messages the state repairs itself, by more calls of the same methods, and `on_gap` tells
+    loss of messages the state repairs itself, by more calls of the same methods. `on_gap` tells
     what was published and cannot be had again, and `on_missed` which process events are lost for
     ever. The `subscribe_…` methods choose what is called; without any call of them, all is.
 

@@ -119,7 +119,7 @@ class SyncSession:
                 self._delivered.take(source, record)
             case Missed(address, boot, last=last):
                 self._delivered.take((address, boot, last), None)
-        # A cursor saved behind the last of many is behind all of them: who saves it as soon as he
+        # A cursor saved after the last of many covers them all: a client that saves it once it
         # has joined, or with a gap, neither misses what follows nor hears the gap again.
         self._settle()
         return item

@@ -1,6 +1,6 @@
 """The options of `[supvisors]`: text in, frozen settings or all mistakes at once out.
 
-Holds: `table.py`, the one table of options; `addresslist.py`, the grammar of `address_list`;
+Holds: `table.py`, the one table of options; `addresslist.py`, the grammar of the address list;
 `settings.py`, what they give together; `digests.py`, what hosts compare of that; `mistake.py`,
 what is told to the operator; `locate.py`, where in a file an option is written.
 Must not touch: globals, argv, the running system. Only `locate_in_files` reads a file.

@@ -31,7 +31,7 @@ SHARED: Final = (
 def digests(settings: Settings) -> tuple[str, str]:
     """Return hashes of the addresses and of the settings that all agents must share.
 
-    The first is two hashes with a dot between them: who the addresses are, with host and
+    The first is two hashes with a dot between them: of the addresses, with host and
     port, whatever their order; then their order. So a look tells which of the two differs.
     """
     entries = [f"{entry.name} {entry.host} {entry.port}" for entry in settings.addresses]

@@ -1,4 +1,4 @@
-"""What an operator is told about his configuration.
+"""What an operator is told about their configuration.
 
 Must not touch: what is right or wrong.
 Tests: tests/config/test_mistake.py.
@@ -43,7 +43,7 @@ class Mistake:
 
 
 class ConfigError(Exception):
-    """The operator's mistakes, all of them, and what he was to be warned of besides."""
+    """The operator's mistakes, all of them, and the warnings beside them."""
 
     def __init__(self, mistakes: tuple[Mistake, ...], warnings: tuple[Mistake, ...] = ()) -> None:
         super().__init__("; ".join(map(str, mistakes)))

@@ -1,6 +1,6 @@
 """From the words of `[supvisors]` to settings.
 
-Must not touch: the running system; what is known of the host comes in as `HostFacts`.
+Must not touch: the running system; facts about the host come in as `HostFacts`.
 Invariants: any mapping of texts gives settings or `ConfigError`, nothing else.
 Tests: tests/config/test_settings.py.
 """
@@ -80,7 +80,7 @@ class Settings:
 
     @property
     def extra_args(self) -> ExtraArgs:
-        """Who may add arguments to programs whose rules do not say that."""
+        """Which callers may add arguments to programs whose rules do not say that."""
         return ExtraArgs.LOCAL if self.is_open else ExtraArgs.ALL
 
 

@@ -99,8 +99,8 @@ class SiteRules:
     def digest(self) -> str:
         """Hash of what the rules mean, '' without a file.
 
-        It does not depend on comments, on the order of elements, or on whether something is
-        written or follows from a default, a model or an alias.
+        It does not depend on comments or on the order of elements. Nor does it depend on whether
+        something is written or follows from a default, a model or an alias.
         """
         if not self.file:
             return ""

@@ -25,7 +25,7 @@ class Command:
         done: what is said when the method has only said yes.
         lines: what is printed of a result.
         one: method for each word, where there may be any number of words.
-        asks: what has to be confirmed by who works interactively.
+        asks: what an interactive user has to confirm.
     """
 
     method: str

@@ -57,7 +57,7 @@ class Facts(msgspec.Struct, frozen=True):
 
 
 class Meta(msgspec.Struct, frozen=True, omit_defaults=True):
-    """Second frame of a live message. What is None is not written.
+    """Second frame of a live message. A field that is None is not written.
 
     Attributes:
         stream: identity of the publisher, another one at each start of the agent.

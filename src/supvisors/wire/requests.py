@@ -65,7 +65,7 @@ class SnapshotRequest:
     """All statuses now, and in the same step the live topics of these headers and `removed`.
 
     Attributes:
-        client: who asks, in [A-Za-z0-9_-], 32 characters at most.
+        client: the name of the client, in [A-Za-z0-9_-], 32 characters at most.
         slot: in [0;7]; a client answers to itself which one is in use.
         headers: which statuses; in the order of the table of headers, each once, `event` only
             to have its live topic registered.

@@ -39,8 +39,8 @@ def check(
     """Find what is wrong with a supervisord.conf.
 
     It starts nothing. It reads CONF and the files that it includes as supervisord would, and
-    prints one line for each fault, warning or remark: file and line, section, option, value,
-    what is wrong, and what to do. Without CONF it looks where supervisorctl looks.
+    prints one line for each fault, warning or remark. Each has file and line, section, option,
+    value, what is wrong, and what to do. Without CONF it looks where supervisorctl looks.
 
     It ends with 0 when there is no fault, else with 1. A running system is not touched.
     """

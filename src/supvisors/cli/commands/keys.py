@@ -1,4 +1,4 @@
-"""`supvisors keys`: who may join the system.
+"""`supvisors keys`: which hosts may join the system.
 
 Must not touch: what a key is and where it lies (`supvisors.keys`).
 Invariants: no secret key is printed. Standard output of `show` is the public key and nothing

@@ -1,6 +1,6 @@
 """`supvisors enable`, `disable` and `tail`: one program, on whichever host.
 
-Must not touch: what follows from a wish.
+Must not touch: what follows from an intent.
 Tests: tests/cli/test_programs.py.
 """
 

@@ -49,8 +49,8 @@ def rotate(
       supvisors keys import FILE     on each other host: take both
       supvisors keys rotate          here: use the new one
 
-    The old key is in force until all others know the new one; who does not is told. It may be
-    interrupted at any time, and done on many hosts at once.
+    The old key is in force until all others know the new one; hosts that do not are named. It may
+    be interrupted at any time, and done on many hosts at once.
 
     It ends with 0 when the new key is in force, or made with --make, else with 1.
     """

@@ -73,8 +73,8 @@ def status(
 ) -> int:
     """Show what all hosts and their programs do, and what is wrong.
 
-    The agent of one host is asked, through its supervisord, what it knows of all: the state
-    of Supvisors and its master, addresses, applications and processes, and the plans under
+    The agent of one host is asked, through its supervisord, what it knows of all. It tells the
+    state of Supvisors and its master, addresses, applications and processes, and the plans under
     way. What an operator should look at, and why, stands last, as warnings.
 
     It ends with 0, also when there are warnings, and with 1 when the status cannot be had. With

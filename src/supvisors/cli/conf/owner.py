@@ -1,8 +1,8 @@
 """Working as the user to whom `state_dir` belongs, when root runs a command.
 
 Must not touch: what is done meanwhile.
-Invariants: he may put anything in the place of what is his, between any two calls. So root makes
-names where only root may, and all else is done with his rights.
+Invariants: that user may replace any of their files, between any two calls. So root makes
+names where only root may, and all else is done with that user's rights.
 Tests: tests/cli/test_owner.py, tests/cli/test_keys.py.
 """
 
@@ -23,7 +23,7 @@ _DIRECTORY: Final = os.O_RDONLY | os.O_DIRECTORY | os.O_NOFOLLOW | os.O_CLOEXEC
 
 @dataclass(frozen=True)
 class Owner:
-    """A user with his groups, as numbers."""
+    """A user with their groups, as numbers."""
 
     uid: int
     gid: int
@@ -31,7 +31,7 @@ class Owner:
 
 
 def owner_of(settings: Settings) -> Owner | None:
-    """Return the agent's user, None when it is ourselves or only he can be it."""
+    """Return the agent's user, None when it is ourselves or we are not root."""
     if os.geteuid() != 0:
         return None
     if settings.user is not None:
@@ -66,9 +66,9 @@ def acting_as(owner: Owner | None) -> Iterator[None]:
 
 
 def make_for(owner: Owner, directory: str) -> None:
-    """Make a directory of his where only root may; those above it stay root's.
+    """Make a directory for the user where only root may; those above it stay root's.
 
-    Nothing is done when it is there, nor where he can make it himself.
+    Nothing is done when it is there, nor where the user can make it alone.
 
     Raises:
         OSError: it cannot be made.
@@ -88,7 +88,7 @@ def make_for(owner: Owner, directory: str) -> None:
             os.close(place)
             place = inner
             if missing:
-                os.fchmod(place, 0o755)  # he has to come through
+                os.fchmod(place, 0o755)  # the user has to come through
         os.fchown(place, owner.uid, owner.gid)
     finally:
         os.close(place)

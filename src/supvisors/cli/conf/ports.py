@@ -1,8 +1,8 @@
 """Whether the ports and sockets of a configuration can be opened.
 
-Must not touch: whoever listens on a port.
-Invariants: each port is tried as its server would open it, and let go at once. What this very
-supervisord and its agent hold is as it should be.
+Must not touch: the process that listens on a port.
+Invariants: each port is tried as its server would open it, and let go at once. This very
+supervisord and its agent may hold their own ports and sockets.
 Tests: tests/cli/test_ports.py, tests/live/test_check.py.
 """
 

@@ -145,7 +145,7 @@ def _parse(reading: ConfReading, left_out: Set[str]) -> tuple[Settings, tuple[Mi
 def _sound_part(reading: ConfReading, error: ConfigError) -> tuple[Settings | None, set[str]]:
     """Return the settings without their mistakes, and the options that have some.
 
-    What else there is to say is then said in the same round.
+    The other findings are then reported in the same round.
     """
     wrong: set[str] = set()
     while new := {mistake.option for mistake in error.mistakes} - wrong:

@@ -106,7 +106,7 @@ def find(conf: str | None, places: Sequence[str] | None = None) -> str:
     """Return the configuration file that the user means.
 
     Args:
-        conf: what he named, if he did.
+        conf: the file that the operator named, if any.
         places: where to look otherwise; those of supervisorctl by default.
 
     Raises:

@@ -250,8 +250,8 @@ def _programs_of(index: int, count: int) -> set[str]:
 def _free_ports(count: int) -> list[int]:
     """Return the first of `PORTS_PER_HOST` ports in a row that are free, for each host.
 
-    They are not bound yet, and another demo may begin now: it leaves them alone as long as the name
-    of a socket says so, which the system forgets with this process.
+    They are not bound yet, and another demo may begin now. It leaves them alone as long as the name
+    of a socket says so. The system forgets that name with this process.
     """
     firsts: list[int] = []
     while len(firsts) < count:

@@ -1,4 +1,4 @@
-"""What is left of a demo is ended and removed, also when the demo itself was killed.
+"""Ends and removes the remains of a demo, also when the demo itself was killed.
 
 Holds: `end`; `marked`, which finds the processes of a demo or of one of its hosts; `main`, a
 process that waits for the end of the demo.

@@ -46,9 +46,9 @@ class DemoStep:
 
     Attributes:
         says: what is done, for the one who watches.
-        address: whose state is awaited.
+        address: the address whose state is awaited.
         needs_all: it begins only when all addresses run, Supvisors is in OPERATION, and all
-            programs were started, so that all is seen before something is taken away.
+            programs were started. So all is seen before something is taken away.
     """
 
     says: str

@@ -1,7 +1,7 @@
 """Whether the agents of other hosts let a key in.
 
 Must not touch: files.
-Invariants: it ends after `LOOK_S`, whoever is silent.
+Invariants: it ends after `LOOK_S`, even if agents are silent.
 Tests: tests/cli/test_keys_rotate.py.
 """
 
@@ -80,7 +80,7 @@ class _Call:
         self._socket.close()
 
     def answer(self) -> KeyProbeResult | None:
-        """Return what was answered since, None for nothing; who refuses is called again."""
+        """Return what was answered since, None for nothing; after a refusal, call again."""
         if self.again_s and time.monotonic() > self.again_s:
             self.again_s = 0.0
             self.close()
@@ -95,7 +95,7 @@ class _Call:
 
 
 def ask(peers: Sequence[KeyProbeTarget], pair: tuple[str, str]) -> dict[str, KeyProbeResult]:
-    """Return name -> what an agent answers to who has these keys, a public and a secret one."""
+    """Return name -> the answer of that agent to a caller with this public and secret key."""
     answers = {
         peer.name: KeyProbeResult.SILENT if peer.keys else KeyProbeResult.STRANGER for peer in peers
     }

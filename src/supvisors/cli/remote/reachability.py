@@ -67,7 +67,7 @@ class EventPortProbe:
 
     def look(self) -> None:
         """Find out why nobody is heard, and tell it as soon as that is known."""
-        # a daemon, so that nobody waits for a name server longer than he wants
+        # a daemon, so that nobody waits for a name server longer than they want
         self._looking = threading.Thread(target=self._look, name="look", daemon=True)
         self._looking.start()
 
@@ -168,7 +168,7 @@ def _cure_of_silence(host: str) -> str:
 def _overhear(there: socket.socket, curve: Curve | None) -> bytes:
     """Return what a publisher says to a client of ZeroMQ whose connection leads through here.
 
-    The client alone could not tell a wrong key of the host from a wrong one of its own: all it
+    The client alone could not tell a wrong key of the host from a wrong one of its own. All it
     sees is that the connection ends. What comes before that end is different.
     """
     heard = b""

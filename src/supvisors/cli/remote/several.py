@@ -24,7 +24,7 @@ def several(command: Callable[..., None], *, is_headed: bool = False) -> Callabl
 
     Args:
         command: its first parameter is the name, an argument on the command line.
-        is_headed: what it prints does not say of whom it is, so that a line before it does.
+        is_headed: its output does not show the name, so a line before it does.
     """
     hints = typing.get_type_hints(command, include_extras=True)
     first, *others = (

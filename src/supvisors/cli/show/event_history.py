@@ -1,7 +1,7 @@
 """`supvisors events --since`: what happened, and with `--follow` what happens.
 
 Must not touch: how an event reads.
-Invariants: oldest first; what is lost is said.
+Invariants: oldest first; every loss is reported.
 Tests: tests/cli/test_event_history.py.
 """
 

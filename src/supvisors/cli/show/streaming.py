@@ -75,7 +75,7 @@ def streaming(
 
     Args:
         seconds: for how long at the most, None for ever.
-        hearing: whom it hears, if it listens.
+        hearing: the probe of the event port, if the command listens to one.
     """
     was_asked = True  # as by a reader that leaves
     with interruptible(signal.SIGINT, signal.SIGTERM) as interrupt, until_reader_leaves():

@@ -29,7 +29,7 @@ def watch(draw: Callable[[Console], None]) -> None:
     """Draw again and again, on a screen of its own, until the user has seen enough.
 
     Args:
-        draw: prints all of it. What goes wrong later than at first is shown in its place.
+        draw: prints all of it. An error after the first round is shown in its place.
 
     Raises:
         CommandError: it goes wrong at first.

@@ -186,7 +186,7 @@ class EventLog:
         return outputs + self._tell(event)
 
     def _lose(self, now: float, meta: PageMeta, first_held: int) -> list[Output]:
-        """What was asked for is gone: say so, go on with what is left."""
+        """The requested records are gone: say so, go on with what is left."""
         if meta.journal is None:
             return [*self._give_up(), *self._end_replay(now)]
         outputs: list[Output] = []

@@ -2,7 +2,7 @@
 
 Must not touch: sockets, clocks, threads: `now` is given, and subscriptions are outputs.
 Invariants: first `Joined`, then every change in order, each once; the mirror is what the
-    outputs add up to; what was published and did not come is told as a `Gap`.
+    outputs add up to; a message that was published and did not come is told as a `Gap`.
 Tests: tests/wire/test_synchroniser.py, tests/wire/test_sync_properties.py. The same machine for
     every language: wire/README.md, section "The synchroniser".
 """
@@ -127,7 +127,7 @@ class Synchroniser:
     def take_noted(self) -> list[tuple[str, str, int]]:
         """Return the sources that are known since the last call, though no event of them was told.
 
-        The cursor of who hands out the outputs one by one is to have them, too.
+        A client that hands out the outputs one by one needs them in its cursor, too.
         """
         return self._events.take_noted()
 

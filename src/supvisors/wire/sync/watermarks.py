@@ -30,7 +30,7 @@ Lives = Mapping[str, Iterable[tuple[str, int]]]
 class HighWatermarks:
     """The highest number taken of each address.
 
-    Identities of boots have no order, so several are kept for each address: the event that a
+    Identities of boots have no order, so several are kept for each address. The event that a
     restarted agent tells again may be of the life before this one.
     """
 
@@ -40,8 +40,8 @@ class HighWatermarks:
     def missing(self, source: tuple[str, str, int]) -> tuple[int, int] | None:
         """Return the first and the last number that lack before an event of its life.
 
-        Numbers of a life begin with 1 and have no holes. Of an address of which nothing is known
-        nothing lacks: whoever hears of it for the first time came when it was there already.
+        Numbers of a life begin with 1 and have no holes. Nothing is missing of an unknown address:
+        it was there before the client came.
         """
         address, boot, seq = source
         first = self._lives.get(address, {boot: seq}).get(boot, 0) + 1
@@ -71,13 +71,13 @@ class HighWatermarks:
 
 
 class Cursor(msgspec.Struct, frozen=True, omit_defaults=True):
-    """Which process events a client has. What is in it is its own business and ours.
+    """Which process events a client has. Its content is opaque to users.
 
     Attributes:
         journal: identity of the journal that `seq` belongs to.
         seq: the client has all records of the journal up to this one.
         high: which it has, by their source (`HighWatermarks.lives`).
-        told: the client has all records up to this one too, but where to go on is `seq`, since
+        told: the client has all records up to this one too. But it goes on from `seq`, since
             these may not be safe on disk yet; None where there are none.
     """
 
@@ -104,14 +104,14 @@ class Cursor(msgspec.Struct, frozen=True, omit_defaults=True):
 
 
 class JournalPosition:
-    """How far somebody is in a journal, if he is in one.
+    """How far a client is in a journal, if it is in one.
 
     Args:
-        cursor: where he begins, None for nowhere.
+        cursor: where the client begins, None for nowhere.
 
     Attributes:
         position: identity of the journal, and number of the record after which to go on.
-        told: number up to which he has everything, what is not safe on disk yet included.
+        told: number up to which the client has everything, what is not safe on disk yet included.
     """
 
     def __init__(self, cursor: Cursor | None) -> None:
@@ -126,12 +126,12 @@ class JournalPosition:
         self.told = max(self.told, reached) if is_on else reached
 
     def tell(self, record: int | None) -> None:
-        """Take note that he has a record, and all before it."""
+        """Take note that the client has a record, and all before it."""
         if self.position is not None and record is not None:
             self.told = max(self.told, record)
 
     def cursor(self, high: HighWatermarks) -> Cursor | None:
-        """Return the cursor of who has come so far; None outside of any journal."""
+        """Return the cursor of a client that has come so far; None outside of any journal."""
         if self.position is None:
             return None
         told = self.told if self.told > self.position[1] else None
@@ -141,7 +141,7 @@ class JournalPosition:
 class DeliveredCursor:
     """The cursor of a client that is handed the events of one message one after the other.
 
-    The synchroniser's own cursor is ahead of it, as it is behind all of them already: a client
+    The synchroniser's own cursor is ahead of it, since it covers all of them already. A client
     that saved that one and was killed would miss the rest.
 
     Args:

@@ -60,7 +60,7 @@ struct Curve {
 
     [[nodiscard]] static bool others_may_read(const std::string& path) noexcept {
         struct stat info {};
-        // the group of a file that somebody gave us is his choice
+        // the group of a file that somebody gave us is their choice
         return ::stat(path.c_str(), &info) != 0 ||
                (info.st_mode & (info.st_uid == ::geteuid() ? 077U : 007U)) != 0;
     }

@@ -144,7 +144,7 @@ private:
     Lives lives_;
 };
 
-// How far somebody is in a journal, if he is in one.
+// How far a client is in a journal, if it is in one.
 class JournalPosition {
 public:
     // Where the cursor is; without one, nowhere.
@@ -158,7 +158,7 @@ public:
     // Journal, and number of the record after which to go on.
     [[nodiscard]] const std::optional<Position>& position() const noexcept { return position_; }
 
-    // Up to where he has everything, what is not safe on disk yet included; 0 in no journal.
+    // Up to where it has everything, what is not safe on disk yet included; 0 in no journal.
     [[nodiscard]] std::int64_t told() const noexcept { return told_; }
 
     // Moves the position. What was told stays ahead of it only if that is on in one journal: the
@@ -171,7 +171,7 @@ public:
         position_ = std::move(position);
     }
 
-    // He has this record, and all before it.
+    // The client has this record, and all before it.
     void tell(std::optional<std::int64_t> record) {
         if (position_ && record) {
             told_ = std::max(told_, *record);
