@@ -92,7 +92,7 @@ def test_no_section_is_no_option_and_no_problem() -> None:
     [
         ("plain", "plain"),
         ("  blanks around  ", "blanks around"),
-        ("%(here)s/supvisors.system.log", "/etc/supvisors.system.log"),
+        ("%(here)s/supvisors.log", "/etc/supvisors.log"),
         ("%(ENV_SITE)s-1", "north-1"),
         ("%(host_node_name)s", platform.node()),
         ("100%%", "100%"),

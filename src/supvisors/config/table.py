@@ -239,7 +239,7 @@ OPTIONS: Final = (
     Option("journal_max_days", _integer(1, 3650, 7), 7, "Age of the oldest event in the journal."),
     Option(
         "logfile",
-        _path("supvisors.system.log"),
+        _path("supvisors.log"),
         None,
         "The agent's log, beside what supervisord keeps.",
     ),
