@@ -222,7 +222,7 @@ class Managed(Stage):
 
     # --- operators -------------------------------------------------------------------------
 
-    def plead(
+    def ask_master(
         self,
         verb: RequestVerb,
         *names: str,

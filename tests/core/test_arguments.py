@@ -28,9 +28,9 @@ def it() -> Managed:
     }
     made = Managed(rules, plain=[TOOL])
     made.obey()
-    made.plead("stop_application", "shop")
+    made.ask_master("stop_application", "shop")
     made.obey()
-    made.plead("start_process", WEB, argument=GIVEN)
+    made.ask_master("start_process", WEB, argument=GIVEN)
     made.obey()
     assert starts(made) == ["", GIVEN]
     return made
@@ -59,13 +59,13 @@ def test_a_repair_after_a_crash_starts_it_with_them(it: Managed) -> None:
 def test_who_restarts_or_moves_it_starts_it_with_them(
     it: Managed, verb: RequestVerb, name: str
 ) -> None:
-    it.plead(verb, name)
+    it.ask_master(verb, name)
     it.obey()
     assert starts(it)[2:] == [GIVEN]
 
 
 def test_its_host_is_lost(it: Managed) -> None:
-    it.plead("drain", LOCAL)
+    it.ask_master("drain", LOCAL)
     it.obey()
     assert it.where(WEB) == ("beta",)
     it.lose("beta")
@@ -75,10 +75,10 @@ def test_its_host_is_lost(it: Managed) -> None:
 
 
 def test_a_restart_with_others_gives_it_those(it: Managed) -> None:
-    it.plead("restart_process", WEB, argument="other")
-    it.plead("restart_application", "shop")
+    it.ask_master("restart_process", WEB, argument="other")
+    it.ask_master("restart_application", "shop")
     it.obey()
-    it.plead("restart_application", "shop")
+    it.ask_master("restart_application", "shop")
     it.obey()
     assert starts(it)[2:] == ["other", "other"]
 
@@ -87,13 +87,13 @@ def test_a_restart_with_others_gives_it_those(it: Managed) -> None:
 def test_a_stop_ends_them(it: Managed, ends: str) -> None:
     match ends:
         case "stop_application":
-            it.plead("stop_application", "shop")
+            it.ask_master("stop_application", "shop")
         case "stop":
             it.turn(DirectCommand(100, "stop", (WEB,)))
         case _:
             it.tell(WEB, LOCAL, S.STOPPING, S.STOPPED, cause=BY_COMMAND)
     it.obey()
-    it.plead("start_application", "shop")
+    it.ask_master("start_application", "shop")
     it.obey()
     assert starts(it)[2:] == [""]
 
@@ -103,7 +103,7 @@ def test_a_stop_of_what_is_disabled_ends_them_too(it: Managed) -> None:
     it.turn(DirectCommand(100, "stop", (WEB,)))
     it.obey()
     it.wish("auto", WEB)
-    it.plead("start_application", "shop")
+    it.ask_master("start_application", "shop")
     it.obey()
     assert starts(it)[2:] == [""]
 
@@ -111,7 +111,7 @@ def test_a_stop_of_what_is_disabled_ends_them_too(it: Managed) -> None:
 def test_while_it_is_disabled_it_has_them(it: Managed) -> None:
     it.wish("disabled", WEB)
     it.wish("auto", WEB)
-    it.plead("restart_application", "shop")
+    it.ask_master("restart_application", "shop")
     it.obey()
     assert starts(it)[2:] == [GIVEN]
 
@@ -121,7 +121,7 @@ def test_a_start_on_this_host_gives_them(it: Managed) -> None:
     it.obey()
     it.turn(DirectCommand(101, "start", (WEB,), "-v"))
     it.obey()
-    it.plead("restart_application", "shop")
+    it.ask_master("restart_application", "shop")
     it.obey()
     assert starts(it)[2:] == ["-v", "-v"]
 
@@ -129,7 +129,7 @@ def test_a_start_on_this_host_gives_them(it: Managed) -> None:
 def test_a_plain_start_has_none(it: Managed) -> None:
     it.tell(WEB, LOCAL, S.EXITED)
     it.tell(WEB, LOCAL, S.STARTING, S.RUNNING, cause=BY_COMMAND)
-    it.plead("restart_application", "shop")
+    it.ask_master("restart_application", "shop")
     it.obey()
     assert starts(it)[2:] == [""]
 
@@ -145,13 +145,13 @@ def test_an_update_that_stops_it_is_no_stop(it: Managed) -> None:
 
 
 def test_what_no_rule_names_has_them_too(it: Managed) -> None:
-    it.plead("start_process", TOOL, argument="-v")
+    it.ask_master("start_process", TOOL, argument="-v")
     it.obey()
-    it.plead("restart_process", TOOL)
+    it.ask_master("restart_process", TOOL)
     it.obey()
     it.turn(DirectCommand(100, "stop", (TOOL,)))
     it.obey()
-    it.plead("start_process", TOOL)
+    it.ask_master("start_process", TOOL)
     it.obey()
     assert starts(it, TOOL) == ["-v", "-v", ""]
 
@@ -201,7 +201,7 @@ def test_another_host_adds_arguments_only_where_all_may(allowed: ExtraArgs, by_r
 @pytest.mark.parametrize("allowed", [ExtraArgs.LOCAL, ExtraArgs.NONE])
 def test_nor_does_the_master_take_them(allowed: ExtraArgs) -> None:
     it = shut(allowed)
-    response = it.response(it.plead("restart_process", WEB, argument=GIVEN))
+    response = it.response(it.ask_master("restart_process", WEB, argument=GIVEN))
     assert response is not None
     assert response.text.startswith(f"{WEB} takes")
     assert it.obey() == []
@@ -211,7 +211,7 @@ def test_nor_are_they_smuggled_in_as_a_wish() -> None:
     it = shut(ExtraArgs.LOCAL)
     wish = Intent("process", WEB, "started", 10**18, "gamma", "so", "--other")
     it.turn(it.peers["gamma"].got(wish))
-    it.plead("restart_process", WEB)
+    it.ask_master("restart_process", WEB)
     it.obey()
     assert starts(it) == ["", ""]
 
@@ -230,6 +230,6 @@ def test_those_given_on_a_host_hold_there_and_go_nowhere_else() -> None:
     it.forget()
     it.turn(ask_of(it, "", "beta"))  # as the next master does
     assert [each.argument for each in of(RunLocal, it.outputs)] == ["-v"]
-    it.plead("drain", LOCAL)
+    it.ask_master("drain", LOCAL)
     it.obey()
     assert (it.where(WEB), starts(it)[-1]) == (("beta",), "")

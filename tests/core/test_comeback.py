@@ -57,7 +57,7 @@ START_DB, START_WEB = f"start {DB} at alpha", f"start {WEB} at alpha"
 )
 def test_what_is_asked_for_concerns_it_too(verb: RequestVerb, name: str, orders: list[str]) -> None:
     it = crashed()
-    request = it.plead(verb, name)
+    request = it.ask_master(verb, name)
     before = it.obey()
     assert before + comes_back(it) == orders
     response = it.response(request)
@@ -69,7 +69,7 @@ def test_what_is_asked_for_concerns_it_too(verb: RequestVerb, name: str, orders:
 
 def test_a_stop_is_over_when_it_does_not_come_back_after_all() -> None:
     it = crashed(ranks(web=1))
-    request = it.plead("stop_application", "shop")
+    request = it.ask_master("stop_application", "shop")
     assert it.obey() == []
     assert it.response(request) is None
     it.tell(WEB, LOCAL, S.EXITED, expected=False)
@@ -79,7 +79,7 @@ def test_a_stop_is_over_when_it_does_not_come_back_after_all() -> None:
 @pytest.mark.parametrize("verb", ["restart", "shutdown"])
 def test_the_end_of_everything_stops_it_in_its_turn(verb: RequestVerb) -> None:
     it = crashed()
-    it.plead(verb)
+    it.ask_master(verb)
     it.seconds(1)
     assert it.obey() == []
     assert comes_back(it)[:2] == [STOP_WEB, STOP_DB]

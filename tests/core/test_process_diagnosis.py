@@ -43,7 +43,7 @@ def test_what_has_failed_with_its_reason_until_it_runs() -> None:
     (warning,) = warnings(it)
     assert warning.startswith("shop:web is EXITED for 0 s: it ended, on alpha; ")
     assert "'supvisors start shop:web' starts it" in warning
-    it.plead("start_process", WEB)
+    it.ask_master("start_process", WEB)
     it.obey()
     assert warnings(it) == []
 

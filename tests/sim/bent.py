@@ -128,7 +128,7 @@ class Uneven(Core):
 
     def __init__(self, *args: Any, **options: Any) -> None:
         super().__init__(*args, **options)
-        _bend(self._orchestrator.copies, "settle", lambda *_args: None)
+        _bend(self._orchestrator.copies, "start_lacking", lambda *_args: None)
 
 
 class Careless(Core):

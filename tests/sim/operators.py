@@ -101,7 +101,7 @@ class Operators:
             return
         draw = self._rng.random()
         if draw < ENDS_OF_1000 / 1000 and not self._gentle:
-            self.plead(agent, Request(self._rng.choice(["restart", "shutdown"])))
+            self.ask_master(agent, Request(self._rng.choice(["restart", "shutdown"])))
             return
         acts = (
             (30, self._start_or_stop),
@@ -121,7 +121,7 @@ class Operators:
         """Have all conflicts resolved that wait for an operator."""
         agent = self._some_agent()
         if agent is not None:
-            self.plead(agent, Request("conciliate", strategy="SENICIDE"))
+            self.ask_master(agent, Request("conciliate", strategy="SENICIDE"))
 
     def _start_or_stop(self, agent: Agent) -> None:
         name = self._some_process(agent)
@@ -141,11 +141,11 @@ class Operators:
             return
         verb: RequestVerb = "start_process" if self._rng.random() < 0.8 else "restart_process"
         request = Request(verb, (name,), self._rng.choice(_STRATEGIES))
-        self.plead(agent, request)
+        self.ask_master(agent, request)
         other = self._some_agent()
         twice = other is not None and other is not agent and self._rng.random() < TWICE
         if twice and other is not None and name in _names(other):
-            self.plead(other, request)
+            self.ask_master(other, request)
 
     def _applications(self, agent: Agent) -> None:
         groups = [
@@ -156,19 +156,19 @@ class Operators:
         verbs: list[RequestVerb] = ["start_application", "stop_application", "restart_application"]
         if groups:
             request = Request(self._rng.choice(verbs), (self._rng.choice(groups),))
-            self.plead(agent, request)
+            self.ask_master(agent, request)
 
     def _rolling(self, agent: Agent) -> None:
         names = [name for name in _names(agent) if self._site.is_single(name)]
         if names:
             some = self._rng.sample(names, self._rng.randrange(1, min(4, len(names)) + 1))
             count = self._rng.choice([1, 2])
-            self.plead(agent, Request("rolling_restart", tuple(some), at_a_time=count))
+            self.ask_master(agent, Request("rolling_restart", tuple(some), at_a_time=count))
 
     def _drain(self, agent: Agent) -> None:
         address = self._rng.choice(list(self._hosts))
         if self._rng.random() < 0.4:
-            self.plead(agent, Request("drain", (address,)))
+            self.ask_master(agent, Request("drain", (address,)))
         else:
             self._order(agent, SetIntent(self._next, "address", (address,), "auto"))
 
@@ -180,7 +180,7 @@ class Operators:
 
     def _conciliate(self, agent: Agent) -> None:
         strategy = self._rng.choice([*ConciliationStrategy]).value
-        self.plead(agent, Request("conciliate", strategy=strategy))
+        self.ask_master(agent, Request("conciliate", strategy=strategy))
 
     def _ask(self, agent: Agent) -> None:
         if self._rng.random() < 0.5:
@@ -191,7 +191,7 @@ class Operators:
 
     # --- the book --------------------------------------------------------------------------
 
-    def plead(self, agent: Agent, request: Request) -> None:
+    def ask_master(self, agent: Agent, request: Request) -> None:
         """Order something of the master, at an agent."""
         names = request.names
         if request.verb.endswith("application"):

@@ -41,7 +41,7 @@ class Rulers:
             self._rng.choice(hosts).rules_file = self._rng.choice([BROKEN_FILE, "another"])
         agents = [host.agent for host in hosts if host.agent is not None]
         if agents:
-            self._world.operators.plead(self._rng.choice(agents), Request("reload_rules"))
+            self._world.operators.ask_master(self._rng.choice(agents), Request("reload_rules"))
         for host in hosts:
             if not self._world.plan.gentle and _leads(host.agent) and self._rng.random() < 0.5:
                 delay_s = self._rng.uniform(0.0, DEATH_S)

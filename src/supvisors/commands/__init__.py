@@ -4,7 +4,7 @@ Holds: `perform`, and the table of commands: name, parameters, what it answers. 
 a command is given and what it may ask for; `lookup.py`, names and strategies; `queries.py`,
 `explain.py` and `rules_info.py`, what is told; `control.py` and `administration.py`, what is done.
 Must not touch: the core but through what a `CommandContext` shows of it; sockets.
-Invariants: a command answers from the sight or asks for one input of the core, never both; a
+Invariants: a command answers from the context or asks for one input of the core, never both; a
 refusal names what was asked, why it is refused, and what to do.
 Tests: tests/commands/test_commands.py, tests/commands/test_control.py,
 tests/commands/test_explain.py, tests/live/test_rpc.py.
@@ -44,7 +44,7 @@ API_VERSION = queries.API_VERSION
 _XMLRPC_NAMES: Final = {"str": "string", "bool": "boolean", "int": "int"}
 
 
-def perform(sight: CommandContext, name: str, params: Sequence[object]) -> object:
+def perform(context: CommandContext, name: str, params: Sequence[object]) -> object:
     """Return the result of command `name`, in values that JSON has, or an `Immediate` or a
     `Deferred`.
 
@@ -61,7 +61,7 @@ def perform(sight: CommandContext, name: str, params: Sequence[object]) -> objec
     if not fits:
         words = ", ".join(" or ".join(_XMLRPC_NAMES[kind] for kind in kinds) for kinds in expected)
         raise CommandRefused("INCORRECT_PARAMETERS", f"{name} takes {words or 'nothing'}")
-    return command(sight, *params)
+    return command(context, *params)
 
 
 def _kinds(parameter: inspect.Parameter) -> list[str]:

@@ -26,10 +26,10 @@ TAIL_BYTES_MAX: Final = 64 * 1024
 # --- programs ------------------------------------------------------------------------------
 
 
-def enable(sight: CommandContext, named: str) -> Deferred:
+def enable(context: CommandContext, named: str) -> Deferred:
     """Let processes be started again that were disabled, or stopped by an operator."""
-    names = tuple(map(lookup.name_of, lookup.processes(sight.view, named)))
-    held = tuple(name for name in names if lookup.wanted(sight.view, "process", name) in HELD)
+    names = tuple(map(lookup.name_of, lookup.processes(context.view, named)))
+    held = tuple(name for name in names if lookup.wanted(context.view, "process", name) in HELD)
     if not held:
         raise CommandRefused(
             "FAILED", f"{named} is neither disabled nor stopped by an operator: nothing to lift"
@@ -37,10 +37,10 @@ def enable(sight: CommandContext, named: str) -> Deferred:
     return Deferred(lambda request: SetIntent(request, "process", held, "auto"))
 
 
-def disable(sight: CommandContext, named: str) -> Deferred:
+def disable(context: CommandContext, named: str) -> Deferred:
     """Let nobody start processes until they are enabled; what runs goes on."""
-    names = tuple(map(lookup.name_of, lookup.processes(sight.view, named)))
-    enabled = tuple(n for n in names if lookup.wanted(sight.view, "process", n) != "disabled")
+    names = tuple(map(lookup.name_of, lookup.processes(context.view, named)))
+    enabled = tuple(n for n in names if lookup.wanted(context.view, "process", n) != "disabled")
     if not enabled:
         raise CommandRefused(
             "FAILED", f"{named} is disabled already: 'supvisors enable {named}' ends that"
@@ -49,10 +49,10 @@ def disable(sight: CommandContext, named: str) -> Deferred:
 
 
 def tail_process(
-    sight: CommandContext, named: str, address: str, channel: str, length: int
+    context: CommandContext, named: str, address: str, channel: str, length: int
 ) -> Deferred:
     """Return the end of what a process wrote, on the first address where it runs, or on one."""
-    status = lookup.one_process(sight.view, named)
+    status = lookup.one_process(context.view, named)
     name = lookup.name_of(status)
     if channel not in CHANNELS:
         raise CommandRefused(
@@ -61,9 +61,9 @@ def tail_process(
     if not 0 < length <= TAIL_BYTES_MAX:
         raise CommandRefused("BAD_ARGUMENTS", f"{length} bytes: say 1 to {TAIL_BYTES_MAX}")
     if address:
-        lookup.check_address(sight.view, address)
+        lookup.check_address(context.view, address)
     else:
-        address = _where(sight.view, name, status.addresses)
+        address = _where(context.view, name, status.addresses)
     return Deferred(
         lambda request: RemoteQuery(request, "tail", address, name, f"{channel} {length}"),
         gives_text=True,
@@ -87,12 +87,12 @@ def _where(view: ClusterView, name: str, addresses: tuple[str, ...]) -> str:
 # --- rules ---------------------------------------------------------------------------------
 
 
-def reload_rules(sight: CommandContext) -> Deferred:
+def reload_rules(context: CommandContext) -> Deferred:
     """Have the rules files in force as they are now, on all addresses or on none.
 
     The answer is a line for each.
     """
-    lookup.check_master(sight.view)
+    lookup.check_master(context.view)
     wanted = Request("reload_rules")
     return Deferred(lambda request: MasterRequest(request, wanted, wait=False), gives_text=True)
 
@@ -100,9 +100,9 @@ def reload_rules(sight: CommandContext) -> Deferred:
 # --- addresses -----------------------------------------------------------------------------
 
 
-def drain(sight: CommandContext, name: str, wait: bool) -> Deferred:
+def drain(context: CommandContext, name: str, wait: bool) -> Deferred:
     """Move the managed programs of an address elsewhere, and start none there."""
-    view = sight.view
+    view = context.view
     lookup.check_address(view, name)
     if lookup.wanted(view, "address", name) == "drained":
         raise CommandRefused(
@@ -113,17 +113,17 @@ def drain(sight: CommandContext, name: str, wait: bool) -> Deferred:
     return Deferred(lambda request: MasterRequest(request, Request("drain", (name,)), wait))
 
 
-def undrain(sight: CommandContext, name: str) -> Deferred:
+def undrain(context: CommandContext, name: str) -> Deferred:
     """Let programs be started on an address again."""
-    lookup.check_address(sight.view, name)
-    if lookup.wanted(sight.view, "address", name) != "drained":
+    lookup.check_address(context.view, name)
+    if lookup.wanted(context.view, "address", name) != "drained":
         raise CommandRefused("FAILED", f"{name} is not drained: there is nothing to lift")
     return Deferred(lambda request: SetIntent(request, "address", (name,), "auto"))
 
 
-def fence(sight: CommandContext, name: str) -> Immediate:
+def fence(context: CommandContext, name: str) -> Immediate:
     """Isolate an address from all others."""
-    view = sight.view
+    view = context.view
     _check_other("fence", view, name)
     if _is_fenced(view, name):
         raise CommandRefused(
@@ -132,18 +132,18 @@ def fence(sight: CommandContext, name: str) -> Immediate:
     return Immediate(SetFence(name, fenced=True), _done)
 
 
-def unfence(sight: CommandContext, name: str) -> Immediate:
+def unfence(context: CommandContext, name: str) -> Immediate:
     """Let an address come back that was fenced."""
-    view = sight.view
+    view = context.view
     state = _check_other("unfence", view, name)
     if not _is_fenced(view, name):
         raise CommandRefused("FAILED", _why_not_fenced(view, name, state))
     return Immediate(SetFence(name, fenced=False), _done)
 
 
-def absent(sight: CommandContext, name: str) -> Immediate:
+def absent(context: CommandContext, name: str) -> Immediate:
     """Say that an address is switched off, so that nobody waits for it."""
-    view = sight.view
+    view = context.view
     lookup.check_address(view, name)
     (state,) = (each.state for each in view.addresses if each.address_name == name)
     if state in (AddressState.CHECKING, AddressState.RUNNING):

@@ -29,10 +29,10 @@ EXTRA_ARGS_MAX: Final = 8_000
 # --- processes -----------------------------------------------------------------------------
 
 
-def start_args(sight: CommandContext, named: str, extra_args: str, wait: bool) -> Deferred:
+def start_args(context: CommandContext, named: str, extra_args: str, wait: bool) -> Deferred:
     """Start processes of this very address, with arguments added."""
-    view = sight.view
-    meant = _startable(sight, named)
+    view = context.view
+    meant = _startable(context, named)
     here = [each.info.namespec for each in view.infos if each.address == view.local]
     missing = [name for name in meant if name not in here]
     if missing:
@@ -40,145 +40,145 @@ def start_args(sight: CommandContext, named: str, extra_args: str, wait: bool) -
             "BAD_NAME",
             f"{missing[0]} is not a program of this address, {view.local}: ask one that has it",
         )
-    _check_args(sight, meant, extra_args, is_here=True)
+    _check_args(context, meant, extra_args, is_here=True)
     return Deferred(lambda request: DirectCommand(request, "start", meant, extra_args, wait))
 
 
 def start_process(
-    sight: CommandContext, strategy: str | int, named: str, extra_args: str, wait: bool
+    context: CommandContext, strategy: str | int, named: str, extra_args: str, wait: bool
 ) -> Deferred:
     """Start processes where their rules and the strategy say."""
-    return _start("start_process", sight, strategy, _startable(sight, named), extra_args, wait)
+    return _start("start_process", context, strategy, _startable(context, named), extra_args, wait)
 
 
 def restart_process(
-    sight: CommandContext, strategy: str | int, named: str, extra_args: str, wait: bool
+    context: CommandContext, strategy: str | int, named: str, extra_args: str, wait: bool
 ) -> Deferred:
     """Stop processes everywhere, then start them where their rules and the strategy say."""
-    meant = _restartable(sight, named)
-    return _start("restart_process", sight, strategy, meant, extra_args, wait)
+    meant = _restartable(context, named)
+    return _start("restart_process", context, strategy, meant, extra_args, wait)
 
 
 def _start(
     verb: RequestVerb,
-    sight: CommandContext,
+    context: CommandContext,
     strategy: str | int,
     meant: tuple[str, ...],
     extra_args: str,
     wait: bool,
 ) -> Deferred:
     chosen = _starting(strategy)
-    _check_args(sight, meant, extra_args)
-    _check_start(sight)
-    return _plea(verb, wait, names=meant, strategy=chosen, argument=extra_args)
+    _check_args(context, meant, extra_args)
+    _check_start(context)
+    return _request(verb, wait, names=meant, strategy=chosen, argument=extra_args)
 
 
-def stop_process(sight: CommandContext, named: str, wait: bool) -> Deferred:
+def stop_process(context: CommandContext, named: str, wait: bool) -> Deferred:
     """Stop processes on every address where they run."""
-    meant = _names(lookup.processes(sight.view, named))
+    meant = _names(lookup.processes(context.view, named))
     _check_others(meant)
     return Deferred(lambda request: DirectCommand(request, "stop", meant, wait=wait))
 
 
-def rolling_restart(sight: CommandContext, named: str, at_a_time: int, wait: bool) -> Deferred:
+def rolling_restart(context: CommandContext, named: str, at_a_time: int, wait: bool) -> Deferred:
     """Restart those of some processes that run, so many at a time, until one fails."""
-    meant = _restartable(sight, named)
+    meant = _restartable(context, named)
     if at_a_time < 1:
         raise CommandRefused(
             "BAD_ARGUMENTS",
             f"{at_a_time} processes at a time: nothing would be done; say 1 or more",
         )
-    running = [name for name in meant if _is_present(sight, name)]
+    running = [name for name in meant if _is_present(context, name)]
     if not running:
         raise CommandRefused(
             "NOT_RUNNING", f"{named} runs nowhere: start it with 'supvisors start {named}'"
         )
-    _check_start(sight)
-    return _plea("rolling_restart", wait, names=tuple(running), at_a_time=at_a_time)
+    _check_start(context)
+    return _request("rolling_restart", wait, names=tuple(running), at_a_time=at_a_time)
 
 
 # --- applications --------------------------------------------------------------------------
 
 
 def start_application(
-    sight: CommandContext, strategy: str | int, name: str, wait: bool
+    context: CommandContext, strategy: str | int, name: str, wait: bool
 ) -> Deferred:
     """Start an application in the order of its rules."""
-    _check_sequence(sight, name)
+    _check_sequence(context, name)
     chosen = _starting(strategy)
-    _check_start(sight)
-    return _plea("start_application", wait, names=(name,), strategy=chosen)
+    _check_start(context)
+    return _request("start_application", wait, names=(name,), strategy=chosen)
 
 
 def restart_application(
-    sight: CommandContext, strategy: str | int, name: str, wait: bool
+    context: CommandContext, strategy: str | int, name: str, wait: bool
 ) -> Deferred:
     """Stop an application, then start it, both in the order of its rules."""
-    _check_sequence(sight, name)
+    _check_sequence(context, name)
     chosen = _starting(strategy)
-    _check_start(sight)
-    return _plea("restart_application", wait, names=(name,), strategy=chosen)
+    _check_start(context)
+    return _request("restart_application", wait, names=(name,), strategy=chosen)
 
 
-def stop_application(sight: CommandContext, name: str, wait: bool) -> Deferred:
+def stop_application(context: CommandContext, name: str, wait: bool) -> Deferred:
     """Stop an application in the order of its rules, wherever it runs."""
-    _check_managed(sight, name)
-    is_planned = any(plan.application == name for plan in sight.view.plans)
-    meant = _names(_members(sight, name))
-    is_held = all(lookup.wanted(sight.view, "process", each) in HELD for each in meant)
-    runs = any(status.addresses for status in _members(sight, name))
+    _check_managed(context, name)
+    is_planned = any(plan.application == name for plan in context.view.plans)
+    meant = _names(_members(context, name))
+    is_held = all(lookup.wanted(context.view, "process", each) in HELD for each in meant)
+    runs = any(status.addresses for status in _members(context, name))
     if not is_planned and not runs and is_held:
         raise CommandRefused(
             "NOT_RUNNING", f"no process of {name} runs, and no rule starts one: nothing to stop"
         )
-    if sight.view.master is None:  # stops go on without one, at once and not by rank
+    if context.view.master is None:  # stops go on without one, at once and not by rank
         return Deferred(lambda request: DirectCommand(request, "stop", meant, wait=wait))
-    lookup.check_master(sight.view)
-    return _plea("stop_application", wait, names=(name,))
+    lookup.check_master(context.view)
+    return _request("stop_application", wait, names=(name,))
 
 
 # --- conflicts and the whole system --------------------------------------------------------
 
 
-def conciliate(sight: CommandContext, strategy: str | int) -> Deferred:
+def conciliate(context: CommandContext, strategy: str | int) -> Deferred:
     """Resolve every conflict by a strategy."""
     chosen = lookup.strategy(ConciliationStrategy, "conciliation", strategy)
-    chosen = chosen or sight.strategies.conciliation
+    chosen = chosen or context.strategies.conciliation
     if chosen is ConciliationStrategy.USER:
         others = ", ".join(
             each.name for each in ConciliationStrategy if each is not ConciliationStrategy.USER
         )
         raise CommandRefused("BAD_ARGUMENTS", f"USER leaves conflicts to you: say one of {others}")
-    if not sight.view.conflicts:
+    if not context.view.conflicts:
         raise CommandRefused(
             "FAILED", "no process runs more often than its rule wants: there is nothing to do"
         )
-    lookup.check_master(sight.view)
-    return _plea("conciliate", wait=False, strategy=chosen.name)
+    lookup.check_master(context.view)
+    return _request("conciliate", wait=False, strategy=chosen.name)
 
 
-def restart(sight: CommandContext) -> Deferred:
+def restart(context: CommandContext) -> Deferred:
     """Stop everything in the order of the rules, and restart every supervisord."""
-    lookup.check_master(sight.view)
-    return _plea("restart", wait=False)
+    lookup.check_master(context.view)
+    return _request("restart", wait=False)
 
 
-def shutdown(sight: CommandContext) -> Deferred:
+def shutdown(context: CommandContext) -> Deferred:
     """Stop everything in the order of the rules, and shut every supervisord down."""
-    lookup.check_master(sight.view)
-    return _plea("shutdown", wait=False)
+    lookup.check_master(context.view)
+    return _request("shutdown", wait=False)
 
 
 # --- what they share -----------------------------------------------------------------------
 
 
-def _plea(verb: RequestVerb, wait: bool, **wanted: Any) -> Deferred:
+def _request(verb: RequestVerb, wait: bool, **wanted: Any) -> Deferred:
     return Deferred(lambda request: MasterRequest(request, Request(verb, **wanted), wait))
 
 
-def _check_start(sight: CommandContext) -> None:
-    lookup.check_master(sight.view)
-    lookup.check_quorum(sight.view)
+def _check_start(context: CommandContext) -> None:
+    lookup.check_master(context.view)
+    lookup.check_quorum(context.view)
 
 
 def _starting(strategy: str | int) -> str:
@@ -188,19 +188,19 @@ def _starting(strategy: str | int) -> str:
 
 
 def _check_args(
-    sight: CommandContext, meant: Sequence[str], extra_args: str, *, is_here: bool = False
+    context: CommandContext, meant: Sequence[str], extra_args: str, *, is_here: bool = False
 ) -> None:
     if len(extra_args) > EXTRA_ARGS_MAX:
         raise CommandRefused("BAD_ARGUMENTS", f"more than {EXTRA_ARGS_MAX} characters of arguments")
     for name in meant if extra_args else ():
         group, _, process = name.partition(":")
-        allowed = sight.rules.process(group, process).extra_args or sight.strategies.extra_args
+        allowed = context.rules.process(group, process).extra_args or context.strategies.extra_args
         refused = why_not(name, allowed, is_here=is_here)
         if refused:
             raise CommandRefused("FAILED", refused)
 
 
-def _startable(sight: CommandContext, named: str) -> tuple[str, ...]:
+def _startable(context: CommandContext, named: str) -> tuple[str, ...]:
     """Return the processes that are meant and may be started, at least one.
 
     A disabled one is left out of a group.
@@ -208,8 +208,8 @@ def _startable(sight: CommandContext, named: str) -> tuple[str, ...]:
     Raises:
         CommandRefused: all that are meant are disabled, or there is none.
     """
-    meant = _names(lookup.processes(sight.view, named))
-    enabled = tuple(n for n in meant if lookup.wanted(sight.view, "process", n) != "disabled")
+    meant = _names(lookup.processes(context.view, named))
+    enabled = tuple(n for n in meant if lookup.wanted(context.view, "process", n) != "disabled")
     if enabled:
         return enabled
     raise CommandRefused(
@@ -217,7 +217,7 @@ def _startable(sight: CommandContext, named: str) -> tuple[str, ...]:
     )
 
 
-def _restartable(sight: CommandContext, named: str) -> tuple[str, ...]:
+def _restartable(context: CommandContext, named: str) -> tuple[str, ...]:
     """Return the processes that are meant; of the disabled ones those that run.
 
     The master leaves these as they are, and names them.
@@ -225,10 +225,10 @@ def _restartable(sight: CommandContext, named: str) -> tuple[str, ...]:
     Raises:
         CommandRefused: all that are meant are disabled, or one is an agent.
     """
-    startable = _startable(sight, named)
-    meant = _names(lookup.processes(sight.view, named))
+    startable = _startable(context, named)
+    meant = _names(lookup.processes(context.view, named))
     _check_others(meant)
-    return tuple(name for name in meant if name in startable or _is_present(sight, name))
+    return tuple(name for name in meant if name in startable or _is_present(context, name))
 
 
 def _check_others(meant: Sequence[str]) -> None:
@@ -241,22 +241,22 @@ def _check_others(meant: Sequence[str]) -> None:
         )
 
 
-def _is_present(sight: CommandContext, name: str) -> bool:
-    return any(each.addresses for each in sight.view.processes if lookup.name_of(each) == name)
+def _is_present(context: CommandContext, name: str) -> bool:
+    return any(each.addresses for each in context.view.processes if lookup.name_of(each) == name)
 
 
 def _names(statuses: Sequence[ProcessStatus]) -> tuple[str, ...]:
     return tuple(map(lookup.name_of, statuses))
 
 
-def _members(sight: CommandContext, application: str) -> list[ProcessStatus]:
-    return [each for each in sight.view.processes if each.application_name == application]
+def _members(context: CommandContext, application: str) -> list[ProcessStatus]:
+    return [each for each in context.view.processes if each.application_name == application]
 
 
-def _check_managed(sight: CommandContext, application: str) -> None:
+def _check_managed(context: CommandContext, application: str) -> None:
     """Refuse to sequence what no rule orders."""
-    lookup.application(sight.view, application)
-    if not sight.rules.is_managed(application):
+    lookup.application(context.view, application)
+    if not context.rules.is_managed(application):
         raise CommandRefused(
             "FAILED",
             f"{application} is not managed: no rule says in which order its processes start and "
@@ -264,11 +264,11 @@ def _check_managed(sight: CommandContext, application: str) -> None:
         )
 
 
-def _check_sequence(sight: CommandContext, application: str) -> None:
+def _check_sequence(context: CommandContext, application: str) -> None:
     """Refuse to start what has no order, or nobody in it."""
-    _check_managed(sight, application)
-    names = [status.process_name for status in _members(sight, application)]
-    if all(sight.rules.process(application, name).start_sequence <= 0 for name in names):
+    _check_managed(context, application)
+    names = [status.process_name for status in _members(context, application)]
+    if all(context.rules.process(application, name).start_sequence <= 0 for name in names):
         raise CommandRefused(
             "FAILED",
             f"no process of {application} has a start_sequence above 0, so starting it would "

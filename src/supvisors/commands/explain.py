@@ -25,12 +25,12 @@ _NO_EXIT = ExitFacts()
 CLOCKS_APART_MS: Final = 2_000
 
 
-def why(sight: CommandContext, named: str) -> object:
+def why(context: CommandContext, named: str) -> object:
     """Return all that is known of one process, and why it is as it is."""
-    name = lookup.name_of(lookup.one_process(sight.view, named))
-    found = sight.why(name)
+    name = lookup.name_of(lookup.one_process(context.view, named))
+    found = context.why(name)
     if found is None:  # removed since the view was made
-        raise lookup.unknown("process", named, map(lookup.name_of, sight.view.processes))
+        raise lookup.unknown("process", named, map(lookup.name_of, context.view.processes))
     return {
         "namespec": name,
         "statecode": int(found.status.state),
@@ -38,13 +38,13 @@ def why(sight: CommandContext, named: str) -> object:
         "expected_exit": found.status.expected_exit,
         "addresses": list(found.status.addresses),
         "managed": found.managed,
-        "rule": of_process(found.rule, sight.strategies),
-        "application_rule": of_application(found.application_rule, sight.strategies),
+        "rule": of_process(found.rule, context.strategies),
+        "application_rule": of_application(found.application_rule, context.strategies),
         **_wish(found),
         "decided": found.decided,
         "places": [{"address": address, "refused": no} for address, no in found.places],
         "restarts": found.restarts,
-        "transitions": [_transition(each, _clocks(sight.view)) for each in found.transitions],
+        "transitions": [_transition(each, _clocks(context.view)) for each in found.transitions],
     }
 
 
@@ -85,14 +85,14 @@ def _transition(change: Transition, clocks: Mapping[str, int]) -> dict[str, obje
     }
 
 
-def process_facts(sight: CommandContext, named: str) -> object:
+def process_facts(context: CommandContext, named: str) -> object:
     """Return what each address says of the processes that are meant."""
-    names = [lookup.name_of(status) for status in lookup.processes(sight.view, named)]
-    clocks = _clocks(sight.view)
-    wanted = {i.name: i.wanted for i in sight.view.intents if i.kind == "process"}
+    names = [lookup.name_of(status) for status in lookup.processes(context.view, named)]
+    clocks = _clocks(context.view)
+    wanted = {i.name: i.wanted for i in context.view.intents if i.kind == "process"}
     return [
         {**_facts(each, clocks), "wanted": wanted.get(each.info.namespec, "auto")}
-        for each in sight.view.infos
+        for each in context.view.infos
         if each.info.namespec in names
     ]
 

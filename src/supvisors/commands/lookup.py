@@ -129,14 +129,14 @@ def strategy(kinds: type[_Strategy], what: str, wanted: str | int) -> _Strategy 
     )
 
 
-def wish(view: ClusterView, kind: str, name: str) -> Intent | None:
+def intent_of(view: ClusterView, kind: str, name: str) -> Intent | None:
     """Return the register of a process or an address, None when nobody wrote one."""
     return next((each for each in view.intents if (each.kind, each.name) == (kind, name)), None)
 
 
 def wanted(view: ClusterView, kind: str, name: str) -> Wanted:
     """Return what is wanted of a process or an address."""
-    intent = wish(view, kind, name)
+    intent = intent_of(view, kind, name)
     return intent.wanted if intent is not None else "auto"
 
 

@@ -30,75 +30,75 @@ def api_version(_sight: CommandContext) -> str:
     return API_VERSION
 
 
-def supvisors_state(sight: CommandContext) -> object:
+def supvisors_state(context: CommandContext) -> object:
     """Return the body of `supvisors`."""
-    return body_as_dict(sight.view.supvisors)
+    return body_as_dict(context.view.supvisors)
 
 
-def master_address(sight: CommandContext) -> str:
+def master_address(context: CommandContext) -> str:
     """Return the name of the master, '' without one."""
-    return sight.view.master or ""
+    return context.view.master or ""
 
 
-def strategies(sight: CommandContext) -> object:
+def strategies(context: CommandContext) -> object:
     """Return the strategies in force, by the names of their options, and all that there are."""
     return {
-        "auto_fence": sight.strategies.auto_fence,
-        "starting_strategy": sight.strategies.starting.name,
-        "conciliation_strategy": sight.strategies.conciliation.name,
+        "auto_fence": context.strategies.auto_fence,
+        "starting_strategy": context.strategies.starting.name,
+        "conciliation_strategy": context.strategies.conciliation.name,
         "starting_strategies": [each.name for each in StartingStrategy],
         "conciliation_strategies": [each.name for each in ConciliationStrategy],
     }
 
 
-def address_info(sight: CommandContext, name: str) -> object:
+def address_info(context: CommandContext, name: str) -> object:
     """Return the body of `address` of one address."""
-    for status in sight.view.addresses:
+    for status in context.view.addresses:
         if status.address_name == name:
             return body_as_dict(status)
-    raise lookup.unknown("address", name, (each.address_name for each in sight.view.addresses))
+    raise lookup.unknown("address", name, (each.address_name for each in context.view.addresses))
 
 
-def all_addresses_info(sight: CommandContext) -> object:
+def all_addresses_info(context: CommandContext) -> object:
     """Return the bodies of `address`, in list order."""
-    return [body_as_dict(status) for status in sight.view.addresses]
+    return [body_as_dict(status) for status in context.view.addresses]
 
 
-def application_info(sight: CommandContext, name: str) -> object:
+def application_info(context: CommandContext, name: str) -> object:
     """Return the body of `application` of one application."""
-    return body_as_dict(lookup.application(sight.view, name))
+    return body_as_dict(lookup.application(context.view, name))
 
 
-def all_applications_info(sight: CommandContext) -> object:
+def all_applications_info(context: CommandContext) -> object:
     """Return the bodies of `application`, by name."""
-    return [body_as_dict(status) for status in sight.view.applications]
+    return [body_as_dict(status) for status in context.view.applications]
 
 
-def process_info(sight: CommandContext, named: str) -> object:
+def process_info(context: CommandContext, named: str) -> object:
     """Return the bodies of `process` of those that are meant."""
-    return [body_as_dict(status) for status in lookup.processes(sight.view, named)]
+    return [body_as_dict(status) for status in lookup.processes(context.view, named)]
 
 
-def all_process_info(sight: CommandContext) -> object:
+def all_process_info(context: CommandContext) -> object:
     """Return the bodies of `process`, by name."""
-    return [body_as_dict(status) for status in sight.view.processes]
+    return [body_as_dict(status) for status in context.view.processes]
 
 
-def conflicts(sight: CommandContext) -> object:
+def conflicts(context: CommandContext) -> object:
     """Return the bodies of `process` of those that run more often than their rules want."""
     return [
         body_as_dict(status)
-        for status in sight.view.processes
-        if lookup.name_of(status) in sight.view.conflicts
+        for status in context.view.processes
+        if lookup.name_of(status) in context.view.conflicts
     ]
 
 
-def plans(sight: CommandContext) -> object:
+def plans(context: CommandContext) -> object:
     """Return the plans under way, by id."""
-    return [_plan(plan) for plan in sight.view.plans]
+    return [_plan(plan) for plan in context.view.plans]
 
 
-def history(sight: CommandContext, seconds: int) -> object:
+def history(context: CommandContext, seconds: int) -> object:
     """Return what happened in the last seconds, the oldest first.
 
     As structs of `date_ms`, in POSIX ms, and `kind`, `who`, `what` and `why`, in words.
@@ -106,23 +106,25 @@ def history(sight: CommandContext, seconds: int) -> object:
     since_ms = time.time_ns() // NS_PER_MS - 1000 * seconds
     return [
         {"date_ms": t_ms, "kind": kind, "who": who, "what": what, "why": why}
-        for t_ms, kind, who, what, why in sight.history(since_ms)
+        for t_ms, kind, who, what, why in context.history(since_ms)
     ]
 
 
-def status(sight: CommandContext) -> object:
+def status(context: CommandContext) -> object:
     """Return all that is known at one instant, and what an operator should look at."""
     return {
-        "supvisors": supvisors_state(sight),
-        "master": master_address(sight),
-        "addresses": all_addresses_info(sight),
-        "applications": all_applications_info(sight),
-        "processes": all_process_info(sight),
-        "plans": plans(sight),
-        "intents": [wish(each) for each in sight.view.intents if each.wanted not in _SILENT],
-        "absent": [each.address for each in sight.view.absences if each.absent],
-        "rules": dict(sight.view.rules),
-        "warnings": list(sight.view.warnings),
+        "supvisors": supvisors_state(context),
+        "master": master_address(context),
+        "addresses": all_addresses_info(context),
+        "applications": all_applications_info(context),
+        "processes": all_process_info(context),
+        "plans": plans(context),
+        "intents": [
+            intent_info(each) for each in context.view.intents if each.wanted not in _SILENT
+        ],
+        "absent": [each.address for each in context.view.absences if each.absent],
+        "rules": dict(context.view.rules),
+        "warnings": list(context.view.warnings),
     }
 
 
@@ -137,7 +139,7 @@ def _plan(plan: PlanStatus) -> dict[str, object]:
     }
 
 
-def wish(intent: Intent) -> dict[str, object]:
+def intent_info(intent: Intent) -> dict[str, object]:
     """Return a register as callers see it."""
     return {
         "kind": intent.kind,

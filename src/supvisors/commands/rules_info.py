@@ -14,28 +14,28 @@ from supvisors.commands.context import CommandContext, Strategies
 from supvisors.model import AddressMarker, ApplicationRule, ProcessRule, ProcessStatus
 
 
-def application_rules(sight: CommandContext, name: str) -> object:
+def application_rules(context: CommandContext, name: str) -> object:
     """Return the rule of an application, and whether there is one."""
-    lookup.application(sight.view, name)
+    lookup.application(context.view, name)
     return {
         "application_name": name,
-        "managed": sight.rules.is_managed(name),
-        **of_application(sight.rules.application(name), sight.strategies),
+        "managed": context.rules.is_managed(name),
+        **of_application(context.rules.application(name), context.strategies),
     }
 
 
-def process_rules(sight: CommandContext, named: str) -> object:
+def process_rules(context: CommandContext, named: str) -> object:
     """Return the rules of processes, each with whether its application is managed."""
-    return [_process_rule(sight, status) for status in lookup.processes(sight.view, named)]
+    return [_process_rule(context, status) for status in lookup.processes(context.view, named)]
 
 
-def _process_rule(sight: CommandContext, status: ProcessStatus) -> dict[str, object]:
+def _process_rule(context: CommandContext, status: ProcessStatus) -> dict[str, object]:
     application, name = status.application_name, status.process_name
     return {
         "application_name": application,
         "process_name": name,
-        "managed": sight.rules.is_managed(application),
-        **of_process(sight.rules.process(application, name), sight.strategies),
+        "managed": context.rules.is_managed(application),
+        **of_process(context.rules.process(application, name), context.strategies),
     }
 
 

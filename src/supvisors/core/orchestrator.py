@@ -202,16 +202,16 @@ class Orchestrator:
 
     def respond(self) -> None:
         """Respond to operators whose orders have come to their end."""
-        self.plans.settle()
-        self._direct_commands.settle()
-        self._forwarder.settle()
+        self.plans.flush()
+        self._direct_commands.respond()
+        self._forwarder.respond()
 
     def why(self, namespec: str) -> Why | None:
         """Return all that is known of a process, None when nobody knows it."""
         process = self._processes.find(namespec)
         if process is None or process.status is None:
             return None
-        refused = self._placer.of(None, process).refused
+        refused = self._placer.place(None, process).refused
         newest = process.newest_info
         rule = self._processes.rule_of(process.group)
         awaited = what_keeps(process, self._processes.members(process.group), self.intents)
@@ -221,7 +221,7 @@ class Orchestrator:
             process.managed,
             process.rule,
             rule,
-            self.intents.of("process", namespec),
+            self.intents.get("process", namespec),
             process.decision or waits,
             tuple((a.name, refused.get(a, "")) for a in self._addresses),
             newest.restarts if newest is not None else 0,
@@ -231,7 +231,7 @@ class Orchestrator:
 
     # --- the master's part -----------------------------------------------------------------
 
-    def settle(
+    def advance(
         self, state: SupvisorsState, *, may_act: bool, stays: bool, is_tick: bool
     ) -> StateTrigger | None:
         """Do what the master does by itself; return what this means for the Supvisors state.
@@ -242,23 +242,23 @@ class Orchestrator:
             stays: our supervisord does not leave.
             is_tick: the local address beats: what nothing told us is looked for.
         """
-        self._reload.settle()
+        self._reload.advance()
         self._state, self._may_act = state, may_act
         self._seen, self._repairs = self._news, False
         self._take_office()
-        self._returns.look()
-        self._deployment.recovery.look()
+        self._returns.prune()
+        self._deployment.recovery.prune()
         if is_tick:
-            self.copies.look()
-            self._publisher.look()
+            self.copies.publish_lacking()
+            self._publisher.recount_loaders()
         self._acts = self._leader() is not None and stays
         if not self._acts:
             return None
-        self._executor.settle()
+        self._executor.advance()
         if state in ENDING:
             if self.ending is None:  # the master before said so, and no operator
                 return StateTrigger.CALLED_OFF
-            self._system_stop.settle(self.ending)
+            self._system_stop.advance(self.ending)
             return None
         if self.ending is not None:
             return _ORDERED[self.ending.verb]
@@ -269,18 +269,18 @@ class Orchestrator:
 
     def _work(self, may_act: bool, is_tick: bool) -> StateTrigger:
         if may_act:
-            self._returns.settle()  # where it ran, before anybody looks for a place
+            self._returns.advance()  # where it ran, before anybody looks for a place
         if is_tick:
-            self._vanished_runs.look()
+            self._vanished_runs.detect()
         if is_tick or self._deployment.is_starting:
             self._deployment.start(may_act=may_act)
         if may_act:
             if is_tick:
-                self.copies.settle()
-                self._deferred_stops.settle()
+                self.copies.start_lacking()
+                self._deferred_stops.enforce()
             self._repairs = True
-            self.orphans.settle()
-            self._repair.settle(self._policy.conciliation)
+            self.orphans.move_due()
+            self._repair.advance(self._policy.conciliation)
         return StateTrigger.CONFLICTS if self._repair.has_conflicts else StateTrigger.CONFLICTS_OVER
 
     def _take_office(self) -> None:

@@ -81,7 +81,7 @@ class StatusPublisher:
         for name in self._applications.lack(rules):
             self._application(name)
 
-    def look(self) -> None:
+    def recount_loaders(self) -> None:
         """Publish the applications that fail, or no more, since a wish for a loader changed."""
         for process in self._processes:
             if process.rule.wait_exit and process.counted != self._counted(process):
@@ -115,7 +115,7 @@ class StatusPublisher:
     def _process(self, process: Process) -> bool:
         """Publish the status of a process if it changed; return whether its application may."""
         before = process.status
-        after = self._processes.settle(process)
+        after = self._processes.refresh(process)
         self._note_conflict(process)
         if after != before:
             self._outbox.emit(Publish(after, facts=_facts_of(process), gone=not process.infos))
@@ -146,7 +146,7 @@ class StatusPublisher:
             self._outbox.note(reason, ("process", process.namespec), level="debug")
 
     def _application(self, name: str) -> None:
-        changed = self._applications.settle(name)
+        changed = self._applications.refresh(name)
         if changed is not None:
             self._outbox.emit(Publish(changed, gone=not self._applications.exists(name)))
 

@@ -65,7 +65,7 @@ class SelfReport:
             self._system_state.state,
             leadership.leads,
             leadership.vote,
-            leadership.obeyed,
+            leadership.highest_epoch_obeyed,
             self._losses.unknown(membership.peers) if leadership.leads else (),
             self._local.stream.boot is not None,
             tuple(peer.name for peer in membership.peers if membership.vouches_for(peer, now)),

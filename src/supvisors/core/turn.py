@@ -43,7 +43,7 @@ class Turn:
         """
         self._coordinator.membership.judge(self._clock.now)
         self._coordinator.calls.expire()
-        self._sequencer.settle(is_tick=is_tick)
+        self._sequencer.retry(is_tick=is_tick)
         self._coordinator.agree(self._report.digests, is_tick=is_tick)
         self._orchestrate(is_tick)
         self._orchestrator.respond()
@@ -52,13 +52,13 @@ class Turn:
 
     def _beat(self, is_tick: bool) -> None:
         beat = self._report.beat(self._heartbeats.next_number)
-        send = self._heartbeats.tick if is_tick else self._heartbeats.settle
+        send = self._heartbeats.tick if is_tick else self._heartbeats.send_if_changed
         if send(self._clock.now, beat):
             self._coordinator.calls.beat(beat.number)
 
     def _orchestrate(self, is_tick: bool) -> None:
         """Let the master act, and its acts move the Supvisors state."""
-        trigger = self._orchestrator.settle(
+        trigger = self._orchestrator.advance(
             self._system_state.state,
             may_act=not self._coordinator.leadership.has_rival,
             stays=self._tap.leaving is None,

@@ -116,7 +116,7 @@ def test_without_a_director_nobody_leads() -> None:
 
 def test_an_operator_is_told_where_to_order() -> None:
     it = site("beta", waits=True)
-    request = it.plead("start_application", "shop")
+    request = it.ask_master("start_application", "shop")
     response = it.response(request)
     assert response is not None
     assert response.text == "alpha gives no orders to other hosts: order it at beta"

@@ -29,10 +29,10 @@ def test_each_tick_is_a_beat_and_they_are_numbered() -> None:
 
 def test_what_did_not_change_waits_for_the_tick() -> None:
     beats, outbox = made()
-    beats.settle(0.0, beat(1))
+    beats.send_if_changed(0.0, beat(1))
     beats.tick(1.0, beat(1))
     outbox.take()
-    beats.settle(1.9, beat(2))
+    beats.send_if_changed(1.9, beat(2))
     assert outbox.take() == []
     assert beats.due_s is None
 
@@ -40,11 +40,11 @@ def test_what_did_not_change_waits_for_the_tick() -> None:
 def test_a_change_is_told_at_once_but_not_more_often_than_the_spacing() -> None:
     beats, outbox = made()
     beats.tick(1.0, beat(1))
-    beats.settle(1.01, beat(2, "beta"))
+    beats.send_if_changed(1.01, beat(2, "beta"))
     assert len(of(SendHeartbeat, outbox.take())) == 1
     assert beats.due_s is not None
     assert 1.0 + SPACING_S <= beats.due_s < 1.0 + 2 * SPACING_S
-    beats.settle(beats.due_s, beat(2, "beta"))
+    beats.send_if_changed(beats.due_s, beat(2, "beta"))
     assert of(SendHeartbeat, outbox.take()) == [SendHeartbeat(beat(2, "beta"))]
     assert beats.due_s is None
 
@@ -54,7 +54,7 @@ def test_the_more_there_are_the_further_apart() -> None:
     many, _ = made(300)
     for beats in (few, many):
         beats.tick(1.0, beat(1))
-        beats.settle(1.0, beat(2, "beta"))
+        beats.send_if_changed(1.0, beat(2, "beta"))
     assert few.due_s is not None
     assert many.due_s is not None
     assert many.due_s > few.due_s

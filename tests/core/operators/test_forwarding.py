@@ -47,7 +47,7 @@ def asked(it: Stage) -> tuple[str, Call]:
     return ask.address, ask.call
 
 
-def plead(it: Stage, *, wait: bool = True) -> str:
+def ask_master(it: Stage, *, wait: bool = True) -> str:
     it.turn(MasterRequest(7, START, wait))
     address, call = asked(it)
     assert (address, call.verb, call.leader) == ("beta", "request", None)
@@ -57,7 +57,7 @@ def plead(it: Stage, *, wait: bool = True) -> str:
 
 def test_who_waits_is_answered_when_the_plan_is_over() -> None:
     it = follower()
-    plan_id = plead(it)
+    plan_id = ask_master(it)
     it.turn(CallResultReceived("beta", CallResult(plan_id)))
     it.turn(it.peers["beta"].got(PlanStatus(plan_id, "start", "shop")))
     assert of(CompleteRequest, it.outputs) == []
@@ -68,7 +68,7 @@ def test_who_waits_is_answered_when_the_plan_is_over() -> None:
 
 def test_the_plan_may_be_over_before_the_answer_comes() -> None:
     it = follower()
-    plan_id = plead(it)
+    plan_id = ask_master(it)
     it.turn(it.peers["beta"].got(PlanStatus(plan_id, "start", "shop", over=True)))
     it.turn(CallResultReceived("beta", CallResult(plan_id)))
     assert of(CompleteRequest, it.outputs) == [CompleteRequest(7)]
@@ -77,20 +77,20 @@ def test_the_plan_may_be_over_before_the_answer_comes() -> None:
 @pytest.mark.parametrize("wait", [True, False])
 def test_a_refusal_of_the_master_is_the_answer(wait: bool) -> None:
     it = follower()
-    plan_id = plead(it, wait=wait)
+    plan_id = ask_master(it, wait=wait)
     it.turn(CallResultReceived("beta", CallResult(plan_id, "FAILED", "no quorum")))
     assert of(CompleteRequest, it.outputs) == [CompleteRequest(7, "FAILED", "no quorum")]
 
 
 def test_who_does_not_wait_is_answered_when_it_is_taken() -> None:
     it = follower()
-    it.turn(CallResultReceived("beta", CallResult(plead(it, wait=False))))
+    it.turn(CallResultReceived("beta", CallResult(ask_master(it, wait=False))))
     assert of(CompleteRequest, it.outputs) == [CompleteRequest(7)]
 
 
 def test_who_waits_hears_of_the_next_master_how_it_ended() -> None:
     it = follower()
-    plan_id = plead(it)
+    plan_id = ask_master(it)
     it.turn(CallResultReceived("beta", CallResult(plan_id)))
     plan = PlanStatus(
         plan_id, "start", "shop", rest=PlanRemainder((RemainingStep("start", ("shop:web",), 1),))
@@ -109,7 +109,7 @@ def test_who_waits_hears_of_the_next_master_how_it_ended() -> None:
 
 def test_when_nobody_goes_on_with_it_who_waits_is_told() -> None:
     it = follower()
-    it.turn(CallResultReceived("beta", CallResult(plead(it))))
+    it.turn(CallResultReceived("beta", CallResult(ask_master(it))))
     it.peers["beta"].beats = False
     it.seconds(round(UNLED_S) + 6)
     (response,) = of(CompleteRequest, it.outputs)
@@ -119,7 +119,7 @@ def test_when_nobody_goes_on_with_it_who_waits_is_told() -> None:
 
 def test_nobody_waits_for_ever() -> None:
     it = follower()
-    plan_id = plead(it)
+    plan_id = ask_master(it)
     it.turn(CallResultReceived("beta", CallResult(plan_id)))
     it.turn(it.peers["beta"].got(PlanStatus(plan_id, "start", "shop")))
     it.seconds(round(LIMIT_S) + 1)

@@ -34,7 +34,7 @@ def three(rule: ProcessRule = EACH, *, rank: int = 1) -> Managed:
     """Return `e:e`, RUNNING on all three hosts."""
     it = Managed({E: rule}, {"e": ApplicationRule(rank)})
     if not rank:
-        it.plead("start_application", "e")
+        it.ask_master("start_application", "e")
     it.obey()
     assert it.where(E) == HOSTS
     return it
@@ -113,7 +113,7 @@ def test_a_copy_that_fails_on_a_host_that_is_back_stops_no_other() -> None:
 
 def test_a_copy_stays_on_a_drained_host_and_a_host_that_was_drained_gets_one() -> None:
     it = three()
-    request = it.plead("drain", "gamma")
+    request = it.ask_master("drain", "gamma")
     assert it.obey() == []
     response = it.response(request)
     assert response is not None
@@ -250,16 +250,16 @@ def test_an_operators_start_starts_what_lacks(verb: str) -> None:
     stop_at(it, LOCAL)
     stop_at(it, "beta")
     name = "e" if verb == "start_application" else E
-    request = it.plead(verb, name)  # type: ignore[arg-type]
+    request = it.ask_master(verb, name)  # type: ignore[arg-type]
     assert it.obey() == ["start e:e at alpha", "start e:e at beta"]
     assert it.response(request) == CompleteRequest(request)
     stop_at(it, "beta")
     it.seconds(5)
     assert it.obey() == []
-    again = it.plead("start_application", "e")
+    again = it.ask_master("start_application", "e")
     assert it.obey() == ["start e:e at beta"]
     assert it.response(again) == CompleteRequest(again)
-    last = it.plead("start_application", "e")
+    last = it.ask_master("start_application", "e")
     refused = it.response(last)
     assert refused is not None
     assert refused.text == "e runs already"
@@ -271,7 +271,7 @@ def test_what_is_stopped_copy_by_copy_stays_so_and_starts_again_on_request() -> 
         stop_at(it, host)
     it.seconds(10)
     assert (it.obey(), it.where(E), warnings(it)) == ([], (), [])
-    request = it.plead("start_process", E)
+    request = it.ask_master("start_process", E)
     assert it.obey() == [f"start e:e at {name}" for name in HOSTS]
     assert it.response(request) == CompleteRequest(request)
 
@@ -284,7 +284,7 @@ def test_a_start_at_one_supervisord_frees_its_own_copy_alone() -> None:
     it.tell(E, LOCAL, S.STARTING, S.RUNNING, cause=BY_COMMAND)
     it.seconds(10)
     assert it.obey() == []
-    it.plead("start_process", E)
+    it.ask_master("start_process", E)
     assert it.obey() == ["start e:e at beta", "start e:e at gamma"]
 
 
@@ -312,13 +312,13 @@ def test_only_its_own_host_keeps_the_stop_of_a_copy() -> None:
 
 def test_a_restart_starts_again_where_it_ran() -> None:
     it = three()
-    it.plead("drain", "beta")
+    it.ask_master("drain", "beta")
     stop_at(it, "gamma")
     for verb, name in (("restart_process", E), ("restart_application", "e")):
-        request = it.plead(verb, name)  # type: ignore[arg-type]
+        request = it.ask_master(verb, name)  # type: ignore[arg-type]
         places = ("alpha", "beta")
         assert it.obey() == [f"{v} e:e at {place}" for v in ("stop", "start") for place in places]
         assert it.response(request) == CompleteRequest(request)
-    request = it.plead("rolling_restart", E)
+    request = it.ask_master("rolling_restart", E)
     assert it.obey() == [f"{v} e:e at {place}" for place in places for v in ("stop", "start")]
     assert it.response(request) == CompleteRequest(request)

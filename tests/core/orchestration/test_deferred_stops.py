@@ -32,7 +32,7 @@ def test_a_stop_is_made_up_for(verb: str) -> None:
     if verb == "stop":
         it.turn(DirectCommand(99, "stop", ("shop:web",)))
     else:
-        it.plead("stop_application", "shop")
+        it.ask_master("stop_application", "shop")
     assert it.obey() == []
     come_back(it)
     assert it.live(int(ON_ITS_WAY_S)) == []
@@ -87,7 +87,7 @@ def test_a_drain_is_made_up_for_where_another_host_fits() -> None:
     it = Managed({"shop:web": replace(ON_BETA, addresses=("beta", "gamma")), "shop:db": ON_BETA})
     it.obey()
     it.lose("beta")
-    it.plead("drain", "beta")
+    it.ask_master("drain", "beta")
     come_back(it)
     assert it.live(int(ON_ITS_WAY_S)) == []
     assert it.live(3) == ["stop shop:web at beta", "start shop:web at gamma"]
@@ -97,7 +97,7 @@ def test_a_drain_is_made_up_for_where_another_host_fits() -> None:
 def test_what_an_operator_starts_on_a_drained_host_stays() -> None:
     it = Managed({"shop:web": ProcessRule(start_sequence=1)})
     it.obey()
-    it.plead("drain", "beta")
+    it.ask_master("drain", "beta")
     it.seconds(1)
     it.tell("shop:web", LOCAL, S.STOPPING, S.STOPPED)
     it.tell("shop:web", "beta", S.STARTING, S.RUNNING, cause=BY_COMMAND)

@@ -115,7 +115,7 @@ def test_the_next_master_does_not_start_what_follows_a_failure(
             "shop:web is STOPPED: it waits for shop:db, which is FATAL; "
             "'supvisors start shop' starts them"
         ]
-    it.plead("start_process", "shop:db")
+    it.ask_master("start_process", "shop:db")
     it.live(3)
     assert it.where("shop:web") == it.where("shop:last") == (LOCAL,)
 
@@ -126,7 +126,7 @@ def test_what_was_given_up_follows_when_what_had_failed_runs() -> None:
     it.live(30)
     assert {told.namespec for told in it.done} == {"shop:db"}
     del it.answers["shop:db"]
-    it.plead("start_process", "shop:db")
+    it.ask_master("start_process", "shop:db")
     assert it.live(5) == [f"start shop:{name} at alpha" for name in ("db", "web", "last")]
 
 
@@ -185,7 +185,7 @@ def test_a_plan_ends_with_the_mastership() -> None:
 
 
 def end(it: Managed, verb: str) -> list[str]:
-    it.plead(verb)  # type: ignore[arg-type]
+    it.ask_master(verb)  # type: ignore[arg-type]
     it.seconds(1)
     for peer in it.peers.values():
         peer.beat = replace(peer.beat, state=SupvisorsState[it.supvisors])
@@ -221,7 +221,7 @@ def test_everything_restarts() -> None:
 def test_who_has_not_heard_of_the_end_is_waited_for_and_then_told() -> None:
     it = Managed(ranks(db=1))
     it.obey()
-    it.plead("shutdown")
+    it.ask_master("shutdown")
     it.seconds(1)
     it.peers["beta"].beat = replace(it.peers["beta"].beat, state=SupvisorsState.SHUTTING_DOWN)
     assert it.obey() == ["stop shop:db at alpha"]
@@ -265,7 +265,7 @@ def test_nothing_ends_because_a_master_says_that_it_does() -> None:
 def test_a_master_that_begins_a_new_epoch_goes_on_with_the_end() -> None:
     it = Managed(ranks(db=1))
     it.obey()
-    it.plead("shutdown")
+    it.ask_master("shutdown")
     it.seconds(1)
     beta = it.peers["beta"]
     beta.beat = replace(beta.beat, obeyed=7)
@@ -278,9 +278,9 @@ def test_a_master_that_begins_a_new_epoch_goes_on_with_the_end() -> None:
 def test_while_everything_ends_nothing_is_started_or_repaired() -> None:
     it = Managed(ranks(db=1))
     it.obey()
-    it.plead("shutdown")
+    it.ask_master("shutdown")
     it.seconds(1)
-    request = it.plead("start_process", "shop:db")
+    request = it.ask_master("start_process", "shop:db")
     response = it.response(request)
     assert response is not None
     assert response.fault == "SHUTDOWN_STATE"

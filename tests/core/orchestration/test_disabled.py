@@ -41,7 +41,7 @@ def told(it: Managed, request: int) -> tuple[str, str]:
 )
 def test_what_runs_is_left_and_named(verb: RequestVerb, name: str, orders: list[str]) -> None:
     it = shop("shop:db")
-    request = it.plead(verb, name)
+    request = it.ask_master(verb, name)
     assert it.obey() == orders
     fault, text = told(it, request)
     assert fault == "ABNORMAL_TERMINATION"
@@ -52,7 +52,7 @@ def test_what_runs_is_left_and_named(verb: RequestVerb, name: str, orders: list[
 @pytest.mark.parametrize("verb", ["restart_process", "rolling_restart"])
 def test_a_restart_of_several_leaves_and_names_it_too(verb: RequestVerb) -> None:
     it = shop("shop:db")
-    request = it.plead(verb, "shop:db", "shop:web")
+    request = it.ask_master(verb, "shop:db", "shop:web")
     assert it.obey() == ["stop shop:web at alpha", "start shop:web at alpha"]
     fault, text = told(it, request)
     assert fault == "ABNORMAL_TERMINATION"
@@ -63,7 +63,7 @@ def test_a_drain_leaves_a_disabled_copy_of_each_address() -> None:
     it = Managed({"shop:each": ProcessRule(start_sequence=1, single=False)})
     it.obey()
     it.wish("disabled", "shop:each")
-    request = it.plead("drain", LOCAL)
+    request = it.ask_master("drain", LOCAL)
     assert it.obey() == []
     assert "shop:each runs on at alpha" in told(it, request)[1]
 
@@ -77,10 +77,10 @@ def test_a_failure_beside_it_restarts_the_others_alone() -> None:
 
 def test_what_is_down_and_not_needed_is_left_out_of_a_start() -> None:
     it = shop(required=False)
-    it.plead("stop_application", "shop")
+    it.ask_master("stop_application", "shop")
     it.obey()
     it.wish("disabled", "shop:db")
-    request = it.plead("start_application", "shop")
+    request = it.ask_master("start_application", "shop")
     assert it.obey() == ["start shop:web at alpha"]
     assert told(it, request) == ("", "")
 
@@ -97,10 +97,10 @@ def test_what_follows_a_required_one_is_not_started(
     strategy: StartingFailureStrategy, orders: list[str]
 ) -> None:
     it = shop(starting_failure_strategy=strategy)
-    it.plead("stop_application", "shop")
+    it.ask_master("stop_application", "shop")
     it.obey()
     it.wish("disabled", "shop:db")
-    request = it.plead("start_application", "shop")
+    request = it.ask_master("start_application", "shop")
     assert it.obey() == orders
     fault, text = told(it, request)
     assert fault == "ABNORMAL_TERMINATION"
@@ -149,7 +149,7 @@ def test_what_nothing_starts_by_itself_stays_down_when_it_is_enabled() -> None:
     it = Managed(rules)
     it.answers["shop:load"] = (S.STARTING, S.RUNNING, S.EXITED)
     it.obey()
-    it.plead("start_process", "shop:tool")
+    it.ask_master("start_process", "shop:tool")
     it.obey()
     it.turn(DirectCommand(100, "stop", ("shop:tool",)))
     it.obey()
@@ -172,7 +172,7 @@ def test_a_restart_that_could_not_start_all_again_stops_nothing() -> None:
     it = shop()
     it.tell("shop:db", LOCAL, S.STOPPING, S.STOPPED)
     it.wish("disabled", "shop:db")
-    request = it.plead("restart_application", "shop")
+    request = it.ask_master("restart_application", "shop")
     assert it.obey() == []
     assert told(it, request) == (
         "FAILED",
@@ -186,7 +186,7 @@ def test_of_two_copies_that_nobody_may_start_again_one_stays(strategy: str) -> N
     it = shop(running_failure_strategy=F.RESTART_PROCESS)
     it.tell("shop:web", "beta", S.STARTING, S.RUNNING)
     it.wish("disabled", "shop:web")
-    it.plead("conciliate", strategy=strategy)
+    it.ask_master("conciliate", strategy=strategy)
     assert it.obey() == ["stop shop:web at beta"]
     it.seconds(5)
     assert it.where("shop:web") == (LOCAL,)

@@ -70,7 +70,7 @@ def test_it_starts_where_it_ran_although_it_has_run_elsewhere_before() -> None:
 
 def test_what_has_no_rank_and_was_started_by_an_operator_starts_again_too() -> None:
     it = Managed({"shop:web": replace(ON_BETA, start_sequence=0)})
-    it.plead("start_process", "shop:web")
+    it.ask_master("start_process", "shop:web")
     assert it.obey() == ["start shop:web at beta"]
     it.lose("beta")
     come_back(it, "beta")
@@ -94,9 +94,9 @@ def test_what_was_moved_is_not_started_again_even_when_it_has_ended_since() -> N
 def test_what_an_operator_stopped_before_or_during_the_absence_stays_stopped() -> None:
     it = Managed({"shop:web": ON_BETA, "shop:db": ON_BETA})
     it.obey()
-    it.plead("stop_application", "shop")
+    it.ask_master("stop_application", "shop")
     it.obey()
-    it.plead("start_process", "shop:web")
+    it.ask_master("start_process", "shop:web")
     it.obey()
     it.lose("beta")
     it.wish("stopped", "shop:web")

@@ -189,7 +189,7 @@ def test_a_start_that_never_began_is_placed_elsewhere() -> None:
 
 def test_a_stop_that_died_with_supervisord_is_ordered_again() -> None:
     it = site()
-    it.plead("restart_process", "shop:web")
+    it.ask_master("restart_process", "shop:web")
     assert it.pending() == ["stop shop:web at beta"]
     orphan(it)
     it.refuses["shop:web"] = "FAILED"
@@ -216,7 +216,7 @@ def test_a_stop_that_meets_an_automatic_restart_is_ordered_again() -> None:
 def test_an_operator_can_stop_it() -> None:
     it = site(F.CONTINUE)
     orphan(it)
-    it.plead("stop_application", "shop")
+    it.ask_master("stop_application", "shop")
     assert "stop shop:web at beta" in it.obey()
     assert it.where("shop:web") == ()
     it.seconds(10)

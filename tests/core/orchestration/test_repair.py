@@ -131,7 +131,7 @@ def test_after_the_limit_an_operator_starts_it_and_the_tries_begin_anew() -> Non
     for _ in range(TRIES_MAX + 1):
         crash(it, "shop:web")
         it.live(20)
-    it.plead("start_process", "shop:web")
+    it.ask_master("start_process", "shop:web")
     assert it.obey() == ["start shop:web at alpha"]
     crash(it, "shop:web")
     assert it.obey() == ["start shop:web at alpha"]
@@ -222,7 +222,7 @@ def test_an_operator_resolves_conflicts(strategy: C, orders: list[str]) -> None:
     it = twins()
     it.seconds(60)
     assert (it.supvisors, it.pending()) == ("CONCILIATION", [])
-    request = it.plead("conciliate", strategy=strategy.value)
+    request = it.ask_master("conciliate", strategy=strategy.value)
     assert it.obey() == orders
     it.seconds(2)
     assert it.supvisors == "OPERATION"
@@ -262,8 +262,8 @@ def test_a_restart_of_all_starts_what_ran_without_a_rank_too() -> None:
     }
     it = Managed(rules)
     it.obey()
-    it.plead("start_process", "shop:tool")
-    it.plead("start_process", "shop:probe")
+    it.ask_master("start_process", "shop:tool")
+    it.ask_master("start_process", "shop:probe")
     it.obey()
     crash(it, "shop:probe")
     assert sorted(it.obey()[:2]) == ["stop shop:tool at alpha", "stop shop:web at alpha"]

@@ -31,7 +31,7 @@ def answered(it: Managed, request: int) -> CompleteRequest:
 
 
 def test_an_application_stops_in_reverse_and_stays_stopped(it: Managed) -> None:
-    request = it.plead("stop_application", "shop")
+    request = it.ask_master("stop_application", "shop")
     assert it.application("shop").state is ApplicationState.STOPPING
     assert it.response(request) is None
     assert it.obey() == ["stop shop:web at alpha", "stop shop:db at alpha"]
@@ -41,16 +41,16 @@ def test_an_application_stops_in_reverse_and_stays_stopped(it: Managed) -> None:
 
 
 def test_a_start_ends_the_wishes_that_forbid_it(it: Managed) -> None:
-    it.plead("stop_application", "shop")
+    it.ask_master("stop_application", "shop")
     it.obey()
-    request = it.plead("start_application", "shop")
+    request = it.ask_master("start_application", "shop")
     assert it.obey() == ["start shop:db at alpha", "start shop:web at alpha"]
     assert answered(it, request).fault == ""
     assert [i.wanted for i in it.core.view().intents] == ["started", "started"]
 
 
 def test_an_application_restarts(it: Managed) -> None:
-    request = it.plead("restart_application", "shop")
+    request = it.ask_master("restart_application", "shop")
     assert it.obey() == [
         "stop shop:web at alpha",
         "stop shop:db at alpha",
@@ -61,14 +61,14 @@ def test_an_application_restarts(it: Managed) -> None:
 
 
 def test_without_wait_the_answer_comes_when_it_is_taken(it: Managed) -> None:
-    request = it.plead("restart_process", "shop:web", wait=False)
+    request = it.ask_master("restart_process", "shop:web", wait=False)
     assert answered(it, request).fault == ""
     assert it.obey() == ["stop shop:web at alpha", "start shop:web at alpha"]
 
 
 def test_a_start_that_fails_is_told_to_who_waits(it: Managed) -> None:
     it.answers["shop:web"] = (S.STARTING, S.BACKOFF, S.FATAL)
-    request = it.plead("restart_process", "shop:web")
+    request = it.ask_master("restart_process", "shop:web")
     it.obey()
     response = answered(it, request)
     assert response.fault == "ABNORMAL_TERMINATION"
@@ -84,9 +84,9 @@ def test_a_strategy_of_the_request_goes_before_the_rules(it: Managed) -> None:
     rules = {n: replace(r, expected_loading=10) for n, r in ranks(db=1, web=1).items()}
     other = Managed(rules)
     other.obey()
-    other.plead("stop_application", "shop")
+    other.ask_master("stop_application", "shop")
     other.obey()
-    other.plead("start_application", "shop", strategy="LESS_LOADED")
+    other.ask_master("start_application", "shop", strategy="LESS_LOADED")
     assert other.obey() == ["start shop:db at alpha", "start shop:web at beta"]
 
 
@@ -104,7 +104,7 @@ def test_what_is_refused(verb: RequestVerb, name: str, fault: str, text: str) ->
     it = Managed(ranks(db=1, web=2, tool=0))
     it.obey()
     names = (name,) if name else ()
-    response = answered(it, it.plead(verb, *names, strategy="STOP" if not name else ""))
+    response = answered(it, it.ask_master(verb, *names, strategy="STOP" if not name else ""))
     assert response.fault == fault
     assert text in response.text
     assert it.pending() == []
@@ -113,7 +113,7 @@ def test_what_is_refused(verb: RequestVerb, name: str, fault: str, text: str) ->
 def test_a_second_request_does_not_overwrite_the_first() -> None:
     it = Managed(ranks(db=1, web=2))
     for verb, name in (("start_application", "shop"), ("start_process", "shop:web")):
-        response = answered(it, it.plead(verb, name))  # type: ignore[arg-type]
+        response = answered(it, it.ask_master(verb, name))  # type: ignore[arg-type]
         assert response.fault == "FAILED"
         assert "automatic start of shop" in response.text
     assert it.obey() == ["start shop:db at alpha", "start shop:web at alpha"]
@@ -122,7 +122,7 @@ def test_a_second_request_does_not_overwrite_the_first() -> None:
 def test_a_stop_ends_the_start_under_way() -> None:
     it = Managed(ranks(db=1, web=2))
     it.obey_first()  # db runs, web is ordered
-    stop = it.plead("stop_application", "shop")
+    stop = it.ask_master("stop_application", "shop")
     it.obey()
     it.seconds(1)
     it.obey()
@@ -136,7 +136,7 @@ def test_a_stop_ends_the_start_under_way() -> None:
 def test_a_start_that_was_lost_is_not_repeated_after_a_stop() -> None:
     it = Managed({"shop:db": ProcessRule(start_sequence=1, addresses=("beta",))})
     it.drop_orders()
-    it.plead("stop_application", "shop")
+    it.ask_master("stop_application", "shop")
     it.forget()
     it.seconds(3)
     assert of(SendCall, it.outputs) == []
@@ -146,17 +146,17 @@ def test_where_nothing_fits_a_start_is_refused_and_each_address_says_why(it: Man
     it.tell("shop:web", LOCAL, S.STOPPING, S.STOPPED)
     for name in ("alpha", "beta", "gamma"):
         it.wish("drained", name)
-    response = answered(it, it.plead("start_process", "shop:web"))
+    response = answered(it, it.ask_master("start_process", "shop:web"))
     assert response.fault == "FAILED"
     assert "alpha is drained; beta is drained; gamma is drained" in response.text
 
 
 def test_what_is_disabled_is_refused_until_it_is_enabled(it: Managed) -> None:
     it.wish("disabled", "shop:web")
-    response = answered(it, it.plead("restart_process", "shop:web"))
+    response = answered(it, it.ask_master("restart_process", "shop:web"))
     assert "'supvisors enable shop:web' first" in response.text
     it.wish("auto", "shop:web")
-    it.plead("restart_process", "shop:web")
+    it.ask_master("restart_process", "shop:web")
     assert it.obey() == ["stop shop:web at alpha", "start shop:web at alpha"]
 
 
@@ -164,7 +164,7 @@ def test_without_a_quorum_nothing_is_started_and_stops_go_on() -> None:
     it = Managed(ranks(db=1), quorum=3)
     it.obey()
     it.lose("gamma")
-    assert "no master" in answered(it, it.plead("restart_process", "shop:db")).text
+    assert "no master" in answered(it, it.ask_master("restart_process", "shop:db")).text
     it.turn(DirectCommand(50, "stop", ("shop:db",)))
     assert it.obey() == ["stop shop:db at alpha"]
 
@@ -182,7 +182,7 @@ def rolling() -> Managed:
 
 def test_a_rolling_restart_has_so_many_down_at_a_time_each_where_it_was() -> None:
     it = rolling()
-    request = it.plead("rolling_restart", "shop:w0", "shop:w1", "shop:w2", k=2)
+    request = it.ask_master("rolling_restart", "shop:w0", "shop:w1", "shop:w2", k=2)
     assert it.obey() == [
         "stop shop:w0 at alpha",
         "stop shop:w1 at alpha",
@@ -197,14 +197,14 @@ def test_a_rolling_restart_has_so_many_down_at_a_time_each_where_it_was() -> Non
 def test_a_rolling_restart_ends_at_the_first_failure() -> None:
     it = rolling()
     it.answers["shop:w0"] = (S.STARTING, S.BACKOFF, S.FATAL)
-    request = it.plead("rolling_restart", "shop:w0", "shop:w1", "shop:w2")
+    request = it.ask_master("rolling_restart", "shop:w0", "shop:w1", "shop:w2")
     assert it.obey() == ["stop shop:w0 at alpha", "start shop:w0 at alpha"]
     assert answered(it, request).fault == "ABNORMAL_TERMINATION"
 
 
 def test_a_drain_moves_one_after_the_other() -> None:
     it = rolling()
-    request = it.plead("drain", "alpha")
+    request = it.ask_master("drain", "alpha")
     assert it.obey() == [
         "stop shop:w0 at alpha",
         "start shop:w0 at gamma",
@@ -219,7 +219,7 @@ def test_a_drain_moves_one_after_the_other() -> None:
 def test_what_fits_nowhere_else_stays_and_the_drain_says_so(it: Managed) -> None:
     for name in ("beta", "gamma"):
         it.wish("drained", name)
-    request = it.plead("drain", "alpha")
+    request = it.ask_master("drain", "alpha")
     assert it.obey() == []
     assert "shop:web stays on alpha" in answered(it, request).text
     assert it.where("shop:web") == ("alpha",)
@@ -240,7 +240,7 @@ def loaded() -> Managed:
 
 def test_a_start_of_what_runs_does_not_load_again() -> None:
     it = loaded()
-    response = answered(it, it.plead("start_application", "shop"))
+    response = answered(it, it.ask_master("start_application", "shop"))
     assert (response.fault, response.text) == ("ALREADY_STARTED", "shop runs already")
     assert it.pending() == []
 
@@ -248,7 +248,7 @@ def test_a_start_of_what_runs_does_not_load_again() -> None:
 def test_a_start_of_what_runs_in_part_starts_the_rest_alone() -> None:
     it = loaded()
     it.tell("shop:web", LOCAL, S.STOPPING, S.STOPPED)
-    it.plead("start_application", "shop")
+    it.ask_master("start_application", "shop")
     assert it.obey() == ["start shop:web at alpha"]
 
 
@@ -256,11 +256,11 @@ def test_a_loader_that_failed_or_whose_application_is_down_loads() -> None:
     it = loaded()
     it.tell("shop:load", LOCAL, S.STARTING, S.RUNNING)
     it.tell("shop:load", LOCAL, S.EXITED, expected=False)
-    it.plead("start_application", "shop")
+    it.ask_master("start_application", "shop")
     assert it.obey() == ["start shop:load at alpha"]
-    it.plead("stop_application", "shop")
+    it.ask_master("stop_application", "shop")
     it.obey()
-    it.plead("start_application", "shop")
+    it.ask_master("start_application", "shop")
     assert it.obey()[0] == "start shop:load at alpha"
 
 
@@ -268,10 +268,10 @@ def test_what_is_down_is_held_down_by_a_stop() -> None:
     it = Managed(ranks(tool=0, web=1))
     it.answers["shop:web"] = (S.STARTING, S.BACKOFF, S.FATAL)
     it.obey()
-    response = answered(it, it.plead("stop_application", "shop"))
+    response = answered(it, it.ask_master("stop_application", "shop"))
     assert response.fault == ""
     assert [i.wanted for i in it.core.view().intents] == ["stopped", "stopped"]
-    again = answered(it, it.plead("stop_application", "shop"))
+    again = answered(it, it.ask_master("stop_application", "shop"))
     assert (again.fault, "stays so already" in again.text) == ("NOT_RUNNING", True)
 
 
@@ -315,7 +315,7 @@ HOSTS = (LOCAL, "beta", "gamma")
 @pytest.mark.parametrize("managed", [True, False])
 def test_a_restart_starts_each_copy_again(managed: bool) -> None:
     it = copies(managed)
-    request = it.plead("restart_process", "tool:tool")
+    request = it.ask_master("restart_process", "tool:tool")
     stops, starts = (
         [f"{verb} tool:tool at {name}" for name in HOSTS] for verb in ("stop", "start")
     )
@@ -326,7 +326,7 @@ def test_a_restart_starts_each_copy_again(managed: bool) -> None:
 @pytest.mark.parametrize("managed", [True, False])
 def test_a_rolling_restart_counts_copies(managed: bool) -> None:
     it = copies(managed)
-    request = it.plead("rolling_restart", "tool:tool", k=2)
+    request = it.ask_master("rolling_restart", "tool:tool", k=2)
     assert it.obey() == [
         "stop tool:tool at alpha",
         "stop tool:tool at beta",
@@ -341,9 +341,9 @@ def test_a_rolling_restart_counts_copies(managed: bool) -> None:
 def test_what_runs_without_a_rank_restarts_with_its_application() -> None:
     it = Managed({**ranks(web=1), "shop:tool": ProcessRule(), "shop:spare": ProcessRule()})
     it.obey()
-    it.plead("start_process", "shop:tool")
+    it.ask_master("start_process", "shop:tool")
     it.obey()
-    it.plead("restart_application", "shop")
+    it.ask_master("restart_application", "shop")
     assert it.obey() == [
         "stop shop:web at alpha",
         "stop shop:tool at alpha",

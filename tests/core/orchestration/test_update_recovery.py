@@ -156,7 +156,7 @@ def test_a_group_that_comes_back_with_other_programs() -> None:
 
 def test_what_an_operator_started_without_a_rank_starts_again() -> None:
     it = Managed({"shop:web": ProcessRule(addresses=("beta",))})
-    it.plead("start_process", "shop:web")
+    it.ask_master("start_process", "shop:web")
     it.obey()
     update(it, "beta", ["web"])
     it.seconds(1)

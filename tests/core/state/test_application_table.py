@@ -57,7 +57,7 @@ def test_state_is_the_first_match(states: list[str], application: str) -> None:
     applications = ApplicationTable()
     for number, state in enumerate(states):
         applications.count(OPTIONAL, None, status(f"p{number}", state))
-    settled = applications.settle("shop")
+    settled = applications.refresh("shop")
     assert settled is not None
     assert settled.state.name == application
 
@@ -84,7 +84,7 @@ def test_only_what_starts_or_runs_can_fail(
     applications = ApplicationTable()
     applications.count(OPTIONAL, None, status("web", state))
     applications.count(rule, None, status("db", "FATAL"))
-    settled = applications.settle("shop")
+    settled = applications.refresh("shop")
     assert settled is not None
     assert (settled.major_failure, settled.minor_failure) == (major, minor)
 
@@ -94,10 +94,10 @@ def test_a_status_is_given_when_it_is_new_or_changed_only() -> None:
     stopped, running = status("web", "STOPPED"), status("web", "RUNNING")
 
     applications.count(OPTIONAL, None, stopped)
-    assert applications.settle("shop") == ApplicationStatus("shop", ApplicationState.STOPPED)
-    assert applications.settle("shop") is None
+    assert applications.refresh("shop") == ApplicationStatus("shop", ApplicationState.STOPPED)
+    assert applications.refresh("shop") is None
     applications.count(OPTIONAL, stopped, running)
-    assert applications.settle("shop") == ApplicationStatus("shop", ApplicationState.RUNNING)
+    assert applications.refresh("shop") == ApplicationStatus("shop", ApplicationState.RUNNING)
 
 
 def test_an_application_without_a_process_is_stopped_then_forgotten() -> None:
@@ -105,11 +105,11 @@ def test_an_application_without_a_process_is_stopped_then_forgotten() -> None:
     running, fatal = status("web", "RUNNING"), status("db", "FATAL")
     applications.count(OPTIONAL, None, running)
     applications.count(REQUIRED, None, fatal)
-    applications.settle("shop")
+    applications.refresh("shop")
 
     applications.count(OPTIONAL, running, None)
     applications.count(REQUIRED, fatal, None)
-    assert applications.settle("shop") == ApplicationStatus("shop", ApplicationState.STOPPED)
+    assert applications.refresh("shop") == ApplicationStatus("shop", ApplicationState.STOPPED)
     assert applications.statuses() == []
 
 
@@ -117,9 +117,9 @@ def test_what_was_forgotten_is_new_when_it_comes_again() -> None:
     applications = ApplicationTable()
     stopped = status("web", "STOPPED")
     applications.count(OPTIONAL, None, stopped)
-    applications.settle("shop")
+    applications.refresh("shop")
     applications.count(OPTIONAL, stopped, None)
-    assert applications.settle("shop") is None
+    assert applications.refresh("shop") is None
 
     applications.count(OPTIONAL, None, stopped)
-    assert applications.settle("shop") == ApplicationStatus("shop", ApplicationState.STOPPED)
+    assert applications.refresh("shop") == ApplicationStatus("shop", ApplicationState.STOPPED)

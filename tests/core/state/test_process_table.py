@@ -208,16 +208,16 @@ def test_replacing_a_list_leaves_the_other_addresses() -> None:
     processes.replace(ALPHA, [info("STOPPED", 1_000_000_000)])
     processes.replace(BETA, [info("RUNNING", 2_000_000_000)])
     (process,) = processes.replace(BETA, [])
-    assert processes.settle(process) == ProcessStatus("shop", "web", S.STOPPED, True, 1, ())
+    assert processes.refresh(process) == ProcessStatus("shop", "web", S.STOPPED, True, 1, ())
     assert [p.name for p in processes] == ["web"]
 
 
 def test_a_process_that_nobody_knows_any_more_is_unknown_then_forgotten() -> None:
     processes = ProcessTable(ADDRESSES, NO_RULES)
     (process,) = processes.replace(ALPHA, [info("EXITED", 3_000_000_000, expected=False)])
-    processes.settle(process)
+    processes.refresh(process)
     (process,) = processes.replace(ALPHA, [])
-    assert processes.settle(process) == ProcessStatus("shop", "web", S.UNKNOWN, True, 3, ())
+    assert processes.refresh(process) == ProcessStatus("shop", "web", S.UNKNOWN, True, 3, ())
     assert list(processes) == []
 
 

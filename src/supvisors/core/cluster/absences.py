@@ -84,7 +84,7 @@ class Absences:
         register = self._registers.get(name)
         return self.is_absent(name) and register is not None and register.by == name
 
-    def settle(self, usable: Iterable[Address], now: float, patience_s: float) -> None:
+    def count_returned(self, usable: Iterable[Address], now: float, patience_s: float) -> None:
         """Take note of who comes back: it counts as soon as it is usable, or takes too long.
 
         Args:

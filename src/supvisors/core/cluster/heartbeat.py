@@ -46,7 +46,7 @@ class HeartbeatSender:
             self._say(now, beat)
         return not self._is_alone
 
-    def settle(self, now: float, beat: Heartbeat) -> bool:
+    def send_if_changed(self, now: float, beat: Heartbeat) -> bool:
         """Say it if others have to know before the next tick; return whether it was said."""
         if self._last is None:
             return False

@@ -29,15 +29,15 @@ def is_held(process: Process, intents: Intents) -> bool:
     )
 
 
-def said_ms(wish: Intent, addresses: AddressTable) -> int:
+def said_ms(intent: Intent, addresses: AddressTable) -> int:
     """Return when a register was written, by the clock here, in POSIX ms."""
-    by = addresses.get(wish.by)
-    return by.here_ms(wish.stamp) if by is not None else wish.stamp // 1_000_000
+    by = addresses.get(intent.by)
+    return by.here_ms(intent.stamp) if by is not None else intent.stamp // 1_000_000
 
 
-def is_last_word(wish: Intent, process: Process, addresses: AddressTable) -> bool:
+def is_last_word(intent: Intent, process: Process, addresses: AddressTable) -> bool:
     """Tell whether a register was written after all that any host tells of its process."""
-    said = said_ms(wish, addresses)
+    said = said_ms(intent, addresses)
     return all(a.here_ms(info.event_ns) < said for a, info in process.infos.items())
 
 
@@ -92,13 +92,13 @@ def lift_at(
     name, copy = process.namespec, copy_name(process.namespec, address.name)
     written: tuple[Intent, ...] = ()
     if intents.is_held(name):
-        written = intents.want("process", [name], "started", why, wall_ns)
+        written = intents.write("process", [name], "started", why, wall_ns)
         if written and not process.rule.single:
             others = [a for a in sorted(process.infos) if a not in process.alive]
             still = [copy_name(name, other.name) for other in others if other is not address]
-            written += intents.want("process", still, "stopped", why, wall_ns)
+            written += intents.write("process", still, "stopped", why, wall_ns)
     if intents.wanted(copy) in HELD:
-        written += intents.want("process", [copy], "auto", why, wall_ns)
+        written += intents.write("process", [copy], "auto", why, wall_ns)
     return written
 
 

@@ -68,7 +68,7 @@ class Intents:
             self._take(intent)
         self._is_loaded = True
 
-    def want(
+    def write(
         self,
         kind: Kind,
         names: Sequence[str],
@@ -118,12 +118,12 @@ class Intents:
         """
         others = [name for name in namespecs if self.argument(name) != argument]
         written = (
-            self.want("process", [name], self.wanted(name), why, wall_ns, argument)
+            self.write("process", [name], self.wanted(name), why, wall_ns, argument)
             for name in others
         )
         return tuple(intent for each in written for intent in each)
 
-    def hear(self, intents: Iterable[Intent]) -> None:
+    def merge(self, intents: Iterable[Intent]) -> None:
         """Take registers that others wrote."""
         if self._take_all(map(self._with_own_argument, intents)):
             self._keep()
@@ -137,7 +137,7 @@ class Intents:
             return replace(intent, argument="")
         return replace(intent, argument=before.argument)
 
-    def of(self, kind: Kind, name: str) -> Intent | None:
+    def get(self, kind: Kind, name: str) -> Intent | None:
         """Return a register, None when nobody wrote it."""
         return self._registers.get((kind, name))
 

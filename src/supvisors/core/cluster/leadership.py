@@ -38,7 +38,7 @@ class Leadership:
         vote: the last one, None before the first.
         leads: this agent is the master.
         master: the address that is obeyed, None without one.
-        obeyed: the highest epoch of a master that was obeyed.
+        highest_epoch_obeyed: of any master.
         has_rival: two masters have met and are settling which of them stays.
     """
 
@@ -57,7 +57,7 @@ class Leadership:
         self.vote: Vote | None = None
         self.leads = False
         self.master: Address | None = None
-        self.obeyed = 0
+        self.highest_epoch_obeyed = 0
         self.has_rival = False
 
     def elect(
@@ -108,8 +108,9 @@ class Leadership:
         self.leads = wins(replace(me, vote=vote, leads=self.leads), voters, quorum)
         self.master = self._master(usable)
         if self.master is not None and vote is not None:
-            assert vote.epoch >= self.obeyed, f"epoch {vote.epoch} after {self.obeyed}"
-            self.obeyed = vote.epoch
+            highest = self.highest_epoch_obeyed
+            assert vote.epoch >= highest, f"epoch {vote.epoch} after {highest}"
+            self.highest_epoch_obeyed = vote.epoch
         if self.master is not before:
             name = self.master.name if self.master is not None else None
             epoch = vote.epoch if vote is not None else None
@@ -195,7 +196,9 @@ class Leadership:
         return f"no master: this address votes for {voted}, which does not lead yet"
 
     def _me(self) -> Voter:
-        return Voter(self._local.name, self._incarnation, self.vote, self.leads, self.obeyed)
+        return Voter(
+            self._local.name, self._incarnation, self.vote, self.leads, self.highest_epoch_obeyed
+        )
 
     def _master(self, usable: Sequence[Address]) -> Address | None:
         if self.leads:

@@ -212,7 +212,7 @@ class Membership(Reachability):
         late = now >= self._start_s + limits.synchro_timeout_s
         self.assembled = self.assembled or (judged and self._local.state in JUDGED) or late
         self.due_s = min(self._expiries(now), default=None)
-        self._absences.settle(self.usable(now), now, limits.inactivity_s)
+        self._absences.count_returned(self.usable(now), now, limits.inactivity_s)
 
     def _is_met(self, peer: Address, now: float) -> bool:
         """Tell whether nobody waits for a peer; one that runs must hear us to be voted for."""

@@ -126,7 +126,7 @@ class EventSequencer:
 
     @property
     def due_s(self) -> float | None:
-        """When `settle` is wanted, None for never."""
+        """When `retry` is wanted, None for never."""
         asked = [source.asked for source in self._sources.values()]
         return min((question.due_s for question in asked if question is not None), default=None)
 
@@ -207,7 +207,7 @@ class EventSequencer:
             source.nearest = min(found, default=None)
         self._pursue(address, source)
 
-    def settle(self, *, is_tick: bool) -> None:
+    def retry(self, *, is_tick: bool) -> None:
         """Ask again where no answer came, and for the end of who is gone."""
         for name, source in self._sources.items():
             address = self._addresses[name]

@@ -115,7 +115,7 @@ class PeerStreams:
         peer.stream.keeps_past = told.tap_number is not None
         peer.stream.number = told.tap_seq if told.tap_number is None else told.tap_number
         peer.claims.lost = {lost.address: lost for lost in told.lost}
-        self._intents.hear(told.intents)
+        self._intents.merge(told.intents)
         self._plans.listed(peer, told.plans, told.decided, told.left_plans)
         self._losses.found(peer, leads)
         self._losses.adopt(self._membership.peers, told.silent)
@@ -139,7 +139,7 @@ class PeerStreams:
             case HostRecovered() as found:
                 peer.claims.lost.pop(found.address, None)
             case Intent() as intent:
-                self._intents.hear((intent,))
+                self._intents.merge((intent,))
             case PlanStatus() | StateOverride() as said:
                 self._plans.hear(peer, said)
             case record if record.address == peer.name and record.boot == peer.stream.boot:

@@ -68,7 +68,7 @@ class DirectCommands:
     """The orders of operators at one agent.
 
     Attributes:
-        due_s: when `expire` is wanted, None for never.
+        due_s: when `respond` is wanted, None for never.
     """
 
     def __init__(
@@ -150,7 +150,7 @@ class DirectCommands:
             known = [process for process in known if self._local not in process.alive]
         else:
             names = [name for process in managed for name in stopped(process, self._addresses)]
-            written = self._intents.want("process", names, "stopped", cause, self._clock.wall_ns)
+            written = self._intents.write("process", names, "stopped", cause, self._clock.wall_ns)
         run = [process.namespec for process in known]
         return written + self._intents.run_with(run, order.argument, cause, self._clock.wall_ns)
 
@@ -170,7 +170,7 @@ class DirectCommands:
     def _is_here(self, address: Address) -> bool:
         return address.state is AddressState.RUNNING
 
-    def settle(self) -> None:
+    def respond(self) -> None:
         """Respond to those that have come to their end, or have waited too long."""
         for pending in list(self._pending):
             for part in pending.parts:

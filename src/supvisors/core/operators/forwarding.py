@@ -93,7 +93,7 @@ class RequestForwarder:
 
     @property
     def due_s(self) -> float | None:
-        """When `settle` is wanted, None for never."""
+        """When `respond` is wanted, None for never."""
         return min((waiting.due_s for waiting in self._waiting.values()), default=None)
 
     # --- for the master --------------------------------------------------------------------
@@ -124,7 +124,7 @@ class RequestForwarder:
             return
         self._waiting[answer.call_id] = _Waiting(asked.request, master, deadline_s)
 
-    def settle(self) -> None:
+    def respond(self) -> None:
         """Respond to those whose plan is over or is left undone, and to who waited too long."""
         for plan_id, waiting in list(self._waiting.items()):
             answer = self._outcome(plan_id, waiting)
@@ -157,7 +157,7 @@ class RequestForwarder:
         """Write registers; answer when the master has them too."""
         word = _WORDS.get((asked.kind, asked.wanted), asked.wanted)
         why = f"operator {self._local.name}#{asked.request}: {word}"
-        written = self._intents.want(
+        written = self._intents.write(
             asked.kind, asked.names, asked.wanted, why, self._clock.wall_ns
         )
         self.spread(written, partial(self._respond, asked.request))
@@ -190,7 +190,7 @@ class RequestForwarder:
             case "start":
                 self._start(call)
             case "intend":
-                self._intents.hear(call.intents)
+                self._intents.merge(call.intents)
                 self._calls.done(CallResult(call.call_id))
             case "request":
                 self._take_request(call)

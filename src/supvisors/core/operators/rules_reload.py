@@ -79,7 +79,7 @@ class RulesReload:
 
     @property
     def due_s(self) -> float | None:
-        """When `settle` is wanted, None for never."""
+        """When `advance` is wanted, None for never."""
         return self._round.due_s if self._round is not None else None
 
     # --- everybody -------------------------------------------------------------------------
@@ -111,7 +111,7 @@ class RulesReload:
             self._publisher.loading(address)
         self._outbox.note("other rules are in force", ("digest", read.digest or None))
 
-    def settle(self) -> None:
+    def advance(self) -> None:
         """Take the rules that others have in force; tell an operator what has become of his."""
         if self._held and any(self._has_decided(peer) for peer in self._addresses):
             self._apply()

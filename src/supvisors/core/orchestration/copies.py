@@ -93,7 +93,7 @@ class Copies:
         named = allowed(rule, process.name, self._addresses.names)
         return [a for a in absent if a.name in named and self._is_ready(a)]
 
-    def look(self) -> None:
+    def publish_lacking(self) -> None:
         """Let applications fail that have lacked a copy for some time."""
         lacking = [
             process
@@ -118,13 +118,13 @@ class Copies:
         """Another master, or another term of ours, tries anew."""
         self._tried.clear()
 
-    def settle(self) -> None:
+    def start_lacking(self) -> None:
         """Start the copies that lack."""
         due: dict[str, dict[str, tuple[Address, ...]]] = {}
         tried: set[tuple[str, Address]] = set()
         for process in self._processes:
             name = process.namespec
-            if self._executor.of(name) is not None:
+            if self._executor.plan_for(name) is not None:
                 tried |= {pair for pair in self._tried if pair[0] == name}
                 continue
             where = tuple(self._due(process))
@@ -144,7 +144,7 @@ class Copies:
         lacking = self.lacking(process)
         if not lacking or not self._shall_run(process):
             return
-        refused = self._placer.of(None, process).refused
+        refused = self._placer.place(None, process).refused
         for address in lacking:
             if address not in refused and self._obeys(address) and self._may(process, address):
                 yield address
@@ -167,9 +167,9 @@ class Copies:
             return info.state is ProcessState.STOPPED
         if info.cause not in (BY_COMMAND, BY_LOCAL_COMMAND):
             return process.awake != []
-        # an operator's stop may be heard before his wish
-        wish = self._intents.of("process", copy_name(process.namespec, address.name))
-        return wish is not None and wish.stamp >= info.event_ns
+        # an operator's stop may be heard before his intent
+        intent = self._intents.get("process", copy_name(process.namespec, address.name))
+        return intent is not None and intent.stamp >= info.event_ns
 
     def _obeys(self, address: Address) -> bool:
         vote = address.beat.vote if address.beat is not None else None
@@ -197,7 +197,7 @@ def homes_of(
     homes = {}
     for process in processes:
         if process.alive and copies_of(process) != [None]:
-            refused = placer.of(None, process).refused
+            refused = placer.place(None, process).refused
             lacks = [a for a in addresses if process.managed and a not in refused]
             homes[process.namespec] = tuple(sorted({*process.alive, *lacks}))
     return homes

@@ -56,43 +56,45 @@ class DeferredStops:
         self._new_id = new_id
         self._since_s: dict[tuple[str, Address], float] = {}
 
-    def settle(self) -> None:
+    def enforce(self) -> None:
         """Stop, or move, what has run on for some time."""
         left = {
-            (process.namespec, address): wish
+            (process.namespec, address): intent
             for process in self._processes
-            if process.managed and process.present and self._executor.of(process.namespec) is None
-            for address, wish in self._left(process)
+            if process.managed
+            and process.present
+            and self._executor.plan_for(process.namespec) is None
+            for address, intent in self._left(process)
         }
         self._since_s = {copy: self._since_s.get(copy, self._clock.now) for copy in left}
-        for (name, address), wish in left.items():
+        for (name, address), intent in left.items():
             is_soon = self._clock.now - self._since_s[name, address] < ON_ITS_WAY_S
-            if is_soon or self._executor.of(name) is not None:  # another copy comes first
+            if is_soon or self._executor.plan_for(name) is not None:  # another copy comes first
                 continue
-            why = f"{wish.why}, when {address.name} was out of reach"
+            why = f"{intent.why}, when {address.name} was out of reach"
             steps = deque([Step("stop", (name,), where={name: (address,)})])
-            if wish.kind == "address":
+            if intent.kind == "address":
                 steps.append(Step("start", (name,)))
             self._executor.begin(Plan(self._new_id(), steps, why))
 
     def _left(self, process: Process) -> Iterator[tuple[Address, Intent]]:
-        """Yield where a process runs since before an operator ended that, and his wish."""
+        """Yield where a process runs since before an operator ended that, and his intent."""
         for address in process.awake:
-            wish = self._wish(process, address)
-            if wish is None or address.state is not AddressState.RUNNING:
+            intent = self._intent(process, address)
+            if intent is None or address.state is not AddressState.RUNNING:
                 continue
-            if address.here_ms(process.infos[address].event_ns) < said_ms(wish, self._addresses):
-                yield address, wish
+            if address.here_ms(process.infos[address].event_ns) < said_ms(intent, self._addresses):
+                yield address, intent
 
-    def _wish(self, process: Process, address: Address) -> Intent | None:
-        """Return by which wish a process shall not run on an address, None for none."""
+    def _intent(self, process: Process, address: Address) -> Intent | None:
+        """Return by which intent a process shall not run on an address, None for none."""
         name = process.namespec
         for register in (name, copy_name(name, address.name)):
-            wish = self._intents.of("process", register)
-            if wish is not None and wish.wanted == "stopped" and wish.why != BY_COMMAND:
-                return wish
+            intent = self._intents.get("process", register)
+            if intent is not None and intent.wanted == "stopped" and intent.why != BY_COMMAND:
+                return intent
         if not self._intents.is_drained(address.name) or not process.rule.single:
             return None
-        if self._intents.is_held(name) or self._placer.of(None, process).address is None:
+        if self._intents.is_held(name) or self._placer.place(None, process).address is None:
             return None
-        return self._intents.of("address", address.name)
+        return self._intents.get("address", address.name)

@@ -200,7 +200,7 @@ class Deployment:
 
     def _is_freed(self, process: Process) -> bool:
         """Tell whether the last word on what is down is an operator's: that its rules decide."""
-        intent = self._intents.of("process", process.namespec)
+        intent = self._intents.get("process", process.namespec)
         if intent is None or intent.wanted != "auto" or process.present:
             return False
         if process.rule.wait_exit or process.decision or not _has_events(process):
@@ -210,7 +210,7 @@ class Deployment:
     def _is_free(self, process: Process) -> bool:
         """Tell whether nothing speaks against its start: no wish, and no plan under way."""
         name = process.namespec
-        if self._executor.of(name) is not None:
+        if self._executor.plan_for(name) is not None:
             return False
         if self._intents.is_disabled(name):
             return process.rule.required  # what follows it waits until it is enabled
@@ -263,7 +263,7 @@ class Deployment:
         return not (has_started and process.rule.wait_exit)
 
     def _begin(self, plan: Plan) -> None:
-        if any(self._executor.of(name) is not None for name in plan.names):
+        if any(self._executor.plan_for(name) is not None for name in plan.names):
             plan.is_over = True  # an operator was faster with some of it: the rest is due again
             self._tried -= plan.names
             return

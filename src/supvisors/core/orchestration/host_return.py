@@ -75,7 +75,7 @@ class HostReturns:
         names = {name for name in ran if not self._has_moved(name, address, lost)}
         self._waiting.setdefault(address, set()).update(names)
 
-    def look(self) -> None:
+    def prune(self) -> None:
         """Forget what runs again, or shall not."""
         for address, names in list(self._waiting.items()):
             names -= {name for name in names if not self._is_waiting(name, address)}
@@ -109,7 +109,7 @@ class HostReturns:
         """Another master, or another term of ours, makes its own plans."""
         self._starts = None
 
-    def settle(self) -> None:
+    def advance(self) -> None:
         """Start what ran on the hosts that are back."""
         if self._starts is None:
             waves = [wave for address in sorted(self._waiting) for wave in self._waves(address)]
@@ -146,11 +146,11 @@ class HostReturns:
         """Yield what waits for a host, and no plan has to do with."""
         for name in sorted(self._waiting[address]):
             process = self._processes.find(name)
-            if process is not None and self._executor.of(name) is None:
+            if process is not None and self._executor.plan_for(name) is None:
                 yield process
 
     def _fits(self, process: Process, home: Address) -> bool:
-        return home not in self._placer.of(None, process).refused
+        return home not in self._placer.place(None, process).refused
 
     def _stopped_with(self, group: str, back: list[Process]) -> list[Process]:
         """Return what the failure strategy has stopped because of these.
@@ -170,7 +170,7 @@ class HostReturns:
         ]
 
     def _begin(self, plan: Plan) -> None:
-        if any(self._executor.of(name) is not None for name in plan.names):
+        if any(self._executor.plan_for(name) is not None for name in plan.names):
             plan.is_over = True  # somebody was faster with some of it: the rest waits on
             return
         for names in self._waiting.values():

@@ -34,7 +34,7 @@ class OrphanedPrograms:
     """The programs without a supervisord, wherever they run.
 
     Attributes:
-        due_s: when `settle` is wanted, None for never.
+        due_s: when `move_due` is wanted, None for never.
     """
 
     def __init__(
@@ -56,7 +56,7 @@ class OrphanedPrograms:
         self._moved: set[tuple[str, str]] = set()
         self.due_s: float | None = None
 
-    def settle(self) -> None:
+    def move_due(self) -> None:
         """As the master: have moved what its rule says, once for each program and host."""
         orphaned = [address for address in self._addresses if address.is_orphaned]
         agents = {address.incarnation for address in orphaned}
@@ -94,7 +94,7 @@ class OrphanedPrograms:
             and rule.running_failure_strategy is not RunningFailureStrategy.CONTINUE
             and len(process.awake) == 1
             and not self._intents.is_held(process.namespec)
-            and self._executor.of(process.namespec) is None
+            and self._executor.plan_for(process.namespec) is None
             and self._executor.has_place(process)
         )
 

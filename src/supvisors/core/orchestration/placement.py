@@ -151,7 +151,7 @@ class Placer:
         self._intents = intents
         self._strategy = strategy
 
-    def of(
+    def place(
         self,
         plan: Plan | None,
         process: Process,

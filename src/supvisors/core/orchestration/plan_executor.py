@@ -66,16 +66,16 @@ class PlanExecutor:
 
     @property
     def due_s(self) -> float | None:
-        """When `settle` is wanted, None for never."""
+        """When `advance` is wanted, None for never."""
         jobs = (job for plan in self._active.values() for job in plan.jobs)
         due_s = min((job.due_s for job in jobs), default=FOREVER_S)
         return due_s if due_s < FOREVER_S else None
 
     def has_place(self, process: Process) -> bool:
         """Tell whether a process could start somewhere, with what is on its way already."""
-        return self._placer.of(None, process, self._active.values()).address is not None
+        return self._placer.place(None, process, self._active.values()).address is not None
 
-    def of(self, namespec: str) -> Plan | None:
+    def plan_for(self, namespec: str) -> Plan | None:
         """Return the plan under way that concerns a process, None without one."""
         return self._of.get(namespec)
 
@@ -100,7 +100,7 @@ class PlanExecutor:
             self._of[name] = plan
         self._active[plan.plan_id] = plan
         self._outbox.note("plan begins", ("plan", plan.plan_id), ("why", plan.why))
-        self._advance(plan)
+        self._next_steps(plan)
 
     def take_over(self, statuses: Iterable[PlanStatus]) -> None:
         """Keep the plans of the master before from being overwritten, until they go on."""
@@ -116,7 +116,7 @@ class PlanExecutor:
         """Go on with a plan that was taken over, with the step that was under way."""
         plan.is_parked = False
         self._outbox.note("plan goes on", ("plan", plan.plan_id), ("why", plan.why))
-        self._advance(plan)
+        self._next_steps(plan)
 
     def cancel(self, plan: Plan, why: str) -> None:
         """End a plan where it stands; what it has ordered goes its way, but against a wish."""
@@ -146,7 +146,7 @@ class PlanExecutor:
         if plan is not None:
             self._judge(plan, [job for job in plan.jobs if job.process is process])
 
-    def settle(self) -> None:
+    def advance(self) -> None:
         """Judge what time, an answer or the loss of an address has changed."""
         self._call_off()
         for plan in list(self._active.values()):
@@ -160,7 +160,7 @@ class PlanExecutor:
 
     # --- steps -----------------------------------------------------------------------------
 
-    def _advance(self, plan: Plan) -> None:
+    def _next_steps(self, plan: Plan) -> None:
         """Begin the next step, and the next, until there is something to wait for."""
         while not plan.jobs and plan.steps and not plan.is_cancelled:
             plan.step = plan.steps.popleft()
@@ -252,7 +252,7 @@ class PlanExecutor:
                 self._fail(plan, job, end)
         is_idle = not plan.jobs and not plan.is_parked
         if advances and is_idle and plan.plan_id in self._active:
-            self._advance(plan)
+            self._next_steps(plan)
 
     # --- outcomes --------------------------------------------------------------------------
 
@@ -262,7 +262,7 @@ class PlanExecutor:
         name = job.process.namespec
         plan.started.append(name)
         if job.process.managed and not self._intents.is_held(name):  # its date counts too
-            self._intents.want("process", [name], "started", plan.why, self._clock.wall_ns)
+            self._intents.write("process", [name], "started", plan.why, self._clock.wall_ns)
 
     def _fail(self, plan: Plan, job: Job, why: str) -> None:
         process = job.process

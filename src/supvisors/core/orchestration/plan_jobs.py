@@ -120,7 +120,7 @@ class JobRunner:
         Returns:
             where it fits: no address means that there is no job.
         """
-        placement = self._placer.of(plan, process, self._under_way(), back=only or ())
+        placement = self._placer.place(plan, process, self._under_way(), back=only or ())
         refused = placement.refused
         for address in self._addresses:
             if only is not None and address not in only:
@@ -223,7 +223,7 @@ class JobRunner:
             if self._clock.now < job.deadline_s:
                 return None
             return f"{process.namespec} may still run on {awaited.name}, which is no longer lost"
-        placement = self._placer.of(plan, process, self._under_way(), job.avoided, job.unable)
+        placement = self._placer.place(plan, process, self._under_way(), job.avoided, job.unable)
         if placement.address is None:
             plan.nowhere.append(process.namespec)
             return placement.text
@@ -329,7 +329,7 @@ class JobRunner:
         if plan.is_careful or job.is_given or process.alive:
             return why
         under_way = self._under_way()
-        placement = self._placer.of(plan, process, under_way, job.avoided, job.unable)
+        placement = self._placer.place(plan, process, under_way, job.avoided, job.unable)
         if placement.address is None:
             return why
         job.moves, job.ordered, job.answer, job.seen_ns = job.moves + 1, False, None, 0

@@ -127,7 +127,7 @@ class PlanLog:
             if is_obeyed:
                 self._decide(record)
 
-    def settle(self) -> None:
+    def flush(self) -> None:
         """Show the end of those plans whose last changes have come, or do not come."""
         for plan, due_s in list(self._late.values()):
             if self._clock.now >= due_s or not self._is_ahead(plan):
@@ -169,7 +169,7 @@ class PlanLog:
 
     @property
     def due_s(self) -> float | None:
-        """When `settle` is wanted, None for never."""
+        """When `flush` is wanted, None for never."""
         return min((due_s for _, due_s in self._late.values()), default=None)
 
     def heed(self, master: Address | None, incarnation: str) -> None:

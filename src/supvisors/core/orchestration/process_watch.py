@@ -98,7 +98,7 @@ class ProcessWatch:
         ]
         why = "its group was removed"
         for intent in intents:
-            self._intents.want(
+            self._intents.write(
                 "process", [intent.name], "auto", why, self._clock.wall_ns, intent.argument
             )
 
@@ -116,7 +116,7 @@ class ProcessWatch:
         is_stop = info.state in _STOPS and was_present
         if is_stop and before is not None and before.state is not ProcessState.STOPPING:
             names = stopped_at(process, self._local)
-            self._intents.want("process", names, "stopped", BY_COMMAND, info.event_ns)
+            self._intents.write("process", names, "stopped", BY_COMMAND, info.event_ns)
         elif info.state is ProcessState.STARTING:
             lift_at(process, self._local, self._intents, BY_COMMAND, info.event_ns)
 

@@ -61,7 +61,7 @@ class Repair:
             with its host starts at its return (`host_return.py`).
 
     Attributes:
-        due_s: when `settle` is wanted, None for never.
+        due_s: when `advance` is wanted, None for never.
         failure_count: how many failures of processes were heard.
     """
 
@@ -126,7 +126,7 @@ class Repair:
 
     def _is_planned(self, name: str) -> bool:
         """Tell whether a plan has to see to it what becomes of a process now."""
-        if self._executor.of(name) is None:
+        if self._executor.plan_for(name) is None:
             # whether its start is over for another agent is not known; else it ran, and counts
             process = self._processes.find(name)
             return process is not None and process.rule.wait_exit and self._plans.covers(name)
@@ -141,7 +141,7 @@ class Repair:
 
     # --- as the master ---------------------------------------------------------------------
 
-    def settle(self, strategy: ConciliationStrategy) -> None:
+    def advance(self, strategy: ConciliationStrategy) -> None:
         """Do what the rules say about all that has failed, or runs too often.
 
         Args:
@@ -159,7 +159,10 @@ class Repair:
             process = self._processes.find(name)
             if process is None or self._intents.is_held(name):
                 del self._failures[name]
-            elif self._executor.of(name) is None and self._detector.awaited_for(process) is None:
+            elif (
+                self._executor.plan_for(name) is None
+                and self._detector.awaited_for(process) is None
+            ):
                 by_application.setdefault(process.group, []).append(process)
         for application, failed in by_application.items():
             self._heed(application, failed)
@@ -183,7 +186,7 @@ class Repair:
             self._leave_alone(process.namespec for process in failed)
             return
         members = self._processes.members(application)
-        if any(self._executor.of(member.namespec) is not None for member in members):
+        if any(self._executor.plan_for(member.namespec) is not None for member in members):
             return  # what is under way comes first
         stops = stop_steps(member for member in members if member.alive)
         if strategy is RunningFailureStrategy.STOP_APPLICATION:
@@ -266,7 +269,7 @@ class Repair:
             del self._nowhere[name]
         elif self._detector.awaited_for(process) is not None:
             return  # the host that was lost with it tells of itself again
-        elif self._executor.of(name) is None and self._executor.has_place(process):
+        elif self._executor.plan_for(name) is None and self._executor.has_place(process):
             del self._nowhere[name]
             self._begin(deque([Step("start", (name,))]), why, "", (name,))
 
@@ -283,7 +286,7 @@ class Repair:
 
     def conciliate(self, strategy: ConciliationStrategy) -> int:
         """Resolve every conflict that no plan has to do with; return how many those are."""
-        free = [p for p in self._processes.conflicts if self._executor.of(p.namespec) is None]
+        free = [p for p in self._processes.conflicts if self._executor.plan_for(p.namespec) is None]
         for process in sorted(free, key=lambda p: p.namespec):
             self._resolve(process, strategy)
         return len(free)

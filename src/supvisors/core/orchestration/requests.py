@@ -116,13 +116,13 @@ class Requests:
         self._check_stoppable(members)
         alive = [process for process in members if process.alive]
         names = [process.namespec for process in members]
-        is_idle = not alive and all(self._executor.of(name) is None for name in names)
+        is_idle = not alive and all(self._executor.plan_for(name) is None for name in names)
         if is_idle and all(map(self._intents.is_held, names)):
             raise _Refused("NOT_RUNNING", f"nothing of {application} runs, and it stays so already")
         for plan in self._plans_of(members):
             self._executor.cancel(plan, f"ended by {_cause(request)}")
         held = [name for process in members for name in stopped(process, self._addresses)]
-        self._intents.want("process", held, "stopped", _cause(request), self._clock.wall_ns)
+        self._intents.write("process", held, "stopped", _cause(request), self._clock.wall_ns)
         return self._plan(request, plan_id, stop_steps(alive), application)
 
     def _restart_application(self, request: Request, plan_id: str) -> Plan:
@@ -201,7 +201,7 @@ class Requests:
         there = [p for p in self._processes if p.managed and address in p.alive]
         self._check_free(there)
         stays = left_running(there, self._intents)
-        self._intents.want("address", [name], "drained", _cause(request), self._clock.wall_ns)
+        self._intents.write("address", [name], "drained", _cause(request), self._clock.wall_ns)
         steps = []
         for process in sorted(there, key=lambda p: (p.rule.start_sequence, p.namespec)):
             if self._intents.is_disabled(process.namespec):
@@ -210,7 +210,7 @@ class Requests:
             if not process.rule.single:
                 stays.append(f"{process.namespec} stays on {name}: each address has its own copy")
                 continue
-            placement = self._placer.of(None, process)
+            placement = self._placer.place(None, process)
             if placement.address is None:
                 stays.append(f"{process.namespec} stays on {name}: {placement.text}")
             else:
@@ -237,7 +237,7 @@ class Requests:
         return process
 
     def _plans_of(self, processes: Iterable[Process]) -> Iterator[Plan]:
-        found = [self._executor.of(process.namespec) for process in processes]
+        found = [self._executor.plan_for(process.namespec) for process in processes]
         yield from dict.fromkeys(plan for plan in found if plan is not None)
 
     def _check_free(self, processes: Iterable[Process]) -> None:
@@ -273,7 +273,7 @@ class Requests:
 
     def _check_places(self, processes: Iterable[Process], request: Request) -> None:
         for process in processes:
-            placement = self._placer.of(self._plan(request, "", []), process)
+            placement = self._placer.place(self._plan(request, "", []), process)
             is_held = bool(self._intents.held_copies(process.namespec))  # which this start ends
             if placement.address is None and not process.alive and not is_held:
                 raise _Refused("FAILED", f"{process.namespec}: {placement.text}")
@@ -283,7 +283,7 @@ class Requests:
         if process.rule.single or not process.awake:
             return process.awake != []
         is_held = bool(self._intents.held_copies(process.namespec))
-        return not is_held and self._placer.of(None, process).address is None
+        return not is_held and self._placer.place(None, process).address is None
 
     def _without_done(self, members: list[Process]) -> list[Process]:
         """Leave out the loaders of an application that runs: they have done their work for it."""
@@ -327,7 +327,7 @@ class Requests:
         held = [name for name in names if self._intents.wanted(name) == "stopped"]
         whole = [p.namespec for p in processes if not (is_restart and p.alive)]
         held += [copy for name in whole for copy in self._intents.held_copies(name)]
-        self._intents.want("process", held, "auto", why, self._clock.wall_ns)
+        self._intents.write("process", held, "auto", why, self._clock.wall_ns)
 
     def _run_with(self, request: Request) -> None:
         """Whoever starts these again does so with the extra arguments of this request."""

@@ -66,7 +66,7 @@ class SystemStop:
         self._awaited: set[str] = set()
         self._follow_by_s = 0.0
 
-    def settle(self, ending: Ending) -> None:
+    def advance(self, ending: Ending) -> None:
         """Go on as far as nothing has to be waited for.
 
         Args:
@@ -98,7 +98,7 @@ class SystemStop:
         self._stops, self._phase = Rollout(waves, self._begin), Phase.APPLICATIONS_STOP
 
     def _begin(self, plan: Plan) -> None:
-        if any(self._executor.of(name) is not None for name in plan.names):
+        if any(self._executor.plan_for(name) is not None for name in plan.names):
             plan.is_over = True  # an operator was faster with some of it
         else:
             self._executor.begin(plan)

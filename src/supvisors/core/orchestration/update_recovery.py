@@ -80,7 +80,7 @@ class UpdateRecovery:
         if process.rule.wait_exit and has_ended and self._ended:
             self._loaded.add(process.namespec)
 
-    def look(self) -> None:
+    def prune(self) -> None:
         """Forget what runs again, or what somebody has seen to."""
         if self._ended:
             over = [name for name, ended in self._ended.items() if self._is_over(name, ended)]

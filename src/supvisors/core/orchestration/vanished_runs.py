@@ -39,7 +39,7 @@ class VanishedRuns:
         self._since_s: dict[str, float] = {}
         self._looked_s = 0.0
 
-    def look(self) -> None:
+    def detect(self) -> None:
         """See which ones there are."""
         self._looked_s = self._clock.now
         all_tell = all(
@@ -56,7 +56,7 @@ class VanishedRuns:
     def _is_one(self, process: Process) -> bool:
         if process.present or process.forced or not process.managed or process.rule.wait_exit:
             return False
-        wish = self._intents.of("process", process.namespec)
-        if wish is None or wish.wanted != "started" or not process.infos:
+        intent = self._intents.get("process", process.namespec)
+        if intent is None or intent.wanted != "started" or not process.infos:
             return False
-        return is_last_word(wish, process, self._addresses)
+        return is_last_word(intent, process, self._addresses)

@@ -107,7 +107,7 @@ class Tally:
     def _goes(self, verb: Literal["start", "stop"]) -> bool:
         return self.plan is not None and self.plan.verb == verb
 
-    def settle(self, name: str) -> bool:
+    def refresh(self, name: str) -> bool:
         """Bring the status up to date, `name` being the application's; return if it changed."""
         state = self._state()
         can_fail = state in _CAN_FAIL
@@ -196,13 +196,13 @@ class ApplicationTable:
         if after is not None:
             tally.add(after, rule, 1)
 
-    def settle(self, name: str) -> ApplicationStatus | None:
+    def refresh(self, name: str) -> ApplicationStatus | None:
         """Return the status of an application when it changed or is new, else None.
 
         An application without a process is forgotten, its last status being STOPPED.
         """
         tally = self._tallies[name]
-        changed = tally.settle(name)
+        changed = tally.refresh(name)
         if tally.is_empty:
             del self._tallies[name]
         return tally.status if changed else None

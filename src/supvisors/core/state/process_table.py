@@ -193,7 +193,7 @@ class ProcessTable:
             touched.append(process)
         return touched
 
-    def settle(self, process: Process) -> ProcessStatus:
+    def refresh(self, process: Process) -> ProcessStatus:
         """Return the status of a process, which is known to clients from now on.
 
         A process that no address knows any more is forgotten.
