@@ -16,11 +16,11 @@ from __future__ import annotations
 from collections.abc import Iterable
 from typing import Final
 
+from supvisors.core.clock import NS_PER_S
 from supvisors.core.messages import Absence, Fence, Intent
 
-_NS_PER_S: Final = 1_000_000_000
 #: How far the clocks of two hosts may be apart for a count, and for a date.
-DAY_NS: Final = 86_400 * _NS_PER_S
+DAY_NS: Final = 86_400 * NS_PER_S
 CENTURY_NS: Final = 36_525 * DAY_NS
 #: How long a peer may have us wait: for its return after a good-bye, or with what it asks for.
 #: Agents ask for seconds.
@@ -33,7 +33,7 @@ def is_count(number: int, wall_ns: int) -> bool:
     Args:
         wall_ns: now, in POSIX ns.
     """
-    return number * _NS_PER_S <= max(0, wall_ns) + DAY_NS
+    return number * NS_PER_S <= max(0, wall_ns) + DAY_NS
 
 
 def is_stamp(stamp: int, wall_ns: int) -> bool:

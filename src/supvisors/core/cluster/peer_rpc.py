@@ -40,6 +40,10 @@ BEATS_MAX: Final = 64
 Outcome = Callable[[CallResult], None]
 
 
+def ignore_result(_answer: CallResult) -> None:
+    """Be the outcome of a call whose effect the next record shows."""
+
+
 def _never() -> bool:
     return False
 

@@ -25,7 +25,7 @@ from supvisors.core.orchestration.plan_log import PlanLog
 from supvisors.core.outputs import CompleteRequest
 from supvisors.core.shared import Shared
 from supvisors.core.state.address import Address
-from supvisors.core.state.process import Process
+from supvisors.core.state.process import Process, date_ns
 from supvisors.model import PRESENT_STATES, AddressState, ProcessInfo, ProcessState
 
 
@@ -62,6 +62,24 @@ class _Pending:
     deadline_s: float
     cause: str
     kept: CallResult | None = None
+
+    def outcome(self) -> CompleteRequest | None:
+        """Return the response to the order, None while there is none."""
+        if self.kept is None or any(part.answer is None for part in self.parts):
+            return None
+        if faults := list(self._faults()):
+            text = "; ".join(dict.fromkeys(answer.text for answer in faults))
+            return CompleteRequest(self.order.request, faults[0].fault, text)
+        ends = [part.end for part in self.parts] if self.order.wait else []
+        if None in ends:
+            return None
+        return _response(self.order, self.kept, "; ".join(filter(None, ends)))
+
+    def _faults(self) -> Iterator[CallResult]:
+        for part in self.parts:
+            answer = part.answer
+            if answer is not None and answer.fault and not _is_done_anyway(self.order, part):
+                yield answer
 
 
 class DirectCommands:
@@ -162,7 +180,7 @@ class DirectCommands:
         near = reach(process, self._addresses)
         stopping = [address for address in process.present if near is None or address in near]
         for address in [self._local] if starts else stopping:
-            yield _Part(process, address, _date(process.infos.get(address)))
+            yield _Part(process, address, date_ns(process.infos.get(address)))
         for address, info in process.infos.items():
             if not starts and info.again and self._is_here(address):
                 yield _Part(process, address, info.event_ns, waits=True)
@@ -178,7 +196,7 @@ class DirectCommands:
                     self._stop_when_back(pending, part)
                 if part.end is None and part.answer is not None:
                     part.end = _end_of(pending.order, part)
-            response = _response_to(pending)
+            response = pending.outcome()
             if response is None and self._clock.now >= pending.deadline_s:
                 names = ", ".join(pending.order.namespecs)
                 text = f"{names}: no end within {LIMIT_S:.0f} s; look at the log of the process"
@@ -188,30 +206,7 @@ class DirectCommands:
                 self._outbox.emit(response)
 
 
-def _response_to(pending: _Pending) -> CompleteRequest | None:
-    """Return the response to an order, None while there is none."""
-    order = pending.order
-    answers = [part.answer for part in pending.parts if part.answer is not None]
-    if len(answers) < len(pending.parts) or pending.kept is None:
-        return None
-    faults = [
-        part.answer
-        for part in pending.parts
-        if part.answer is not None and part.answer.fault and not _is_done_anyway(order, part)
-    ]
-    if faults:
-        text = "; ".join(dict.fromkeys(answer.text for answer in faults))
-        return CompleteRequest(order.request, faults[0].fault, text)
-    if not order.wait:
-        return _respond(order, pending.kept, "")
-    ends = [part.end for part in pending.parts]
-    if None in ends:
-        return None
-    failed = "; ".join(end for end in ends if end)
-    return _respond(order, pending.kept, failed)
-
-
-def _respond(order: DirectCommand, kept: CallResult, failed: str) -> CompleteRequest:
+def _response(order: DirectCommand, kept: CallResult, failed: str) -> CompleteRequest:
     """Return the response to what is over, and to the wish that went with it."""
     if failed:
         return CompleteRequest(order.request, "ABNORMAL_TERMINATION", failed)
@@ -239,13 +234,9 @@ def _end_of(order: DirectCommand, part: _Part) -> str | None:
         return ""
     if order.verb == "stop":
         return None if info.state in PRESENT_STATES else ""
-    if _date(info) == part.since_ns or not _is_over(info):
+    if date_ns(info) == part.since_ns or not _is_over(info):
         return None
     return "" if _has_started(info) else f"{info.namespec} is {info.state.name}"
-
-
-def _date(info: ProcessInfo | None) -> int:
-    return info.event_ns if info is not None else 0
 
 
 def _is_over(info: ProcessInfo) -> bool:

@@ -16,8 +16,7 @@ from collections.abc import Iterator
 from typing import Final
 
 from supvisors.core.cluster.intents import Intents
-from supvisors.core.cluster.peer_rpc import PeerCalls
-from supvisors.core.messages import CallResult
+from supvisors.core.cluster.peer_rpc import PeerCalls, ignore_result
 from supvisors.core.orchestration.plan_executor import PlanExecutor
 from supvisors.core.orchestration.repair import Repair
 from supvisors.core.shared import Shared
@@ -77,7 +76,7 @@ class OrphanedPrograms:
         for process in self._processes:
             if local in process.awake:
                 name = process.namespec
-                self._calls.ask(local, "stop", name, "", _ignore, cause=BY_SHUTDOWN)
+                self._calls.ask(local, "stop", name, "", ignore_result, cause=BY_SHUTDOWN)
 
     def _move(self, address: Address) -> None:
         for process in self._processes:
@@ -115,7 +114,3 @@ class OrphanedPrograms:
                 f"the supervisord of {address.name} died alone{what}; "
                 "start it there again, and it takes over what still runs"
             )
-
-
-def _ignore(_answer: CallResult) -> None:
-    """Whatever comes of it, the next record tells."""

@@ -16,12 +16,12 @@ from collections.abc import Callable, Iterable
 
 from supvisors.core.cluster.failure_detector import FailureDetector
 from supvisors.core.cluster.intents import Intents
-from supvisors.core.cluster.peer_rpc import PeerCalls
+from supvisors.core.cluster.peer_rpc import FOREVER_S, PeerCalls
 from supvisors.core.messages import PlanStatus, Vote
 from supvisors.core.orchestration.placement import Placement, Placer
 from supvisors.core.orchestration.plan import DONE, Job, Plan, Step, stop_steps
 from supvisors.core.orchestration.plan_handover import PlanHandover
-from supvisors.core.orchestration.plan_jobs import FOREVER_S, JobRunner
+from supvisors.core.orchestration.plan_jobs import JobRunner
 from supvisors.core.orchestration.plan_log import PlanLog
 from supvisors.core.shared import Shared
 from supvisors.core.state.address import Address

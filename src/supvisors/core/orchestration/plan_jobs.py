@@ -18,7 +18,7 @@ from typing import Final
 
 from supvisors.core.cluster.failure_detector import FailureDetector
 from supvisors.core.cluster.intents import Intents
-from supvisors.core.cluster.peer_rpc import AGAIN_S, TIMEOUT_S, PeerCalls
+from supvisors.core.cluster.peer_rpc import AGAIN_S, FOREVER_S, TIMEOUT_S, PeerCalls, ignore_result
 from supvisors.core.messages import CallResult, Vote
 from supvisors.core.orchestration.placement import Placement, Placer
 from supvisors.core.orchestration.plan import DONE, MARGIN_S, Job, Plan
@@ -28,13 +28,12 @@ from supvisors.core.shared import Shared
 from supvisors.core.state import history
 from supvisors.core.state.address import Address
 from supvisors.core.state.history import has_ended_with_supervisord
-from supvisors.core.state.process import Process
+from supvisors.core.state.process import Process, date_ns
 from supvisors.model import PRESENT_STATES, USUAL_TIMING, AddressState, ProcessInfo, ProcessState
 
 #: How long an address may take to obey a new master, until another one is chosen; and how long
 #: after a call's deadline its supervisord may still begin what the agent took in the last moment.
 OBEY_S: Final = float(TIMEOUT_S)
-FOREVER_S: Final = float("inf")
 #: Faults of a supervisord that has started nothing, nor will: another one may be able to.
 _UNABLE: Final = frozenset({"BAD_NAME", "NO_FILE", "NOT_EXECUTABLE"})
 #: What is said of a start that was taken; what is not spawned at once is tried again there.
@@ -138,20 +137,22 @@ class JobRunner:
 
     def advance(self, plan: Plan, job: Job) -> str | None:
         """Place, order or move a job as needed; return its end, `DONE` for well, else None."""
-        info = job.info
         if job.verb == "stop":
-            return self.stops.advance(plan, job, info)
-        if not job.ordered:
-            return self._try_to_place(plan, job)
+            return self.stops.advance(plan, job)
+        return self._follow(plan, job) if job.ordered else self._place(plan, job)
+
+    def _follow(self, plan: Plan, job: Job) -> str | None:
+        """React to the news of a start that was ordered; return its end as `advance` does."""
+        info = job.info
         if self.is_held(job):
             return self._call_off(plan, job, info)
         if self._is_gone(job, info):
             return self._without_host(plan, job, info)
         refusal = _refusal(job)
-        if refusal is not None and not (refusal.unheard and _date(info) != job.since_ns):
+        if refusal is not None and not (refusal.unheard and date_ns(info) != job.since_ns):
             return self._refused(plan, job, refusal)
         if info is not None and info.event_ns != job.since_ns:
-            end = self._end_of_run(plan, job, info)
+            end = self._follow_run(plan, job, info)
             if end is not None or job.deadline_s == FOREVER_S:
                 return end
         elif job.deadline_s == FOREVER_S:  # it ran, and its address knows no more of that
@@ -179,7 +180,7 @@ class JobRunner:
         was_there = job.seen_ns > 0 or job.deadline_s == FOREVER_S
         return was_there and info is not None and has_ended_with_supervisord(info)
 
-    def _end_of_run(self, plan: Plan, job: Job, info: ProcessInfo) -> str | None:
+    def _follow_run(self, plan: Plan, job: Job, info: ProcessInfo) -> str | None:
         """Judge a start by what its address says since."""
         waits = job.process.rule.wait_exit and not plan.by_hand
         state, name = info.state, info.namespec
@@ -201,7 +202,7 @@ class JobRunner:
             return self._try_next(plan, job, history.why(info))
         return f"{name} is {state.name} on {job.address.name}"
 
-    def _try_to_place(self, plan: Plan, job: Job) -> str | None:
+    def _place(self, plan: Plan, job: Job) -> str | None:
         process = job.process
         if self.is_held(job):
             return f"{process.namespec}: {_HELD}"
@@ -214,7 +215,7 @@ class JobRunner:
         if process.alive:  # it is stopping; or it was started by somebody else meanwhile
             if process.awake:
                 self._watch(job, process.awake[0])
-                return self.advance(plan, job)
+                return self._follow(plan, job)
             return (
                 f"{process.namespec} does not stop" if self._clock.now >= job.deadline_s else None
             )
@@ -232,7 +233,7 @@ class JobRunner:
         return None
 
     def _order_start(self, plan: Plan, job: Job) -> None:
-        job.ordered, job.since_ns = True, _date(job.info)
+        job.ordered, job.since_ns = True, date_ns(job.info)
         job.boot, job.seen_ns = job.address.stream.boot, 0
         job.deadline_s = self._clock.now + TIMEOUT_S + _patience_s(job.process)
         self._ask(plan, job)
@@ -260,13 +261,13 @@ class JobRunner:
         """An operator stopped what is being started: see to it that it does not run."""
         late = self._clock.now >= job.deadline_s
         if info is not None and info.state in PRESENT_STATES:
-            if info.state is not ProcessState.STOPPING and _date(info) != job.since_ns:
+            if info.state is not ProcessState.STOPPING and date_ns(info) != job.since_ns:
                 self._calls.ask(
                     job.address,
                     "stop",
                     info.namespec,
                     "",
-                    _ignore,
+                    ignore_result,
                     self._leader(),
                     cause=f"{plan.why}: {_HELD}",
                 )
@@ -333,7 +334,7 @@ class JobRunner:
         if placement.address is None:
             return why
         job.moves, job.ordered, job.answer, job.seen_ns = job.moves + 1, False, None, 0
-        return self._try_to_place(plan, job)
+        return self._place(plan, job)
 
     def _move(self, plan: Plan, job: Job) -> str | None:
         """The address is gone: that is no failure of the process, so it is placed anew."""
@@ -347,7 +348,7 @@ class JobRunner:
             return None
         job.placed, job.ordered, job.answer = None, False, None
         job.deadline_s = self._clock.now + _patience_s(job.process)
-        return self._try_to_place(plan, job)
+        return self._place(plan, job)
 
 
 def _is_of_this_start(job: Job, info: ProcessInfo, now: float) -> bool:
@@ -373,15 +374,7 @@ def _answered(job: Job, address: Address, moves: int, answer: CallResult) -> Non
         job.answer = answer
 
 
-def _ignore(_answer: CallResult) -> None:
-    """Whatever comes of it, the next record tells."""
-
-
 def _refusal(job: Job) -> CallResult | None:
     """Return the answer by which a start was not taken, as far as is known; None without one."""
     answer = job.answer
     return answer if answer is not None and answer.fault not in _TAKEN else None
-
-
-def _date(info: ProcessInfo | None) -> int:
-    return info.event_ns if info is not None else 0

@@ -165,49 +165,64 @@ class Repair:
             ):
                 by_application.setdefault(process.group, []).append(process)
         for application, failed in by_application.items():
-            self._heed(application, failed)
+            self._apply_strategy(application, failed)
         for name, why in sorted(self._nowhere.items()):
             self._look_again(name, why)
 
-    def _heed(self, application: str, failed: list[Process]) -> None:
+    def _apply_strategy(self, application: str, failed: list[Process]) -> None:
         strategies = [p.rule.running_failure_strategy for p in failed]
         strategy = max(strategies, key=_STRENGTH.index)
         why = self._failures[failed[strategies.index(strategy)].namespec].why
-        if strategy is RunningFailureStrategy.RESTART_PROCESS:
-            for process, own in zip(failed, strategies, strict=True):
-                if own is RunningFailureStrategy.RESTART_PROCESS:
-                    self._restart(process)
-                else:
-                    self._failures.pop(process.namespec)
-                    self._leave_alone([process.namespec])
-            return
-        if strategy is RunningFailureStrategy.CONTINUE:
-            self._clear(failed)
-            self._leave_alone(process.namespec for process in failed)
-            return
+        match strategy:
+            case RunningFailureStrategy.CONTINUE:
+                self._give_up(failed)
+            case RunningFailureStrategy.RESTART_PROCESS:
+                self._restart_processes(failed)
+            case _ if self._has_plan(application):
+                pass  # the plan under way comes first
+            case RunningFailureStrategy.STOP_APPLICATION:
+                self._stop_application(application, failed, why)
+            case RunningFailureStrategy.RESTART_APPLICATION:
+                self._restart_application(application, failed, why)
+
+    def _has_plan(self, application: str) -> bool:
         members = self._processes.members(application)
-        if any(self._executor.plan_for(member.namespec) is not None for member in members):
-            return  # what is under way comes first
+        return any(self._executor.plan_for(member.namespec) is not None for member in members)
+
+    def _give_up(self, failed: list[Process]) -> None:
+        self._clear(failed)
+        self._leave_alone(process.namespec for process in failed)
+
+    def _restart_processes(self, failed: list[Process]) -> None:
+        for process in failed:
+            if process.rule.running_failure_strategy is RunningFailureStrategy.RESTART_PROCESS:
+                self._restart(process)
+            else:
+                self._give_up([process])
+
+    def _stop_application(self, application: str, failed: list[Process], why: str) -> None:
+        members = self._processes.members(application)
+        self._clear(failed)
+        self._leave_alone(member.namespec for member in members)
         stops = stop_steps(member for member in members if member.alive)
-        if strategy is RunningFailureStrategy.STOP_APPLICATION:
-            self._clear(failed)
-            self._leave_alone(member.namespec for member in members)
-            self._begin(deque(stops), f"STOP_APPLICATION: {why}", application)
-        elif self._may(application, failed):
-            self._spend(application, failed)
-            self._clear(failed)
-            free = [m for m in members if not self._intents.is_disabled(m.namespec)]
-            stops = stop_steps(member for member in free if member.alive)
-            ran = [member for member in free if member.alive or member in failed]
-            steps = deque([*stops, *start_steps(free, ran)])
-            left = left_running(members, self._intents)
-            self._begin(steps, f"RESTART_APPLICATION: {why}", application, left=left)
+        self._begin(deque(stops), f"STOP_APPLICATION: {why}", application)
+
+    def _restart_application(self, application: str, failed: list[Process], why: str) -> None:
+        if not self._take_try(application, failed):
+            return
+        self._clear(failed)
+        members = self._processes.members(application)
+        free = [m for m in members if not self._intents.is_disabled(m.namespec)]
+        stops = stop_steps(member for member in free if member.alive)
+        ran = [member for member in free if member.alive or member in failed]
+        steps = deque([*stops, *start_steps(free, ran)])
+        left = left_running(members, self._intents)
+        self._begin(steps, f"RESTART_APPLICATION: {why}", application, left=left)
 
     def _restart(self, process: Process) -> None:
         name = process.namespec
-        if not self._may(name, [process]):
+        if not self._take_try(name, [process]):
             return
-        self._spend(name, [process])
         where, why, _ = self._failures.pop(name)
         only = {name: tuple(sorted(where))} if where and not process.rule.single else {}
         steps = deque([Step("start", (name,), where=only)])
@@ -215,25 +230,22 @@ class Repair:
             steps.appendleft(Step("stop", (name,)))
         self._begin(steps, f"RESTART_PROCESS: {why}", "", (name,))
 
-    def _may(self, name: str, failed: list[Process]) -> bool:
-        """Tell whether a restart is due; when its limit is reached, say so and give up."""
+    def _take_try(self, name: str, failed: list[Process]) -> bool:
+        """Count a restart if it is due, and return whether it is; give up at the limit."""
         if self._is_own(failed) and self._limiter.is_spent(name, self._clock.now):
             why = f"{name} was restarted {TRIES_MAX} times within {WINDOW_S:.0f} s: given up"
             for process in failed:
                 if not process.alive:
                     self._plans.decide(process, why)
-            self._clear(failed)
-            self._leave_alone(process.namespec for process in failed)
+            self._give_up(failed)
             return False
         due_s = self._limiter.due_s(name, self._clock.now)
         if due_s > self._clock.now:
             self.due_s = due_s if self.due_s is None else min(self.due_s, due_s)
             return False
-        return True
-
-    def _spend(self, name: str, failed: list[Process]) -> None:
         if self._is_own(failed):
             self._limiter.spend(name, self._clock.now)
+        return True
 
     def _is_own(self, failed: list[Process]) -> bool:
         """Tell whether any of these failed by itself."""

@@ -17,7 +17,7 @@ from supvisors.core.orchestration.plan import DONE, MARGIN_S, Job, Plan
 from supvisors.core.shared import Shared
 from supvisors.core.state.address import Address
 from supvisors.core.state.process import Process
-from supvisors.model import PRESENT_STATES, ProcessInfo, ProcessState
+from supvisors.model import PRESENT_STATES, ProcessState
 
 
 class StopJobs:
@@ -42,8 +42,9 @@ class StopJobs:
         elif info.state is not ProcessState.STOPPING:
             self._ask(plan, job)
 
-    def advance(self, plan: Plan, job: Job, info: ProcessInfo | None) -> str | None:
-        """Return how a stop ended, `DONE` for well, None while it has not."""
+    def advance(self, plan: Plan, job: Job) -> str | None:
+        """Order a stop again as needed; return its end, `DONE` for well, else None."""
+        info = job.info
         if info is None or (info.state not in PRESENT_STATES and not info.again):
             return DONE
         if info.again:  # it ended by itself, and its supervisord is about to start it again

@@ -249,6 +249,11 @@ class Process:
         return self.infos[last].state, self.infos[last].expected
 
 
+def date_ns(info: ProcessInfo | None) -> int:
+    """Return the POSIX date of an info, 0 without one."""
+    return info.event_ns if info is not None else 0
+
+
 def _is_present(info: ProcessInfo | None) -> bool:
     return info is not None and info.state in PRESENT_STATES
 
