@@ -42,7 +42,8 @@ def _room(ours: str = "", libraries: str = "", standard: frozenset[str] | None =
 _DECISIONS = PURE - {"contextlib", "ipaddress", "json", "re"}
 #: The contract and the shared value, which every deciding package of the core knows.
 _GROUND = (
-    "model core.messages core.inputs core.outputs core.clock core.outbox core.state core.shared"
+    "model core.messages core.inputs core.outputs core.clock core.outbox core.state core.shared "
+    "core.refusals"
 )
 
 
@@ -65,6 +66,7 @@ ROOMS = {
     "core.outputs": _decides("model core.messages core.inputs"),
     "core.clock": _decides(""),
     "core.plausibility": _decides("core.messages core.clock"),
+    "core.refusals": _decides("model"),
     "core.outbox": _decides("core.outputs"),
     "core.state": _decides("model core.messages core.rulebook core.inputs core.clock"),
     "core.view": _decides("model core.messages core.state"),

@@ -14,10 +14,10 @@ from typing import Any, Final
 
 from supvisors.commands import lookup
 from supvisors.commands.context import CommandContext, CommandRefused, Deferred
+from supvisors.core import refusals
 from supvisors.core.cluster.intents import HELD
 from supvisors.core.inputs import DirectCommand, MasterRequest
 from supvisors.core.messages import Request, RequestVerb
-from supvisors.core.orchestration.extra_arguments import why_not
 from supvisors.model import ConciliationStrategy, ProcessStatus, StartingStrategy
 
 #: The program that the plugin adds.
@@ -145,14 +145,9 @@ def conciliate(context: CommandContext, strategy: str | int) -> Deferred:
     chosen = lookup.strategy(ConciliationStrategy, "conciliation", strategy)
     chosen = chosen or context.strategies.conciliation
     if chosen is ConciliationStrategy.USER:
-        others = ", ".join(
-            each.name for each in ConciliationStrategy if each is not ConciliationStrategy.USER
-        )
-        raise CommandRefused("BAD_ARGUMENTS", f"USER leaves conflicts to you: say one of {others}")
+        raise CommandRefused("BAD_ARGUMENTS", refusals.USER_STRATEGY)
     if not context.view.conflicts:
-        raise CommandRefused(
-            "FAILED", "no process runs more often than its rule wants: there is nothing to do"
-        )
+        raise CommandRefused("FAILED", refusals.NO_CONFLICT)
     lookup.check_master(context.view)
     return _request("conciliate", wait=False, strategy=chosen.name)
 
@@ -195,7 +190,7 @@ def _check_args(
     for name in meant if extra_args else ():
         group, _, process = name.partition(":")
         allowed = context.rules.process(group, process).extra_args or context.strategies.extra_args
-        refused = why_not(name, allowed, is_here=is_here)
+        refused = refusals.extra_arguments(name, allowed, is_here=is_here)
         if refused:
             raise CommandRefused("FAILED", refused)
 
@@ -212,9 +207,7 @@ def _startable(context: CommandContext, named: str) -> tuple[str, ...]:
     enabled = tuple(n for n in meant if lookup.wanted(context.view, "process", n) != "disabled")
     if enabled:
         return enabled
-    raise CommandRefused(
-        "FAILED", f"{named} is disabled: 'supvisors enable {named}' lets it be started"
-    )
+    raise CommandRefused("FAILED", refusals.disabled(named))
 
 
 def _restartable(context: CommandContext, named: str) -> tuple[str, ...]:

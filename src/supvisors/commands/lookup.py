@@ -15,15 +15,12 @@ from typing import Final, TypeVar
 
 from supvisors.commands.context import CommandRefused
 from supvisors.core import ClusterView
+from supvisors.core.cluster.system_state import ENDING
 from supvisors.core.messages import Intent, Wanted
 from supvisors.model import ApplicationStatus, ProcessStatus, SupvisorsState, namespec
 
 #: Names that a refusal lists at most.
 KNOWN_MAX: Final = 8
-#: Supvisors stops everything, so nothing is begun any more.
-ENDING: Final = frozenset(
-    {SupvisorsState.RESTARTING, SupvisorsState.SHUTTING_DOWN, SupvisorsState.SHUTDOWN}
-)
 
 _Strategy = TypeVar("_Strategy", bound=StrEnum)
 
@@ -142,7 +139,7 @@ def wanted(view: ClusterView, kind: str, name: str) -> Wanted:
 
 def check_master(view: ClusterView) -> None:
     """Refuse what only a master does when there is none, or when everything is being stopped."""
-    if view.supvisors.state in ENDING:
+    if view.supvisors.state in (*ENDING, SupvisorsState.SHUTDOWN):
         raise CommandRefused(
             "SHUTDOWN_STATE",
             f"Supvisors is {view.supvisors.state.name}, so nothing else is begun: "

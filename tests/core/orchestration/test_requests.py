@@ -95,7 +95,7 @@ REFUSALS: list[tuple[RequestVerb, str, str, str]] = [
     ("start_process", "shop:web", "ALREADY_STARTED", "runs already"),
     ("start_process", "shop:gone", "BAD_NAME", "no process is named"),
     ("rolling_restart", "shop:tool", "NOT_RUNNING", "none of shop:tool runs"),
-    ("conciliate", "", "FAILED", "there is no conflict"),
+    ("conciliate", "", "FAILED", "there is nothing to do"),
 ]
 
 

@@ -22,6 +22,7 @@ from collections.abc import Iterable, Sequence
 from dataclasses import replace
 from typing import Final, Literal
 
+from supvisors.core import refusals
 from supvisors.core.messages import Intent, Wanted
 from supvisors.core.outbox import Outbox
 from supvisors.core.outputs import AppendRecord, PersistIntents
@@ -185,7 +186,7 @@ class Intents:
         """Return why operators may not start these either, '' when they may."""
         for name in namespecs:
             if self.is_disabled(name):
-                return f"{name} is disabled: 'supvisors enable {name}' first"
+                return refusals.disabled(name)
         return ""
 
     def is_disabled(self, namespec: str) -> bool:

@@ -17,12 +17,12 @@ from dataclasses import dataclass, replace
 from functools import partial
 from typing import Final
 
+from supvisors.core import refusals
 from supvisors.core.cluster.intents import Intents
 from supvisors.core.cluster.peer_rpc import PeerCalls
 from supvisors.core.inputs import MasterRequest, RemoteQuery, SetIntent
 from supvisors.core.messages import Call, CallResult, Intent, Request
 from supvisors.core.operators.rules_reload import RulesReload
-from supvisors.core.orchestration.extra_arguments import why_not
 from supvisors.core.orchestration.plan_log import PlanLog
 from supvisors.core.outputs import CompleteRequest, RunLocal
 from supvisors.core.shared import Shared
@@ -217,7 +217,9 @@ class RequestForwarder:
         if call.argument in ("", argument):
             self._run(call, argument)
         else:
-            self._calls.done(CallResult(call.call_id, "FAILED", why_not(name, allowed)))
+            self._calls.done(
+                CallResult(call.call_id, "FAILED", refusals.extra_arguments(name, allowed))
+            )
 
     def _run(self, call: Call, argument: str) -> None:
         self._outbox.emit(RunLocal(call.call_id, call.verb, call.namespec, argument, call.cause))

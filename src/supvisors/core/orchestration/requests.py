@@ -18,11 +18,11 @@ from collections.abc import Callable, Iterable, Iterator
 from dataclasses import replace
 from typing import Final
 
+from supvisors.core import refusals
 from supvisors.core.cluster.intent_scope import has_loaded, left_running, stopped
 from supvisors.core.cluster.intents import Intents
 from supvisors.core.messages import CallResult, Request
 from supvisors.core.orchestration.copies import copies_of, homes_of
-from supvisors.core.orchestration.extra_arguments import why_not
 from supvisors.core.orchestration.placement import Placer
 from supvisors.core.orchestration.plan import Plan, Step, start_steps, stop_steps
 from supvisors.core.orchestration.plan_executor import PlanExecutor
@@ -222,9 +222,9 @@ class Requests:
     def _conciliate(self, request: Request) -> None:
         strategy = ConciliationStrategy(request.strategy)
         if not self._repair.has_conflicts:
-            raise _Refused("FAILED", "there is no conflict")
+            raise _Refused("FAILED", refusals.NO_CONFLICT)
         if strategy is ConciliationStrategy.USER:
-            raise _Refused("INCORRECT_PARAMETERS", "USER resolves nothing: name another strategy")
+            raise _Refused("INCORRECT_PARAMETERS", refusals.USER_STRATEGY)
         if not self._repair.conciliate(strategy):
             raise _Refused("FAILED", "every conflict is being resolved already")
 
@@ -253,7 +253,7 @@ class Requests:
 
     def _check_arguments(self, request: Request) -> None:
         for name in request.names if request.argument else ():
-            refused = why_not(name, self._intents.allowed(name))
+            refused = refusals.extra_arguments(name, self._intents.allowed(name))
             if refused:
                 raise _Refused("FAILED", refused)
 
