@@ -1,6 +1,5 @@
-"""What an address, an application, a process and a rule are.
+"""The values and enumerations of addresses, applications, processes and rules.
 
-Holds: the enums with their frozen codes and the frozen values that everybody speaks in.
 Must not touch: behaviour beyond a derived property; bytes; I/O.
 Invariants: codes are never renumbered, additions only (semantics, section 1).
 Tests: tests/core/test_model.py.
@@ -113,7 +112,7 @@ class ExitFacts:
 
 @dataclass(frozen=True, slots=True)
 class Timing:
-    """What the Supervisor configuration says about the time a program may take.
+    """The times that the Supervisor configuration allows a program.
 
     Attributes:
         startsecs: how long it must run to count as started, in s.
@@ -140,7 +139,7 @@ USUAL_TIMING: Final = Timing()
 
 @dataclass(frozen=True, slots=True)
 class ProcessInfo:
-    """What one supervisord says of one of its processes at one instant.
+    """The report of one supervisord on one of its processes at one instant.
 
     Attributes:
         group: name of the application.
@@ -203,7 +202,7 @@ class StartingStrategy(StrEnum):
 
 
 class StartingFailureStrategy(StrEnum):
-    """What becomes of a start when a required process fails in it (semantics, section 7)."""
+    """The reaction to a required process that fails in a start (semantics, section 7)."""
 
     ABORT = "ABORT"
     STOP = "STOP"
@@ -211,7 +210,7 @@ class StartingFailureStrategy(StrEnum):
 
 
 class RunningFailureStrategy(StrEnum):
-    """What is done about a process that crashed or whose host is lost (semantics, section 7)."""
+    """The reaction to a process that crashed or whose host is lost (semantics, section 7)."""
 
     CONTINUE = "CONTINUE"
     RESTART_PROCESS = "RESTART_PROCESS"
@@ -220,7 +219,7 @@ class RunningFailureStrategy(StrEnum):
 
 
 class ConciliationStrategy(StrEnum):
-    """What is done about a process that runs too often (semantics, section 8)."""
+    """The reaction to a process that runs too often (semantics, section 8)."""
 
     SENICIDE = "SENICIDE"
     INFANTICIDE = "INFANTICIDE"
@@ -231,7 +230,7 @@ class ConciliationStrategy(StrEnum):
 
 
 class ExtraArgs(StrEnum):
-    """Who may add arguments to the command line of a program."""
+    """The hosts that may add arguments to the command line of a program."""
 
     #: Whoever may have it started.
     ALL = "all"
@@ -241,7 +240,7 @@ class ExtraArgs(StrEnum):
 
 
 class AddressMarker(StrEnum):
-    """What may stand in a rule in the place of a list of addresses."""
+    """A marker that stands in a rule in the place of a list of addresses."""
 
     #: Every address of the address list.
     ALL = "*"
@@ -251,7 +250,7 @@ class AddressMarker(StrEnum):
 
 @dataclass(frozen=True, slots=True)
 class ApplicationRule:
-    """What an operator declares about an application; the default holds without a rule.
+    """The rule of an application; the defaults hold without one.
 
     Attributes:
         start_sequence: rank of its automatic start, 0 or less when it is not started
@@ -275,7 +274,7 @@ class ApplicationRule:
 
 @dataclass(frozen=True, slots=True)
 class ProcessRule:
-    """What an operator declares about a process; the default is what holds without a rule.
+    """The rule of a process; the defaults hold without one.
 
     Attributes:
         required: a failure of this process is a major one of its application.
@@ -287,7 +286,7 @@ class ProcessRule:
         stop_sequence: rank of its stop, None when that is the start rank.
         wait_exit: its start is done when it has exited as expected.
         starting_failure_strategy, running_failure_strategy: its own, else its application's.
-        extra_args: who may add arguments, None when that follows from the options.
+        extra_args: the hosts that may add arguments, None when that follows from the options.
     """
 
     required: bool = False

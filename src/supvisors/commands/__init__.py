@@ -1,8 +1,5 @@
 """The commands that the agent answers.
 
-Holds: `perform`, and the table of commands: name, parameters, what it answers. `context.py`, what
-a command is given and what it may ask for; `lookup.py`, names and strategies; `queries.py`,
-`explain.py` and `rules_info.py`, what is told; `control.py` and `administration.py`, what is done.
 Must not touch: the core but through what a `CommandContext` shows of it; sockets.
 Invariants: a command answers from the context or asks for one input of the core, never both; a
 refusal names what was asked, why it is refused, and what to do.

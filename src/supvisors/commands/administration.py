@@ -1,7 +1,5 @@
 """Commands for those who look after hosts, programs and rules.
 
-Holds: enable and disable, drain and undrain, fence and unfence, absent, the reload of rules, the
-end of what a process wrote.
 Must not touch: what follows from a wish: the core decides that.
 Tests: tests/commands/test_commands.py, tests/commands/test_control.py.
 """

@@ -1,7 +1,5 @@
-"""What a command is given, and what it may ask for.
+"""The context that a command is given, and the results that it may return.
 
-Holds: `CommandContext`, all that a command sees; `Immediate` and `Deferred`, what one asks for;
-`CommandRefused`.
 Must not touch: what a command means.
 Tests: tests/commands/test_commands.py.
 """
@@ -35,10 +33,10 @@ class CommandRefused(Exception):
 
 @dataclass(frozen=True, slots=True)
 class Strategies:
-    """What the options say where neither a rule nor a command does.
+    """The options that hold where neither a rule nor a command names a strategy.
 
     Attributes:
-        extra_args: who may add arguments to programs.
+        extra_args: the hosts that may add arguments to programs.
     """
 
     auto_fence: bool
@@ -66,7 +64,7 @@ class CommandContext:
 
 @dataclass(frozen=True, slots=True)
 class Immediate:
-    """What a command asks for that does more than answer.
+    """The result of a command that gives the core an input and answers at once.
 
     Attributes:
         input_: what the core is told.
@@ -79,7 +77,7 @@ class Immediate:
 
 @dataclass(frozen=True, slots=True)
 class Deferred:
-    """What a command asks for whose outcome comes later, as the core's `Respond`.
+    """The result of a command whose outcome comes later, as `CompleteRequest` of the core.
 
     Attributes:
         order: what the core is told, given the identity of the request.

@@ -1,6 +1,5 @@
 """Commands that start, stop and restart.
 
-Holds: those for processes, applications, conflicts and the whole system.
 Must not touch: where something is started and in which order: the master decides that.
 Invariants: what only a master does is refused without one, and what starts something without a
 quorum; stops and starts on this very address need neither (semantics, section 4).

@@ -1,6 +1,5 @@
 """Commands that tell why.
 
-Holds: `why`, the reasons of one process; `process_facts`, what each address knows of it.
 Must not touch: how a reason is found (`Core.why`).
 Invariants: what dialect 1 of the event interface cannot say is told here: exit code, signal,
 run time, restarts, the cause of the last change. All dates are by the clock of this host.

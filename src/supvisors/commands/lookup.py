@@ -1,7 +1,5 @@
-"""What a caller means by a name or by a number, and what stands against all starts.
+"""Resolves the names and numbers of a caller, and checks master and quorum.
 
-Holds: processes, applications, addresses and strategies by what callers write; `check_master`
-and `check_quorum`.
 Must not touch: what is done with them.
 Invariants: what is not known is refused with what is.
 Tests: tests/commands/test_commands.py, tests/commands/test_control.py.

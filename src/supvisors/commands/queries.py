@@ -1,7 +1,5 @@
 """Commands that tell what is.
 
-Holds: the bodies of the event interface by name; conflicts, plans, strategies; `status`, all of
-it at one instant.
 Must not touch: rules (`rules_info.py`), reasons (`explain.py`).
 Invariants: what has a body in the event interface is told with exactly its keys.
 Tests: tests/commands/test_commands.py, tests/live/test_rpc.py.

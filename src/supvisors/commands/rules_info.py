@@ -1,6 +1,5 @@
 """Rules as an operator wrote them.
 
-Holds: the commands that tell rules; rules in the words of the rules file.
 Must not touch: how rules are read.
 Invariants: the keys are the names of the elements of a rules file (semantics, section 9), and
 every one is there; what the file leaves open is told as what holds.

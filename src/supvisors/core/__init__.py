@@ -1,7 +1,6 @@
 """Every decision of Supvisors, as one machine that is told things and answers with outputs.
 
-Holds: `inputs`, `outputs` and `messages` (reading these three is reading the system), `core`
-(dispatch), `publisher` (what clients are told, in which order), and one file for each subject.
+Holds: `inputs.py`, `outputs.py` and `messages.py`, the contract; read these first.
 Must not touch: I/O, clocks, ambient randomness, threads, logging, environment, bytes; anything
 of ours but `model` and `utils`.
 Invariants: the same inputs at the same times give the same outputs; what was published folds

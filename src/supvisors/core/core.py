@@ -1,7 +1,6 @@
-"""The door of the core: what happened is handed to the rooms that it concerns.
+"""The entry point of the core: it hands each input to the parts that it concerns.
 
-Holds: `Core`, the dispatch.
-Must not touch: the rules of the rooms it asks.
+Must not touch: the rules of the parts it asks.
 Invariants: every decision gives a note that says why; inputs come in the order that the
 adapters promise, else an assertion fails.
 Tests: tests/core/test_core.py, tests/core/test_properties.py, tests/stories/, tests/sim/.

@@ -1,6 +1,5 @@
 """Everything that can happen to the core. Reading this file and outputs.py is reading the system.
 
-Holds: one frozen dataclass for each input.
 Must not touch: behaviour.
 Tests: tests/core/.
 Longer than 400 lines because all that can happen stands on one page.
@@ -194,7 +193,7 @@ class AgentLeaving:
 
 @dataclass(frozen=True, slots=True)
 class PeerSnapshot:
-    """What an agent knows of one address, for an agent that fetches it.
+    """The state of one address, for an agent that fetches it.
 
     Attributes:
         tap_boot, tap_seq: record of that address's tap up to which the list is true.
@@ -227,7 +226,7 @@ class StreamRecordReceived:
     """The next record of a peer's stream. The bus promises order, and each record once.
 
     Attributes:
-        address: whose stream it is; a `TapRecord` in it carries the same address.
+        address: the owner of the stream; a `TapRecord` in it carries the same address.
         boot: identity of the peer's agent.
     """
 
@@ -291,7 +290,7 @@ class CallResultReceived:
 
 @dataclass(frozen=True, slots=True)
 class WitnessReport:
-    """What the witness of a peer's supervisord said, or that there is none any more.
+    """The answer of the witness of a peer's supervisord, or the news that it is gone.
 
     Attributes:
         answer: `lives`: it has just proved that it does. `gone`: its port refuses connections, so

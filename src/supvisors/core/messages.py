@@ -1,7 +1,5 @@
-"""What agents say to each other: the values inside beats, records and lists.
+"""The messages between agents: the values inside heartbeats, records and snapshots.
 
-Holds: `Heartbeat`, `HostLost`, `HostRecovered`, `Call`, `CallResult` and the values they are made
-of.
 Must not touch: bytes (the bus turns these into envelopes), behaviour.
 Tests: tests/core/, tests/contract/.
 Longer than 400 lines because all that agents say stands on one page.
@@ -24,7 +22,7 @@ from supvisors.model import (
 
 @dataclass(frozen=True, slots=True)
 class Vote:
-    """Whom an agent wants as master.
+    """The candidate that an agent wants as master.
 
     Attributes:
         epoch: rises with every election; a master's commands carry it.
@@ -71,7 +69,7 @@ class Absence:
 
 @dataclass(frozen=True, slots=True)
 class Away:
-    """What the master knows of an address that it does not hear, or that is fenced.
+    """The master's report on an address that it does not hear, or that is fenced.
 
     Attributes:
         agent: what became of its agent, by the word of its supervisord, which lives: `stopped` by
@@ -111,7 +109,7 @@ class Ending:
 
     Attributes:
         request: identity of the request, as the master took it.
-        by: who wants it: the entry address and the number of the request there.
+        by: the author: the entry address and the number of the request there.
     """
 
     verb: Literal["restart", "shutdown"]
@@ -121,17 +119,17 @@ class Ending:
 
 @dataclass(frozen=True, slots=True)
 class Heartbeat:
-    """What an agent says of itself at every beat.
+    """The report of an agent on itself, sent at every tick.
 
     Attributes:
         number: rises by one with every beat of this agent's life.
         state: the Supvisors state that it publishes.
         leads: it is the master, by its own vote.
-        vote: whom it votes for, None before its first vote.
+        vote: its candidate, None before its first vote.
         obeyed: the highest epoch of a master that it has obeyed.
         unknown: as the master, the hosts that are gone and whose list it never had.
         ready: its own process list is loaded, so that it can be fetched.
-        heard: addresses that it vouches for, without its own, in its list order: it hears their
+        heard: addresses that it vouches for, without its own, in its list order. It hears their
             beats itself, or they have said that they will be back.
         running: addresses that it sees RUNNING, in its list order.
         fences: every fence register it knows, by address.
@@ -179,7 +177,7 @@ class HostLost:
     Attributes:
         address: the host.
         boot: identity of its agent.
-        beat: number of the last beat that was heard of that agent; whoever heard a later one
+        beat: number of the last beat that was heard of that agent; an agent that heard a later one
             knows better.
         at_ns: date of the decision in POSIX ns.
         processes: what it said of its processes last, not what is concluded from its loss.
@@ -251,14 +249,14 @@ RequestVerb = Literal[
 
 @dataclass(frozen=True, slots=True)
 class Request:
-    """What an operator wants of the master.
+    """A request of an operator to the master.
 
     Attributes:
         names: of one application, of processes, of one address, or of nothing, as `verb` says.
         strategy: name of a starting or conciliation strategy, '' for the one of the rules.
         argument: extra arguments of a start.
         at_a_time: how many processes a rolling restart has down at a time.
-        by: who wants it, for reasons: the entry address and the number of the request.
+        by: the author, for reasons: the entry address and the number of the request.
     """
 
     verb: RequestVerb
@@ -287,14 +285,14 @@ class RemainingStep:
 
 @dataclass(frozen=True, slots=True)
 class PlanRemainder:
-    """What is left of a plan, for the master that may have to go on with it.
+    """The rest of a plan, for the master that may have to go on with it.
 
     Attributes:
         steps: the one under way, then those to come.
         known: of each loader under way, what had been heard last when its turn came: namespec,
             address, date in POSIX ns. Whatever is told of another date came since.
         strategy, by_hand, is_careful, is_automatic, is_given_up: as in
-            `sequence.Sequence`.
+            `Plan`.
         homes: where some of them should start again, by namespec.
         faults: what went wrong so far, in words.
     """
@@ -324,8 +322,8 @@ class PlanStatus:
         over: it has come to its end: well when `fault` is ''.
         fault: name of the fault among Supervisor's `Faults`.
         text: what went wrong.
-        heard: of one that is over, how far the streams of the others had been heard: of each its
-            name, the boot of its supervisord and the number of its last record.
+        heard: for a finished plan, the last record of each peer that the master had applied. Each
+            is a name, the boot of its supervisord and a number.
         rest: what the next master needs to go on with it, None when that makes its own.
         is_left: of one that is over, only for this master is it so: the next one goes on with it.
     """
@@ -388,7 +386,7 @@ class PastEvent:
 
     Attributes:
         number: of the event in its life of its supervisord.
-        exit, restarts, reason: as in `outputs.Facts`.
+        exit, restarts, reason: as in `ProcessFacts`.
     """
 
     number: int
@@ -400,7 +398,7 @@ class PastEvent:
 
 @dataclass(frozen=True, slots=True)
 class Past:
-    """What an agent has of the events that are wanted: some of them, in their order.
+    """The wanted events that an agent has: some of them, in their order.
 
     Attributes:
         number: of the question.
@@ -424,7 +422,7 @@ Verb = Literal[
 
 @dataclass(frozen=True, slots=True)
 class Call:
-    """What one agent asks another to have its supervisord do.
+    """An order of one agent to another one, or to its supervisord.
 
     Attributes:
         call_id: unique over all agents and their lives.
@@ -455,7 +453,7 @@ class Call:
 
 @dataclass(frozen=True, slots=True)
 class CallResult:
-    """What became of a call.
+    """The outcome of a call.
 
     Attributes:
         fault: name of the fault among Supervisor's `Faults`, '' when it was done.

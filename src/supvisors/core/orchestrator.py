@@ -1,7 +1,6 @@
-"""What is wanted and what is done about it: wishes, plans, repair, operators' orders.
+"""The composition of plans, repairs and operators' commands, and the order in which they act.
 
-Holds: `Orchestrator`, the composition of those rooms, and when each of them has its turn; `Policy`.
-Must not touch: the rules of the rooms; who leads; membership.
+Must not touch: the rules of the parts; the election; membership.
 Invariants: only the master acts by itself, and only while its supervisord stays; when it leads no
 more the next master goes on with its plans, and nobody is told that they are over.
 Tests: tests/core/orchestration/test_deployment.py, tests/stories/, tests/sim/.
@@ -52,7 +51,7 @@ class Policy:
     """The options of `[supvisors]` by which processes are started and conflicts are resolved.
 
     Attributes:
-        extra_args: who may add arguments to programs whose rules do not say that.
+        extra_args: the hosts that may add arguments to programs whose rules do not say that.
     """
 
     starting: StartingStrategy = StartingStrategy.CONFIG
@@ -61,11 +60,11 @@ class Policy:
 
 
 class Orchestrator:
-    """The rooms that act on processes.
+    """The parts of the core that act on processes.
 
     Attributes:
         intents, plans: what is wanted, and what the master does about it.
-        process_watch: who has to know of every change of a process.
+        process_watch: the observer of every change of a process.
         copies: the programs of which every address has one.
         orphans: the programs that outlived a supervisord.
         ending: the operator's request by which everything ends, None without one: ours as the

@@ -1,6 +1,5 @@
 """Everything that the core asks of the world. Adapters perform outputs in list order.
 
-Holds: one frozen dataclass for each output.
 Must not touch: behaviour.
 Tests: tests/core/.
 """
@@ -85,12 +84,12 @@ class EventGap:
 
 @dataclass(frozen=True, slots=True)
 class LogEntry:
-    """Why something was decided: a line for the log, the transcript and, later, `why`.
+    """Why something was decided: a line for the log, the transcript and the history.
 
     Attributes:
         reason: a short sentence without its variable parts, so that it can be searched for.
         facts: names and values, in the order in which they read best.
-        level: `info` for what an operator wants to know, `warn` for what he should look at,
+        level: `info` for what an operator wants to know, `warn` for what needs attention,
             `debug` for what only a developer needs.
     """
 
@@ -145,7 +144,7 @@ class FetchStream:
     """Ask for what was missed of a peer's stream, or for its whole list.
 
     Attributes:
-        address: whose stream it is.
+        address: the owner of the stream.
         boot: identity of its agent, as its last beat said it.
         whole: the list is wanted even where the records alone would do.
         via: another peer who hears it, when we do not; None to ask it itself.

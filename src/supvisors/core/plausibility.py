@@ -1,7 +1,6 @@
-"""Which numbers can have come about: those that only rise must leave room above them.
+"""Bounds for numbers from outside: a number that only rises must leave room above it.
 
-Holds: `is_count`, `is_stamp`, `are_plausible`, `is_wait`.
-Must not touch: who said a number; what is done with it.
+Must not touch: the sender of a number; the use that is made of it.
 Invariants: whatever is plausible here, the next higher one is plausible a second later: nobody can
 write a number after which nothing counts any more.
 Tests: tests/contract/test_plausible.py, tests/contract/test_member.py.

@@ -1,6 +1,5 @@
-"""Which processes are not as they should be, in sentences.
+"""The warnings about processes, in sentences.
 
-Holds: `ProcessDiagnosis`: what shall run and does not, what has failed, what runs too often.
 Must not touch: what is done about it (`deployment.py`, `repair.py`).
 Invariants: each sentence says since when, why, and what to type; nothing is said of what a plan
 sees to, nor of what an operator wants stopped, unless an application that runs needs it.

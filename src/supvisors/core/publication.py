@@ -1,7 +1,6 @@
-"""What clients are told, and in which order.
+"""The statuses that clients are told, and their order (semantics, section 2).
 
-Holds: `StatusPublisher`, the outputs of one turn; the order of publication (semantics, section 2).
-Must not touch: why something changed; the rules of the rooms whose statuses it publishes.
+Must not touch: why something changed; the rules of the parts whose statuses it publishes.
 Invariants: every change of a published object is published, and nothing is repeated but
 `address`, whose dates are refreshed; `process` before its `application`, and that before the
 `address` whose loading changed with it; after a bulk no application flaps.

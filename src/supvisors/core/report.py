@@ -1,6 +1,5 @@
-"""What this agent says when it is asked, or beats: its beat, its list for peers, its view.
+"""The reports of this agent: its heartbeat, its snapshot for peers, its view for operators.
 
-Holds: `SelfReport`.
 Must not touch: when it is said (`heartbeat.py`, the bus); anything that it tells of.
 Tests: tests/core/cluster/test_membership.py, tests/core/ingest/test_peer_streams.py, tests/sim/.
 """
@@ -24,7 +23,7 @@ from supvisors.model import AddressState
 
 
 class SelfReport:
-    """What peers and operators are told of this agent and of all that it knows.
+    """Makes the reports for peers and operators.
 
     Args:
         witness: the secret by which our supervisord proves that it lives, '' when it has none.

@@ -1,6 +1,5 @@
-"""What the core asks of the rules, wherever they come from.
+"""The contract between the core and the rules, wherever they come from.
 
-Holds: `RuleBook`, the contract; `FixedRules`, rules that are written out one by one; `NO_RULES`.
 Must not touch: files and their form; what is done because of a rule.
 Invariants: what is not managed has the default rules (semantics, section 9).
 Tests: tests/core/test_rulebook.py.
@@ -17,7 +16,7 @@ _NO_PROCESS_RULE: Final = ProcessRule()
 
 
 class RuleBook(Protocol):
-    """What an operator declares. A process need not exist to be asked for."""
+    """The rules of an operator. A process need not exist to be asked for."""
 
     def is_managed(self, application: str) -> bool:
         """Tell whether the rules name an application."""

@@ -1,6 +1,5 @@
-"""What all rooms of the core share.
+"""The one value that all parts of the core share.
 
-Holds: `Shared`, made once and given to each of them.
 Must not touch: anything that only some of them need: their constructors name that.
 Tests: tests/core/.
 """

@@ -1,7 +1,6 @@
-"""What follows from an input, whichever it was: judgement, votes, losses, acts, and a beat.
+"""The steps that follow every input: judgement, votes, losses, acts, and a heartbeat.
 
-Holds: `Turn`, the order in which the rooms settle.
-Must not touch: inputs; the rules of the rooms.
+Must not touch: inputs; the rules of the parts.
 Invariants: votes follow from who is usable, losses from who leads, acts from what is lost, and the
 beat tells of all that.
 Tests: tests/core/cluster/test_leadership.py, tests/core/test_core.py, tests/sim/.

@@ -1,6 +1,5 @@
-"""What the core shows of itself: `ClusterView`.
+"""The values in which the core shows its state to commands.
 
-Holds: the value; `Why`, all that is known of one process.
 Must not touch: how it is filled (`Core.view`).
 Tests: tests/core/test_core.py.
 """
@@ -65,7 +64,7 @@ class ClusterView:
 
 @dataclass(frozen=True, slots=True)
 class Awaited:
-    """What has to be there before a process may start.
+    """A process that has to run before another one may start.
 
     Attributes:
         state: why it is not, in a word.

@@ -1,10 +1,9 @@
-"""Who is expected: an address that was shut down on purpose is not, until it is there again.
+"""The expected addresses: one that was shut down on purpose is absent until it is back.
 
-Holds: `Absences`, one register for each address, merged the same everywhere; the quorum.
-Must not touch: who leads; when a host is lost.
+Must not touch: the election; when a host is lost.
 Invariants: of two registers of one address the higher stamp wins, then the writer's name; nobody
-who lives stays absent, since each agent says of its own address that it is there; who comes back
-counts for the quorum and in it from one moment on.
+who lives stays absent, since each agent says of its own address that it is there; a returning
+address counts for the quorum and in it from one moment on.
 Tests: tests/core/cluster/test_absences.py, tests/sim/.
 
 Source: semantics, section 4. The registers are kept over restarts: a host that comes back alone
@@ -74,7 +73,7 @@ class Absences:
     def is_awaited(self, name: str) -> bool:
         """Tell whether a start waits for an address.
 
-        It does for one that was shut down with this host: a site that ends is started as a whole,
+        It does for one that was shut down with this host. A site that ends is started as a whole,
         and the last one to leave would else lead at once, alone.
         """
         return name in self._left_with_us or not self.is_absent(name)

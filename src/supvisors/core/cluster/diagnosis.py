@@ -1,7 +1,5 @@
-"""What an operator should look at, in sentences.
+"""The warnings about addresses, in sentences.
 
-Holds: `diagnose`, what is said of addresses; `lasting`, times in words. Of processes tells
-`process_diagnosis.py`.
 Must not touch: what is decided.
 Tests: tests/core/cluster/test_diagnosis.py.
 """
@@ -54,7 +52,7 @@ def diagnose(
 
     Args:
         digests: ours.
-        absences: who is away on purpose, and the quorum.
+        absences: the addresses that are away on purpose, and the quorum.
         away: what became of agents that are not heard, where their supervisords say it.
         has_witness: our supervisord proves to peers that it lives, as all should.
         now: time of the last input, in s.

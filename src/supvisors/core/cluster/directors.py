@@ -1,9 +1,8 @@
-"""Who may lead, and give orders to other hosts: the option `directors`.
+"""The option `directors`: the addresses that may lead and give orders to other hosts.
 
-Holds: `Directors`, the wall that everything passes on its way into the core.
 Must not touch: what is done with what passes.
-Invariants: of an address that is no director counts what it says of itself, and nothing else: no
-order, no wish, no fence, no claim of mastership, no word about another host.
+Invariants: an address that is no director reports on itself and on the peers that it hears. Its
+orders, intents, fences, verdicts and claims of mastership do not count.
 Tests: tests/core/cluster/test_directors.py.
 """
 
@@ -62,7 +61,7 @@ class Directors:
     def filter(self, input_: Input) -> Input:
         """Return the part of what happens that counts; only time passes where nothing does.
 
-        Whoever asked for what does not count gets an answer.
+        A request that does not count is answered with a refusal.
         """
         if not self._names:
             return input_

@@ -1,11 +1,9 @@
-"""Who leads: whom an agent votes for, and when a vote makes a master.
+"""The rules of the election: the vote of an agent, and when votes make a master.
 
-Holds: `choose`, the vote; `wins`, what makes a candidate the master; `rival_of`, two masters.
 Must not touch: how an address came to be usable; the Supvisors state; time.
 Invariants: every agent of one view that hears the same beats votes alike; nobody stands for
-election, or begins an epoch, without the quorum; a master that others follow is unseated by nothing
-but a master that others follow too, the loss of its quorum, or its own absence: never by the word
-of one address.
+election, or begins an epoch, without the quorum; the word of one address never unseats a master
+that others follow. Only another followed master, the loss of its quorum, or its own absence does.
 Tests: tests/core/cluster/test_election.py, tests/sim/.
 
 Source: semantics, section 4. A peer is *usable* when it is RUNNING and each of us hears the
@@ -27,7 +25,7 @@ Rank = Callable[[str], int | str]
 
 @dataclass(frozen=True, slots=True)
 class Voter:
-    """What one agent says of its vote.
+    """The vote of one agent, as its heartbeat says it.
 
     Attributes:
         leads: it is the master.
@@ -58,13 +56,13 @@ def choose(
     """Return whom to vote for, None while there is nobody.
 
     A master that leads comes first: of several the one of the highest epoch, then the first in
-    rank. Whoever says that it leads, and is followed by nobody, does not count where another one
-    is. Where one of us has obeyed a higher epoch, a master goes on in a new one. Without a master,
-    the one that a peer follows, though it is not heard here. Without one, the candidate of the
-    highest epoch that any of us votes for; without one, the first in rank of us all, in a new
-    epoch. None of these is below an epoch that one of us has obeyed.
+    rank. A claim without followers does not count beside one that has followers. Where one of us
+    has obeyed a higher epoch, a master goes on in a new one. Without a master, the one that a peer
+    follows, though it is not heard here. Without one, the candidate of the highest epoch that any
+    of us votes for; without one, the first in rank of us all, in a new epoch. None of these is
+    below an epoch that one of us has obeyed.
 
-    Who counts fewer addresses than the quorum is no candidate, and begins no epoch.
+    An agent that counts fewer addresses than the quorum is no candidate, and begins no epoch.
 
     Args:
         me: this agent with its last vote.

@@ -1,10 +1,8 @@
-"""Which hosts are lost, when it is said and when something is ordered because of it.
+"""Decides that a host is lost, and checks that again before every order that follows from it.
 
-Holds: `FailureDetector`, the composition of what has to agree before a loss counts: membership, the
-quorum, witnesses.
 Must not touch: what is shown of a lost host's processes (`host_loss.py`).
 Invariants: only a master declares a loss. Four conditions hold when it is declared, and again when
-something is started because of it: the master has the quorum, and had it all the time in which the
+something is started because of it. The master has the quorum, and had it all the time in which the
 host was silent; no usable peer hears the host; no beat of it has come since; its supervisord
 does not answer.
 Tests: tests/core/cluster/test_failure_detector.py, tests/core/cluster/test_host_loss.py,

@@ -1,6 +1,5 @@
-"""Which addresses are fenced: one register for each, merged the same everywhere.
+"""The fences: one register for each address, merged the same everywhere.
 
-Holds: `Fences`.
 Must not touch: what a fence does to an address.
 Invariants: a register only rises: generation first, then fenced over not fenced; so the order in
 which agents hear of orders does not matter (semantics, section 3).

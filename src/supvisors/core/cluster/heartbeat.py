@@ -1,9 +1,8 @@
-"""What this agent says of itself, and when.
+"""Numbers the heartbeats of this agent, and decides when one is sent.
 
-Holds: `HeartbeatSender`, which numbers the beats and says when one more is due between two ticks.
 Must not touch: what the beat is about.
 Invariants: a beat at every local tick; a change that others decide by is told soon after it,
-but never more often than `spacing_s`, so that N agents that start together do not flood.
+but never more often than `spacing_s`. So N agents that start together do not flood.
 Tests: tests/core/cluster/test_heartbeat.py, tests/sim/.
 """
 

@@ -1,7 +1,5 @@
-"""Which registers say what an operator wants by a start or a stop: of a process, or of a copy.
+"""The registers that a start or a stop concerns: those of a process, or of one copy.
 
-Holds: `is_held`, `said_ms`, `is_last_word`, `has_loaded`; `reach`, `stopped`, `stopped_at`,
-`lift_at`; `left_running`, what is disabled and runs on.
 Must not touch: the registers' own rules (`intents.py`); plans.
 Invariants: of a program of which every address has a copy, what an operator does on one address
 concerns that address alone; a fenced host speaks for itself.

@@ -1,11 +1,10 @@
-"""What operators want of processes and addresses, as registers that all agents share.
+"""The desired states of processes and addresses, as registers that all agents share.
 
-Holds: `Intents`.
 Must not touch: what is done because of a wish; files.
-Invariants: of two registers of one name the higher stamp wins, then the writer's name, so that
-all agents agree whatever the order in which they hear; a stamp that is written is above all
-that its writer had seen, so that a wish is never undone by an older one; the extra arguments of a
-process hold for every start of it, until an operator stops it or starts it with others.
+Invariants: of two registers of one name the higher stamp wins, then the writer's name. So all
+agents agree whatever the order in which they hear; a stamp that is written is above all that its
+writer had seen, so that a wish is never undone by an older one; the extra arguments of a process
+hold for every start of it, until an operator stops it or starts it with others.
 Tests: tests/core/cluster/test_intents.py, tests/sim/.
 
 Source: semantics, section 4 ("Intent is stored"). `started` is no wish: it says that the rules

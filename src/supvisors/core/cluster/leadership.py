@@ -1,9 +1,8 @@
 """This agent's vote, and the master that it obeys.
 
-Holds: `Leadership`.
 Must not touch: how votes are weighed (`election.py`), the Supvisors state.
 Invariants: an agent obeys only the master that it votes for; epochs that it has seen never fall;
-who counts fewer addresses than the quorum neither leads nor begins an epoch.
+an agent that counts fewer addresses than the quorum neither leads nor begins an epoch.
 Tests: tests/core/cluster/test_leadership.py, tests/sim/.
 
 Source: semantics, section 4.
@@ -28,11 +27,11 @@ MEETING_TICKS: Final = 3.0
 
 
 class Leadership:
-    """Whom this agent votes for, and who is master by that vote.
+    """The vote of this agent, and the master by that vote.
 
     Args:
         tick_s: time between two beats.
-        directors: who may lead; nobody else is voted for, or has a vote that counts.
+        directors: the addresses that may lead; nobody else is voted for, or has a vote that counts.
 
     Attributes:
         vote: the last one, None before the first.
@@ -120,7 +119,7 @@ class Leadership:
     def _doubt(self, voters: Sequence[Voter], chosen: Vote | None, now: float) -> Vote | None:
         """Return whom to vote for where this master hears of a higher epoch, and may stay.
 
-        It may have missed the election of another one, whose followers are heard in a moment: until
+        It may have missed the election of another one, whose followers are heard in a moment. Until
         then it neither acts nor goes on in a new epoch.
         """
         own = self.vote

@@ -1,6 +1,5 @@
-"""Who is there: beats and their absence, checks, fences, good-byes.
+"""The states of the peers, from beats and their absence, checks, fences and good-byes.
 
-Holds: `Membership`, which says when a trigger of `address.py` is due; `PeerLimits`.
 Must not touch: processes, votes, the Supvisors state.
 Invariants: nothing but beats, or their absence, says that a host lives or is gone; a host that
 peers still hear is not gone, and one alone is believed for a time; what an isolated address says
@@ -120,8 +119,8 @@ class Membership(Reachability):
     def beat_unchanged(self, peer: Address, ticked: HeartbeatReceived, now: float) -> bool:
         """Hear a beat that says nothing new; return False, and do nothing, of another one.
 
-        Nearly all beats are of this kind, and each agent hears one of every peer in a second:
-        what follows from them must not cost more the more peers there are.
+        Nearly all beats are of this kind, and each agent hears one of every peer in a second. Their
+        cost must not grow with the number of peers.
         """
         beat, last = ticked.beat, peer.beat
         if (
@@ -302,8 +301,8 @@ class Membership(Reachability):
     def _believes(self, fence: Fence) -> bool:
         """Tell whether another agent's fence counts here.
 
-        Nobody isolates himself. And when two sides meet that fenced each other for silence,
-        what one side holds against the other must not part those who hear each other well.
+        No agent isolates itself. Two sides may meet that fenced each other for silence. Then the
+        fences of one side must not part peers that hear each other well.
         """
         if fence.address == self._local.name:
             return False
@@ -365,7 +364,7 @@ class Membership(Reachability):
         return max(peer.liveness.heard_s + self._limits.inactivity_s, peer.liveness.grace_s)
 
     def _forsake(self, peer: Address) -> None:
-        """Who looked after what outlived a supervisord is silent too: the host is judged."""
+        """The agent that outlived its supervisord is silent too: the host is judged."""
         assert peer.beat is not None, "it said that it is orphaned"
         peer.beat, peer.liveness.is_forsaken = replace(peer.beat, orphaned=False), True
         reason = "the agent of a supervisord that died is silent too: what runs there is not known"

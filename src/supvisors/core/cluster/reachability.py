@@ -1,6 +1,5 @@
-"""Who hears whom now, by the beats that came and by what they say.
+"""Questions without an effect: which peers are heard here, and which ones they hear.
 
-Holds: `Reachability`, questions without an effect.
 Must not touch: what follows from the answers (`membership.py`, `failure_detector.py`).
 Invariants: the word of one peer alone keeps no host alive for ever.
 Tests: tests/core/cluster/test_membership.py, tests/core/cluster/test_failure_detector.py.
@@ -24,7 +23,7 @@ ONE_AGAINST_ONE_S: Final = 3600.0
 
 
 class Reachability:
-    """What one agent hears of its peers, and hears them say of each other.
+    """The peers that one agent hears, directly or by the word of other peers.
 
     Args:
         peers: the addresses that are not ours, in list order.

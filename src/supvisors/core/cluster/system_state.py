@@ -1,7 +1,5 @@
 """The state of Supvisors as a whole, and every change of it.
 
-Holds: the table of its transitions; `SystemState`, which notes and publishes them; `way`, how a
-follower comes to its master's state.
 Must not touch: processes, applications, how an address came to its state; why a change is due.
 Invariants: the state changes by a row of `TRANSITIONS` only; SHUTDOWN is the last.
 Tests: tests/core/cluster/test_system_state.py, tests/core/test_core.py.
@@ -19,7 +17,7 @@ from supvisors.model import SupvisorsState, SupvisorsStatus
 
 
 class StateTrigger(Enum):
-    """What moves the Supvisors state; the value is the reason that a note gives."""
+    """A cause that moves the Supvisors state; the value is the reason that a note gives."""
 
     ASSEMBLED = "the local address is running and there is a master"
     STARTS_DONE = "no automatic start is left to do"

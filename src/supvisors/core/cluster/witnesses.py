@@ -1,13 +1,12 @@
 """The witnesses of the peers' supervisords: whom this agent attends, and what they answer.
 
-Holds: `Witnesses`.
 Must not touch: when a host is lost (`host_loss.py`); connections.
-Invariants: only the master, the next in the list, and who has no master attend witnesses, so that
-the cost does not grow with the square of the addresses; what was answered before the last beat
-says nothing.
+Invariants: only the master, the next in the list, and agents without a master attend witnesses. So
+the cost does not grow with the square of the addresses; what was answered before the last beat says
+nothing.
 Tests: tests/core/cluster/test_witnesses.py, tests/sim/.
 
-An agent can be stopped, refused or killed while its supervisord and all programs live: so a peer
+An agent can be stopped, refused or killed while its supervisord and all programs live. So a peer
 that hears no beats asks supervisord itself before it judges. Times are those of `now`, in s.
 """
 
@@ -31,7 +30,7 @@ _ATTENDED: Final = frozenset({AddressState.CHECKING, AddressState.RUNNING, Addre
 
 @dataclass(slots=True)
 class _Witness:
-    """What is known of one witness.
+    """The answers of one witness.
 
     Attributes:
         asked_s: since when it is asked without a break, None when it is not.

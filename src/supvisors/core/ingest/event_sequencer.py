@@ -1,6 +1,5 @@
-"""Which process events were told, of each supervisord; what is missing is asked for.
+"""Publishes the process events of each supervisord in order, and asks peers for missing ones.
 
-Holds: `EventSequencer`, which every event passes on its way to clients and journal.
 Must not touch: the states of processes: they follow the lists at once, whatever is told late.
 Invariants: of one life of a supervisord events are told in the order of their numbers, each once;
 its lives are told one after the other. A number is passed over only when nobody has its event, and
@@ -60,7 +59,7 @@ class _Life:
 
 @dataclass(frozen=True, slots=True)
 class _Question:
-    """What a peer was asked, about which life, and until when it may answer."""
+    """A request to a peer for events of one life, with its deadline."""
 
     number: int
     peer: str

@@ -1,7 +1,6 @@
-"""What an address says of its processes, from its list and its records to what clients hear.
+"""Applies the lists and records of an address to the process table, and publishes the changes.
 
-Holds: `ProcessChangeHandler`.
-Must not touch: the states of addresses; who says it, the local tap or a peer's stream.
+Must not touch: the states of addresses; the source, be it the local tap or a peer's stream.
 Invariants: for one change of a process the order is `event`, `process`, `application`
 (semantics, section 2).
 Tests: tests/core/test_core.py, tests/core/test_properties.py.
@@ -32,7 +31,7 @@ _STATE_NAMES: Final = {state: state.name for state in ProcessState}
 
 
 class ProcessObserver(Protocol):
-    """Who has to know of every change, after clients were told."""
+    """An observer of every change, called after clients were told."""
 
     def changed(
         self, address: Address, process: Process, before: ProcessInfo | None, info: ProcessInfo

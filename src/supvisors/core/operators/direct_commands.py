@@ -1,9 +1,8 @@
-"""What operators order: a process started here, or stopped wherever it is.
+"""Commands that need no master: a process is started here, or stopped wherever it runs.
 
-Holds: `DirectCommands`.
 Must not touch: how a command reaches a host (`peer_rpc.py`), whether a process should run.
-Invariants: every order has one response: when supervisord has taken it, or, with `wait`, when
-the process has come to its end, or when `LIMIT_S` is over.
+Invariants: every order has one response. It comes when supervisord has taken it, or, with `wait`,
+when the process has come to its end, or when `LIMIT_S` is over.
 Tests: tests/core/operators/test_direct_commands.py, tests/live/test_orders.py.
 
 Source: semantics, section 4: stops and local starts act directly, without the master.

@@ -1,9 +1,8 @@
-"""Operators' wishes at the agent that they came to: passed on, waited for, answered.
+"""Forwards the requests of operators, waits for their outcomes, and serves the calls of peers.
 
-Holds: `RequestForwarder`: requests for the master, registers, inquiries to any address.
 Must not touch: whether a request is done (`core/orchestration/requests.py`).
-Invariants: everything asked has one response; a request is passed on once, and who waits for it is
-told how it ended, whichever master brought it to its end; a wish is kept here and at the master
+Invariants: everything asked has one response; a request is forwarded once, and a caller that waits
+is told how it ended, whichever master brought it to its end; a wish is kept here and at the master
 before it is answered.
 Tests: tests/core/operators/test_forwarding.py, tests/live/.
 
@@ -46,7 +45,7 @@ class _Waiting:
     """An operator who waits for a plan.
 
     Attributes:
-        master: who took it.
+        master: the address that took the request.
         unled_s: when nobody is expected to go on with it, None while a master does.
     """
 
@@ -61,12 +60,12 @@ class _Waiting:
 
 
 class RequestForwarder:
-    """What operators want of others than this supervisord.
+    """The requests of operators that need another agent than this one.
 
     Args:
         execute: takes a request as the master, or tells why not.
-        master: whom this agent obeys.
-        reload: whom the rules concern.
+        master: returns the master that this agent obeys.
+        reload: takes the requests about rules.
     """
 
     def __init__(

@@ -1,11 +1,10 @@
 """The rules file is read anew: all hosts have the new rules in force, or none has.
 
-Holds: `RulesReload`: what the master does about it, and what every agent does.
-Must not touch: files, which the agent's hands read and hold; what rules mean.
+Must not touch: files, which the agent reads and holds; what rules mean.
 Invariants: the master decides alone and once, after every RUNNING address has read rules of one
-digest. The decision is a fact in beats: the new rules are in force somewhere. Whoever has read
-rules for this reload and hears that takes them too. So neither a lost message nor the loss of the
-master leaves anybody behind, nor does anybody go ahead.
+digest. The decision is a fact in beats: the new rules are in force somewhere. An agent that has
+read rules for this reload and hears that takes them too. So neither a lost message nor the loss of
+the master leaves anybody behind, nor does anybody go ahead.
 Tests: tests/core/operators/test_rules_reload.py, tests/live/test_rules_reload.py.
 """
 
@@ -42,7 +41,7 @@ class _Round:
         asker: name of the address at which an operator asked for it.
         leader: the mastership that leads it.
         due_s: when who is missing is waited for no longer.
-        missing: who has not said yet what it has read.
+        missing: the addresses that have not answered yet.
         digests: of the rules that were read, by address.
         faults: why an address has read none.
         is_decided: the new rules are in force from now on.
@@ -100,7 +99,7 @@ class RulesReload:
         self._begin(number, wanted.by, self._calls.done)
 
     def hold(self, number: str) -> None:
-        """Take note for which reload our hands read the rules file, and hold what is in it."""
+        """Take note for which reload the agent reads the rules file, and holds what is in it."""
         self._held = number
 
     def put_in_force(self, read: RulesRead) -> None:
@@ -112,7 +111,7 @@ class RulesReload:
         self._outbox.note("other rules are in force", ("digest", read.digest or None))
 
     def advance(self) -> None:
-        """Take the rules that others have in force; tell an operator what has become of his."""
+        """Take the rules that others have in force; tell an operator the outcome of a reload."""
         if self._held and any(self._has_decided(peer) for peer in self._addresses):
             self._apply()
         if self._round is not None:

@@ -1,6 +1,5 @@
-"""What starts, stops and is repaired, where, and in which order.
+"""Starts, stops and repairs, with their places and their order.
 
-Holds: plans, their executor, and whoever makes plans: deployment, repair, returns, requests.
-Must not touch: who leads and who is lost (`core/cluster/`).
+Must not touch: election and failure detection (`core/cluster/`).
 Tests: tests/core/orchestration/, tests/sim/.
 """

@@ -1,6 +1,5 @@
 """One copy on each address (`instances = each`): who lacks one, and gets it.
 
-Holds: `Copies`; `copies_of` and `homes_of`, what a restart has to do with.
 Must not touch: single processes; copies that have failed (`repair.py`), or that a plan concerns.
 Invariants: a copy is started where the rule wants it, its host runs and is not drained, and no
 operator stopped it there; a start that did nothing is not tried again there until its host changes.
@@ -167,7 +166,7 @@ class Copies:
             return info.state is ProcessState.STOPPED
         if info.cause not in (BY_COMMAND, BY_LOCAL_COMMAND):
             return process.awake != []
-        # an operator's stop may be heard before his intent
+        # an operator's stop may be heard before its intent
         intent = self._intents.get("process", copy_name(process.namespec, address.name))
         return intent is not None and intent.stamp >= info.event_ns
 

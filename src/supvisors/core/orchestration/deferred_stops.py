@@ -1,10 +1,9 @@
 """Stops and drains that an operator has ordered while a host was out of reach, and are due now.
 
-Holds: `DeferredStops`.
 Must not touch: what began after the order; stops by Supervisor's own commands, which concern one
 supervisord alone; programs that are disabled, which run on.
-Invariants: an order that is on its way has its time; who is not heard is not asked; what runs on a
-drained host and fits nowhere else stays.
+Invariants: an order that is on its way has its time; a host that is not heard is not asked; what
+runs on a drained host and fits nowhere else stays.
 Tests: tests/core/orchestration/test_deferred_stops.py, tests/sim/, tests/chaos/.
 
 The operator was told that it is done: what ran there was lost with its host, or nobody here knew of
@@ -78,7 +77,7 @@ class DeferredStops:
             self._executor.begin(Plan(self._new_id(), steps, why))
 
     def _left(self, process: Process) -> Iterator[tuple[Address, Intent]]:
-        """Yield where a process runs since before an operator ended that, and his intent."""
+        """Yield where a process runs since before an operator ended that, and the intent."""
         for address in process.awake:
             intent = self._intent(process, address)
             if intent is None or address.state is not AddressState.RUNNING:

@@ -1,6 +1,5 @@
-"""What the master starts by itself, application after application.
+"""The automatic starts of the master, application after application.
 
-Holds: `Deployment`: the automatic starts, those of what an update or a reload has ended among them.
 Must not touch: what operators ask for (`requests.py`), failures and conflicts (`repair.py`); the
 end of everything (`system_stop.py`).
 Invariants: nothing is started by itself against an operator's wish, or twice in

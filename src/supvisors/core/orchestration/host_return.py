@@ -1,7 +1,6 @@
-"""What ran on a host that was lost, and starts again when that host is back.
+"""Starts the programs of a lost host again when that host is back.
 
-Holds: `HostReturns`.
-Must not touch: what is done when the host is lost (`repair.py`); who is lost (`host_loss.py`).
+Must not touch: what is done when the host is lost (`repair.py`); the verdict (`host_loss.py`).
 Invariants: what was started elsewhere meanwhile, or is held by an operator's wish, is not started
 by the return of its host; a return starts a process once, where it ran.
 Tests: tests/core/orchestration/test_host_return.py, tests/sim/,

@@ -1,6 +1,5 @@
-"""What becomes of programs that outlived the supervisord of their host: fence, then move.
+"""Programs that outlived the supervisord of their host: fence, then move.
 
-Holds: `OrphanedPrograms`.
 Must not touch: how a restart is carried out (`repair.py`, `plan_executor.py`); when a host is lost.
 Invariants: nothing begins elsewhere before its end there is known; what is not to be moved, and
 what has no other place, runs on.

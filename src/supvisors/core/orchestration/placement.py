@@ -1,7 +1,5 @@
 """Where a process starts: which addresses its rule allows, and which of them is chosen.
 
-Holds: `why_not`, what speaks against one address; `choose`, the choice among those that fit;
-`Placer`, which asks both with the present facts.
 Must not touch: how an address came to its state or its loading; orders.
 Invariants: what does not fit is never chosen; the same candidates give the same choice; what was
 ordered and is not shown yet counts as if it ran.
@@ -55,7 +53,7 @@ class Candidate:
 
 @dataclass(frozen=True, slots=True)
 class Placement:
-    """What became of a choice.
+    """The outcome of a choice.
 
     Attributes:
         address: the chosen one, None when none fits.

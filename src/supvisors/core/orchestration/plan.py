@@ -1,6 +1,5 @@
-"""What a plan is made of: steps in order, and the jobs of the step under way.
+"""The parts of a plan: steps in order, and the jobs of the step under way.
 
-Holds: `Step`, `Job`, `Plan`; `start_steps` and `stop_steps`, an application's ranks as steps.
 Must not touch: how jobs are ordered and judged (`plan_executor.py`).
 Invariants: ranks ascend in a start and descend in a stop; rank 0 and below is not started.
 Tests: tests/core/orchestration/test_plan.py.
@@ -28,7 +27,7 @@ DONE: Final = ""
 
 @dataclass(frozen=True, slots=True)
 class Step:
-    """What is done together; the next step begins when all of it is over.
+    """Starts or stops that go together; the next step begins when all of them are over.
 
     Attributes:
         names: namespecs.

@@ -1,8 +1,7 @@
 """Plans under way: each step's jobs are ordered, watched and judged, then the next step begins.
 
-Holds: `PlanExecutor`.
 Must not touch: why a plan is made; what becomes of a process that fails outside of a plan.
-Invariants: a step begins when every job of the one before is over, and every job is over by its
+Invariants: a step begins when every job of the one before is over. Every job is over by its
 deadline, but for a process that is waited for to exit and runs; a start that a newer wish of an
 operator forbids is not done; nothing is started where it runs already.
 Tests: tests/core/orchestration/test_plan_executor.py, tests/sim/, tests/live/.

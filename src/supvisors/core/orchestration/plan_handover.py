@@ -1,13 +1,12 @@
 """A plan over the loss of its master: what is told of it, and what the next master makes of that.
 
-Holds: `PlanHandover`.
 Must not touch: how a plan goes on (`plan_executor.py`), who leads.
-Invariants: what is told is enough to go on with the plan where it stood; what came of a loader
-since its turn came is known by what its hosts say of it, so that it runs once and to its end.
+Invariants: what is told is enough to go on with the plan where it stood; the hosts of a loader
+report its outcome since its turn came. So it runs once and to its end.
 Tests: tests/core/orchestration/test_plan_handover.py, tests/sim/test_succession.py.
 
-What repairs a process or resolves a conflict is not passed on: every agent knows what has failed,
-and the next master makes its own plan of it. Nor is the stop of everything.
+Repairs, conciliations and the stop of everything are not passed on. Every agent knows the failures,
+and the next master makes its own plans.
 """
 
 from __future__ import annotations
@@ -29,7 +28,7 @@ _ENDED: Final = frozenset({ProcessState.EXITED, ProcessState.FATAL})
 
 
 class PlanHandover:
-    """What one master leaves to the next."""
+    """Turns a plan into a record for the next master, and back."""
 
     def __init__(self, shared: Shared) -> None:
         self._addresses, self._processes = shared.addresses, shared.processes

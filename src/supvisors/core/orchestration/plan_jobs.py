@@ -1,6 +1,5 @@
 """One job of a plan: ordered, watched, judged.
 
-Holds: `JobRunner`.
 Must not touch: what a plan makes of a job's end (`plan_executor.py`).
 Invariants: a job is over by its deadline, but for a process that is waited for to exit and runs;
 nothing is started where it runs already, or may run, or against an operator's wish; a start whose

@@ -1,6 +1,5 @@
 """The plans and decisions of the master, as every agent shows them.
 
-Holds: `PlanLog`.
 Must not touch: how a plan goes on (`plan_executor.py`), why something was decided.
 Invariants: only the word of the master that is obeyed is shown; the next master tells the plans of
 the one before as its own, or they are gone; a decision ends when anything newer is heard.
@@ -30,7 +29,7 @@ NAMES_MAX: Final = 5
 
 
 class PlanLog:
-    """What is known of plans and decisions.
+    """The plans and overrides that this agent knows.
 
     Attributes:
         ended: the plans that are over, by id, the oldest first.

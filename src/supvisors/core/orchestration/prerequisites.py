@@ -1,8 +1,8 @@
-"""What has to be there before a process may start by itself.
+"""The processes that have to run before another one may start by itself.
 
-Holds: `awaited`; `what_keeps`, the same for operators; `NEVER_RAN`.
 Must not touch: the steps of a plan, which heeds this by its order (`plan.py`).
-Invariants: what an operator has stopped is not waited for, since he knows that it lacks.
+Invariants: a process that an operator has stopped is not waited for, since the operator knows that
+it lacks.
 Tests: tests/core/orchestration/test_deployment.py, tests/core/orchestration/test_disabled.py.
 
 Source: semantics, section 7: a required process that fails ends the start of what follows it.

@@ -1,9 +1,8 @@
-"""What follows for us from a change of a process, whichever address tells it.
+"""Reacts to every change of a process, from any address.
 
-Holds: `ProcessWatch`: its history, operators' own starts and stops at supervisord, failures, plans.
 Must not touch: what clients are told of the change (`process_changes.py`).
-Invariants: a stop that is neither ours nor supervisord's own counts as an operator's wish, and is
-told by the agent of the address where it happened.
+Invariants: a stop that is neither ours nor supervisord's own counts as an operator's intent. The
+agent of the address where it happened writes it.
 Tests: tests/core/orchestration/test_process_watch.py, tests/sim/.
 
 Source: semantics, section 4 ("Intent is stored").
@@ -105,7 +104,7 @@ class ProcessWatch:
     def _heed_operator(
         self, process: Process, before: ProcessInfo | None, info: ProcessInfo
     ) -> None:
-        """An operator who uses supervisord's own commands says what he wants by them.
+        """Take supervisord's own commands as the intent of an operator.
 
         Where they count for this host alone, that can be said of its own copy only.
         """

@@ -1,6 +1,5 @@
-"""What is done about processes that failed while they ran, and about those that run too often.
+"""Repairs processes that failed while they ran, and resolves conflicts.
 
-Holds: `Repair`: failures, with their strategies, limits and back-off; conflicts.
 Must not touch: how plans are carried out (`plan_executor.py`); processes that a plan concerns.
 Invariants: only a process of a managed application is repaired, never one that an operator
 wants stopped; every agent knows the failures, and only the master acts on them; what was lost with
@@ -39,7 +38,7 @@ _STRENGTH: Final = (
 
 
 class _Failure(NamedTuple):
-    """What has failed, and was not seen to yet.
+    """A failure that was not handled yet.
 
     Attributes:
         where: the addresses, when there are several copies.

@@ -1,6 +1,5 @@
-"""What operators ask the master for: checked against what is under way, then made a plan.
+"""Checks a request of an operator against the plans under way, and makes a plan of it.
 
-Holds: `Requests`.
 Must not touch: how a request reached the master (`core/operators/forwarding.py`), how a plan goes
 on.
 Invariants: a request is taken whole or refused with the reason; no plan overwrites another, but
@@ -330,7 +329,7 @@ class Requests:
         self._intents.write("process", held, "auto", why, self._clock.wall_ns)
 
     def _run_with(self, request: Request) -> None:
-        """Whoever starts these again does so with the extra arguments of this request."""
+        """Let every later start of these use the extra arguments of this request."""
         why = _cause(request)
         self._intents.run_with(request.names, request.argument, why, self._clock.wall_ns)
 

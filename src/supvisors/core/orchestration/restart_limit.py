@@ -1,6 +1,5 @@
 """How often something may be started again, and how soon.
 
-Holds: `RestartLimiter`.
 Must not touch: what is started again.
 Invariants: within `WINDOW_S` nothing is tried more than `TRIES_MAX` times; the first try comes
 at once, and each further one after twice the time.

@@ -1,6 +1,5 @@
 """Plans of whole applications, one rank of applications after the other.
 
-Holds: `Rollout`; `start_waves` and `stop_waves`, which make the plans.
 Must not touch: how a plan goes on (`plan_executor.py`).
 Invariants: the plans of one rank run together; the next rank begins when all of them are over.
 Tests: tests/core/orchestration/test_rollout.py.

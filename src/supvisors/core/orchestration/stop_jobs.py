@@ -1,6 +1,5 @@
 """The jobs of a plan that stop something: ordered, watched, judged.
 
-Holds: `StopJobs`.
 Must not touch: starts (`plan_jobs.py`); what a plan makes of a job's end (`plan_executor.py`).
 Invariants: a stop is over when its process is, and is not about to be started again by its
 supervisord; or by its deadline.

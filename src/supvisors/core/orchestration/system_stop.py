@@ -1,6 +1,5 @@
 """The end of everything: the master stops all applications, then has every supervisord end.
 
-Holds: `SystemStop`, phase after phase.
 Must not touch: whether it is ordered, and who goes on with it (`core/orchestrator.py`).
 Invariants: applications stop by their ranks before any supervisord is told; the local supervisord
 is the last one, and each is told once.

@@ -1,6 +1,5 @@
-"""What an update or a reload of a supervisord has ended, and starts again.
+"""Remembers the processes that an update or a reload ended, so that they start again.
 
-Holds: `UpdateRecovery`.
 Must not touch: how it is started (`deployment.py`); what ran on a host that was lost
 (`host_return.py`).
 Invariants: whatever is heard of a process since its group went ends its wait, as any start does.

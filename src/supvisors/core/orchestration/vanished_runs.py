@@ -1,15 +1,14 @@
 """Runs that no supervisord remembers: what was started, never ended, and is nowhere.
 
-Holds: `VanishedRuns`.
 Must not touch: how it is started again (`deployment.py`); what was lost with a host by the word of
 a master (`repair.py`, `host_return.py`).
 Invariants: every host tells what it runs, or is lost, before a run counts as vanished, and that
 holds for some time.
 Tests: tests/core/orchestration/test_vanished_runs.py, tests/sim/, tests/chaos/.
 
-A host and the master can die together, and be back before anybody judges them. Who leads then has
-never heard of that run. All that is left of it is the register which says that it was started:
-after everything that any host has to tell of the process.
+A host and the master can die together, and be back before anybody judges them. The next master has
+never heard of that run. All that is left of it is the register which says that it was started. It
+is newer than everything that any host has to tell of the process.
 """
 
 from __future__ import annotations

@@ -1,6 +1,5 @@
-"""What is known: addresses, processes, applications.
+"""The known state: addresses, processes, applications.
 
-Holds: one table for each, and the history of a process.
 Must not touch: what follows from a change.
 Tests: tests/core/state/.
 """

@@ -1,6 +1,5 @@
 """One machine per address of the list: is it there, and do we know its processes?
 
-Holds: the table of its transitions; `Address`, its facts and its place in the tap's numbering.
 Must not touch: processes, the Supvisors state, other addresses.
 Invariants: an address changes state by a row of `TRANSITIONS` only; the records of the local
 tap are followed in one unbroken sequence per boot.
@@ -25,7 +24,7 @@ NEVER: Final = float("-inf")
 
 
 class AddressTrigger(Enum):
-    """What moves an address; the value is the reason that a note gives."""
+    """A cause that moves an address; the value is the reason that a note gives."""
 
     BEAT = "a beat came from it"
     CHECKED = "its process list is loaded"

@@ -1,7 +1,5 @@
 """The state of each application, from the states of its processes.
 
-Holds: the rules of semantics section 6, as counters, so that one changed process costs the same
-whatever the size of its application.
 Must not touch: addresses, the single infos of a process, plans.
 Invariants: the counters equal a count over all processes, whatever came before.
 Tests: tests/core/state/test_application_table.py, tests/core/test_properties.py.

@@ -1,7 +1,5 @@
-"""What became of each process, and why: its last changes, in words.
+"""The last changes of each process, with their causes in words.
 
-Holds: `remember`, which every change of a process passes, and `remember_loss`; `has_failed`,
-`has_ended_with_supervisord`.
 Must not touch: what is done about a failure.
 Invariants: the last `TRANSITIONS_MAX` changes of a process are kept, oldest first.
 Tests: tests/core/state/test_history.py.

@@ -1,10 +1,8 @@
 """One process: what each address says of it, and what follows from all of that.
 
-Holds: `Process`; `LostHostState` and `Override`, what counts in the place of what was said;
-`info_after`.
 Must not touch: applications, the states of addresses, other processes.
 Invariants: the merged state depends on the set of infos alone, not on the order in which they
-came (semantics, section 5), so that agents that heard the same in another order agree.
+came (semantics, section 5). So agents that heard the same in another order agree.
 Tests: tests/core/state/test_process_table.py, tests/core/test_properties.py.
 """
 
@@ -65,7 +63,7 @@ class LostHostState:
 
 @dataclass(frozen=True, slots=True)
 class Override:
-    """What the master decided about a process that runs nowhere.
+    """The master's decision about a process that runs nowhere.
 
     Attributes:
         after_ns: POSIX date of the newest info that the master knew; a newer one counts more.
@@ -78,7 +76,7 @@ class Override:
 
 @dataclass(frozen=True, slots=True)
 class ProcessOnAddress:
-    """What one address says of one process.
+    """The info of one address on one process.
 
     Attributes:
         lost: what was concluded since it is lost, None for nothing.

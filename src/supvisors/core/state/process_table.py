@@ -1,6 +1,5 @@
 """All processes that any address knows, as all addresses together see them.
 
-Holds: `ProcessTable`: the processes by name, conflicts, loadings.
 Must not touch: applications, the states of addresses, what to do about a conflict.
 Invariants: the loading of an address is the sum over what is present there; the conflicts are
 those whose rule says so, whatever came before.
@@ -95,7 +94,7 @@ class ProcessTable:
         return process
 
     def reread(self, rules: RuleBook) -> None:
-        """Let other rules be in force. Who counts by the rules has to count anew."""
+        """Let other rules be in force. Callers that keep counters must recount."""
         self._rules = rules
         self._loadings = dict.fromkeys(self._addresses, 0)
         self.conflicts.clear()
@@ -143,7 +142,7 @@ class ProcessTable:
 
         Returns:
             the processes of which it says something else now, those that it no longer knows
-            included, in the order of `infos`, then of their first appearance.
+            included. They come in the order of `infos`, then of their first appearance.
         """
         touched, kept = [], set()
         for info in infos:
