@@ -12,8 +12,7 @@ from supvisors.core.outputs import ProcessFacts, Publish
 from supvisors.journal import recall
 from supvisors.model import ExitFacts, ProcessEvent, ProcessState
 from supvisors.wire import encode
-from supvisors.wire.dialect2 import Facts as WireFacts
-from supvisors.wire.dialect2 import encode_record
+from supvisors.wire.dialect2 import Facts, encode_record
 from tests.journal.harness import Desk, now_ms
 
 ENDED = ExitFacts(3, None, 1500, "")
@@ -37,7 +36,7 @@ class Memory:
         if self.desk is None:
             self._ring.take(Publish(event, source, ProcessFacts(ENDED, 2, reason)))
             return
-        facts = WireFacts(3, None, 1500, "", 2, reason)
+        facts = Facts(3, None, 1500, "", 2, reason)
         data = encode(event)[1]
         self.desk.journal.take(
             source, now_ms(), lambda seq, t: encode_record(seq, t, source, facts, data)

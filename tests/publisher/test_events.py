@@ -25,7 +25,7 @@ from supvisors.publisher import HOST, Port
 from supvisors.publisher.registrations import SUBSCRIPTIONS_MAX
 from supvisors.publisher.service import EventService
 from supvisors.utils import PROCESS_EVENT_HEADER
-from supvisors.wire.dialect2 import Facts as WireFacts
+from supvisors.wire.dialect2 import Facts
 from supvisors.wire.sync.outputs import Event, Gap, Joined, Missed, Output, Subscribe, Unsubscribe
 from supvisors.wire.sync.synchroniser import Synchroniser
 from supvisors.wire.sync.watermarks import Cursor
@@ -211,7 +211,7 @@ def test_facts_reach_the_clients() -> None:
             Source().change(events)
             client = Client(port)
             await until(lambda: client.has_joined, client)
-            assert client.sync.cluster.facts == {"g:p0": WireFacts(exit_code=1, restarts=1)}
+            assert client.sync.cluster.facts == {"g:p0": Facts(exit_code=1, restarts=1)}
             client.close()
 
     asyncio.run(run())

@@ -201,20 +201,20 @@ def record_input(address: str, boot: str, record: Record) -> TapRecord:
     match record:
         case EventFrame():
             return ProcessChanged(
-                address,
-                boot,
-                record.seq,
-                record.wall_ns,
-                record.group,
-                record.name,
-                _STATES[record.state],
-                record.expected,
-                record.pid,
-                _exit(record.exit),
-                record.cause[:TEXT_LENGTH_MAX],
-                record.restarts,
-                record.again,
-                record.number,
+                address=address,
+                boot=boot,
+                seq=record.seq,
+                wall_ns=record.wall_ns,
+                group=record.group,
+                name=record.name,
+                state=_STATES[record.state],
+                expected=record.expected,
+                pid=record.pid,
+                exit=_exit(record.exit),
+                cause=record.cause[:TEXT_LENGTH_MAX],
+                restarts=record.restarts,
+                again=record.again,
+                number=record.number,
             )
         case AddedFrame():
             return GroupAdded(address, boot, record.seq, record.group, _infos(record.processes))
@@ -258,17 +258,17 @@ def _before(event: EventFrame, after: ProcessInfo | None) -> ProcessInfo:
     """Return the process as it was before an event; its configuration is the same after it."""
     state, expected, pid, event_ns, exit_frame, cause, restarts, again = event.was
     return ProcessInfo(
-        event.group,
-        event.name,
-        _STATES[state],
-        expected,
-        pid,
-        event_ns,
-        _exit(exit_frame),
-        cause[:TEXT_LENGTH_MAX],
-        restarts,
-        again,
-        after.timing if after is not None else USUAL_TIMING,
+        group=event.group,
+        name=event.name,
+        state=_STATES[state],
+        expected=expected,
+        pid=pid,
+        event_ns=event_ns,
+        exit=_exit(exit_frame),
+        cause=cause[:TEXT_LENGTH_MAX],
+        restarts=restarts,
+        again=again,
+        timing=after.timing if after is not None else USUAL_TIMING,
     )
 
 
@@ -278,17 +278,17 @@ def _infos(frames: Iterable[ProcessFrame]) -> tuple[ProcessInfo, ...]:
 
 def _info(frame: ProcessFrame) -> ProcessInfo:
     return ProcessInfo(
-        frame.group,
-        frame.name,
-        _STATES[frame.state],
-        frame.expected,
-        frame.pid,
-        frame.event_ns,
-        _exit(frame.exit),
-        frame.cause[:TEXT_LENGTH_MAX],
-        frame.restarts,
-        frame.again,
-        Timing(*frame.timing),
+        group=frame.group,
+        name=frame.name,
+        state=_STATES[frame.state],
+        expected=frame.expected,
+        pid=frame.pid,
+        event_ns=frame.event_ns,
+        exit=_exit(frame.exit),
+        cause=frame.cause[:TEXT_LENGTH_MAX],
+        restarts=frame.restarts,
+        again=frame.again,
+        timing=Timing(*frame.timing),
     )
 
 

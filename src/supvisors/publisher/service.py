@@ -15,8 +15,7 @@ from collections.abc import Callable, Mapping, Sequence
 from typing import Final
 
 from supvisors.core.messages import Past, PastWanted
-from supvisors.core.outputs import EventGap, EventOutput, EventsBegin, Publish
-from supvisors.core.outputs import ProcessFacts as CoreFacts
+from supvisors.core.outputs import EventGap, EventOutput, EventsBegin, ProcessFacts, Publish
 from supvisors.journal import Journal
 from supvisors.journal.recall import EventRing, recall
 from supvisors.journal.system_history import History
@@ -173,7 +172,7 @@ def _keep(
     return journal.take(source, t_ms, lambda seq, t: encode_record(seq, t, source, facts, data))
 
 
-def _facts_of(facts: CoreFacts | None) -> Facts | None:
+def _facts_of(facts: ProcessFacts | None) -> Facts | None:
     if facts is None:
         return None
     if facts.exit is None:

@@ -17,8 +17,7 @@ from typing import Any, Final
 
 import zmq
 
-from supvisors.core.outputs import ProcessFacts as CoreFacts
-from supvisors.core.outputs import Publish
+from supvisors.core.outputs import ProcessFacts, Publish
 from supvisors.journal import Journal, JournalLimits
 from supvisors.model import (
     ApplicationState,
@@ -184,9 +183,9 @@ def _made_up(gone: Vanished) -> Body:
     return ApplicationStatus(gone.application, ApplicationState.STOPPED)
 
 
-def _core_facts(facts: Facts | None) -> CoreFacts | None:
+def _core_facts(facts: Facts | None) -> ProcessFacts | None:
     if facts is None:
         return None
     exit_facts = ExitFacts(facts.exit_code, facts.signal, facts.run_time_ms, facts.spawn_error)
     is_known = exit_facts != ExitFacts()
-    return CoreFacts(exit_facts if is_known else None, facts.restarts, facts.reason)
+    return ProcessFacts(exit_facts if is_known else None, facts.restarts, facts.reason)
