@@ -177,7 +177,7 @@ def test_fact_05_commands_pass_a_stream_that_is_not_read(site: Site, probe: Prob
     cycles = 40
     for _ in range(cycles):
         assert probe.do("start", namespec=long_name) == ("", "")
-        assert probe.do("signal", namespec=long_name, signal="KILL") == ("", "")
+        os.kill(site.info(long_name)["pid"], signal.SIGKILL)
         site.wait_state(long_name, "EXITED")
     assert len(probe.told.numbered()) < before + cycles * 3, "the stream was blocked"
     probe.say({"order": "read again"})

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import signal
 from typing import Any
 
 import pytest
@@ -77,13 +76,6 @@ def test_a_process_is_stopped(site: Site, ready: Probe) -> None:
     assert site.info("sleeper")["statename"] == "STOPPED"
 
 
-@pytest.mark.parametrize("number", ["KILL", "9", 9])
-def test_a_process_is_signalled(site: Site, ready: Probe, number: str | int) -> None:
-    assert ready.do("signal", namespec="sleeper", signal=number) == ("", "")
-    ended = ready.told.wait("ProcessChanged", name="sleeper", state=ProcessState.EXITED)
-    assert ended["exit"]["signal"] == signal.SIGKILL
-
-
 def test_the_end_of_an_output_is_told(site: Site, ready: Probe) -> None:
     site.wait_output("talker", "lést")
 
@@ -114,8 +106,6 @@ REFUSED: dict[str, tuple[str, dict[str, object], str]] = {
     "a whole group": ("start", {"namespec": "sleeper:*"}, "BAD_NAME"),
     "runs already": ("start", {"namespec": "sleeper"}, "ALREADY_STARTED"),
     "runs not": ("stop", {"namespec": "idle"}, "NOT_RUNNING"),
-    "signal to none": ("signal", {"namespec": "idle", "signal": "HUP"}, "NOT_RUNNING"),
-    "no signal": ("signal", {"namespec": "sleeper", "signal": "NONE"}, "BAD_SIGNAL"),
     "too late": ("start", {"namespec": "idle", "until_ns": 1}, "FAILED"),
     "no file": ("start", {"namespec": "missing"}, "NO_FILE"),
     "no program": ("start", {"namespec": "directory"}, "NOT_EXECUTABLE"),

@@ -99,19 +99,15 @@ def test_lines_below_the_level_are_left_out(level: str, capsys: pytest.CaptureFi
     for name in LEVELS:
         log.write(name, name)
     assert reasons(capsys) == [name for name in LEVELS if LEVELS[name] >= LEVELS[level]]
-    assert log.debugs() is (level == "debug")
 
 
 def test_a_level_holds_from_when_it_is_set(capsys: pytest.CaptureFixture[str]) -> None:
     log = Log()
-    log.write("info", "first")
-    assert log.debugs(), "nothing is left out before the level is known"
+    log.write("debug", "first")  # nothing is left out before the level is known
     log.set_level("error")
     log.write("info", "second")
-    assert not log.debugs()
     log.set_level("debug")
     log.write("info", "third")
-    assert log.debugs()
     assert reasons(capsys) == ["first", "third"]
 
 

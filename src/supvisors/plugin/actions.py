@@ -47,7 +47,6 @@ class SupervisorActions:
         self._table: dict[str, Callable[..., str | None]] = {
             "start": self._start,
             "stop": self._stop,
-            "signal": self._signal,
             "tail": self._tail,
             "restart": self._restart,
             "shutdown": self._shutdown,
@@ -89,10 +88,6 @@ class SupervisorActions:
     def _stop(self, namespec: str, cause: str = "") -> None:
         with self._held(namespec).causes.given(cause):
             self._rpc.stopProcess(namespec, False)
-
-    def _signal(self, namespec: str, signal: str | int) -> None:
-        self._process(namespec)
-        self._rpc.signalProcess(namespec, signal)
 
     def _tail(self, namespec: str, argument: str) -> str:
         """Return the end of a log; `argument` is the channel and a number of bytes."""

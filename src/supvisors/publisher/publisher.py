@@ -26,6 +26,7 @@ from supvisors.publisher.port import ClientRequest, Port
 from supvisors.publisher.request_queue import PendingRequest, RequestQueue
 from supvisors.publisher.snapshot_cache import SnapshotCache
 from supvisors.publisher.sources import Sources
+from supvisors.system.clock import wall_clock_ms
 from supvisors.utils import PROCESS_EVENT_HEADER
 from supvisors.wire import dialect2
 from supvisors.wire.dialect2 import (
@@ -104,7 +105,7 @@ class Publisher:
         self._published += 1
         if self._published % HEAR_EVERY == 0:
             self._hear()
-        t_ms = _now_ms()
+        t_ms = wall_clock_ms()
         header, data = wire.encode(body)
         name, topic = _TOPICS[header]
         self._seqs[name] += 1
@@ -245,7 +246,7 @@ class Publisher:
     ) -> None:
         if self.is_closed:
             return
-        t_ms = _now_ms()
+        t_ms = wall_clock_ms()
         records = () if page is None else page.records
         if page is None:
             meta = PageMeta(VERSION, self.stream, t_ms, gone=0)
@@ -268,7 +269,7 @@ class Publisher:
     def _stand(self, sources: dialect2.Sources) -> Positions:
         position = Position(*self._journal.safe) if self._journal is not None else None
         return Positions(
-            VERSION, self.stream, _now_ms(), dict(self._seqs), position, sources or LEFT_OUT
+            VERSION, self.stream, wall_clock_ms(), dict(self._seqs), position, sources or LEFT_OUT
         )
 
     def _tell_gone(self, body: Body, t_ms: int) -> None:
@@ -287,7 +288,3 @@ class Publisher:
                     meta = Meta(VERSION, self.stream, self._seqs[REMOVED_NAME], t_ms)
                     frames = encode_removed(meta, gone)
                 port.send(frames)
-
-
-def _now_ms() -> int:
-    return time.time_ns() // 1_000_000

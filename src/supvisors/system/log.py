@@ -64,10 +64,6 @@ class Log:
         """Write lines of `level` (a key of `LEVELS`) and above."""
         self._level = LEVELS[level]
 
-    def debugs(self) -> bool:
-        """Tell whether debug lines are written."""
-        return self._level <= logging.DEBUG
-
     def write(self, level: str, reason: str, facts: Facts = ()) -> None:
         """Write one line."""
         number = LEVELS[level]

@@ -11,7 +11,6 @@ Tests: tests/contract/.
 from __future__ import annotations
 
 import asyncio
-import time
 from collections.abc import Callable, Mapping, Sequence
 from typing import Any, Final
 
@@ -39,6 +38,7 @@ from supvisors.bus.zmq.sockets import (
 )
 from supvisors.core.inputs import BusFact, LinkChanged, StreamRecord
 from supvisors.core.messages import Call, CallResult, Heartbeat, PastWanted
+from supvisors.system.clock import wall_clock_ms
 from supvisors.system.log import Log
 
 #: Longest thing that a subscriber of our PUB says; its handshake counts as well.
@@ -133,7 +133,7 @@ class Mesh:
     # --- verbs -----------------------------------------------------------------------------
 
     def tick(self, beat: Heartbeat) -> None:
-        self._publish(self._desk.tick(beat, _now_ms()))
+        self._publish(self._desk.tick(beat, wall_clock_ms()))
         self._wake()
 
     def record(self, record: StreamRecord) -> None:
@@ -249,13 +249,13 @@ class Mesh:
     # --- from peers ------------------------------------------------------------------------
 
     def _heard(self, peer: str, data: bytes) -> None:
-        now_ms = _now_ms()
+        now_ms = wall_clock_ms()
         envelope = self._desk.open(peer, data, now_ms)
         if envelope is not None:
             self._tell(peer, self._desk.heard(peer, envelope, now_ms))
 
     def _answered(self, peer: str, data: bytes) -> None:
-        envelope = self._desk.open(peer, data, _now_ms())
+        envelope = self._desk.open(peer, data, wall_clock_ms())
         if envelope is not None:
             self._tell(peer, self._desk.answered(peer, envelope))
 
@@ -265,7 +265,7 @@ class Mesh:
             return
         sender, data = frames
         peer = self._sender(sender, data)
-        envelope = self._desk.open(peer, data.bytes, _now_ms())
+        envelope = self._desk.open(peer, data.bytes, wall_clock_ms())
         if isinstance(envelope, Directed):
             self._tell(peer, [self._desk.directed(peer, envelope)])
             return
@@ -306,7 +306,3 @@ class Mesh:
         if total == 10 ** (len(str(total)) - 1):
             facts = [("peer", peer or "unknown"), ("why", reason), ("total", total)]
             self._log.write("info", "message of a peer dropped", facts)
-
-
-def _now_ms() -> int:
-    return time.time_ns() // 1_000_000

@@ -1,0 +1,14 @@
+"""The date of this host, as messages carry it.
+
+Must not touch: deadlines; the date may be set back.
+Tests: tests/contract/, tests/publisher/.
+"""
+
+from __future__ import annotations
+
+import time
+
+
+def wall_clock_ms() -> int:
+    """Return the time since 1970, in ms."""
+    return time.time_ns() // 1_000_000
