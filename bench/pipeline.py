@@ -20,7 +20,7 @@ from typing import Any
 from bench.table import row
 from supvisors.plugin.guard import Guard
 from supvisors.plugin.tap.ring import RecordRing
-from supvisors.plugin.tap.server import TapListener
+from supvisors.plugin.tap.server import StreamOrigin, TapListener
 from tests.ports import free_port
 
 PROCESSES = 500
@@ -106,9 +106,7 @@ def _pipeline(events: int) -> tuple[float, float]:
             Guard(),
             path,
             lambda pid: pid == agents[0].pid,
-            lambda: hello,
-            tap,
-            "0123456789abcdef",
+            StreamOrigin("0123456789abcdef", lambda: hello, tap),
             lambda _commands, _line: None,
             lambda: None,
         )

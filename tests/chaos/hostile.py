@@ -23,6 +23,7 @@ from typing import Any, Final, get_args
 import msgspec
 import zmq
 
+from supvisors.bus import LocalAgent
 from supvisors.bus.codec import (
     ASK_BYTES_MAX,
     CallEnvelope,
@@ -34,6 +35,7 @@ from supvisors.bus.codec import (
 from supvisors.bus.endpoint import Endpoint
 from supvisors.bus.zmq.curve import CurveSecurity
 from supvisors.bus.zmq.mesh import Mesh
+from supvisors.bus.zmq.peer_link import LocalEnd
 from supvisors.core.inputs import (
     BusFact,
     CallReceived,
@@ -103,7 +105,10 @@ class Hostile:
         log.set_level("error")
         security = CurveSecurity(context, KeyStore(state_dir).load(), self._own.name, log)
         self._mesh = Mesh(
-            *(context, self._own, self._boot, peers, self._list_of, self._take, log, security),
+            LocalEnd(context, self._own, security),
+            peers,
+            LocalAgent(self._boot, self._list_of, self._take),
+            log,
             codec=self._codec,
         )
 

@@ -15,7 +15,7 @@ from typing import Any, Protocol, TypeVar
 
 import zmq
 
-from supvisors.bus import Bus
+from supvisors.bus import Bus, LocalAgent
 from supvisors.bus.codec import (
     Answer,
     Codec,
@@ -30,6 +30,7 @@ from supvisors.bus.codec import (
 from supvisors.bus.endpoint import Endpoint
 from supvisors.bus.memory import MemoryBus, Message, Network, NetworkEnd
 from supvisors.bus.zmq.mesh import Mesh
+from supvisors.bus.zmq.peer_link import LocalEnd
 from supvisors.bus.zmq.sockets import BusPortTaken
 from supvisors.core.inputs import (
     BusFact,
@@ -412,14 +413,10 @@ class MeshDriver:
         def start() -> bool:
             try:
                 agent.bus = Mesh(
-                    self.context,
-                    self.ends[name],
-                    boot,
+                    LocalEnd(self.context, self.ends[name]),
                     peers,
-                    agent.list_of,
-                    agent.take,
+                    LocalAgent(boot, agent.list_of, agent.take, agent.recall),
                     self.log,
-                    recall=agent.recall,
                 )
             except BusPortTaken:  # ZeroMQ lets go of the ports of a closed socket when it likes
                 return False

@@ -12,11 +12,12 @@ from typing import Any
 import pytest
 import zmq
 
+from supvisors.bus import LocalAgent
 from supvisors.bus.codec import STREAM_BYTES_MAX, HeartbeatEnvelope, NothingYet, StreamRequest
 from supvisors.bus.endpoint import Endpoint, Names
 from supvisors.bus.zmq.mesh import Mesh, NotLoopback
-from supvisors.bus.zmq.peer_link import PeerLink
-from supvisors.bus.zmq.sockets import BATCH, BusPortTaken, SocketReader
+from supvisors.bus.zmq.peer_link import LocalEnd, PeerLink
+from supvisors.bus.zmq.sockets import BATCH, BusPortTaken, SocketReader, SocketSecurity
 from supvisors.core.inputs import (
     GroupsReset,
     HeartbeatReceived,
@@ -71,12 +72,22 @@ def driver() -> Iterator[MeshDriver]:
     driver.close()
 
 
-def made(driver: MeshDriver, own: Endpoint, peers: list[Endpoint], **how: Any) -> Mesh:
+def made(
+    driver: MeshDriver,
+    own: Endpoint,
+    peers: list[Endpoint],
+    security: SocketSecurity | None = None,
+    **how: Any,
+) -> Mesh:
     """Return a mesh of its own, made on the loop."""
 
     async def make() -> Mesh:
         return Mesh(
-            driver.context, own, "b1", peers, lambda _: None, lambda _: None, driver.log, **how
+            LocalEnd(driver.context, own, security),
+            peers,
+            LocalAgent("b1", lambda _: None, lambda _: None),
+            driver.log,
+            **how,
         )
 
     return driver.loop.run_until_complete(make())
@@ -143,14 +154,10 @@ def test_a_host_name_is_looked_up_until_it_is_found(driver: MeshDriver) -> None:
 
     async def make() -> Mesh:
         return Mesh(
-            driver.context,
-            driver.ends["alpha"],
-            "b1",
+            LocalEnd(driver.context, driver.ends["alpha"], security),
             [peer],
-            lambda _: None,
-            taken.append,
+            LocalAgent("b1", lambda _: None, taken.append),
             driver.log,
-            security,
             lookup,
         )
 
@@ -181,10 +188,8 @@ class Linked:
     def _make(self) -> None:
         peer = Endpoint("beta", "beta.example.org", self._driver.ends["beta"].port)
         names = Names(lambda _host: self._ips)
-        context, log = self._driver.context, self._driver.log
-        self.link = PeerLink(
-            context, "alpha", peer, names, self._hear, self._hear, log, Open(), 0.3
-        )
+        local = LocalEnd(self._driver.context, self._driver.ends["alpha"], Open())
+        self.link = PeerLink(local, peer, names, self._hear, self._hear, self._driver.log, 0.3)
 
     def _hear(self, _name: str, data: bytes) -> None:
         self.heard.append(data)
@@ -222,14 +227,10 @@ def test_who_asks_is_what_the_link_says(driver: MeshDriver) -> None:
     async def make() -> Mesh:
         peers = [driver.ends["beta"], driver.ends["gamma"]]
         return Mesh(
-            driver.context,
-            driver.ends["alpha"],
-            "b1",
+            LocalEnd(driver.context, driver.ends["alpha"], security),
             peers,
-            lambda address: asked.append(address),
-            lambda _: None,
+            LocalAgent("b1", lambda address: asked.append(address), lambda _: None),
             driver.log,
-            security,
         )
 
     mesh = driver.loop.run_until_complete(make())
@@ -381,7 +382,10 @@ def test_an_error_of_ours_costs_one_message_and_names_its_sender(driver: MeshDri
     async def make() -> Mesh:
         ends = driver.ends
         return Mesh(
-            driver.context, ends["alpha"], "b1", [ends["beta"]], lambda _: None, take, driver.log
+            LocalEnd(driver.context, ends["alpha"]),
+            [ends["beta"]],
+            LocalAgent("b1", lambda _: None, take),
+            driver.log,
         )
 
     mesh = driver.loop.run_until_complete(make())

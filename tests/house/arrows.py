@@ -121,7 +121,9 @@ ROOMS = {
         "core.cluster.peer_rpc core.inputs core.outputs rules agent.tap_frames agent.tap_link "
         "agent.startup"
     ),
-    "agent": _room("model core config rules shared system state publisher commands", "msgspec zmq"),
+    "agent": _room(
+        "model core config rules shared system state bus publisher commands", "msgspec zmq"
+    ),
     # what runs at its clients
     "client": _room("utils model shared wire", "zmq"),
     "recording": _room("model core.outputs journal publisher system wire", "msgspec zmq"),

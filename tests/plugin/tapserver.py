@@ -21,7 +21,7 @@ from supervisor.poller import Poller
 
 from supvisors.plugin.guard import Guard
 from supvisors.plugin.tap.ring import TAP_VERSION, RecordRing
-from supvisors.plugin.tap.server import CommandConnection, TapListener
+from supvisors.plugin.tap.server import CommandConnection, StreamOrigin, TapListener
 
 BOOT = "0123456789abcdef"
 #: Far above what any condition here needs, since the machine is shared.
@@ -150,9 +150,7 @@ class Tap:
             self.guard,
             os.path.dirname(self.path),
             lambda pid: pid == self.agent_pid,
-            lambda: {"type": "hello", "boot": BOOT},
-            self.source,
-            BOOT,
+            StreamOrigin(BOOT, lambda: {"type": "hello", "boot": BOOT}, self.source),
             lambda commands, line: self.received.append((commands, line)),
             self._on_close,
         )

@@ -38,6 +38,7 @@ from supvisors.agent.startup import (
 from supvisors.agent.tap_frames import CallFrame, HelloFrame
 from supvisors.agent.tap_link import TapError, TapLink
 from supvisors.agent.witness_monitor import WitnessMonitor
+from supvisors.bus import LocalAgent
 from supvisors.config import Settings, digests, shared_options
 from supvisors.core import ClusterView, Core, CoreOptions, PeerLimits, Policy
 from supvisors.core.inputs import (
@@ -208,20 +209,11 @@ class Agent:
         )
         self._registers = Registers(settings.state_dir, self._log, self._link.disabled)
         self._events = await open_events(settings, hello, self._context, keys, self._log)
+        agent = LocalAgent(boot, self._core.peer_list, self._from_bus, self._events.recall)
         self._neighbours = await open_neighbours(
             settings,
             hello,
-            lambda: PeerBus(
-                self._context,
-                settings,
-                keys,
-                boot,
-                self._core.peer_list,
-                self._from_bus,
-                self._events.recall,
-                witnesses,
-                self._log,
-            ),
+            lambda: PeerBus(self._context, settings, keys, agent, witnesses, self._log),
         )
 
     def _read_rules(self) -> SiteRules:

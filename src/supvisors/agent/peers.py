@@ -12,19 +12,19 @@ from __future__ import annotations
 import asyncio
 import os
 import time
-from collections.abc import Callable, Sequence
+from collections.abc import Sequence
 from typing import Any, Final
 
 import zmq
 
 from supvisors.agent.witness_monitor import WitnessMonitor
-from supvisors.bus import PeerLists, Recall
+from supvisors.bus import LocalAgent
 from supvisors.bus.endpoint import Endpoint
 from supvisors.bus.zmq.curve import CurveSecurity
 from supvisors.bus.zmq.gate import Gate, OwnUsers
 from supvisors.bus.zmq.mesh import Mesh
+from supvisors.bus.zmq.peer_link import LocalEnd
 from supvisors.config import AddressEntry, Settings
-from supvisors.core.inputs import BusFact
 from supvisors.core.outputs import (
     AppendRecord,
     AttendWitnesses,
@@ -65,14 +65,10 @@ class PeerBus:
     Args:
         context: ZeroMQ context; the caller ends it.
         keys: None to talk in the clear, on loopback only.
-        boot: identity of this life of the agent.
-        lists: asked when a peer fetches.
-        take: gets what peers say.
-        recall: asked when a peer wants events of the past.
         witnesses: of their supervisords; closed with this object.
 
     Raises:
-        PortTaken: another process listens on `internal_port`.
+        BusPortTaken: another process listens on `internal_port`.
     """
 
     def __init__(
@@ -80,10 +76,7 @@ class PeerBus:
         context: zmq.Context[Any],
         settings: Settings,
         keys: Keys | None,
-        boot: str,
-        lists: PeerLists,
-        take: Callable[[BusFact], None],
-        recall: Recall,
+        agent: LocalAgent,
         witnesses: WitnessMonitor,
         log: Log,
     ) -> None:
@@ -103,17 +96,7 @@ class PeerBus:
         )
         self._gate, self._own_users = self._guarded(context, own, peers)
         try:
-            self._mesh = Mesh(
-                context,
-                own,
-                boot,
-                peers,
-                lists,
-                take,
-                log,
-                self._security,
-                recall=recall,
-            )
+            self._mesh = Mesh(LocalEnd(context, own, self._security), peers, agent, log)
         except Exception:
             self._close_security()
             raise

@@ -19,9 +19,10 @@ Tests: tests/contract/.
 from __future__ import annotations
 
 from collections.abc import Callable
+from dataclasses import dataclass
 from typing import Protocol
 
-from supvisors.core.inputs import PeerSnapshot, StreamRecord
+from supvisors.core.inputs import BusFact, PeerSnapshot, StreamRecord
 from supvisors.core.messages import Call, CallResult, Heartbeat, Past, PastWanted
 
 
@@ -42,6 +43,23 @@ class Recall(Protocol):
 def recall_nothing(wanted: PastWanted, answer: Callable[[Past], None]) -> None:
     """Answer that nothing is held."""
     answer(Past(wanted.number, wanted.address))
+
+
+@dataclass(frozen=True, slots=True)
+class LocalAgent:
+    """The agent that a transport serves.
+
+    Attributes:
+        boot: identity of this life of the agent.
+        lists: asked when a peer fetches.
+        take: gets the facts, on the loop; when it returns, `lists` knows of the fact.
+        recall: asked when a peer wants events of the past.
+    """
+
+    boot: str
+    lists: PeerLists
+    take: Callable[[BusFact], None]
+    recall: Recall = recall_nothing
 
 
 class Bus(Protocol):

@@ -23,7 +23,7 @@ from supvisors.plugin.rpc.callers import note_server
 from supvisors.plugin.rpc.forwarding import PendingCalls
 from supvisors.plugin.tap.orphans import Takeover, roll_path
 from supvisors.plugin.tap.ring import TAP_VERSION
-from supvisors.plugin.tap.server import CommandConnection, TapListener
+from supvisors.plugin.tap.server import CommandConnection, StreamOrigin, TapListener
 from supvisors.plugin.tap.tap import Tap
 from supvisors.plugin.wake import Wakeups
 from supvisors.plugin.witness import WitnessPort
@@ -99,9 +99,7 @@ class Assembly:
             self._guard,
             config_hook.RUN_DIRECTORY,
             lambda pid: pid == self._program.pid(),
-            self._hello,
-            self._tap,
-            config_hook.BOOT,
+            StreamOrigin(config_hook.BOOT, self._hello, self._tap),
             self._line_of_agent,
             lambda: self._on_close(wakeups),
         )

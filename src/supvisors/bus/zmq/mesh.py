@@ -11,12 +11,12 @@ Tests: tests/contract/.
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Callable, Mapping, Sequence
-from typing import Any, Final
+from collections.abc import Mapping, Sequence
+from typing import Final
 
 import zmq
 
-from supvisors.bus import PeerLists, Recall, recall_nothing
+from supvisors.bus import LocalAgent
 from supvisors.bus.codec import (
     ASK_BYTES_MAX,
     CallEnvelope,
@@ -27,13 +27,12 @@ from supvisors.bus.codec import (
 )
 from supvisors.bus.endpoint import Endpoint, Lookup, Names, system_lookup
 from supvisors.bus.session import UNKNOWN, BusSession
-from supvisors.bus.zmq.peer_link import ANSWER_QUEUE, ASK_QUEUE, STREAM_QUEUE, PeerLink
+from supvisors.bus.zmq.peer_link import ANSWER_QUEUE, ASK_QUEUE, STREAM_QUEUE, LocalEnd, PeerLink
 from supvisors.bus.zmq.sockets import (
     LINGER_MS,
     Socket,
     SocketListener,
     SocketReader,
-    SocketSecurity,
     made,
 )
 from supvisors.core.inputs import BusFact, LinkChanged, StreamRecord
@@ -64,47 +63,36 @@ class Mesh:
     """One agent's end of the bus.
 
     Args:
-        context: ZeroMQ context; the caller ends it.
-        own: where we listen.
-        boot: identity of our agent.
         peers: where the other addresses listen. Without any, nothing is opened.
-        lists: asked when a peer fetches.
-        take: gets the facts, on the loop; when it returns, `lists` knows of the fact.
-        security: None on the loopback network.
-        recall: asked when a peer wants events of the past.
 
     Raises:
-        NotLoopback: hosts elsewhere need `security`.
+        NotLoopback: hosts elsewhere need `local.security`.
         BusPortTaken: another process listens where we should.
     """
 
     def __init__(
         self,
-        context: zmq.Context[Any],
-        own: Endpoint,
-        boot: str,
+        local: LocalEnd,
         peers: Sequence[Endpoint],
-        lists: PeerLists,
-        take: Callable[[BusFact], None],
+        agent: LocalAgent,
         log: Log,
-        security: SocketSecurity | None = None,
         lookup: Lookup = system_lookup,
         codec: Codec | None = None,
-        recall: Recall = recall_nothing,
     ) -> None:
+        own, security = local.endpoint, local.security
         elsewhere = [end.host for end in (own, *peers) if not end.is_loopback]
         if peers and security is None and elsewhere:
             raise NotLoopback(elsewhere)
-        self._context = context
-        self._own = own
+        self._local = local
         self._peers = {peer.name: peer for peer in peers}
-        self._take = take
-        self._recall = recall
+        self._agent = agent
         self._log = log
         self._security = security
         self._loop = asyncio.get_running_loop()
         self._names = Names(lookup)
-        self._desk = BusSession(own.name, boot, list(self._peers), lists, codec, self._dropped)
+        self._desk = BusSession(
+            own.name, agent.boot, list(self._peers), agent.lists, codec, self._dropped
+        )
         self._is_closed = False
         self._links: dict[str, PeerLink] = {}
         self._publisher: SocketListener | None = None
@@ -114,10 +102,11 @@ class Mesh:
             self._open()
 
     def _open(self) -> None:
-        host = self._own.bind_host
-        self._publisher = SocketListener(self._make_publisher, host, self._own.port, self._log)
+        own = self._local.endpoint
+        host = own.bind_host
+        self._publisher = SocketListener(self._make_publisher, host, own.port, self._log)
         try:
-            self._requests = SocketListener(self._make_router, host, self._own.ask_port, self._log)
+            self._requests = SocketListener(self._make_router, host, own.ask_port, self._log)
         except Exception:
             self._publisher.close()
             raise
@@ -219,14 +208,14 @@ class Mesh:
     # --- sockets ---------------------------------------------------------------------------
 
     def _make_publisher(self) -> Socket:
-        socket = made(self._context, zmq.PUB, STREAM_QUEUE, SUBSCRIPTION_BYTES_MAX)
+        socket = made(self._local.context, zmq.PUB, STREAM_QUEUE, SUBSCRIPTION_BYTES_MAX)
         socket.setsockopt(zmq.LINGER, LINGER_MS)  # for the good-bye
         if self._security is not None:
             self._security.server(socket)
         return socket
 
     def _make_router(self) -> Socket:
-        socket = made(self._context, zmq.ROUTER, ANSWER_QUEUE, ASK_BYTES_MAX)
+        socket = made(self._local.context, zmq.ROUTER, ANSWER_QUEUE, ASK_BYTES_MAX)
         socket.setsockopt(zmq.RCVHWM, ASK_QUEUE)
         if self._security is not None:
             self._security.server(socket)
@@ -236,14 +225,7 @@ class Mesh:
 
     def _link(self, peer: Endpoint) -> None:
         self._links[peer.name] = PeerLink(
-            self._context,
-            self._own.name,
-            peer,
-            self._names,
-            self._heard,
-            self._answered,
-            self._log,
-            self._security,
+            self._local, peer, self._names, self._heard, self._answered, self._log
         )
 
     # --- from peers ------------------------------------------------------------------------
@@ -271,7 +253,7 @@ class Mesh:
             return
         if isinstance(envelope, PastRequest):
             answer_to = sender.bytes
-            self._recall(
+            self._agent.recall(
                 envelope.wanted, lambda past: self._reply(answer_to, self._desk.past(past))
             )
             return
@@ -295,7 +277,7 @@ class Mesh:
             if self._is_closed or (gone and not isinstance(fact, LinkChanged)):
                 return
             try:
-                self._take(fact)
+                self._agent.take(fact)
             except Exception:  # noqa: BLE001 - whatever it is
                 # what one peer says must not end an agent: its successor would hear it again
                 self._log.exception("a message of a peer caused an error of ours", [("peer", peer)])

@@ -13,6 +13,7 @@ from __future__ import annotations
 import asyncio
 import errno
 from collections.abc import Callable, Sequence
+from dataclasses import dataclass
 from typing import Any, Final
 
 import zmq
@@ -38,11 +39,25 @@ SILENCE_S: Final = 15.0
 Take = Callable[[str, bytes], None]
 
 
+@dataclass(frozen=True, slots=True)
+class LocalEnd:
+    """Our end of every link: its sockets, its address and its keys.
+
+    Attributes:
+        context: ZeroMQ context; the caller ends it.
+        endpoint: where we listen. A peer learns our name from it where no key says it.
+        security: None on the loopback network.
+    """
+
+    context: zmq.Context[Any]
+    endpoint: Endpoint
+    security: SocketSecurity | None = None
+
+
 class PeerLink:
     """Hears one peer, and asks it.
 
     Args:
-        own: our name, which the peer learns where no key says it.
         heard: gets the peer's name and each of its ticks and records.
         answered: gets the peer's name and each of its answers.
         silence_s: how long it may be silent before it is looked up and connected anew.
@@ -50,24 +65,22 @@ class PeerLink:
 
     def __init__(
         self,
-        context: zmq.Context[Any],
-        own: str,
+        local: LocalEnd,
         peer: Endpoint,
         names: Names,
         heard: Take,
         answered: Take,
         log: Log,
-        security: SocketSecurity | None,
         silence_s: float = SILENCE_S,
     ) -> None:
-        self._context = context
-        self._own = own
+        self._context = local.context
+        self._own = local.endpoint.name
         self._peer = peer
         self._names = names
         self._heard = heard
         self._answered = answered
         self._log = log
-        self._security = security
+        self._security = local.security
         self._silence_s = silence_s
         self._loop = asyncio.get_running_loop()
         self._timer: asyncio.TimerHandle | None = None

@@ -18,7 +18,7 @@ import json
 import socket
 import struct
 from collections.abc import Callable
-from typing import Any, Protocol
+from typing import Any, NamedTuple, Protocol
 
 from supvisors.plugin.guard import Guard
 from supvisors.plugin.tap.ring import TAP_VERSION, RecordRing, frame
@@ -43,6 +43,20 @@ class RecordSource(Protocol):
     ring: RecordRing
 
     def processes(self) -> list[dict[str, Any]]: ...
+
+
+class StreamOrigin(NamedTuple):
+    """The life of supervisord that a stream reports on.
+
+    Attributes:
+        boot: identity of this life.
+        hello: returns the first frame of a stream.
+        source: has its records.
+    """
+
+    boot: str
+    hello: Callable[[], dict[str, Any]]
+    source: RecordSource
 
 
 class TapConnection:
@@ -233,9 +247,6 @@ class TapListener:
         guard: stands between supervisord's loop and everything here.
         directory: where the socket is made; it is the agent's alone.
         is_agent: tells whether a process id is the agent that supervisord started.
-        hello: returns the first frame of a stream.
-        source: where records come from.
-        boot: identity of this life of supervisord.
         received: takes the lines of a command connection.
         on_close: called once when supervisord closes its servers, to end or to reload.
     """
@@ -245,9 +256,7 @@ class TapListener:
         guard: Guard,
         directory: str,
         is_agent: Callable[[int], bool],
-        hello: Callable[[], dict[str, Any]],
-        source: RecordSource,
-        boot: str,
+        origin: StreamOrigin,
         received: Callable[[CommandConnection, dict[str, Any]], None],
         on_close: Callable[[], None],
     ) -> None:
@@ -256,9 +265,7 @@ class TapListener:
         self.commands: CommandConnection | None = None
         self._directory = directory
         self._is_agent = is_agent
-        self._hello = hello
-        self._source = source
-        self._boot = boot
+        self._origin = origin
         self._received = received
         self._on_close = on_close
         self._socket_map: dict[int, Any] = {}
@@ -342,8 +349,10 @@ class TapListener:
             opening.close()
             return
         if line.get("open") == "stream":
-            stream = RecordStream(self, sock, self._source, self._resume_after(line.get("after")))
-            stream.send_first(frame(self._hello()))
+            stream = RecordStream(
+                self, sock, self._origin.source, self._resume_after(line.get("after"))
+            )
+            stream.send_first(frame(self._origin.hello()))
             self._replace(opening, stream)
         else:
             if self.commands is not None:
@@ -364,7 +373,7 @@ class TapListener:
         A reader of another life of supervisord, or of none, wants all that happened in this.
         """
         boot, seq = cursor or ("", 0)
-        known = boot == self._boot and 0 <= seq <= self._source.ring.last
+        known = boot == self._origin.boot and 0 <= seq <= self._origin.source.ring.last
         return int(seq) if known else 0
 
     def _replace(self, old: TapConnection, new: TapConnection) -> None:
