@@ -112,8 +112,7 @@ class XmlRpc(Door):
         self._site = Managed(RULES, plain=("tool:plain",))
         self._site.obey()
         self._connection = Supervisord()
-        calls = PendingCalls(lambda: "nobody answers")
-        calls.connection = lambda: self._connection
+        calls = PendingCalls(lambda: "nobody answers", lambda: self._connection)
         self._interface = SupvisorsRPCInterface(calls, HttpDoor())
 
     def _called(self, call: CallFrame) -> str:

@@ -46,8 +46,7 @@ class Taps(Door):
         self._tap.received = self  # type: ignore[assignment]  # it is told of each line
         self._reader = self._tap.stream()
         self._tap.hear(self._reader)
-        self._calls = PendingCalls(lambda: "nobody answers")
-        self._calls.connection = lambda: self._tap.listener.commands
+        self._calls = PendingCalls(lambda: "nobody answers", lambda: self._tap.listener.commands)
         self._number = 0
 
     def append(self, received: tuple[CommandConnection, dict[str, Any]]) -> None:

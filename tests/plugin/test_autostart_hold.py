@@ -67,7 +67,7 @@ def test_what_is_disabled_is_known_from_the_file_until_the_agent_says_it(
     intents.read(options, OWN)
     names = ("g:off", "g:stopped", "g:other")
     assert [name for name in names if intents.is_disabled(name)] == ["g:off"]
-    intents.disabled = frozenset({"g:other"})
+    intents.disable(["g:other"])
     intents.read(options, OWN)  # as when a group comes
     assert [name for name in names if intents.is_disabled(name)] == ["g:other"]
 

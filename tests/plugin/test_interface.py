@@ -48,9 +48,7 @@ class Agent:
 
 
 def calls_to(agent: Agent | None, timeout_s: float = 30.0) -> PendingCalls:
-    calls = PendingCalls(lambda: ABSENT, timeout_s)
-    calls.connection = lambda: agent
-    return calls
+    return PendingCalls(lambda: ABSENT, lambda: agent, timeout_s=timeout_s)
 
 
 def fault(error: pytest.ExceptionInfo[RPCError]) -> tuple[int, str]:
@@ -145,10 +143,11 @@ def test_a_call_ends_at_its_deadline() -> None:
 
 def test_a_call_ends_with_the_connection_that_it_went_out_on() -> None:
     agent, successor = Agent(), Agent()
-    calls = calls_to(agent)
+    connected = [agent]
+    calls = PendingCalls(lambda: ABSENT, lambda: connected[-1])
     ask = calls.forward("method", ())
     agent.closed = True
-    calls.connection = lambda: successor
+    connected.append(successor)
     with pytest.raises(RPCError) as error:
         ask()
     assert fault(error) == absent()
@@ -223,8 +222,8 @@ def channels() -> Iterator[list[Any]]:
 
 def test_an_answer_lets_the_waiting_channels_look_in_the_next_turn(channels: list[Any]) -> None:
     agent = Agent()
-    calls = calls_to(agent)
-    calls.socket_map = {3: Agent(), **dict(enumerate(channels, 4))}
+    socket_map = {3: Agent(), **dict(enumerate(channels, 4))}
+    calls = PendingCalls(lambda: ABSENT, lambda: agent, lambda: socket_map)
     waiting, other = channels
     looked_at = other.last_writable_check
     calls.forward("method", ())

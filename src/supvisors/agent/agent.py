@@ -147,7 +147,6 @@ class Agent:
         self._timer: asyncio.TimerHandle | None = None
         self._due_s: float | None = None
         self._is_started = self._leaving = False
-        self._hands = LocalActions(self._link, self._turn, self._read_rules)
         self._keeper: OrphanKeeper | None = None
         self._waiting: dict[int, commands.Deferred] = {}
 
@@ -192,7 +191,8 @@ class Agent:
         settings = self._settings_in_use = read_settings(hello, self._log)
         open_log(settings, hello, self._log)
         self._hello = hello
-        rules = self._hands.rules = self._read_rules()
+        rules = self._read_rules()
+        self._hands = LocalActions(self._link, self._turn, rules, self._read_rules)
         keys = security_of(settings, hello, self._log)
         boot = secrets.token_hex(8)
         witnesses = WitnessMonitor(settings, hello.witness, self._link, self._from_bus, self._log)
@@ -363,7 +363,7 @@ class Agent:
             self._end.set_result(EXIT_GONE)
             return
         self._keeper = OrphanKeeper(local, told, self._turn, self._leave, self._log)
-        self._hands.supervisord = self._keeper
+        self._hands.hand_over(self._keeper)
         self._keeper.begin(self._hello.roll, self._hello.supervisord_pid)
 
 

@@ -36,7 +36,7 @@ class LocalActions:
     """The hands of one agent.
 
     Args:
-        supervisord: who performs verbs, also an attribute.
+        supervisord: performs the verbs.
         turn: takes what the core is to be told.
         read_rules: reads the rules file anew; raises `Refusal` with every mistake in it.
 
@@ -48,14 +48,19 @@ class LocalActions:
         self,
         supervisord: Supervisord,
         turn: Callable[[Input], None],
+        rules: SiteRules,
         read_rules: Callable[[], SiteRules],
     ) -> None:
-        self.supervisord = supervisord
+        self._supervisord = supervisord
         self._turn = turn
         self._read_rules = read_rules
         self._held: tuple[str, SiteRules] | None = None
-        self.rules = SiteRules()
+        self.rules = rules
         self._tasks: set[asyncio.Task[None]] = set()
+
+    def hand_over(self, stand_in: Supervisord) -> None:
+        """Have a stand-in perform all further verbs: supervisord is dead."""
+        self._supervisord = stand_in
 
     def perform(self, wish: RunLocal) -> None:
         """Begin to do it."""
@@ -77,7 +82,7 @@ class LocalActions:
         elif wish.verb == "tail":
             arguments["argument"] = wish.argument
         try:
-            done = await self.supervisord.do(wish.verb, **arguments)
+            done = await self._supervisord.do(wish.verb, **arguments)
         except TapError as error:
             text = f"whether it was done is unknown: {error}"
             self._turn(LocalResult(wish.call_id, "FAILED", text, unheard=True))

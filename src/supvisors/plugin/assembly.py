@@ -42,7 +42,9 @@ class Assembly:
         self._orphans = Takeover(guard)
         self._tap = Tap(guard, self._may_spawn, self._orphans.changed)
         why_absent = guard.wrap(self._program.why_absent, "an error of ours: see supervisord's log")
-        self.calls = PendingCalls(why_absent)
+        self._listener: TapListener | None = None
+        self._socket_map: dict[int, Any] = {}
+        self.calls = PendingCalls(why_absent, self._commands, lambda: self._socket_map)
         self._witness = WitnessPort(
             guard, config_hook.BOOT, guard.wrap(self._program.fate, ("runs", ""))
         )
@@ -106,8 +108,7 @@ class Assembly:
         # from here on supervisord closes it, whatever becomes of the rest
         supervisord.options.httpservers.append((SERVER_CONFIG, listener))
         self._guard.wrap(wakeups.open, None)(supervisord.options.poller, socket_map)
-        self.calls.socket_map = socket_map
-        self.calls.connection = lambda: listener.commands
+        self._listener, self._socket_map = listener, socket_map
         self._guard.wrap(self._witness.begin, None)(socket_map)
         try:
             listener.open(socket_map, self._program.uid())
@@ -116,6 +117,9 @@ class Assembly:
                 f"cannot make the socket {config_hook.TAP_PATH} ({error}): "
                 "let TMPDIR name a directory that supervisord may write to, and restart it"
             )
+
+    def _commands(self) -> CommandConnection | None:
+        return self._listener.commands if self._listener is not None else None
 
     def _note_servers(self) -> None:
         """Say of each HTTP server what is known of it, before it hears anybody."""

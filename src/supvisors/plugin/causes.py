@@ -52,6 +52,14 @@ class Causes:
         finally:
             self._given = ""
 
+    def run_by_itself(self, transition: Callable[[], object]) -> object:
+        """Call Supervisor's `transition`: a start during it is Supervisor's own decision."""
+        self.by_itself = True
+        try:
+            return transition()
+        finally:
+            self.by_itself = False
+
     def starts(self, state: int) -> None:
         """It is about to be spawned, out of a state of Supervisor's."""
         if not self.by_itself:
@@ -64,6 +72,10 @@ class Causes:
     def stops(self, mood: int) -> None:
         """It is about to be stopped, by a supervisord of this mood."""
         self.cause = why_leaving(mood) or self._given or self._command()
+
+    def assume(self, cause: str) -> None:
+        """Take a cause that no start or stop of this supervisord has shown."""
+        self.cause = cause
 
     def _command(self) -> str:
         return BY_LOCAL_COMMAND if self._is_local() else BY_COMMAND

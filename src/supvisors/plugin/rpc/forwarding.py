@@ -53,12 +53,20 @@ class PendingCalls:
 
     Args:
         why_absent: tells why nobody answers.
+        connection: returns the connection to the agent, None while there is none.
+        socket_map: returns supervisord's channels, among which the callers wait.
         timeout_s: how long an answer may take.
     """
 
-    def __init__(self, why_absent: Callable[[], str], timeout_s: float = CALL_TIMEOUT_S) -> None:
-        self.connection: Callable[[], AnswerConnection | None] = lambda: None
-        self.socket_map: dict[int, Any] = {}
+    def __init__(
+        self,
+        why_absent: Callable[[], str],
+        connection: Callable[[], AnswerConnection | None],
+        socket_map: Callable[[], dict[int, Any]] = dict,
+        timeout_s: float = CALL_TIMEOUT_S,
+    ) -> None:
+        self._connection = connection
+        self._socket_map = socket_map
         self._why_absent = why_absent
         self._timeout_s = timeout_s
         self._last_id = 0
@@ -106,7 +114,7 @@ class PendingCalls:
         return answer
 
     def _send(self, content: dict[str, Any]) -> AnswerConnection:
-        connection = self.connection()
+        connection = self._connection()
         try:
             sent = connection is not None and connection.send(content)
         except (TypeError, ValueError) as error:  # a date, bytes, or not a number
@@ -131,7 +139,7 @@ class PendingCalls:
 
     def look_again(self) -> None:
         """Let every waiting channel ask for its answer in the next turn of the loop."""
-        for channel in self.socket_map.values():
+        for channel in self._socket_map().values():
             if isinstance(channel, deferring_http_channel) and channel.delay:
                 channel.last_writable_check = 0
 

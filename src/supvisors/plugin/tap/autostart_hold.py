@@ -13,7 +13,7 @@ from __future__ import annotations
 import json
 import os
 import shlex
-from collections.abc import Mapping
+from collections.abc import Iterable, Mapping
 from typing import Any
 
 from supvisors.plugin.causes import BY_COMMAND
@@ -34,17 +34,13 @@ class AutostartHold:
 
     Args:
         guard: whose logger hears what is wrong with the file.
-
-    Attributes:
-        disabled: what nobody may start, as the agent said it last; None before it did: then the
-            file counts. It outlives the agent, and a reload.
     """
 
     def __init__(self, guard: Guard) -> None:
         self._guard = guard
         self._held_back: dict[str, str] = {}
         self._arguments: dict[str, str] = {}
-        self.disabled: frozenset[str] | None = None
+        self._disabled: frozenset[str] | None = None
 
     def read(self, options: Mapping[str, str], agent: int) -> None:
         """Take what the agent has written.
@@ -83,10 +79,17 @@ class AutostartHold:
         why = self._held_back.get(namespec, "")
         return "" if was_removed and why == _STOPPED_BY_COMMAND else why
 
+    def disable(self, namespecs: Iterable[str]) -> None:
+        """Take the agent's list of disabled processes, which replaces that of the file.
+
+        The list outlives the agent, and a reload.
+        """
+        self._disabled = frozenset(namespecs)
+
     def is_disabled(self, namespec: str) -> bool:
         """Tell whether nobody may start a process."""
-        if self.disabled is not None:
-            return namespec in self.disabled
+        if self._disabled is not None:
+            return namespec in self._disabled
         return self._held_back.get(namespec, "").startswith(_WANTED_DISABLED)
 
     def argument(self, namespec: str) -> str:

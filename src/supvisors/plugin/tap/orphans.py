@@ -25,7 +25,7 @@ from supervisor.options import EventListenerConfig, ProcessGroupConfig
 from supervisor.process import ProcessStates
 
 from supvisors.plugin.agent_program import is_agent
-from supvisors.plugin.causes import BY_RELOAD, BY_SHUTDOWN, BY_SURVIVAL
+from supvisors.plugin.causes import BY_RELOAD, BY_SHUTDOWN
 from supvisors.plugin.guard import Guard
 from supvisors.plugin.tap.autostart_hold import is_stopped
 from supvisors.plugin.tap.process_hooks import UNKNOWN_STATUS, ProcessHooks, held_of
@@ -81,7 +81,7 @@ class Takeover:
         for process, entry in self._adopted:
             held = held_of(process)
             assert held is not None, "every process is held before its end is watched"
-            _tell_as_survivor(held, entry)
+            held.note_survival(boot_ns(entry.started))
             self._watch_end(entry, functools.partial(self._ended, process, entry))
             if entry.stopping:
                 with held.causes.given(entry.stopping):
@@ -194,7 +194,8 @@ class Takeover:
         assert held is not None, "every process is held before its end is watched"
         if process.state == ProcessStates.RUNNING and is_stopped(held.held_back):
             # an operator's stop was under way when the agent made room for its successor
-            held.causes.cause, process.killing = held.held_back, True
+            held.causes.assume(held.held_back)
+            process.killing = True
             process.change_state(ProcessStates.STOPPING)
         process.finish(entry.pid, UNKNOWN_STATUS)
         group = process.group.config.name
@@ -276,12 +277,6 @@ def _entry(held: ProcessHooks, started: int, stopping: str) -> RollEntry:
         is_agent(held.process) or isinstance(config, EventListenerConfig),
         stopping,
     )
-
-
-def _tell_as_survivor(held: ProcessHooks, entry: RollEntry) -> None:
-    held.note_spawn(boot_ns(entry.started))
-    held.causes.cause = held.told.cause = BY_SURVIVAL
-    held.told.event_ns = int(held.process.laststart * 1e9)
 
 
 def _stray_config(supervisord: Any, entry: RollEntry) -> Any:

@@ -23,7 +23,7 @@ from typing import Any
 from supervisor.datatypes import RestartUnconditionally
 from supervisor.states import ProcessStates
 
-from supvisors.plugin.causes import Causes, why_leaving
+from supvisors.plugin.causes import BY_SURVIVAL, Causes, why_leaving
 from supvisors.plugin.guard import Guard
 from supvisors.plugin.rpc.callers import caller, is_local
 
@@ -77,7 +77,7 @@ class ProcessHooks:
         self.held_back = ""
         self.stopped_by: int | None = None
         self.extra_args = ""
-        self.starting: tuple[int, int] | None = None  # wall and monotonic ns
+        self._starting: tuple[int, int] | None = None  # wall and monotonic ns
         self._starting_with_args = False
         self._spawned_mono_ns = 0
         self._wait_status: int | None = None
@@ -134,11 +134,7 @@ class ProcessHooks:
             return stop()
 
         def transition_by_itself() -> Any:
-            causes.by_itself = True
-            try:
-                return transition()
-            finally:
-                causes.by_itself = False
+            return causes.run_by_itself(transition)
 
         process.stop = stop_with_cause
         process.transition = transition_by_itself
@@ -164,6 +160,14 @@ class ProcessHooks:
             return True
         return self.process.state != ProcessStates.BACKOFF and self.is_disabled()
 
+    def hold_back(self, why: str) -> None:
+        """Keep `autostart` from starting the process."""
+        self.held_back = why
+
+    def restore_args(self, extra_args: str) -> None:
+        """Take the extra arguments of an earlier run, unless the process has some."""
+        self.extra_args = self.extra_args or extra_args
+
     def start_with_args(self, extra_args: str, start: Callable[[], Any]) -> Any:
         """Call `start` with `extra_args` added to the command line.
 
@@ -187,6 +191,22 @@ class ProcessHooks:
         """A run begins."""
         self._spawned_mono_ns = mono_ns
 
+    def defer_starting(self, wall_ns: int, mono_ns: int) -> None:
+        """Keep the dates of a STARTING until `spawn` returns or fails, when the pid is known."""
+        self._starting = (wall_ns, mono_ns)
+
+    def take_starting(self) -> tuple[int, int] | None:
+        """Hand out the dates of a deferred STARTING, once."""
+        dates, self._starting = self._starting, None
+        return dates
+
+    def note_survival(self, spawned_mono_ns: int) -> None:
+        """Take over a run that an earlier supervisord began."""
+        self.note_spawn(spawned_mono_ns)
+        self.causes.assume(BY_SURVIVAL)
+        self.told.cause = BY_SURVIVAL
+        self.told.event_ns = int(self.process.laststart * 1e9)
+
     def tell(
         self, state: int, expected: bool, wall_ns: int, exit_facts: dict[str, Any] | None
     ) -> ReportedState:
@@ -194,7 +214,7 @@ class ProcessHooks:
         before, causes = self.told, self.causes
         leaving = why_leaving(self.process.config.options.mood)
         if leaving and state == ProcessStates.FATAL:  # out of BACKOFF, without a stop
-            causes.cause = leaving
+            causes.assume(leaving)
         self.told = ReportedState(
             state,
             expected,

@@ -105,16 +105,15 @@ class Tap:
         self._flush_starting(held)
         if process.state == ProcessStates.STARTING:
             held.note_spawn(mono_ns)
-            # kept until `spawn` returns or fails, when its pid is known
-            held.starting = (wall_ns, mono_ns)
+            held.defer_starting(wall_ns, mono_ns)
         else:
             expected = bool(event.expected) or process.state != ProcessStates.EXITED
             self._record_state(held, process.state, expected, wall_ns, mono_ns)
         self._wake_for(process)
 
     def _flush_starting(self, held: ProcessHooks) -> None:
-        if held.starting is not None:
-            (wall_ns, mono_ns), held.starting = held.starting, None
+        if (dates := held.take_starting()) is not None:
+            wall_ns, mono_ns = dates
             self._record_state(held, ProcessStates.STARTING, True, wall_ns, mono_ns)
 
     def _record_state(
@@ -195,16 +194,16 @@ class Tap:
         if is_agent(held.process):
             return
         if not why:
-            held.extra_args = held.extra_args or self._intents.argument(namespec)
+            held.restore_args(self._intents.argument(namespec))
             return
-        held.held_back = why
+        held.hold_back(why)
         if not held.process.config.autostart:
             return
         self._guard.say("info", f"autostart of {namespec} is held back, {why}")
 
     def disable(self, namespecs: Iterable[str]) -> None:
         """Take from the agent what operators have disabled now: these, and nothing else."""
-        self._intents.disabled = frozenset(namespecs)
+        self._intents.disable(namespecs)
 
     def _is_disabled(self, held: ProcessHooks) -> bool:
         namespec = f"{held.group}:{held.name}"
