@@ -17,7 +17,7 @@ from functools import partial
 
 from bench.table import row
 from supvisors.bus.codec import Codec, HeartbeatEnvelope
-from supvisors.bus.memory import MemoryBus, Network
+from supvisors.bus.memory import MemoryTransport, Network
 from supvisors.core import Core
 from supvisors.core.inputs import (
     HeartbeatReceived,
@@ -77,7 +77,7 @@ class Agent:
 
     def start(self) -> None:
         """Start with a list of processes that run."""
-        self._bus: MemoryBus = self._attach()
+        self._bus: MemoryTransport = self._attach()
         self.turn(Started())
         self.tick()
         infos = [

@@ -14,7 +14,7 @@ import pytest
 
 from supvisors.agent import witness_monitor as module
 from supvisors.agent.witness_monitor import REFUSALS, WitnessAttendant
-from supvisors.bus.endpoint import Names
+from supvisors.bus.endpoint import Resolver
 from supvisors.config import WITNESS_PORT_OFFSET, AddressEntry
 from supvisors.core.inputs import WitnessReport
 from supvisors.core.outputs import AttendedWitness
@@ -69,10 +69,10 @@ class Supervisord:
 class Peer:
     """An attendant whose ticks the test makes, and what it told."""
 
-    def __init__(self, port: int, host: str = HOST, names: Names | None = None) -> None:
+    def __init__(self, port: int, host: str = HOST, names: Resolver | None = None) -> None:
         self.told: list[WitnessReport] = []
         entry = AddressEntry("beta", host, port)
-        self.attendant = WitnessAttendant(entry, names or Names(), self.told.append)
+        self.attendant = WitnessAttendant(entry, names or Resolver(), self.told.append)
 
     def attend(self, *, ask: bool = True, secret: str = SECRET) -> None:
         self.attendant.attend(AttendedWitness("beta", secret, ask))
@@ -277,7 +277,7 @@ async def test_a_host_name_may_be_known_late() -> None:
         return known
 
     port = internal_port()
-    supervisord, peer = Supervisord(port), Peer(port, "beta.example", Names(lookup))
+    supervisord, peer = Supervisord(port), Peer(port, "beta.example", Resolver(lookup))
     try:
         peer.attend()
         await peer.until_told(SILENT)

@@ -34,8 +34,8 @@ from supvisors.bus.codec import (
 )
 from supvisors.bus.endpoint import Endpoint
 from supvisors.bus.zmq.curve import CurveSecurity
-from supvisors.bus.zmq.mesh import Mesh
 from supvisors.bus.zmq.peer_link import LocalEnd
+from supvisors.bus.zmq.transport import ZmqTransport
 from supvisors.core.inputs import (
     BusFact,
     CallReceived,
@@ -104,7 +104,7 @@ class Hostile:
         context, log = zmq.Context[Any](), Log()
         log.set_level("error")
         security = CurveSecurity(context, KeyStore(state_dir).load(), self._own.name, log)
-        self._mesh = Mesh(
+        self._mesh = ZmqTransport(
             LocalEnd(context, self._own, security),
             peers,
             LocalAgent(self._boot, self._list_of, self._take),

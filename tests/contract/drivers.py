@@ -28,10 +28,10 @@ from supvisors.bus.codec import (
     StreamRequest,
 )
 from supvisors.bus.endpoint import Endpoint
-from supvisors.bus.memory import MemoryBus, Message, Network, NetworkEnd
-from supvisors.bus.zmq.mesh import Mesh
+from supvisors.bus.memory import MemoryTransport, Message, Network, NetworkEnd
 from supvisors.bus.zmq.peer_link import LocalEnd
 from supvisors.bus.zmq.sockets import BusPortTaken
+from supvisors.bus.zmq.transport import ZmqTransport
 from supvisors.core.inputs import (
     BusFact,
     PeerSnapshot,
@@ -261,15 +261,15 @@ class _PuppetEnd:
     def arrive(self, _sender: str, deliver: Callable[[NetworkEnd], None]) -> None:
         deliver(self)
 
-    def heard(self, _sender: str, letter: Message) -> None:
-        self._puppet.file(CODEC.decode(letter.data))
+    def heard(self, _sender: str, message: Message) -> None:
+        self._puppet.file(CODEC.decode(message.data))
 
-    def asked(self, sender: str, letter: Message) -> None:
+    def asked(self, sender: str, message: Message) -> None:
         self._puppet.asker = sender
-        self.heard(sender, letter)
+        self.heard(sender, message)
 
-    def answered(self, sender: str, letter: Message) -> None:
-        self.heard(sender, letter)
+    def answered(self, sender: str, message: Message) -> None:
+        self.heard(sender, message)
 
 
 class MemoryDriver:
@@ -280,15 +280,15 @@ class MemoryDriver:
         self._actions: list[tuple[float, int, Callable[[], None]]] = []
         self._number = 0
         self._deaf: set[frozenset[str]] = set()
-        self.network = Network(self._schedule, self._law)
+        self.network = Network(self._schedule, self._rule)
         self.network.wall_ms = lambda _address: round(self.now_s * 1000)
-        self._buses: list[MemoryBus] = []
+        self._buses: list[MemoryTransport] = []
 
     def _schedule(self, delay_s: float, action: Callable[[], None]) -> None:
         self._number += 1
         heapq.heappush(self._actions, (self.now_s + delay_s, self._number, action))
 
-    def _law(self, sender: str, receiver: str) -> list[float]:
+    def _rule(self, sender: str, receiver: str) -> list[float]:
         return [] if frozenset((sender, receiver)) in self._deaf else [0.01]
 
     def agent(self, name: str, boot: str = "b1", deaf_to: Collection[str] = ()) -> Agent:
@@ -412,7 +412,7 @@ class MeshDriver:
 
         def start() -> bool:
             try:
-                agent.bus = Mesh(
+                agent.bus = ZmqTransport(
                     LocalEnd(self.context, self.ends[name]),
                     peers,
                     LocalAgent(boot, agent.list_of, agent.take, agent.recall),

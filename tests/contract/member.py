@@ -78,7 +78,7 @@ class Member:
         self.site.peers[NAME].beats = False
         self._codec = Codec()
         noticed = self._notice
-        self._desk = BusSession(
+        self._session = BusSession(
             LOCAL, BOOT, ["beta", NAME], self.site.core.peer_list, noticed=noticed
         )
         self._why_not = ""
@@ -190,27 +190,27 @@ class Member:
     def _facts(self, envelope: Any) -> list[BusFact]:
         try:
             said = self._codec.decode(self._codec.encode(envelope))
-            if self._desk.believed(NAME, said, self._now_ms) is None:
+            if self._session.screen(NAME, said, self._now_ms) is None:
                 raise BadPeer("value", self._why_not)
         except BadPeer as error:
             self.dropped[str(error)] = self.dropped.get(str(error), 0) + 1
             self._seq -= isinstance(envelope, RecordEnvelope)
             return []
         if isinstance(said, Directed):
-            return [self._desk.directed(NAME, said)]
+            return [self._session.take_directed(NAME, said)]
         if isinstance(said, HeartbeatEnvelope | RecordEnvelope):
-            return self._desk.heard(NAME, said, self._now_ms)
+            return self._session.take_broadcast(NAME, said, self._now_ms)
         if isinstance(said, StreamRequest):
-            self._desk.asked(NAME, said)
+            self._session.take_request(NAME, said)
             return []
-        return self._desk.answered(NAME, said)
+        return self._session.take_reply(NAME, said)
 
     def _perform(self, outputs: list[Any]) -> None:
         for output in outputs:
             if isinstance(output, Publish):
                 encode(output.body)
             elif isinstance(output, FetchStream) and NAME in (output.address, output.via):
-                asked = self._desk.ask(output.address, output.boot, output.whole, NAME)
+                asked = self._session.ask(output.address, output.boot, output.whole, NAME)
                 said = self._codec.decode(asked)
                 assert isinstance(said, StreamRequest)
                 self._asked.append(said.number)
@@ -218,10 +218,10 @@ class Member:
                 self._any.numbers.append(output.wanted.number)
             elif isinstance(output, SendHeartbeat):
                 self._alphas_beat = output.beat.number
-                self._codec.decode(self._desk.tick(output.beat, self._now_ms))
+                self._codec.decode(self._session.tick(output.beat, self._now_ms))
             elif isinstance(output, Ask_):
                 self._codec.decode(self._codec.encode(CallEnvelope(output.call)))
             elif isinstance(output, SendCallResult):
                 self._codec.decode(self._codec.encode(CallResultEnvelope(output.answer)))
             elif isinstance(output, Told):
-                self._codec.decode(self._desk.record(output.record) or b"")
+                self._codec.decode(self._session.record(output.record) or b"")

@@ -14,8 +14,8 @@ import zmq
 
 from supvisors.bus import LocalAgent
 from supvisors.bus.endpoint import Endpoint
-from supvisors.bus.zmq.mesh import Mesh
 from supvisors.bus.zmq.peer_link import LocalEnd
+from supvisors.bus.zmq.transport import ZmqTransport
 from supvisors.core.inputs import (
     BusFact,
     HeartbeatReceived,
@@ -54,7 +54,9 @@ async def main(names: list[str], ports: list[int]) -> None:
     def list_of(address: str) -> PeerSnapshot:
         return PeerSnapshot(address, 0, ())
 
-    mesh = Mesh(LocalEnd(zmq.Context(), own), peers, LocalAgent("child", list_of, take), Log())
+    mesh = ZmqTransport(
+        LocalEnd(zmq.Context(), own), peers, LocalAgent("child", list_of, take), Log()
+    )
     number = 0
     while True:
         number += 1

@@ -67,7 +67,7 @@ _counts: Final = st.integers(0, NUMBER_MAX)
 _texts: Final = st.text(max_size=8)
 _words: Final = st.text(min_size=1, max_size=8)
 #: What a group or a process may be called.
-_names: Final = _words.map(lambda word: word.replace(":", "."))
+_resolver: Final = _words.map(lambda word: word.replace(":", "."))
 _states: Final = st.sampled_from(ProcessState)
 _modes: Final[st.SearchStrategy[Literal["shutdown", "reload"]]] = st.sampled_from(
     ["shutdown", "reload"]
@@ -95,8 +95,8 @@ _timings = st.builds(Timing, _counts, _counts, _counts)
 _processes = _few(
     st.builds(
         ProcessInfo,
-        _names,
-        _names,
+        _resolver,
+        _resolver,
         _states,
         st.booleans(),
         _counts,
@@ -115,8 +115,8 @@ _changes = st.builds(
     _words,
     _counts,
     _counts,
-    _names,
-    _names,
+    _resolver,
+    _resolver,
     _states,
     st.booleans(),
     _counts,
@@ -212,8 +212,8 @@ def records() -> st.SearchStrategy[StreamRecord]:
     """Every record of a stream."""
     return st.one_of(
         _changes,
-        st.builds(GroupAdded, _words, _words, _counts, _names, _processes),
-        st.builds(GroupRemoved, _words, _words, _counts, _names, st.lists(_names).map(tuple)),
+        st.builds(GroupAdded, _words, _words, _counts, _resolver, _processes),
+        st.builds(GroupRemoved, _words, _words, _counts, _resolver, st.lists(_resolver).map(tuple)),
         st.builds(GroupsReset, _words, _words, _counts, _processes),
         st.builds(SupervisordLeaving, _words, _words, _counts, _modes),
         _lost,

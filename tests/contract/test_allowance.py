@@ -30,15 +30,15 @@ def test_who_floods_is_heard_to_live_and_of_the_rest_so_much_only(
 ) -> None:
     burst = 1_000_000
     monkeypatch.setattr(allowance, "BURST_BYTES", burst)
-    codec, desk = Codec(), BusSession("alpha", "1", ["beta"], lambda _: None)
+    codec, session = Codec(), BusSession("alpha", "1", ["beta"], lambda _: None)
     processes = tuple(ProcessInfo("g", f"p{n}", ProcessState.RUNNING) for n in range(3000))
     long = codec.encode(RecordEnvelope("1", 1, GroupsReset("beta", "tap", 1, processes)))
     assert len(long) < STREAM_BYTES_MAX
-    heard = [desk.open("beta", long, NOW_MS) for _ in range(burst // len(long) * 2 + 5)]
+    heard = [session.open("beta", long, NOW_MS) for _ in range(burst // len(long) * 2 + 5)]
     assert sum(len(long) for envelope in heard if envelope) <= burst + len(long)
-    assert desk.counts[TOO_MUCH] == heard.count(None)
+    assert session.counts[TOO_MUCH] == heard.count(None)
 
     change = ProcessChanged("beta", "tap", 1, 0, "g", "n", ProcessState.RUNNING)
-    assert desk.open("beta", codec.encode(RecordEnvelope("1", 1, change)), NOW_MS) is None
+    assert session.open("beta", codec.encode(RecordEnvelope("1", 1, change)), NOW_MS) is None
     beat = codec.encode(HeartbeatEnvelope("1", 1, NOW_MS, Heartbeat(1, SupvisorsState.OPERATION)))
-    assert desk.open("beta", beat, NOW_MS) is not None
+    assert session.open("beta", beat, NOW_MS) is not None

@@ -18,7 +18,7 @@ from supvisors.bus.codec import (
     SnapshotReply,
     StreamRequest,
 )
-from supvisors.bus.stream import HELD_MAX, LEFT_MAX, OUTBOX_RECORDS_MAX
+from supvisors.bus.stream import EARLY_RECORDS_MAX, LEFT_MAX, OUTBOX_RECORDS_MAX
 from supvisors.core.inputs import (
     CallReceived,
     CallResultReceived,
@@ -697,7 +697,7 @@ def test_nonsense_is_dropped_and_counted(driver: Driver, alpha: Agent, beta: Pup
 
 def test_a_flood_before_the_list_is_bounded(driver: Driver, alpha: Agent, beta: Puppet) -> None:
     met(driver, alpha, beta)
-    numbers = range(2, HELD_MAX + 12)
+    numbers = range(2, EARLY_RECORDS_MAX + 12)
     for number in numbers:
         beta.record(number)
         if number % 100 == 0:  # what is in the socket is bounded as well
@@ -707,4 +707,4 @@ def test_a_flood_before_the_list_is_bounded(driver: Driver, alpha: Agent, beta: 
     beta.give_list(1)
     met(driver, alpha, beta, seq=numbers[-1])
     driver.until(lambda: alpha.of(StreamGap))
-    assert len(alpha.of(StreamRecordReceived)) == HELD_MAX
+    assert len(alpha.of(StreamRecordReceived)) == EARLY_RECORDS_MAX

@@ -8,7 +8,7 @@ from collections.abc import Callable, Sequence
 
 import pytest
 
-from supvisors.bus.endpoint import LOOKUPS_MAX, Endpoint, Names, literal, system_lookup, url
+from supvisors.bus.endpoint import LOOKUPS_MAX, Endpoint, Resolver, literal, system_lookup, url
 
 TIMEOUT_S = 120.0
 Result = Sequence[str] | OSError
@@ -49,7 +49,7 @@ def test_the_system_knows_the_loopback_address() -> None:
     assert system_lookup("127.0.0.1") == ["127.0.0.1"]
 
 
-async def found(names: Names, *hosts: str) -> list[Result]:
+async def found(names: Resolver, *hosts: str) -> list[Result]:
     results: dict[str, Result] = {}
     all_there = asyncio.Event()
 
@@ -80,7 +80,7 @@ def test_names_are_looked_up_beside_the_loop() -> None:
         return [f"ip of {host}"]
 
     async def look() -> list[Result]:
-        return await found(Names(lookup), "alpha", "nobody", "127.0.0.1", "x" * 64)
+        return await found(Resolver(lookup), "alpha", "nobody", "127.0.0.1", "x" * 64)
 
     alpha, nobody, ip, long = asyncio.run(look())
     assert alpha == ["ip of alpha"]
@@ -101,7 +101,7 @@ def test_few_names_are_looked_up_at_the_same_time() -> None:
         return [host]
 
     async def look() -> None:
-        names = Names(lookup)
+        names = Resolver(lookup)
         hosts = [f"host{number}" for number in range(2 * LOOKUPS_MAX)]
         everything = asyncio.ensure_future(found(names, *hosts))
         async with asyncio.timeout(TIMEOUT_S):
@@ -125,7 +125,7 @@ def test_a_look_up_that_outlives_the_loop_is_let_be() -> None:
         return []
 
     async def look() -> None:
-        Names(lookup).find("alpha", lambda _: None)
+        Resolver(lookup).find("alpha", lambda _: None)
         async with asyncio.timeout(TIMEOUT_S):
             while not threads:
                 await asyncio.sleep(0.001)

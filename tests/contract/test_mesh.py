@@ -14,10 +14,10 @@ import zmq
 
 from supvisors.bus import LocalAgent
 from supvisors.bus.codec import STREAM_BYTES_MAX, HeartbeatEnvelope, NothingYet, StreamRequest
-from supvisors.bus.endpoint import Endpoint, Names
-from supvisors.bus.zmq.mesh import Mesh, NotLoopback
+from supvisors.bus.endpoint import Endpoint, Resolver
 from supvisors.bus.zmq.peer_link import LocalEnd, PeerLink
 from supvisors.bus.zmq.sockets import BATCH, BusPortTaken, SocketReader, SocketSecurity
+from supvisors.bus.zmq.transport import NotLoopback, ZmqTransport
 from supvisors.core.inputs import (
     GroupsReset,
     HeartbeatReceived,
@@ -78,11 +78,11 @@ def made(
     peers: list[Endpoint],
     security: SocketSecurity | None = None,
     **how: Any,
-) -> Mesh:
+) -> ZmqTransport:
     """Return a mesh of its own, made on the loop."""
 
-    async def make() -> Mesh:
-        return Mesh(
+    async def make() -> ZmqTransport:
+        return ZmqTransport(
             LocalEnd(driver.context, own, security),
             peers,
             LocalAgent("b1", lambda _: None, lambda _: None),
@@ -152,8 +152,8 @@ def test_a_host_name_is_looked_up_until_it_is_found(driver: MeshDriver) -> None:
     security = Open()
     peer = Endpoint("beta", "beta.example.org", driver.ends["beta"].port)
 
-    async def make() -> Mesh:
-        return Mesh(
+    async def make() -> ZmqTransport:
+        return ZmqTransport(
             LocalEnd(driver.context, driver.ends["alpha"], security),
             [peer],
             LocalAgent("b1", lambda _: None, taken.append),
@@ -187,7 +187,7 @@ class Linked:
 
     def _make(self) -> None:
         peer = Endpoint("beta", "beta.example.org", self._driver.ends["beta"].port)
-        names = Names(lambda _host: self._ips)
+        names = Resolver(lambda _host: self._ips)
         local = LocalEnd(self._driver.context, self._driver.ends["alpha"], Open())
         self.link = PeerLink(local, peer, names, self._hear, self._hear, self._driver.log, 0.3)
 
@@ -224,9 +224,9 @@ def test_who_asks_is_what_the_link_says(driver: MeshDriver) -> None:
     asked: list[str] = []
     security = Open("gamma")
 
-    async def make() -> Mesh:
+    async def make() -> ZmqTransport:
         peers = [driver.ends["beta"], driver.ends["gamma"]]
-        return Mesh(
+        return ZmqTransport(
             LocalEnd(driver.context, driver.ends["alpha"], security),
             peers,
             LocalAgent("b1", lambda address: asked.append(address), lambda _: None),
@@ -300,7 +300,7 @@ def test_who_is_sent_away_hears_nothing_more(driver: MeshDriver) -> None:
         stranger.subscribe(b"")
         stranger.connect(f"tcp://127.0.0.1:{driver.ends['alpha'].port}")
         driver.until(lambda: beta.of(HeartbeatReceived, "alpha") and stranger.poll(0), alpha.tick)
-        assert isinstance(alpha.bus, Mesh)
+        assert isinstance(alpha.bus, ZmqTransport)
         driver.run(alpha.bus.rebind_publisher)
         while stranger.poll(0):
             stranger.recv()
@@ -379,9 +379,9 @@ def test_an_error_of_ours_costs_one_message_and_names_its_sender(driver: MeshDri
         if len(heard) == 1:
             raise ValueError("what it said")
 
-    async def make() -> Mesh:
+    async def make() -> ZmqTransport:
         ends = driver.ends
-        return Mesh(
+        return ZmqTransport(
             LocalEnd(driver.context, ends["alpha"]),
             [ends["beta"]],
             LocalAgent("b1", lambda _: None, take),

@@ -10,7 +10,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from supvisors.bus.memory import WAITING_MAX, MemoryBus
+from supvisors.bus.memory import WAITING_MAX, MemoryTransport
 from supvisors.bus.stream import Outbox
 from supvisors.core.inputs import (
     BusFact,
@@ -35,7 +35,7 @@ class Reality:
         self.driver = MemoryDriver()
         self.rng, self.faults = rng, faults
         self.network = self.driver.network
-        self.network._law = self.law
+        self.network._rule = self.rule
         self.facts: list[BusFact] = []
         self.boots = self.seq = self.number = self.records = 0
         self.heard_boot, self.wants = "", False
@@ -43,7 +43,7 @@ class Reality:
         self.restart()
         self.beat()
 
-    def law(self, _sender: str, _receiver: str) -> Sequence[float]:
+    def rule(self, _sender: str, _receiver: str) -> Sequence[float]:
         copies = self.rng.choices((0, 1, 2), (self.faults, 1, self.faults))[0]
         return [self.rng.uniform(0, 3 * self.faults) for _ in range(copies)]
 
@@ -55,7 +55,7 @@ class Reality:
         self.boots += 1
         self.number = self.seq = 0
         boot = f"b{self.boots}"
-        self.beta: MemoryBus = self.network.attach(
+        self.beta: MemoryTransport = self.network.attach(
             "beta", boot, ["alpha"], lambda _: a_list(self.records), lambda _: None
         )
 
@@ -176,7 +176,7 @@ def test_a_frozen_agent_takes_everything_in_order_when_it_thaws() -> None:
     alpha.fetch("beta", "b1")
     driver.until(lambda: alpha.of(SnapshotReceived))
     bus = alpha.bus
-    assert isinstance(bus, MemoryBus)
+    assert isinstance(bus, MemoryTransport)
     bus.freeze()
     beta.record(*range(1, WAITING_MAX + 11))
     end_s = driver.now_s + 5

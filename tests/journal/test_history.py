@@ -7,8 +7,8 @@ from pathlib import Path
 import pytest
 
 from supvisors.core.outputs import Fact, LogEntry
-from supvisors.journal import HAPPENINGS_MAX
-from supvisors.journal.system_history import History
+from supvisors.journal import HISTORY_ENTRIES_MAX
+from supvisors.journal.system_history import SystemHistory
 from tests.journal.harness import Desk
 
 
@@ -16,7 +16,7 @@ def note(reason: str, **facts: Fact) -> LogEntry:
     return LogEntry(reason, tuple(facts.items()))
 
 
-def told(history: History) -> list[tuple[str, str, str]]:
+def told(history: SystemHistory) -> list[tuple[str, str, str]]:
     return [(each.who, each.what, each.why) for each in history.since(0)]
 
 
@@ -52,7 +52,7 @@ def told(history: History) -> list[tuple[str, str, str]]:
     ],
 )
 def test_a_note_reads_as_a_happening(of_the_core: LogEntry, line: tuple[str, str, str]) -> None:
-    history = History(None)
+    history = SystemHistory(None)
     history.take(of_the_core)
     history.take(note("process list loaded", address="b"))
     assert told(history) == [line]
@@ -60,12 +60,12 @@ def test_a_note_reads_as_a_happening(of_the_core: LogEntry, line: tuple[str, str
 
 def test_it_outlives_the_agent(tmp_path: Path) -> None:
     desk = Desk(tmp_path)
-    history = History(desk.journal)
+    history = SystemHistory(desk.journal)
     for name in ("a", "b"):
         history.take(note("master changed", master=name))
     desk.close()
     desk = Desk(tmp_path)
-    history = History(desk.journal)
+    history = SystemHistory(desk.journal)
     history.take(note("master changed", master="c"))
     assert told(history) == [("a", "leads", ""), ("b", "leads", ""), ("c", "leads", "")]
     desk.close()
@@ -73,19 +73,19 @@ def test_it_outlives_the_agent(tmp_path: Path) -> None:
 
 def test_it_is_bounded(tmp_path: Path) -> None:
     desk = Desk(tmp_path)
-    history = History(desk.journal)
-    for number in range(HAPPENINGS_MAX + 10):
+    history = SystemHistory(desk.journal)
+    for number in range(HISTORY_ENTRIES_MAX + 10):
         history.take(note("master changed", master=str(number)))
-    assert len(told(history)) == HAPPENINGS_MAX
+    assert len(told(history)) == HISTORY_ENTRIES_MAX
     desk.close()
     desk = Desk(tmp_path)
-    found = told(History(desk.journal))
-    assert (len(found), found[-1][0]) == (HAPPENINGS_MAX, str(HAPPENINGS_MAX + 9))
+    found = told(SystemHistory(desk.journal))
+    assert (len(found), found[-1][0]) == (HISTORY_ENTRIES_MAX, str(HISTORY_ENTRIES_MAX + 9))
     desk.close()
 
 
 def test_it_begins_when_asked_to() -> None:
-    history = History(None)
+    history = SystemHistory(None)
     history.take(note("master changed", master="a"))
     (happening,) = history.since(0)
     assert history.since(happening.t_ms) == [happening]

@@ -9,7 +9,7 @@ from pathlib import Path
 
 import pytest
 
-from supvisors.journal import JournalLimits, spool, waiting
+from supvisors.journal import JournalLimits, spool, write_buffer
 from supvisors.journal import journal as module
 from tests.journal.harness import LARGE, Desk, now_ms, numbers, sources
 
@@ -67,7 +67,7 @@ def test_a_flood_of_long_events_stays_within_what_is_promised(desk: Open, tmp_pa
         for number in range(1, 2001):
             it.take(number, body=LONG)
         assert _size(tmp_path) < 40 * MB
-    it.until(lambda: it.journal.safe[1] and not it.journal._waiting.all())
+    it.until(lambda: it.journal.safe[1] and not it.journal._buffer.all())
     for number in range(2001, 4001):
         it.take(number, body=LONG)
         if number % 100 == 0:
@@ -251,7 +251,7 @@ def test_what_a_full_disk_cost_is_a_hole_and_is_said(
     desk: Open, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(module, "RETRY_S", 0.01)
-    monkeypatch.setattr(waiting, "COUNT_MAX", 1000)
+    monkeypatch.setattr(write_buffer, "COUNT_MAX", 1000)
     it = desk()
     it.take(1)
     it.settle()
@@ -274,7 +274,7 @@ def test_what_a_full_disk_cost_is_a_hole_and_is_said(
 def test_numbers_that_were_lost_are_not_used_again(
     desk: Open, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(waiting, "COUNT_MAX", 1)
+    monkeypatch.setattr(write_buffer, "COUNT_MAX", 1)
     it = desk()
     it.take(1)
     it.settle()
@@ -315,7 +315,7 @@ def test_who_asks_does_not_wait_for_a_disk_that_hangs(desk: Open) -> None:
     it.settle()
     with locked(it, wait_ms=600_000):
         it.take(2)
-        it.until(lambda: it.journal._waiting.writing)
+        it.until(lambda: it.journal._buffer.writing)
         it.take(3)
         assert numbers(it.read(0)) == [1, 2, 3]
         assert numbers(it.read(1, count=1)) == [2]

@@ -8,7 +8,7 @@ from pathlib import Path
 import pytest
 
 from supvisors.keys import KeyKind, KeysError, KeyStore
-from supvisors.keys.change import Change
+from supvisors.keys.change import KeyRotation
 from tests.keys.test_keys import new_key
 
 
@@ -20,7 +20,7 @@ def store(tmp_path: Path) -> KeyStore:
 
 
 def test_the_old_key_stays_until_the_new_one_takes_its_place(store: KeyStore) -> None:
-    keys, change = store.load(), Change(store)
+    keys, change = store.load(), KeyRotation(store)
     assert not change.is_begun()
     assert change.begin()
     assert change.is_begun()
@@ -38,26 +38,26 @@ def test_the_old_key_stays_until_the_new_one_takes_its_place(store: KeyStore) ->
 def test_without_a_new_key_nothing_takes_the_place_of_the_old_one(store: KeyStore) -> None:
     public = store.public()
     with pytest.raises(KeysError, match=r"no new key was made. Run 'supvisors keys rotate'"):
-        Change(store).finish()
+        KeyRotation(store).finish()
     Path(store.directory, "next").write_text("half a k")
     os.chmod(Path(store.directory, "next"), 0o600)
     with pytest.raises(KeysError, match="so it is no key"):
-        Change(store).finish()
+        KeyRotation(store).finish()
     assert store.public() == public
 
 
 def test_there_must_be_an_own_key_before(tmp_path: Path) -> None:
     with pytest.raises(KeysError, match="this host has no key yet"):
-        Change(KeyStore(str(tmp_path))).begin()
+        KeyRotation(KeyStore(str(tmp_path))).begin()
 
 
 def test_a_running_agent_takes_another_own_key(store: KeyStore) -> None:
     keys = store.load()
     store.reload(keys)
-    Change(store).begin()
+    KeyRotation(store).begin()
     assert store.reload(keys) is None
-    pair = Change(store).pair()
-    Change(store).finish()
+    pair = KeyRotation(store).pair()
+    KeyRotation(store).finish()
     changed = store.reload(keys)
     assert changed is not None
     assert (changed.public, changed.secret) == pair

@@ -13,8 +13,8 @@ import zmq
 
 from supvisors.bus import LocalAgent
 from supvisors.bus.endpoint import Endpoint
-from supvisors.bus.zmq.mesh import Mesh
 from supvisors.bus.zmq.peer_link import LocalEnd
+from supvisors.bus.zmq.transport import ZmqTransport
 from supvisors.core.inputs import BusFact, HeartbeatReceived, PeerSnapshot
 from supvisors.core.messages import Heartbeat, Vote
 from supvisors.model import SupvisorsState
@@ -76,7 +76,7 @@ async def claim_and_end(hosts: Cluster) -> None:
 
     context, number = zmq.Context[zmq.Socket[bytes]](), 0
     tap = PeerSnapshot("tap", 0, (), tap_number=0)
-    mesh = Mesh(LocalEnd(context, own), peers, LocalAgent("1", lambda _: tap, take), Log())
+    mesh = ZmqTransport(LocalEnd(context, own), peers, LocalAgent("1", lambda _: tap, take), Log())
 
     async def say(**fields: object) -> None:
         nonlocal number

@@ -125,18 +125,19 @@ def test_fact_03_many_groups_stop_in_no_time(site: Site, probe: Probe) -> None:
 
 
 ENTRIES = {
-    "records": "tap:Tap._on_state tap:Tap._on_group_added tap:Tap._on_group_removed",
-    "stopping": "tap:Tap._on_stopping inside:Inside._group_to_pop",
-    "agent": "program:AgentProgram._on_state program:AgentProgram._on_tick",
-    "spawn": "program:AgentProgram.may_spawn tap:Tap._flush_starting",
-    "causes": "causes:Causes.starts causes:Causes.stops held:Held._stays_stopped",
-    "intents": "intents:Intents.read",
+    "records": "tap.tap:Tap._on_state tap.tap:Tap._on_group_added tap.tap:Tap._on_group_removed",
+    "stopping": "tap.tap:Tap._on_stopping assembly:Assembly._group_to_pop",
+    "agent": "agent_program:AgentProgram._on_state agent_program:AgentProgram._on_tick",
+    "spawn": "agent_program:AgentProgram.admit_spawn tap.tap:Tap._flush_starting",
+    "causes": "causes:Causes.starts causes:Causes.stops "
+    "tap.process_hooks:ProcessHooks._stays_stopped",
+    "intents": "tap.autostart_hold:AutostartHold.read",
     "poll": "wake:Wakeups.shorten wake:Wakeups.at wake:Wakeups.soon",
-    "connections": "server:Connection._read server:Connection._write",
-    "listener": "server:Listener._accept",
-    "list": "tap:Tap.processes inside:Inside._hello",
-    "lines": "inside:Inside._line_of_agent calls:Calls.answered",
-    "options": "options:collect options:add_agent_program",
+    "connections": "tap.server:TapConnection._read tap.server:TapConnection._write",
+    "listener": "tap.server:TapListener._accept",
+    "list": "tap.tap:Tap.processes assembly:Assembly._hello",
+    "lines": "assembly:Assembly._line_of_agent rpc.forwarding:PendingCalls.answered",
+    "options": "config_hook:collect config_hook:add_agent_program",
 }
 
 
@@ -271,7 +272,8 @@ def test_fact_15_identity_and_numbers_survive_a_reload(site: Site, probe: Probe)
 
 
 @pytest.mark.parametrize(
-    "method", ["inside:Inside.attach", "inside:Inside._on_running", "inside:Inside.next_door"]
+    "method",
+    ["assembly:Assembly.attach", "assembly:Assembly._on_running", "assembly:Assembly.next_access"],
 )
 @pytest.mark.parametrize("when", ["start", "reload"])
 def test_fact_17_an_error_in_the_factory_stops_neither_start_nor_reload(

@@ -167,7 +167,7 @@ SMALL_RING = """
 from supvisors import plugin
 from supvisors.plugin.tap.ring import RecordRing
 
-plugin._inside._tap.ring = RecordRing(40)
+plugin._assembly._tap.ring = RecordRing(40)
 
 def make_rpcinterface(supervisord):
     return object()

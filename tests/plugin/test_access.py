@@ -5,7 +5,7 @@ from __future__ import annotations
 
 import pytest
 
-from supvisors.plugin.rpc.access import CLUSTER, INET, LOCAL, OFF, UNIX, door
+from supvisors.plugin.rpc.access import CLUSTER, INET, LOCAL, OFF, UNIX, read_access
 
 
 @pytest.mark.parametrize(
@@ -22,9 +22,9 @@ from supvisors.plugin.rpc.access import CLUSTER, INET, LOCAL, OFF, UNIX, door
     ],
 )
 def test_what_a_server_allows(text: str, unix: str, inet: str, protected_inet: str) -> None:
-    assert door(text, UNIX, has_password=False).allows == unix
-    assert door(text, INET, has_password=False).allows == inet
-    assert door(text, INET, has_password=True).allows == protected_inet
+    assert read_access(text, UNIX, has_password=False).allows == unix
+    assert read_access(text, INET, has_password=False).allows == inet
+    assert read_access(text, INET, has_password=True).allows == protected_inet
 
 
 @pytest.mark.parametrize(
@@ -33,7 +33,7 @@ def test_what_a_server_allows(text: str, unix: str, inet: str, protected_inet: s
 )
 @pytest.mark.parametrize("family", [UNIX, INET])
 def test_a_mistake_shuts_the_door_and_is_explained(text: str, family: str) -> None:
-    shut = door(text, family, has_password=True)
+    shut = read_access(text, family, has_password=True)
     assert (shut.allows, shut.is_mistake) == (OFF, True)
     refusal = shut.refusal(controls=False)
     for words in ("xmlrpc_commands of [rpcinterface:supvisors]", f"'{text}'"):
@@ -42,11 +42,11 @@ def test_a_mistake_shuts_the_door_and_is_explained(text: str, family: str) -> No
 
 
 def test_a_refusal_names_the_reason_and_the_cure() -> None:
-    open_to_strangers = door("", INET, has_password=False)
+    open_to_strangers = read_access("", INET, has_password=False)
     assert open_to_strangers.refusal(controls=False) == ""
     refusal = open_to_strangers.refusal(controls=True)
     assert "set username and password in [inet_http_server]" in refusal
-    off = door("off", UNIX, has_password=False)
+    off = read_access("off", UNIX, has_password=False)
     for controls in (True, False):
         assert "says 'off' for this HTTP server" in off.refusal(controls=controls)
-        assert door("cluster", INET, has_password=False).refusal(controls=controls) == ""
+        assert read_access("cluster", INET, has_password=False).refusal(controls=controls) == ""

@@ -23,7 +23,7 @@ from supvisors.plugin import config_hook, make_supvisors_rpcinterface
 from supvisors.plugin.config_hook import (
     PROGRAM_SECTION,
     TAP_PATH,
-    Collected,
+    ExpandedOptions,
     add_agent_program,
     collect,
     has_http_server,
@@ -54,7 +54,7 @@ def parser_of(text: str) -> Any:
     return parser
 
 
-def collect_from(text: str, **environment: str) -> Collected:
+def collect_from(text: str, **environment: str) -> ExpandedOptions:
     expansions = {f"ENV_{name}": value for name, value in environment.items()}
     return collect(parser_of(text), "/etc/supervisord.conf", "/etc", expansions)
 
@@ -84,7 +84,7 @@ def program(server_options: Any, name: str = "supvisors") -> Any:
 
 
 def test_no_section_is_no_option_and_no_problem() -> None:
-    assert collect_from("[supervisord]") == Collected("/etc/supervisord.conf", {}, {})
+    assert collect_from("[supervisord]") == ExpandedOptions("/etc/supervisord.conf", {}, {})
 
 
 @pytest.mark.parametrize(
@@ -103,7 +103,7 @@ def test_no_section_is_no_option_and_no_problem() -> None:
 )
 def test_a_value_is_expanded_as_supervisor_does(written: str, expected: str) -> None:
     collected = collect_from(f"[supvisors]\noption = {written}\n", SITE="north")
-    assert collected == Collected("/etc/supervisord.conf", {"option": expected}, {})
+    assert collected == ExpandedOptions("/etc/supervisord.conf", {"option": expected}, {})
 
 
 @pytest.mark.parametrize(
@@ -124,7 +124,7 @@ def test_an_expansion_that_fails_is_a_problem_of_its_option_alone(written: str, 
 
 def test_an_option_without_a_known_directory_is_no_reason_to_fail() -> None:
     parser = parser_of("[supvisors]\nlogfile = %(here)s/log\n")
-    assert collect(parser, None, None, {}) == Collected("", {"logfile": "None/log"}, {})
+    assert collect(parser, None, None, {}) == ExpandedOptions("", {"logfile": "None/log"}, {})
 
 
 # --- is_wanted -----------------------------------------------------------------------------
@@ -242,7 +242,7 @@ def test_supervisord_runs_as_whoever_reads_unless_it_changes_its_user() -> None:
 def test_a_reading_adds_the_program_and_hands_the_options_over(tmp_path: Path) -> None:
     found = read(tmp_path, PLUGIN + "[supvisors]\nlogfile = %(here)s/a.log\n")
     conf = str(tmp_path / "supervisord.conf")
-    assert found.supvisors == Collected(conf, {"logfile": f"{tmp_path}/a.log"}, {})
+    assert found.supvisors == ExpandedOptions(conf, {"logfile": f"{tmp_path}/a.log"}, {})
     agent = program(found)
     assert agent.environment == {"SUPVISORS_TAP": TAP_PATH}
     assert agent.command.endswith("-P -m supvisors.agent")
@@ -253,7 +253,7 @@ def test_a_reading_adds_the_program_and_hands_the_options_over(tmp_path: Path) -
 
 def test_a_reading_without_the_plugin_stays_as_it_is(tmp_path: Path) -> None:
     found = read(tmp_path, "[supvisors]\nevent_port = 65002\n[program:a]\ncommand = cat\n")
-    assert found.supvisors == Collected()
+    assert found.supvisors == ExpandedOptions()
     assert [group.name for group in found.process_group_configs] == ["a"]
 
 
@@ -264,7 +264,7 @@ def test_without_an_http_server_the_plugin_is_not_loaded_and_says_so(tmp_path: P
     found.configfile = str(conf)
     found.process_config(do_usage=False)
     assert program(found) is None
-    assert found.supvisors == Collected()
+    assert found.supvisors == ExpandedOptions()
     [warning] = found.parse_warnings
     assert "no HTTP server: add [unix_http_server]" in warning
 
@@ -346,7 +346,7 @@ def test_an_error_in_the_hook_leaves_the_reading_alone(tmp_path: Path) -> None:
     server_options = ServerOptions()
     [group] = server_options.process_groups_from_parser(parser)
     assert group.name == "a"
-    assert server_options.supvisors == Collected()
+    assert server_options.supvisors == ExpandedOptions()
 
 
 #: Prints the path of the tap, and the agent's environment as Supervisor makes it of a file.

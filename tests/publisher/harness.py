@@ -107,7 +107,7 @@ class Stage:
 
     def holds(self, topic: bytes) -> bool:
         """Tell whether the publisher has heard of a subscription; of a client that names itself."""
-        return any(topic in held for held in self.port._registrations._held.values())
+        return any(topic in held for held in self.port._registrations._topics.values())
 
     def close(self) -> None:
         for client in self._sockets:

@@ -51,7 +51,7 @@ class Peer:
     def wants(self, topic: bytes) -> bool:
         if topic in LIVE:
             return topic in self.topics
-        return any(topic.startswith(wish) for wish in self.topics - set(LIVE))
+        return any(topic.startswith(prefix) for prefix in self.topics - set(LIVE))
 
     def expect(self, topic: bytes) -> None:
         if self.wants(topic):

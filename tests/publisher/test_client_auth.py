@@ -44,9 +44,9 @@ class Site:
 
     def open(self) -> None:
         directory = str(Path(self.store.directory).parent)
-        self.door = ClientAuth(directory, self.store.load(), "alpha", self.log)
+        self.auth = ClientAuth(directory, self.store.load(), "alpha", self.log)
         self.port_number = free_port()
-        self.port = Port(self.door.context, HOST, self.port_number, self.door)
+        self.port = Port(self.auth.context, HOST, self.port_number, self.auth)
         self.publisher = Publisher([self.port])
         self._clients: zmq.Context[zmq.Socket[bytes]] = zmq.Context()
         self._sockets: list[Socket] = []
@@ -83,7 +83,7 @@ class Site:
         for client in self._sockets:
             client.close()
         self.publisher.close()
-        self.door.close()
+        self.auth.close()
         self._clients.term()
 
 
@@ -104,7 +104,7 @@ def test_a_client_with_a_key_hears_and_others_do_not(tmp_path: Path) -> None:
         mine, peers, strangers = pair(), pair(), pair()
         async with opened(tmp_path, ("viewer", mine)) as site:
             site.store.add("beta", peers[0])
-            site.door.look()
+            site.auth.look()
             outside = [
                 site.client(peers),  # a member of the bus
                 site.client(strangers),
@@ -147,7 +147,7 @@ def test_who_was_refused_gets_in_when_his_key_comes(tmp_path: Path) -> None:
             await site.until(lambda: any(mine[0] in line for line in site.log.lines))
             assert not client.poll(100)
             site.store.add("viewer", mine[0], KeyKind.CLIENT)
-            site.publisher.cut_keys(site.door.look())
+            site.publisher.cut_keys(site.auth.look())
             assert await site.hears(client)
             # who was refused may have been between two tries
             assert site.port.cut_counts["the keys changed"] <= 1, "the other one stays"
@@ -163,7 +163,7 @@ def test_a_key_that_is_removed_acts_at_once(tmp_path: Path) -> None:
             assert await site.hears(client)
             assert await site.hears(other)
             site.store.remove("viewer", KeyKind.CLIENT)
-            site.publisher.cut_keys(site.door.look())
+            site.publisher.cut_keys(site.auth.look())
             while client.poll(0):
                 client.recv_multipart()
             for _ in range(50):
@@ -172,7 +172,7 @@ def test_a_key_that_is_removed_acts_at_once(tmp_path: Path) -> None:
             assert await site.hears(other)
             assert not client.poll(100)
             site.store.add("viewer", mine[0], KeyKind.CLIENT)
-            site.publisher.cut_keys(site.door.look())
+            site.publisher.cut_keys(site.auth.look())
             assert await site.hears(client)
 
     asyncio.run(run())

@@ -161,7 +161,7 @@ def test_100_000_subscriptions_are_cut(it: Stage, good: Socket) -> None:
     grown_kb = resource.getrusage(resource.RUSAGE_SELF).ru_maxrss - before_kb
     assert grown_kb < 200_000, "most of it the client's own queue"
     it.until(lambda: len(it.port._connections) == 1)
-    assert all(len(held) <= SUBSCRIPTIONS_MAX for held in it.port._registrations._held.values())
+    assert all(len(held) <= SUBSCRIPTIONS_MAX for held in it.port._registrations._topics.values())
     check(it, good)
 
 

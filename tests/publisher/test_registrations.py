@@ -11,7 +11,7 @@ from collections import Counter
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from supvisors.publisher.registrations import SUBSCRIPTIONS_MAX, Change, Registrations
+from supvisors.publisher.registrations import SUBSCRIPTIONS_MAX, Registrations, SubscriptionChange
 from supvisors.wire import HEADERS
 from supvisors.wire.requests import (
     BEAT,
@@ -44,10 +44,10 @@ class Pipe:
     """One connection as ZeroMQ has it: registered topics are a set."""
 
     def __init__(self) -> None:
-        self.wishes: set[bytes] = set()
+        self.prefixes: set[bytes] = set()
         self.registered: set[bytes] = set()
 
-    def apply(self, change: Change) -> None:
+    def apply(self, change: SubscriptionChange) -> None:
         self.registered |= set(change.add)
         self.registered -= set(change.remove)
 
@@ -56,8 +56,8 @@ class Pipe:
 
     def should_hear(self, topic: bytes) -> bool:
         if topic.startswith(b"\x01"):
-            return topic in self.wishes
-        return any(topic.startswith(wish) for wish in self.wishes)
+            return topic in self.prefixes
+        return any(topic.startswith(prefix) for prefix in self.prefixes)
 
 
 class Model:
@@ -69,15 +69,15 @@ class Model:
 
     def do(self, number: int, verb: str, topic: bytes) -> None:
         pipe = self.pipes[number]
-        if verb == "subscribe" and topic not in pipe.wishes:  # a SUB socket tells of it once
-            pipe.wishes.add(topic)
+        if verb == "subscribe" and topic not in pipe.prefixes:  # a SUB socket tells of it once
+            pipe.prefixes.add(topic)
             pipe.apply(self.registrations.subscribe(number, topic))
-        elif verb == "unsubscribe" and topic in pipe.wishes:
-            pipe.wishes.discard(topic)
+        elif verb == "unsubscribe" and topic in pipe.prefixes:
+            pipe.prefixes.discard(topic)
             pipe.apply(self.registrations.unsubscribe(number, topic))
         elif verb == "leave":
-            for wish in sorted(pipe.wishes):
-                self.registrations.ended(wish)
+            for prefix in sorted(pipe.prefixes):
+                self.registrations.end_topic(prefix)
             self.pipes[number] = Pipe()
             self.registrations.forget(number)
 
@@ -133,7 +133,7 @@ def test_unsubscribing_a_request_leaves_its_live_topics() -> None:
     registrations = Registrations()
     registrations.subscribe(1, SNAPSHOT.topic)
     change = registrations.unsubscribe(1, SNAPSHOT.topic)
-    assert change == Change(remove=(SNAPSHOT.topic,), withdrawn=SNAPSHOT.topic)
+    assert change == SubscriptionChange(remove=(SNAPSHOT.topic,), withdrawn=SNAPSHOT.topic)
 
 
 def test_live_topics_are_wanted_from_the_request_on_for_a_while() -> None:
@@ -147,7 +147,7 @@ def test_live_topics_are_wanted_from_the_request_on_for_a_while() -> None:
 
 def test_unknown_topics_of_dialect_2_give_nothing() -> None:
     for topic in (b"\x01", b"\x01foo", b"\x01snap|me|9|process", b"\x01" + b"x" * 300):
-        assert Registrations().subscribe(1, topic) == Change()
+        assert Registrations().subscribe(1, topic) == SubscriptionChange()
 
 
 def test_too_many_subscriptions_are_cut() -> None:
@@ -165,7 +165,7 @@ def test_who_unsubscribes_what_he_never_had_harms_nobody() -> None:
     live = LiveRequest("process").topic
     registrations.subscribe(1, live)
     for _ in range(5):
-        assert registrations.unsubscribe(2, live) == Change()
+        assert registrations.unsubscribe(2, live) == SubscriptionChange()
     assert registrations.wants(live)
 
 
@@ -175,5 +175,5 @@ def test_memory_of_topics_does_not_grow_with_slots() -> None:
         topic = ReplayRequest("me", number % 8, "j", after=number).topic
         registrations.subscribe(1, topic)
         registrations.unsubscribe(1, topic)
-    assert registrations._held == {1: set()}
+    assert registrations._topics == {1: set()}
     assert registrations._counts == Counter()

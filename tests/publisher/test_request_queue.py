@@ -12,7 +12,7 @@ from supvisors.publisher.request_queue import (
 from supvisors.wire.requests import SLOTS, SnapshotRequest
 
 
-def waiter(connection: int, slot: int = 0, client: str = "c") -> PendingRequest:
+def pending(connection: int, slot: int = 0, client: str = "c") -> PendingRequest:
     request = SnapshotRequest(f"{client}{connection}", slot, ("process",))
     return PendingRequest(0, connection, request)
 
@@ -20,7 +20,7 @@ def waiter(connection: int, slot: int = 0, client: str = "c") -> PendingRequest:
 def test_first_come_first_served() -> None:
     waiting = RequestQueue(0.0)
     for connection in (3, 1, 2):
-        waiting.add(waiter(connection))
+        waiting.add(pending(connection))
     served = [waiting.take(0.0) for _ in range(4)]
     assert [one.connection if one else None for one in served] == [3, 1, 2, None]
     assert waiting.due_s() is None
@@ -28,31 +28,31 @@ def test_first_come_first_served() -> None:
 
 def test_what_is_withdrawn_is_not_served() -> None:
     waiting = RequestQueue(0.0)
-    waiting.add(waiter(1))
-    waiting.add(waiter(2))
-    waiting.withdraw(0, waiter(1).request.topic)
+    waiting.add(pending(1))
+    waiting.add(pending(2))
+    waiting.withdraw(0, pending(1).request.topic)
     waiting.withdraw(0, b"nothing")
-    assert waiting.take(0.0) == waiter(2)
+    assert waiting.take(0.0) == pending(2)
     assert len(waiting) == 0
 
 
 def test_one_connection_has_as_many_places_as_slots() -> None:
     waiting = RequestQueue(0.0)
     for number in range(100):
-        waiting.add(waiter(1, number % SLOTS, client=str(number)))
-    waiting.add(waiter(2))
+        waiting.add(pending(1, number % SLOTS, client=str(number)))
+    waiting.add(pending(2))
     assert len(waiting) == SLOTS + 1
     for _ in range(SLOTS):
         waiting.take(0.0)
-    assert waiting.take(0.0) == waiter(2)
-    waiting.add(waiter(1))
+    assert waiting.take(0.0) == pending(2)
+    waiting.add(pending(1))
     assert len(waiting) == 1, "places are free again"
 
 
 def test_bytes_per_second_are_bounded() -> None:
     waiting = RequestQueue(0.0)
     for connection in range(200):
-        waiting.add(waiter(connection))
+        waiting.add(pending(connection))
     size, now_s, sent, served = 2_400_000, 0.0, 0, 0
     while len(waiting):
         due_s = waiting.due_s()
@@ -69,10 +69,10 @@ def test_bytes_per_second_are_bounded() -> None:
 
 def test_requests_gather_after_a_service() -> None:
     waiting = RequestQueue(0.0)
-    waiting.add(waiter(1))
+    waiting.add(pending(1))
     assert waiting.take(0.0) is not None
     waiting.served(0.0)
-    waiting.add(waiter(2))
+    waiting.add(pending(2))
     assert waiting.take(PERIOD_S / 2) is None
     assert waiting.due_s() == PERIOD_S
-    assert waiting.take(PERIOD_S) == waiter(2)
+    assert waiting.take(PERIOD_S) == pending(2)

@@ -2,11 +2,11 @@
 
 from __future__ import annotations
 
-from supvisors.publisher.sources import BEATS, Sources
+from supvisors.publisher.sources import BEATS, SourcePositions
 
 
 def test_a_beat_has_what_went_on_lately() -> None:
-    sources = Sources({"alpha": [("b2", 7), ("b1", 30)]})
+    sources = SourcePositions({"alpha": [("b2", 7), ("b1", 30)]})
     assert sources.recent() == {}
     sources.reach(("beta", "b1", 1))
     sources.reach(("beta", "b1", 2))
@@ -16,7 +16,7 @@ def test_a_beat_has_what_went_on_lately() -> None:
 
 
 def test_it_never_goes_back() -> None:
-    sources = Sources({"alpha": [("b2", 7), ("b1", 30)]})
+    sources = SourcePositions({"alpha": [("b2", 7), ("b1", 30)]})
     sources.reach(("alpha", "b2", 5))
     sources.reach(("alpha", "b1", 30))
     assert sources.recent() == {}

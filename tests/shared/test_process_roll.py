@@ -17,7 +17,7 @@ from supvisors.shared import process_roll
 from supvisors.shared.process_roll import (
     Roll,
     RollEntry,
-    Superseded,
+    RollSuperseded,
     boot_ns,
     start_time,
     survivors,
@@ -102,7 +102,7 @@ def test_one_that_is_known_to_be_dead_is_not_looked_for(tmp_path: Path, begin: B
     one = entry(begin())
     ours.open((one,))
     assert survivors(ours.path, os.getpid()) == (one,)
-    with pytest.raises(Superseded):
+    with pytest.raises(RollSuperseded):
         survivors(ours.path, os.getpid() + 1)
     ours.close()
 

@@ -16,7 +16,7 @@ from random import Random
 from typing import Final, Literal, Protocol
 
 from supvisors.bus import PeerLists, Recall
-from supvisors.bus.memory import MemoryBus
+from supvisors.bus.memory import MemoryTransport
 from supvisors.core import ClusterView, Core, CoreOptions
 from supvisors.core.cluster.intents import HELD
 from supvisors.core.cluster.membership import PeerLimits
@@ -100,7 +100,7 @@ class Net(Protocol):
         take: TakeFact,
         *,
         recall: Recall,
-    ) -> MemoryBus: ...
+    ) -> MemoryTransport: ...
 
 
 class Listener(Protocol):

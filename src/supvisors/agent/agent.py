@@ -30,7 +30,7 @@ from supvisors.agent.startup import (
     Refusal,
     open_events,
     open_log,
-    open_neighbours,
+    open_peer_bus,
     read_rules,
     read_settings,
     security_of,
@@ -93,10 +93,10 @@ async def _run(tap: str, log: Log) -> int:
     directory = os.path.dirname(tap)
     trace = InputTrace(os.environ[TRACE_VARIABLE]) if os.environ.get(TRACE_VARIABLE) else None
     try:
-        cursor = MappedPosition(os.path.join(directory, run_directory.CURSOR_NAME))
+        position = MappedPosition(os.path.join(directory, run_directory.CURSOR_NAME))
         if trace is not None and (last := trace.last_record()) is not None:
-            cursor.write(*last)
-        agent = Agent(tap, cursor, trace, log, end)
+            position.write(*last)
+        agent = Agent(tap, position, trace, log, end)
         await agent.serve()
     except (OSError, TapError) as error:
         log.write("critical", "no tap", [("why", error)])
@@ -135,14 +135,14 @@ class Agent:
     def __init__(
         self,
         tap: str,
-        cursor: MappedPosition,
+        position: MappedPosition,
         trace: InputTrace | None,
         log: Log,
         end: asyncio.Future[int],
     ) -> None:
         self._trace, self._log, self._end = trace, log, end
         self._loop = asyncio.get_running_loop()
-        self._link = TapLink(tap, cursor, log, self._called, self._gone)
+        self._link = TapLink(tap, position, log, self._called, self._gone)
         self._context = zmq.Context()
         self._timer: asyncio.TimerHandle | None = None
         self._due_s: float | None = None
@@ -192,7 +192,7 @@ class Agent:
         open_log(settings, hello, self._log)
         self._hello = hello
         rules = self._read_rules()
-        self._hands = LocalActions(self._link, self._turn, rules, self._read_rules)
+        self._actions = LocalActions(self._link, self._turn, rules, self._read_rules)
         keys = security_of(settings, hello, self._log)
         boot = secrets.token_hex(8)
         witnesses = WitnessMonitor(settings, hello.witness, self._link, self._from_bus, self._log)
@@ -210,7 +210,7 @@ class Agent:
         self._registers = Registers(settings.state_dir, self._log, self._link.disabled)
         self._events = await open_events(settings, hello, self._context, keys, self._log)
         agent = LocalAgent(boot, self._core.peer_list, self._from_bus, self._events.recall)
-        self._neighbours = await open_neighbours(
+        self._peers = await open_peer_bus(
             settings,
             hello,
             lambda: PeerBus(self._context, settings, keys, agent, witnesses, self._log),
@@ -222,7 +222,7 @@ class Agent:
     def close(self) -> None:
         """Let the last messages leave and close everything."""
         self._link.close()
-        self._neighbours.close()
+        self._peers.close()
         self._events.close()
         self._context.term()
 
@@ -249,7 +249,7 @@ class Agent:
             case _ if isinstance(output, Persist):
                 self._registers.keep(output)
             case RunLocal():
-                self._hands.perform(output)
+                self._actions.perform(output)
             case CompleteRequest(request, fault, text, result):
                 asked = self._waiting.pop(request)
                 answer = asked.answer(result)
@@ -257,7 +257,7 @@ class Agent:
                     request, **({"fault": fault, "text": text} if fault else {"result": answer})
                 )
             case _:
-                self._neighbours.perform(output)
+                self._peers.perform(output)
 
     def _set_timer(self, now: float) -> None:
         due_s = self._core.deadline()
@@ -278,7 +278,7 @@ class Agent:
     def _tick(self) -> None:
         settings = self._settings_in_use
         wall_ms = time.time_ns() // 1_000_000
-        self._neighbours.look()
+        self._peers.look()
         self._turn(
             HeartbeatReceived(settings.local.name, wall_ms, wall_ms, troubles=self._troubles())
         )
@@ -299,20 +299,20 @@ class Agent:
 
     def _view(self) -> ClusterView:
         view = self._core.view()
-        warnings = (*view.warnings, *self._troubles(), *self._neighbours.warnings())
+        warnings = (*view.warnings, *self._troubles(), *self._peers.warnings())
         return dataclasses.replace(view, warnings=warnings)
 
     def _troubles(self) -> tuple[str, ...]:
         """Return what is wrong on this very host, for the operators of all."""
         found = (*self._registers.warnings(), *self._events.warnings(), *near_limits())
-        return (*found, *self._neighbours.lacking_keys())
+        return (*found, *self._peers.lacking_keys())
 
-    def _sight(self) -> commands.CommandContext:
+    def _command_context(self) -> commands.CommandContext:
         settings = self._settings_in_use
         return commands.CommandContext(
             self._view(),
             self._core.why,
-            self._hands.rules,
+            self._actions.rules,
             self._events.history.since,
             commands.Strategies(
                 settings.auto_fence,
@@ -325,7 +325,7 @@ class Agent:
     def _called(self, call: CallFrame) -> None:
         try:
             params = [msgspec.json.decode(param) for param in call.params]
-            result = commands.perform(self._sight(), call.method, params)
+            result = commands.perform(self._command_context(), call.method, params)
             if isinstance(result, commands.Immediate):
                 self._turn(result.input_)
                 result = result.result(self._view())
@@ -356,14 +356,14 @@ class Agent:
         """Supervisord died alone: what it left running is looked after until it ends."""
         self._log.write("critical", "supervisord is dead")
         local = self._settings_in_use.local.name
-        told = self._core.peer_list(local)
+        snapshot = self._core.peer_list(local)
         if self._end.done():
             return
-        if told is None:  # it never told us what it runs
+        if snapshot is None:  # it never told us what it runs
             self._end.set_result(EXIT_GONE)
             return
-        self._keeper = OrphanKeeper(local, told, self._turn, self._leave, self._log)
-        self._hands.hand_over(self._keeper)
+        self._keeper = OrphanKeeper(local, snapshot, self._turn, self._leave, self._log)
+        self._actions.hand_over(self._keeper)
         self._keeper.begin(self._hello.roll, self._hello.supervisord_pid)
 
 

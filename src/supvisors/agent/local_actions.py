@@ -54,7 +54,7 @@ class LocalActions:
         self._supervisord = supervisord
         self._turn = turn
         self._read_rules = read_rules
-        self._held: tuple[str, SiteRules] | None = None
+        self._staged: tuple[str, SiteRules] | None = None
         self.rules = rules
         self._tasks: set[asyncio.Task[None]] = set()
 
@@ -62,51 +62,51 @@ class LocalActions:
         """Have a stand-in perform all further verbs: supervisord is dead."""
         self._supervisord = stand_in
 
-    def perform(self, wish: RunLocal) -> None:
+    def perform(self, action: RunLocal) -> None:
         """Begin to do it."""
-        task = asyncio.get_running_loop().create_task(self._perform(wish))
+        task = asyncio.get_running_loop().create_task(self._perform(action))
         self._tasks.add(task)
         task.add_done_callback(self._end)
 
-    async def _perform(self, wish: RunLocal) -> None:
-        if wish.verb in ("rules", "read_rules", "apply_rules"):
-            self._turn(self._rule(wish))
+    async def _perform(self, action: RunLocal) -> None:
+        if action.verb in ("rules", "read_rules", "apply_rules"):
+            self._turn(self._rule(action))
             return
         arguments: dict[str, object] = {"until_ns": _now_ns() + TIMEOUT_S * NS_PER_S}
-        if wish.namespec:
-            arguments["namespec"] = wish.namespec
-        if wish.verb in ("start", "stop"):
-            arguments["cause"] = wish.cause
-        if wish.verb == "start":
-            arguments["extra_args"] = wish.argument
-        elif wish.verb == "tail":
-            arguments["argument"] = wish.argument
+        if action.namespec:
+            arguments["namespec"] = action.namespec
+        if action.verb in ("start", "stop"):
+            arguments["cause"] = action.cause
+        if action.verb == "start":
+            arguments["extra_args"] = action.argument
+        elif action.verb == "tail":
+            arguments["argument"] = action.argument
         try:
-            done = await self._supervisord.do(wish.verb, **arguments)
+            done = await self._supervisord.do(action.verb, **arguments)
         except TapError as error:
             text = f"whether it was done is unknown: {error}"
-            self._turn(LocalResult(wish.call_id, "FAILED", text, unheard=True))
+            self._turn(LocalResult(action.call_id, "FAILED", text, unheard=True))
         else:
-            self._turn(LocalResult(wish.call_id, done.fault, done.text, done.result))
+            self._turn(LocalResult(action.call_id, done.fault, done.text, done.result))
 
-    def _rule(self, wish: RunLocal) -> LocalResult:
+    def _rule(self, action: RunLocal) -> LocalResult:
         """Read the rules file, have in force what was read before for a reload, or both at once."""
-        if wish.verb == "apply_rules":
-            if self._held is None or self._held[0] != wish.argument:
-                return LocalResult(wish.call_id, "FAILED", "these rules were not read here")
-            (number, self.rules), self._held = self._held, None
+        if action.verb == "apply_rules":
+            if self._staged is None or self._staged[0] != action.argument:
+                return LocalResult(action.call_id, "FAILED", "these rules were not read here")
+            (number, self.rules), self._staged = self._staged, None
             self._turn(RulesRead(self.rules, self.rules.digest, number))
-            return LocalResult(wish.call_id)
+            return LocalResult(action.call_id)
         try:
             rules = self._read_rules()
         except Refusal as refusal:
-            return LocalResult(wish.call_id, "FAILED", f"refused: {refusal}")
-        if wish.verb == "read_rules":
-            self._held = wish.argument, rules
-            return LocalResult(wish.call_id, result=rules.digest)
+            return LocalResult(action.call_id, "FAILED", f"refused: {refusal}")
+        if action.verb == "read_rules":
+            self._staged = action.argument, rules
+            return LocalResult(action.call_id, result=rules.digest)
         self.rules = rules
         self._turn(RulesRead(rules, rules.digest))
-        return LocalResult(wish.call_id, result="applied")
+        return LocalResult(action.call_id, result="applied")
 
     def _end(self, task: asyncio.Task[None]) -> None:
         self._tasks.discard(task)

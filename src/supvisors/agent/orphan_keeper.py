@@ -21,7 +21,7 @@ from typing import Any, Final
 from supvisors.agent.tap_frames import DoneFrame
 from supvisors.core.inputs import PeerSnapshot, ProcessChanged, SupervisordDied
 from supvisors.model import PRESENT_STATES, ExitFacts, ProcessInfo, ProcessState, namespec
-from supvisors.shared.process_roll import RollEntry, Superseded, start_time, survivors
+from supvisors.shared.process_roll import RollEntry, RollSuperseded, start_time, survivors
 from supvisors.system.log import Log
 
 #: How often is looked whether they live, besides what their pidfds tell.
@@ -38,7 +38,7 @@ class OrphanKeeper:
 
     Args:
         address: name of the local address.
-        told: what the core knows of its processes.
+        snapshot: what the core knows of its processes.
         take: takes what changes, and that supervisord is dead.
         ended: called once: with True when nothing is left, with False when another supervisord has
             taken over.
@@ -47,14 +47,18 @@ class OrphanKeeper:
     def __init__(
         self,
         address: str,
-        told: PeerSnapshot,
+        snapshot: PeerSnapshot,
         take: Callable[[ProcessChanged | SupervisordDied], None],
         ended: Callable[[bool], None],
         log: Log,
     ) -> None:
         self._address = address
-        self._boot, self._seq, self._number = told.tap_boot, told.tap_seq, told.tap_number or 0
-        self._infos = {info.namespec: info for info in told.processes}
+        self._boot, self._seq, self._number = (
+            snapshot.tap_boot,
+            snapshot.tap_seq,
+            snapshot.tap_number or 0,
+        )
+        self._infos = {info.namespec: info for info in snapshot.processes}
         self._take = take
         self._ended = ended
         self._log = log
@@ -71,7 +75,7 @@ class OrphanKeeper:
         """
         try:
             found = self._survivors(roll, supervisord_pid)
-        except Superseded:  # what runs is its affair, and nothing is known to have ended
+        except RollSuperseded:  # what runs is its affair, and nothing is known to have ended
             self.close()
             self._ended(False)
             return

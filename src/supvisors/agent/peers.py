@@ -22,8 +22,8 @@ from supvisors.bus import LocalAgent
 from supvisors.bus.endpoint import Endpoint
 from supvisors.bus.zmq.curve import CurveSecurity
 from supvisors.bus.zmq.gate import Gate, OwnUsers
-from supvisors.bus.zmq.mesh import Mesh
 from supvisors.bus.zmq.peer_link import LocalEnd
+from supvisors.bus.zmq.transport import ZmqTransport
 from supvisors.config import AddressEntry, Settings
 from supvisors.core.outputs import (
     AppendRecord,
@@ -96,7 +96,9 @@ class PeerBus:
         )
         self._gate, self._own_users = self._guarded(context, own, peers)
         try:
-            self._mesh = Mesh(LocalEnd(context, own, self._security), peers, agent, log)
+            self._transport = ZmqTransport(
+                LocalEnd(context, own, self._security), peers, agent, log
+            )
         except Exception:
             self._close_security()
             raise
@@ -126,21 +128,21 @@ class PeerBus:
         """Do what the core asks of the bus and of the witnesses."""
         match output:
             case SendHeartbeat(beat):
-                self._mesh.tick(beat)
+                self._transport.tick(beat)
             case AppendRecord(record):
-                self._mesh.record(record)
+                self._transport.record(record)
             case FetchStream(address, boot, whole, via):
-                self._mesh.fetch(address, boot, whole, via)
+                self._transport.fetch(address, boot, whole, via)
             case FetchPast(address, wanted):
-                self._mesh.ask_past(address, wanted)
+                self._transport.ask_past(address, wanted)
             case SendCall(address, call):
-                self._mesh.call(address, call)
+                self._transport.call(address, call)
             case SendCallResult(address, answer):
-                self._mesh.answer(address, answer)
+                self._transport.answer(address, answer)
             case CutLink(address):
-                self._mesh.cut(address)
+                self._transport.cut(address)
             case RestoreLink(address):
-                self._mesh.join(address)
+                self._transport.join(address)
             case AttendWitnesses():
                 self._witnesses.attend(output)
 
@@ -149,7 +151,7 @@ class PeerBus:
         refused = self._security.refused if self._security is not None else 0
         self._gate.look()
         cuts = {(whose, _CUT): count for whose, count in self._gate.cut_counts.items()}
-        counts = {**self._mesh.counts, ("", _REFUSED): refused, **cuts}
+        counts = {**self._transport.counts, ("", _REFUSED): refused, **cuts}
         now = time.monotonic()
         for what, count in counts.items():
             if count != self._counted.get(what, (0, 0.0))[0]:
@@ -177,9 +179,9 @@ class PeerBus:
         facts = [("peers", len(keys.peers)), ("gone", len(gone)), ("own", keys.public)]
         self._log.write("info", "other keys are in force", facts)
         if is_ours:
-            self._mesh.renew()
+            self._transport.renew()
         elif gone:
-            self._mesh.rebind_publisher()
+            self._transport.rebind_publisher()
 
     def lacking_keys(self) -> list[str]:
         """Return whose key is not known here, and what to do."""
@@ -216,7 +218,7 @@ class PeerBus:
         if self._key_look is not None:
             self._key_look.cancel()
         self._witnesses.close()
-        self._mesh.close()
+        self._transport.close()
         self._close_security()
 
     def _close_security(self) -> None:

@@ -133,29 +133,29 @@ async def open_events(
         Refusal: a port is taken, or may not be used.
     """
     ports = [await _open_port(settings, hello, "event_port", lambda: _near(settings, context))]
-    door = None
+    auth = None
     if settings.event_host is not None:
         assert keys is not None, "event_host without keys is refused"
         assert settings.state_dir is not None, "keys lie in state_dir"
-        door = ClientAuth(settings.state_dir, keys, settings.local.name, log)
+        auth = ClientAuth(settings.state_dir, keys, settings.local.name, log)
         try:
             ports.append(
-                await _open_port(settings, hello, "event_host", lambda: _far(settings, door))
+                await _open_port(settings, hello, "event_host", lambda: _far(settings, auth))
             )
         except Refusal:
             ports[0].close()
-            door.close()
+            auth.close()
             raise
-    return EventService(ports, open_journal(settings, log), door, log)
+    return EventService(ports, open_journal(settings, log), auth, log)
 
 
 def _near(settings: Settings, context: zmq.Context[Any]) -> Port:
     return Port(context, HOST, settings.event_port)
 
 
-def _far(settings: Settings, door: ClientAuth) -> Port:
+def _far(settings: Settings, auth: ClientAuth) -> Port:
     assert settings.event_host is not None, "asked for only where it is set"
-    return Port(door.context, settings.event_host, settings.event_port, door)
+    return Port(auth.context, settings.event_host, settings.event_port, auth)
 
 
 async def _open_port(
@@ -199,7 +199,7 @@ def open_journal(settings: Settings, log: Log) -> Journal | None:
         return None
 
 
-async def open_neighbours(
+async def open_peer_bus(
     settings: Settings, hello: HelloFrame, make: Callable[[], PeerBus]
 ) -> PeerBus:
     """Return the bus, once the ports of a predecessor are free.

@@ -48,7 +48,7 @@ class TapPosition(Protocol):
     def write(self, boot: str, seq: int) -> None: ...
 
 
-class Lines(asyncio.Protocol):
+class LineProtocol(asyncio.Protocol):
     """Cuts a connection into lines."""
 
     def __init__(
@@ -78,7 +78,7 @@ class TapLink:
 
     Args:
         path: the socket of the tap.
-        cursor: where the last agent stood, and where this one stands.
+        position: where the last agent stood, and where this one stands.
         called: takes the calls of `supvisors.*`; answers go to `answer`.
         gone: called once when supervisord is gone for good.
     """
@@ -86,13 +86,13 @@ class TapLink:
     def __init__(
         self,
         path: str,
-        cursor: TapPosition,
+        position: TapPosition,
         log: Log,
         called: Callable[[CallFrame], None],
         gone: Callable[[], None],
     ) -> None:
         self._path = path
-        self._cursor = cursor
+        self._position = position
         self._log = log
         self._called = called
         self._gone = gone
@@ -122,9 +122,9 @@ class TapLink:
         loop = asyncio.get_running_loop()
         self._hello = loop.create_future()
         try:
-            cursor = self._cursor.read()
+            position = self._position.read()
             stream = await self._connect(self._stream_line)
-            _send(stream, {"open": "stream", "v": TAP_VERSION, "after": cursor})
+            _send(stream, {"open": "stream", "v": TAP_VERSION, "after": position})
             self._commands = await self._connect(self._command_line)
             _send(self._commands, {"open": "commands", "v": TAP_VERSION})
             hello = await asyncio.wait_for(self._hello, OPEN_TIMEOUT_S)
@@ -265,14 +265,14 @@ class TapLink:
     def _hand_over(self, input_: ProcessListLoaded | TapRecord) -> None:
         assert self._take is not None
         self._take(input_)
-        self._cursor.write(input_.boot, input_.seq)
+        self._position.write(input_.boot, input_.seq)
 
     # --- connections -----------------------------------------------------------------------
 
     async def _connect(self, received: Callable[[bytes], None]) -> asyncio.Transport:
         loop = asyncio.get_running_loop()
         transport, _ = await loop.create_unix_connection(
-            lambda: Lines(received, self._lost), self._path
+            lambda: LineProtocol(received, self._lost), self._path
         )
         self._transports.append(transport)
         return transport
@@ -310,7 +310,7 @@ class TapLink:
                 continue
             if self._disabled is not None:
                 self.disabled(self._disabled)  # it may not have heard it
-            self._log.write("info", "tap connected again", [("cursor", self._cursor.read())])
+            self._log.write("info", "tap connected again", [("cursor", self._position.read())])
             return
         self._gone()
 

@@ -23,7 +23,7 @@ import msgspec
 
 from supvisors.agent.tap_frames import DoneFrame
 from supvisors.agent.tap_link import TapError
-from supvisors.bus.endpoint import Endpoint, Names
+from supvisors.bus.endpoint import Endpoint, Resolver
 from supvisors.config import WITNESS_PORT_OFFSET, AddressEntry, Settings
 from supvisors.core.inputs import WitnessReport
 from supvisors.core.outputs import AttendedWitness, AttendWitnesses
@@ -145,12 +145,12 @@ class WitnessAttendant:
     """
 
     def __init__(
-        self, entry: AddressEntry, names: Names, take: Callable[[WitnessReport], None]
+        self, entry: AddressEntry, resolver: Resolver, take: Callable[[WitnessReport], None]
     ) -> None:
         assert entry.port is not None, f"settings leave {entry} without a port"
         self._address = entry.name
         self._host, self._port = entry.host, entry.port + WITNESS_PORT_OFFSET
-        self._names = names
+        self._resolver = resolver
         self._take = take
         self._loop = asyncio.get_running_loop()
         self._attended = AttendedWitness(entry.name, "", False)
@@ -226,7 +226,7 @@ class WitnessAttendant:
             if not found.done():  # else nobody waits any more
                 found.set_result(ips)
 
-        self._names.find(self._host, tell)
+        self._resolver.find(self._host, tell)
         ips = await found
         return [] if isinstance(ips, OSError) else ips
 
@@ -319,9 +319,9 @@ class WitnessMonitor:
         self._log = log
         self._tick_s = settings.tick_period_s
         self._problem = ""
-        names = Names()
+        resolver = Resolver()
         self._peers = {
-            entry.name: WitnessAttendant(entry, names, take)
+            entry.name: WitnessAttendant(entry, resolver, take)
             for entry in settings.addresses
             if entry.name != settings.local.name
         }

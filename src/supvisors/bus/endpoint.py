@@ -1,6 +1,6 @@
 """Where agents listen, and how they are found.
 
-Holds: `Endpoint`, the rule of what it binds, `Names`, which looks up host names.
+Holds: `Endpoint`, the rule of what it binds, `Resolver`, which looks up host names.
 Must not touch: ZeroMQ; what is said.
 Invariants: a look-up never holds up the loop, nor the end of the process.
 Tests: tests/contract/test_endpoint.py.
@@ -81,7 +81,7 @@ def system_lookup(host: str) -> Sequence[str]:
     return list(dict.fromkeys(str(entry[4][0]) for entry in found))
 
 
-class Names:
+class Resolver:
     """Looks up host names in threads, a few at a time.
 
     They are threads of our own: an executor of asyncio or of the standard library waits for

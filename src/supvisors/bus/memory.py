@@ -1,6 +1,6 @@
 """The engine for tests and simulation: a network whose laws are given.
 
-Holds: `Network`, which carries messages as a law says; `MemoryBus`, one agent's end of it.
+Holds: `Network`, which carries messages as a law says; `MemoryTransport`, one agent's end of it.
 Must not touch: clocks, randomness, sockets; what a message means.
 Invariants: the same calls, the same law and the same schedule give the same facts; every
 message is bytes on its way; no fact is told and no request answered from within a verb.
@@ -28,7 +28,7 @@ from supvisors.core.inputs import BusFact, LinkChanged, StreamRecord
 from supvisors.core.messages import Call, CallResult, Heartbeat, Past, PastWanted
 
 Schedule = Callable[[float, Callable[[], None]], None]
-Law = Callable[[str, str], Sequence[float]]
+DeliveryRule = Callable[[str, str], Sequence[float]]
 
 #: Messages that wait for an agent that is frozen, from one peer; then the newest are lost.
 WAITING_MAX: Final = 1000
@@ -61,13 +61,13 @@ class NetworkEnd(Protocol):
     def arrive(self, sender: str, deliver: Callable[[NetworkEnd], None]) -> None:
         """Take what `deliver` hands to one of the others, now or later."""
 
-    def heard(self, sender: str, letter: Message) -> None:
+    def heard(self, sender: str, message: Message) -> None:
         """Take a tick or a record."""
 
-    def asked(self, sender: str, letter: Message) -> None:
+    def asked(self, sender: str, message: Message) -> None:
         """Take a request."""
 
-    def answered(self, sender: str, letter: Message) -> None:
+    def answered(self, sender: str, message: Message) -> None:
         """Take an answer."""
 
 
@@ -76,17 +76,17 @@ class Network:
 
     Args:
         schedule: runs an action after a delay in s; actions of one instant in their order.
-        law: for a message from one address to another, the delay in s of each copy of it that
+        rule: for a message from one address to another, the delay in s of each copy of it that
             arrives: none is a loss, two are a duplicate.
 
     Attributes:
         wall_ms: the wall clock of an address, in POSIX ms.
     """
 
-    def __init__(self, schedule: Schedule, law: Law) -> None:
+    def __init__(self, schedule: Schedule, rule: DeliveryRule) -> None:
         self.wall_ms: Callable[[str], int] = lambda _address: 0
         self._schedule = schedule
-        self._law = law
+        self._rule = rule
         self._attached: dict[str, NetworkEnd] = {}
 
     def attach(
@@ -98,9 +98,11 @@ class Network:
         take: Callable[[BusFact], None],
         codec: Codec = _CODEC,
         recall: Recall = recall_nothing,
-    ) -> MemoryBus:
+    ) -> MemoryTransport:
         """Return the end of a new agent; that of its predecessor was closed."""
-        bus = MemoryBus(self, BusSession(address, boot, peers, lists, codec), peers, take, recall)
+        bus = MemoryTransport(
+            self, BusSession(address, boot, peers, lists, codec), peers, take, recall
+        )
         self.plug(address, bus)
         return bus
 
@@ -122,40 +124,40 @@ class Network:
         end = self._attached.get(receiver)
         if end is None:
             return
-        for delay_s in self._law(sender, receiver):
+        for delay_s in self._rule(sender, receiver):
             self._schedule(delay_s, partial(end.arrive, sender, deliver))
 
     def tell(self, sender: str, receivers: Sequence[str], data: bytes) -> None:
         """Bring a tick or a record to every receiver."""
-        letter = Message(data)
+        message = Message(data)
         for receiver in receivers:
-            self.carry(sender, receiver, lambda end: end.heard(sender, letter))
+            self.carry(sender, receiver, lambda end: end.heard(sender, message))
 
     def ask(self, sender: str, receiver: str, data: bytes) -> None:
         """Bring a request."""
-        letter = Message(data)
-        self.carry(sender, receiver, lambda end: end.asked(sender, letter))
+        message = Message(data)
+        self.carry(sender, receiver, lambda end: end.asked(sender, message))
 
     def answer(self, sender: str, receiver: str, data: bytes) -> None:
         """Bring an answer."""
-        letter = Message(data)
-        self.carry(sender, receiver, lambda end: end.answered(sender, letter))
+        message = Message(data)
+        self.carry(sender, receiver, lambda end: end.answered(sender, message))
 
 
-class MemoryBus:
+class MemoryTransport:
     """One agent's end of a `Network`. Made by `Network.attach`."""
 
     def __init__(
         self,
         network: Network,
-        desk: BusSession,
+        session: BusSession,
         peers: Sequence[str],
         take: Callable[[BusFact], None],
         recall: Recall,
     ) -> None:
         self._recall = recall
         self._network = network
-        self._desk = desk
+        self._session = session
         self._peers = tuple(peers)
         self._take = take
         self._is_closed = False
@@ -166,27 +168,27 @@ class MemoryBus:
     @property
     def counts(self) -> Mapping[tuple[str, str], int]:
         """How many messages were dropped, by peer ('' for who is none) and reason."""
-        return self._desk.counts
+        return self._session.counts
 
     # --- verbs -----------------------------------------------------------------------------
 
     def tick(self, beat: Heartbeat) -> None:
-        self._tell(self._desk.tick(beat, self._network.wall_ms(self._desk.address)))
+        self._tell(self._session.tick(beat, self._network.wall_ms(self._session.address)))
 
     def record(self, record: StreamRecord) -> None:
-        data = self._desk.record(record)
+        data = self._session.record(record)
         if data is not None:
             self._tell(data)
 
     def fetch(self, address: str, boot: str, whole: bool, via: str | None = None) -> None:
         peer = via or address
-        data = self._desk.ask(address, boot, whole, peer)
-        if not self._is_closed and not self._desk.is_cut(peer):
-            self._network.ask(self._desk.address, peer, data)
+        data = self._session.ask(address, boot, whole, peer)
+        if not self._is_closed and not self._session.is_cut(peer):
+            self._network.ask(self._session.address, peer, data)
 
     def ask_past(self, address: str, wanted: PastWanted) -> None:
-        if not self._is_closed and not self._desk.is_cut(address):
-            self._network.ask(self._desk.address, address, self._desk.ask_past(wanted))
+        if not self._is_closed and not self._session.is_cut(address):
+            self._network.ask(self._session.address, address, self._session.ask_past(wanted))
 
     def call(self, address: str, call: Call) -> None:
         self._direct(address, CallEnvelope(call))
@@ -195,26 +197,26 @@ class MemoryBus:
         self._direct(address, CallResultEnvelope(answer))
 
     def _direct(self, address: str, envelope: Directed) -> None:
-        if not self._is_closed and not self._desk.is_cut(address):
-            data = self._desk.codec.encode(envelope)
-            self._network.ask(self._desk.address, address, data)
+        if not self._is_closed and not self._session.is_cut(address):
+            data = self._session.codec.encode(envelope)
+            self._network.ask(self._session.address, address, data)
 
     def cut(self, address: str) -> None:
-        self._desk.cut(address)
+        self._session.cut(address)
         self._network.later(partial(self._tell_facts, address, [LinkChanged(address, up=False)]))
 
     def join(self, address: str) -> None:
-        self._desk.join(address)
+        self._session.join(address)
         self._network.later(partial(self._tell_facts, address, [LinkChanged(address, up=True)]))
 
     def close(self) -> None:
         if not self._is_closed:
             self._is_closed = True
-            self._network.detach(self._desk.address)
+            self._network.detach(self._session.address)
 
     def _tell(self, data: bytes) -> None:
         if not self._is_closed:
-            self._network.tell(self._desk.address, self._peers, data)
+            self._network.tell(self._session.address, self._peers, data)
 
     # --- what becomes of the process that holds this end --------------------------------------
 
@@ -245,49 +247,49 @@ class MemoryBus:
             self._waiting_count[sender] += 1
             self._waiting.append((sender, deliver))
 
-    def heard(self, sender: str, letter: Message) -> None:
+    def heard(self, sender: str, message: Message) -> None:
         """Take a tick or a record."""
-        envelope = self._open(sender, letter)
+        envelope = self._open(sender, message)
         if envelope is not None:
-            local_ms = self._network.wall_ms(self._desk.address)
-            self._tell_facts(sender, self._desk.heard(sender, envelope, local_ms))
+            local_ms = self._network.wall_ms(self._session.address)
+            self._tell_facts(sender, self._session.take_broadcast(sender, envelope, local_ms))
 
-    def asked(self, sender: str, letter: Message) -> None:
+    def asked(self, sender: str, message: Message) -> None:
         """Take a request, and answer it."""
-        envelope = self._open(sender, letter)
+        envelope = self._open(sender, message)
         if isinstance(envelope, Directed):
-            self._tell_facts(sender, [self._desk.directed(sender, envelope)])
+            self._tell_facts(sender, [self._session.take_directed(sender, envelope)])
             return
         if isinstance(envelope, PastRequest):
             self._recall(envelope.wanted, partial(self._tell_past, sender))
             return
-        answer = None if envelope is None else self._desk.asked(sender, envelope)
+        answer = None if envelope is None else self._session.take_request(sender, envelope)
         if answer is not None:
-            self._network.answer(self._desk.address, sender, answer)
+            self._network.answer(self._session.address, sender, answer)
 
     def _tell_past(self, receiver: str, past: Past) -> None:
         if not self._is_closed:
-            self._network.answer(self._desk.address, receiver, self._desk.past(past))
+            self._network.answer(self._session.address, receiver, self._session.past(past))
 
-    def answered(self, sender: str, letter: Message) -> None:
+    def answered(self, sender: str, message: Message) -> None:
         """Take an answer."""
-        envelope = self._open(sender, letter)
+        envelope = self._open(sender, message)
         if envelope is not None:
-            self._tell_facts(sender, self._desk.answered(sender, envelope))
+            self._tell_facts(sender, self._session.take_reply(sender, envelope))
 
-    def _open(self, sender: str, letter: Message) -> Envelope | None:
-        if not self._desk.hears(sender):
+    def _open(self, sender: str, message: Message) -> Envelope | None:
+        if not self._session.admit(sender):
             return None
-        result = letter.read(self._desk.codec)
+        result = message.read(self._session.codec)
         if isinstance(result, BadPeer):
-            self._desk.drop(sender, result.reason)
+            self._session.drop(sender, result.reason)
             return None
-        return self._desk.believed(sender, result, self._network.wall_ms(self._desk.address))
+        return self._session.screen(sender, result, self._network.wall_ms(self._session.address))
 
     def _tell_facts(self, sender: str, facts: Sequence[BusFact]) -> None:
         """Tell facts, as long as those told before have not ended the link."""
         for fact in facts:
-            gone = self._desk.is_cut(fact.address) or self._desk.is_cut(sender)
+            gone = self._session.is_cut(fact.address) or self._session.is_cut(sender)
             if self._is_closed or (gone and not isinstance(fact, LinkChanged)):
                 return
             self._take(fact)

@@ -120,21 +120,21 @@ class BusSession:
         Args:
             local_ms: date of its arrival, in POSIX ms.
         """
-        if not self.hears(peer):
+        if not self.admit(peer):
             return None
         is_allowed = self._allowances[peer].take(len(data), local_ms)
         try:
             if is_allowed or _BEAT_MARK in data[:_HEAD_BYTES]:
                 envelope = self.codec.decode(data)
                 if is_allowed or isinstance(envelope, HeartbeatEnvelope):
-                    return self.believed(peer, envelope, local_ms)
+                    return self.screen(peer, envelope, local_ms)
         except BadPeer as error:
             self.drop(peer, error.reason)
             return None
         self.drop(peer, "more than it may say at a time")
         return None
 
-    def believed(self, peer: str, envelope: Envelope, local_ms: int) -> Envelope | None:
+    def screen(self, peer: str, envelope: Envelope, local_ms: int) -> Envelope | None:
         """Return what `peer` sent; None, and count it, when it cannot be so.
 
         Args:
@@ -148,7 +148,7 @@ class BusSession:
             return envelope
         return None
 
-    def hears(self, peer: str) -> bool:
+    def admit(self, peer: str) -> bool:
         """Tell whether anything of `peer` is taken; if not, count what it sent."""
         if peer not in self._inboxes:
             self.drop(peer, "unknown sender")
@@ -197,7 +197,7 @@ class BusSession:
 
     # --- in --------------------------------------------------------------------------------
 
-    def heard(self, peer: str, envelope: Envelope, local_ms: int) -> list[BusFact]:
+    def take_broadcast(self, peer: str, envelope: Envelope, local_ms: int) -> list[BusFact]:
         """Take what `peer` told everybody; return the facts.
 
         Args:
@@ -216,7 +216,7 @@ class BusSession:
                 self.drop(peer, "wrong kind")
         return []
 
-    def asked(self, peer: str, envelope: Envelope) -> bytes | None:
+    def take_request(self, peer: str, envelope: Envelope) -> bytes | None:
         """Take a request of a peer that we hear; return the answer, None for no answer."""
         if not isinstance(envelope, StreamRequest):
             self.drop(peer, "wrong kind")
@@ -226,7 +226,7 @@ class BusSession:
             return self._answer(envelope)
         return None
 
-    def directed(self, peer: str, envelope: Directed) -> BusFact:
+    def take_directed(self, peer: str, envelope: Directed) -> BusFact:
         """Take a call, or the outcome of a call, of a peer that we hear; return the fact.
 
         Who repeats a call lacks its answer: the core knows what was asked and answered already.
@@ -237,7 +237,7 @@ class BusSession:
             case CallResultEnvelope(answer):
                 return CallResultReceived(peer, answer)
 
-    def answered(self, peer: str, envelope: Envelope) -> list[BusFact]:
+    def take_reply(self, peer: str, envelope: Envelope) -> list[BusFact]:
         """Take an answer of a peer that we hear; return the facts."""
         if isinstance(envelope, PastReply):
             return [PastReceived(peer, envelope.past)]
@@ -252,10 +252,10 @@ class BusSession:
             case NothingYet(number):
                 return inbox.no_answer(number, peer)
             case SnapshotReply(number, _, boot, seq, peer_list):
-                return inbox.listed(number, peer, boot, seq, peer_list)
+                return inbox.take_snapshot(number, peer, boot, seq, peer_list)
             case RecordsReply(number, address, boot, after, records):
                 if all(_is_of(address, record) for record in records):
-                    return inbox.filled(number, peer, boot, after, records)
+                    return inbox.take_records(number, peer, boot, after, records)
                 self.drop(peer, "foreign record")
         return []
 

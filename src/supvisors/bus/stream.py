@@ -30,7 +30,7 @@ OUTBOX_RECORDS_MAX: Final = 2000
 #: Records of a peer that a third host can fetch here.
 INBOX_RECORDS_MAX: Final = 200
 #: Records that wait for an earlier one or for the list.
-HELD_MAX: Final = 500
+EARLY_RECORDS_MAX: Final = 500
 #: Boots of dead agents that are remembered for each peer.
 LEFT_MAX: Final = 8
 #: Requests under way for one peer; the core asks again before it has as many.
@@ -96,7 +96,7 @@ class Inbox:
         address: the peer.
         dropped: told a reason for each message that changes nothing.
         size: how many told records are kept for a third host.
-        held_max: how many records may wait for an earlier one.
+        early_max: how many records may wait for an earlier one.
     """
 
     def __init__(
@@ -104,19 +104,19 @@ class Inbox:
         address: str,
         dropped: Callable[[str], None],
         size: int = INBOX_RECORDS_MAX,
-        held_max: int = HELD_MAX,
+        early_max: int = EARLY_RECORDS_MAX,
     ) -> None:
         self.address = address
         self.boot = ""
         self._dropped = dropped
-        self._held_max = held_max
+        self._early_max = early_max
         self._left: deque[str] = deque(maxlen=LEFT_MAX)
         #: The boot is known from the peer itself, not from a third host alone.
         self._is_first_hand = False
         self._beat_number = -1
         self._sent_ms = 0
         self._doubt = ("", -1, 0)  # boot, number of its last beat, how many beats
-        self._told = _Ring(size)
+        self._delivered = _Ring(size)
         self._asks: dict[int, str] = {}
         self.forget()
 
@@ -124,8 +124,8 @@ class Inbox:
         """Follow nothing until the list was fetched again. Boots that were left stay known."""
         self._is_listed = False
         self._awaits_list = False
-        self._told.restart(0)
-        self._held: dict[int, StreamRecord] = {}
+        self._delivered.restart(0)
+        self._early: dict[int, StreamRecord] = {}
         self._known_seq = 0  # the highest number that we heard of
         self._missed_after: int | None = None  # where the hole is that was told last
         self._asks.clear()
@@ -137,7 +137,7 @@ class Inbox:
     ) -> list[BusFact]:
         """Take a beat, whose agent had told `last_seq` records; return the facts."""
         if boot != self.boot:
-            if not self._is_successor(boot, sent_ms, beat.number):
+            if not self._accept_successor(boot, sent_ms, beat.number):
                 return []
             if self._is_first_hand:
                 self._left.append(self.boot)
@@ -150,7 +150,7 @@ class Inbox:
         self._known_seq = max(self._known_seq, last_seq)
         return [HeartbeatReceived(self.address, sent_ms, local_ms, boot, beat), *self._settle()]
 
-    def _is_successor(self, boot: str, sent_ms: int, number: int) -> bool:
+    def _accept_successor(self, boot: str, sent_ms: int, number: int) -> bool:
         """Tell whether the agent that says it is `boot` follows the one that we know.
 
         A late beat of a dead agent that we never met would make us leave the living one for
@@ -183,12 +183,12 @@ class Inbox:
         if boot != self.boot:
             self._dropped("old boot" if boot in self._left else "unknown boot")
             return []
-        if seq in self._held or (self._is_listed and seq <= self._told.seq):
+        if seq in self._early or (self._is_listed and seq <= self._delivered.seq):
             self._dropped("duplicate")
             return []
         self._known_seq = max(self._known_seq, seq)
-        if len(self._held) < self._held_max or seq == self._told.seq + 1:
-            self._held[seq] = record
+        if len(self._early) < self._early_max or seq == self._delivered.seq + 1:
+            self._early[seq] = record
         else:
             self._dropped("held too many")
         return self._settle()
@@ -205,19 +205,19 @@ class Inbox:
         while len(self._asks) >= ASKS_MAX:
             del self._asks[next(iter(self._asks))]
         self._asks[number] = peer
-        return self._told.seq if follows and not whole else None
+        return self._delivered.seq if follows and not whole else None
 
     def no_answer(self, number: int, peer: str) -> list[BusFact]:
         """Take the answer that there is nothing to answer with yet."""
-        if self._is_asked(number, peer):
+        if self._close_request(number, peer):
             self._awaits_list = False
         return self._settle()
 
-    def listed(
+    def take_snapshot(
         self, number: int, peer: str, boot: str, seq: int, peer_list: PeerSnapshot
     ) -> list[BusFact]:
         """Take a list that is true at record `seq`, told by `peer`; return the facts."""
-        if not self._is_asked(number, peer):
+        if not self._close_request(number, peer):
             return []
         if boot != self.boot:
             if peer == self.address or boot in self._left:
@@ -225,40 +225,40 @@ class Inbox:
                 return []
             self._follow(boot)
         self._awaits_list = False
-        if self._is_listed and seq < self._told.seq:
+        if self._is_listed and seq < self._delivered.seq:
             self._dropped("late answer")
             return self._settle()
-        advances = not self._is_listed or seq > self._told.seq
+        advances = not self._is_listed or seq > self._delivered.seq
         self._is_listed, self._missed_after = True, None
-        self._told.restart(seq)
+        self._delivered.restart(seq)
         self._let_go(keeps_later=advances)
         return [SnapshotReceived(self.address, boot, peer_list), *self._settle()]
 
-    def filled(
+    def take_records(
         self, number: int, peer: str, boot: str, after: int, records: Sequence[StreamRecord]
     ) -> list[BusFact]:
         """Take the records after `after`, told by `peer`; return the facts."""
-        if not self._is_asked(number, peer):
+        if not self._close_request(number, peer):
             return []
-        if boot != self.boot or not self._is_listed or after > self._told.seq:
+        if boot != self.boot or not self._is_listed or after > self._delivered.seq:
             self._dropped("late answer")
             return []
-        fresh = records[self._told.seq - after :]
-        self._held.update(enumerate(fresh, self._told.seq + 1))
+        fresh = records[self._delivered.seq - after :]
+        self._early.update(enumerate(fresh, self._delivered.seq + 1))
         self._missed_after = None
         self._let_go(keeps_later=bool(fresh))
         return self._settle()
 
     def after(self, boot: str, seq: int) -> tuple[StreamRecord, ...] | None:
         """Return the told records after `seq`, for a third host; None when we cannot."""
-        return self._told.after(seq) if self._is_listed and boot == self.boot else None
+        return self._delivered.after(seq) if self._is_listed and boot == self.boot else None
 
     @property
     def listed_seq(self) -> int | None:
         """Number of the record up to which all was told, None when nothing was."""
-        return self._told.seq if self._is_listed else None
+        return self._delivered.seq if self._is_listed else None
 
-    def _is_asked(self, number: int, peer: str) -> bool:
+    def _close_request(self, number: int, peer: str) -> bool:
         if self._asks.get(number) != peer:
             self._dropped("late answer")
             return False
@@ -274,20 +274,20 @@ class Inbox:
         Without an advance the peer does not have what it announced. Then the next tick shall
         show the hole again, and not this answer: it would be asked without a pause.
         """
-        told = self._told.seq
-        self._held = {s: r for s, r in self._held.items() if keeps_later and s > told}
-        self._known_seq = max(self._held, default=told)
+        delivered = self._delivered.seq
+        self._early = {s: r for s, r in self._early.items() if keeps_later and s > delivered}
+        self._known_seq = max(self._early, default=delivered)
 
     def _settle(self) -> list[BusFact]:
         """Tell the records whose turn it is, and a hole that was not told yet."""
         if not self._is_listed or self._awaits_list:
             return []
         facts: list[BusFact] = []
-        while (record := self._held.pop(self._told.seq + 1, None)) is not None:
-            self._told.append(record)
+        while (record := self._early.pop(self._delivered.seq + 1, None)) is not None:
+            self._delivered.append(record)
             facts.append(StreamRecordReceived(self.address, self.boot, record))
-        told = self._told.seq
-        if self._known_seq > told and self._missed_after != told:
-            self._missed_after = told
+        delivered = self._delivered.seq
+        if self._known_seq > delivered and self._missed_after != delivered:
+            self._missed_after = delivered
             facts.append(StreamGap(self.address, self.boot))
         return facts

@@ -13,7 +13,7 @@ from supvisors.core import ClusterView
 from supvisors.core.inputs import Input
 from supvisors.core.rulebook import RuleBook
 from supvisors.core.view import Why
-from supvisors.journal import Happening
+from supvisors.journal import HistoryEntry
 from supvisors.model import ConciliationStrategy, ExtraArgs, StartingStrategy
 
 
@@ -58,7 +58,7 @@ class CommandContext:
     view: ClusterView
     why: Callable[[str], Why | None]
     rules: RuleBook
-    history: Callable[[int], Sequence[Happening]]
+    history: Callable[[int], Sequence[HistoryEntry]]
     strategies: Strategies
 
 

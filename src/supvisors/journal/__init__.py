@@ -16,6 +16,6 @@ Tests: tests/journal/.
 
 from supvisors.journal.journal import Journal, JournalLimits
 from supvisors.journal.pages import PageRead
-from supvisors.journal.records import HAPPENINGS_MAX, Happening
+from supvisors.journal.records import HISTORY_ENTRIES_MAX, HistoryEntry
 
-__all__ = ["HAPPENINGS_MAX", "Happening", "Journal", "JournalLimits", "PageRead"]
+__all__ = ["HISTORY_ENTRIES_MAX", "HistoryEntry", "Journal", "JournalLimits", "PageRead"]

@@ -25,13 +25,13 @@ from typing import Final, NamedTuple
 
 from supvisors.journal.records import (
     FORMAT,
-    HAPPENINGS_MAX,
+    HISTORY_ENTRIES_MAX,
     NAME,
     CorruptJournal,
-    Happening,
+    HistoryEntry,
     JournalReader,
     Lives,
-    told_as_damage,
+    as_corruption,
 )
 from supvisors.wire.requests import NUMBER_MAX
 
@@ -119,7 +119,7 @@ class Database(JournalReader):
         Raises:
             CorruptJournal: with what is wrong.
         """
-        with told_as_damage():
+        with as_corruption():
             said = self._one("PRAGMA quick_check(1)")
             if said != "ok":
                 raise CorruptJournal(str(said))
@@ -140,7 +140,7 @@ class Database(JournalReader):
         backwards = rows[::-1]
         first = dict(zip(map(_LIFE, map(_SOURCE, backwards)), backwards, strict=True))
         marks = [(*row.source, row.seq) for row in first.values()]
-        with told_as_damage(), self._transaction():
+        with as_corruption(), self._transaction():
             for chunk in _chunks(rows):
                 values = ",".join(["(?,?,?)"] * len(chunk))
                 parameters = list(chain.from_iterable(map(_VALUES, chunk)))
@@ -156,7 +156,7 @@ class Database(JournalReader):
             CorruptJournal: the file is not whole.
             sqlite3.OperationalError: it cannot be written.
         """
-        with told_as_damage(), self._transaction():
+        with as_corruption(), self._transaction():
             for address, known in lives.items():
                 self._note((address, *life, -age) for age, life in enumerate(known))
 
@@ -167,22 +167,22 @@ class Database(JournalReader):
             CorruptJournal: the file is not whole.
             sqlite3.OperationalError: it cannot be written.
         """
-        with told_as_damage(), self._transaction():
+        with as_corruption(), self._transaction():
             self._note((*source, self.last) for source in sources)
 
-    def keep(self, happenings: Sequence[Happening]) -> None:
+    def keep(self, history: Sequence[HistoryEntry]) -> None:
         """Add happenings, and forget the oldest.
 
         Raises:
             CorruptJournal: the file is not whole.
             sqlite3.OperationalError: it cannot be written.
         """
-        with told_as_damage(), self._transaction():
-            for happening in happenings:
-                self._db.execute("INSERT INTO happening VALUES (?, ?, ?, ?, ?)", happening)
+        with as_corruption(), self._transaction():
+            for entry in history:
+                self._db.execute("INSERT INTO happening VALUES (?, ?, ?, ?, ?)", entry)
             self._db.execute(
                 "DELETE FROM happening WHERE rowid <= (SELECT max(rowid) FROM happening) - ?",
-                (HAPPENINGS_MAX,),
+                (HISTORY_ENTRIES_MAX,),
             )
 
     def trim(self, bytes_max: int, oldest_ms: int) -> int:
@@ -195,7 +195,7 @@ class Database(JournalReader):
             CorruptJournal: the file is not whole.
             sqlite3.OperationalError: it cannot be written.
         """
-        with told_as_damage():
+        with as_corruption():
             first, last = self.first(), self.last
             bound = self.first_since(oldest_ms)
             if self._used_bytes() > bytes_max:

@@ -26,11 +26,11 @@ import msgspec
 
 from supvisors.journal import pages as paging
 from supvisors.journal.database import Database, JournalRow, set_aside
-from supvisors.journal.notes import Notes
-from supvisors.journal.place import MARK, prepare
-from supvisors.journal.records import CorruptJournal, Happening
-from supvisors.journal.spool import Item, Spool, item_of
-from supvisors.journal.waiting import Waiting
+from supvisors.journal.directory import MARK, prepare
+from supvisors.journal.pending_history import PendingHistory
+from supvisors.journal.records import CorruptJournal, HistoryEntry
+from supvisors.journal.spool import Spool, SpoolItem, item_of
+from supvisors.journal.write_buffer import WriteBuffer
 from supvisors.system.log import Log
 from supvisors.system.mapped_position import MappedPosition
 from supvisors.wire.requests import NUMBER_MAX
@@ -87,11 +87,11 @@ class Journal:
         self._database, self._high = self._opened()
         self._spool = Spool(self.directory)
         self._mark = MappedPosition(os.path.join(self.directory, MARK))
-        self._waiting = Waiting()
+        self._buffer = WriteBuffer()
         self._untrimmed = 0
         #: as the file was opened; later ones are its user's to remember
-        self.happenings = tuple(self._database.happenings())
-        self._notes = Notes()
+        self.history = tuple(self._database.history())
+        self._pending_history = PendingHistory()
         #: of each address, the latest event and its number
         self._latest: dict[str, tuple[tuple[str, str, int], int]] = {}
         self._seq = self._t_ms = 0
@@ -106,7 +106,7 @@ class Journal:
         self._closing = threading.Event()
         self._is_torn = False
         self._spoiled: tuple[str, CorruptJournal] | None = None
-        self._pages = paging.Pages(self.directory, self._held, self._spoil, log, deliver)
+        self._pages = paging.PageReader(self.directory, self._tail, self._spoil, log, deliver)
         self._thread = threading.Thread(target=self._run, name="journal", daemon=True)
         self._thread.start()
 
@@ -144,9 +144,9 @@ class Journal:
         data = record(self._seq, self._t_ms)
         row = JournalRow(self._seq, self._t_ms, source, data.decode())
         with self._lock:
-            if self._waiting.has_room():
+            if self._buffer.has_room():
                 self._save(data)
-                self._waiting.add(row)
+                self._buffer.add(row)
             else:
                 self._lost += 1
         self._mark.write(self._safe[0], self._seq)
@@ -157,14 +157,14 @@ class Journal:
     def pass_over(self, source: tuple[str, str, int]) -> None:
         """Take note that events up to this one were taken, or never will be."""
         if self._high.take(source):
-            self._notes.pass_over(source)
+            self._pending_history.pass_over(source)
             with self._lock:
-                self._save(msgspec.json.encode(Item(0, 0, source, self._seq)))
+                self._save(msgspec.json.encode(SpoolItem(0, 0, source, self._seq)))
             self._wake()
 
-    def keep(self, happening: Happening) -> None:
+    def keep(self, entry: HistoryEntry) -> None:
         """Keep what happened."""
-        self._notes.keep(happening)
+        self._pending_history.keep(entry)
         self._wake()
 
     def read(
@@ -277,13 +277,13 @@ class Journal:
                 passed.append((item.after, item.id, True))
             elif item.seq > last:
                 rows[item.seq] = JournalRow(item.seq, item.t, item.id, line.decode())
-        self._waiting = Waiting(rows[seq] for seq in sorted(rows))
-        for row in self._waiting.gathered:
+        self._buffer = WriteBuffer(rows[seq] for seq in sorted(rows))
+        for row in self._buffer.gathered:
             self._latest[row.source[0]] = row.source, row.seq
-        taken = [(row.seq, row.source, False) for row in self._waiting.gathered]
+        taken = [(row.seq, row.source, False) for row in self._buffer.gathered]
         for _, source, is_passed in sorted([*taken, *passed], key=itemgetter(0)):
             if self._high.take(source) and is_passed:
-                self._notes.pass_over(source)
+                self._pending_history.pass_over(source)
         identity, marked = self._mark.read() or ("", 0)
         is_ours = identity == self._database.identity and marked <= NUMBER_MAX
         self._seq = max(last, *rows, marked if is_ours else 0, 0)
@@ -347,19 +347,19 @@ class Journal:
         spoiled, self._spoiled = self._spoiled, None
         if spoiled is not None and spoiled[0] == self._safe[0]:
             raise spoiled[1]  # a page has shown it
-        waiting = self._waiting
+        buffer = self._buffer
         with self._lock:
-            is_due = bool(waiting.gathered) or self._spool.is_long
-            if is_due and not waiting.writing:
-                waiting.begin()
+            is_due = bool(buffer.gathered) or self._spool.is_long
+            if is_due and not buffer.writing:
+                buffer.begin()
                 self._spool.turn()
                 self._is_torn = False
-        self._notes.write(self._database)  # all that the other file of the spool has of them
-        if waiting.writing:
-            self._database.append(waiting.writing)
+        self._pending_history.write(self._database)  # all that the other spool file has of it
+        if buffer.writing:
+            self._database.append(buffer.writing)
             with self._lock:
-                self._safe = (self._database.identity, waiting.writing[-1].seq)
-                self._untrimmed += waiting.end()
+                self._safe = (self._database.identity, buffer.writing[-1].seq)
+                self._untrimmed += buffer.end()
         elif not is_due:
             return
         self._spool.empty_other()
@@ -373,9 +373,9 @@ class Journal:
 
     # --- what is read ----------------------------------------------------------------------
 
-    def _held(self) -> paging.JournalTail:
+    def _tail(self) -> paging.JournalTail:
         with self._lock:
-            return paging.JournalTail(*self._safe, self._waiting.all())
+            return paging.JournalTail(*self._safe, self._buffer.all())
 
     def _spoil(self, identity: str, error: CorruptJournal) -> None:
         self._spoiled = identity, error

@@ -1,6 +1,6 @@
 """Pages of the journal, and the thread that reads them.
 
-Holds: `Pages`; `PageRequest` and `PageRead`, what is asked for and what comes; `JournalTail`.
+Holds: `PageReader`; `PageRequest` and `PageRead`, what is asked for and what comes; `JournalTail`.
 Must not touch: what is written; what an event means; SQL (`records.py`).
 Invariants: a page has all that was taken before it was asked for and can still be had: what the
 disk has not taken yet comes from memory. Who asks waits for no write, however long it hangs.
@@ -99,14 +99,14 @@ class JournalTail:
     waiting: tuple[JournalRow, ...]
 
 
-class Pages:
+class PageReader:
     """Answers wishes one after the other, in a thread of its own.
 
     A wish that cannot be met just now is not answered: who wants a page asks again.
 
     Args:
         directory: of the file.
-        held: tells what the journal has; called in the thread.
+        tail: tells what the journal has; called in the thread.
         spoil: is told in the thread that the file of an identity is damaged.
         deliver: lets a function be called in the loop.
     """
@@ -114,26 +114,26 @@ class Pages:
     def __init__(
         self,
         directory: str,
-        held: Callable[[], JournalTail],
+        tail: Callable[[], JournalTail],
         spoil: Callable[[str, CorruptJournal], None],
         log: Log,
         deliver: Deliver,
     ) -> None:
         self._directory = directory
-        self._held = held
+        self._tail = tail
         self._spoil = spoil
         self._log = log
         self._deliver = deliver
         self._trouble = ""
         #: what the file of an identity is read with; None while that one is damaged
         self._open: tuple[str, JournalReader | None] = ("", None)
-        self._wishes: queue.SimpleQueue[PageRequest | LifeRequest | None] = queue.SimpleQueue()
+        self._requests: queue.SimpleQueue[PageRequest | LifeRequest | None] = queue.SimpleQueue()
         self._thread = threading.Thread(target=self._run, name="journal-pages", daemon=True)
         self._thread.start()
 
-    def ask(self, wish: PageRequest | LifeRequest) -> None:
-        """Have a page read and `wish.answer` called with it. For the loop."""
-        self._wishes.put(wish)
+    def ask(self, request: PageRequest | LifeRequest) -> None:
+        """Have a page read and `request.answer` called with it. For the loop."""
+        self._requests.put(request)
 
     def warnings(self) -> list[str]:
         """Return what an operator should look at."""
@@ -142,33 +142,33 @@ class Pages:
 
     def close(self) -> None:
         """Let go of the file; who still waits is not answered."""
-        self._wishes.put(None)
+        self._requests.put(None)
         self._thread.join(CLOSE_TIMEOUT_S)
 
     # --- the thread ------------------------------------------------------------------------
 
     def _run(self) -> None:
         try:
-            while (wish := self._wishes.get()) is not None:
-                self._answer(wish)
+            while (request := self._requests.get()) is not None:
+                self._answer(request)
         except BaseException as error:
             self._deliver(functools.partial(throw, error))  # an error of ours ends the agent
             raise
         finally:
             self._close_file()
 
-    def _answer(self, wish: PageRequest | LifeRequest) -> None:
-        held = self._held()
+    def _answer(self, request: PageRequest | LifeRequest) -> None:
+        tail = self._tail()
         try:
-            records = self._records(held.identity)
-            answer = _answer_of(records, held, wish) if records is not None else None
+            records = self._records(tail.identity)
+            answer = _answer_of(records, tail, request) if records is not None else None
         except (OSError, sqlite3.OperationalError) as error:
             self._say_trouble(str(error))
             return
         except CorruptJournal as error:
             self._close_file()
-            self._open = held.identity, None
-            self._spoil(held.identity, error)
+            self._open = tail.identity, None
+            self._spoil(tail.identity, error)
             return
         self._trouble = ""
         if answer is not None:
@@ -204,41 +204,41 @@ def throw(error: BaseException) -> None:
 
 
 def _answer_of(
-    records: JournalReader, held: JournalTail, wish: PageRequest | LifeRequest
+    records: JournalReader, tail: JournalTail, request: PageRequest | LifeRequest
 ) -> Callable[[], None]:
-    if isinstance(wish, PageRequest):
-        return functools.partial(wish.answer, _page(records, held, wish))
-    lives = records.lives_of(wish.source[0])
-    return functools.partial(wish.answer, _life(records, held, wish), lives)
+    if isinstance(request, PageRequest):
+        return functools.partial(request.answer, _page(records, tail, request))
+    lives = records.lives_of(request.source[0])
+    return functools.partial(request.answer, _life(records, tail, request), lives)
 
 
-def _life(records: JournalReader, held: JournalTail, wish: LifeRequest) -> tuple[bytes, ...]:
-    address, boot, after = wish.source
-    data, last, has_more = records.of_life(address, boot, after, wish.count)
+def _life(records: JournalReader, tail: JournalTail, request: LifeRequest) -> tuple[bytes, ...]:
+    address, boot, after = request.source
+    data, last, has_more = records.of_life(address, boot, after, request.count)
     page = [data] if data else []
     if not has_more:  # the rest is what is not in the file yet
-        later = (row for row in held.waiting if row.source[:2] == (address, boot))
+        later = (row for row in tail.waiting if row.source[:2] == (address, boot))
         page += [row.record.encode() for row in later if row.source[2] > last]
     return tuple(page)
 
 
-def _page(records: JournalReader, held: JournalTail, wish: PageRequest) -> PageRead:
+def _page(records: JournalReader, tail: JournalTail, request: PageRequest) -> PageRead:
     first = records.first()
-    after = wish.after
+    after = request.after
     if after is None:
-        after = records.first_since(wish.since_ms) - 1
-        is_held = first == 1 or after >= first
+        after = records.first_since(request.since_ms) - 1
+        is_covered = first == 1 or after >= first
     else:
-        is_held = wish.identity == held.identity and first - 1 <= after <= wish.upto
-    if not is_held:
-        return PageRead(held.identity, held.safe, gone=first)
-    data, count, last = records.page(after, wish.upto, wish.count)
+        is_covered = request.identity == tail.identity and first - 1 <= after <= request.upto
+    if not is_covered:
+        return PageRead(tail.identity, tail.safe, gone=first)
+    data, count, last = records.page(after, request.upto, request.count)
     page = [data] if count else []
-    begin = bisect_right(held.waiting, last, key=attrgetter("seq"))
-    for row in held.waiting[begin : begin + wish.count - count]:
-        if row.seq <= wish.upto:
+    begin = bisect_right(tail.waiting, last, key=attrgetter("seq"))
+    for row in tail.waiting[begin : begin + request.count - count]:
+        if row.seq <= request.upto:
             page.append(row.record.encode())
             last = row.seq
-    if last < wish.upto and not page:  # the last ones are those that were lost
-        return PageRead(held.identity, held.safe, gone=wish.upto + 1)
-    return PageRead(held.identity, held.safe, tuple(page), None if last == wish.upto else last)
+    if last < request.upto and not page:  # the last ones are those that were lost
+        return PageRead(tail.identity, tail.safe, gone=request.upto + 1)
+    return PageRead(tail.identity, tail.safe, tuple(page), None if last == request.upto else last)

@@ -25,7 +25,7 @@ NAME: Final = "events.db"
 #: Lives of one supervisord that a peer is told of: it may have been away for all of them.
 LIVES_TOLD_MAX: Final = 100
 #: Happenings that are kept.
-HAPPENINGS_MAX: Final = 5000
+HISTORY_ENTRIES_MAX: Final = 5000
 #: Text that is read at a time of the events of one life, since causes may be long.
 LIFE_BYTES: Final = 4 << 20
 #: Of the tables; a file of another version is set aside.
@@ -34,7 +34,7 @@ FORMAT: Final = 1
 LOCK_TIMEOUT_S: Final = 2.0
 
 
-class Happening(NamedTuple):
+class HistoryEntry(NamedTuple):
     """What happened to something else than a process, in words.
 
     Attributes:
@@ -62,7 +62,7 @@ Lives = dict[str, list[tuple[str, int]]]
 
 
 @contextlib.contextmanager
-def told_as_damage() -> Iterator[None]:
+def as_corruption() -> Iterator[None]:
     """Tell a file that is not whole from one that cannot be read or written just now."""
     try:
         yield
@@ -96,7 +96,7 @@ class JournalReader:
             self.path, LOCK_TIMEOUT_S, isolation_level=None, check_same_thread=False
         )
         try:
-            with told_as_damage():
+            with as_corruption():
                 self._refuse_programs()
                 self._prepare()
                 self.identity = self._read_identity()
@@ -107,13 +107,13 @@ class JournalReader:
     @property
     def last(self) -> int:
         """Number of the latest row, 0 without one."""
-        with told_as_damage():
+        with as_corruption():
             return convert(self._one("SELECT coalesce(max(seq), 0) FROM event"), Number)
 
     def lives(self) -> Lives:
         """Return the highest number of each life of each address's supervisord."""
         found: Lives = {}
-        with told_as_damage():
+        with as_corruption():
             rows = self._db.execute(
                 "SELECT address, boot, number FROM high ORDER BY address, rank DESC"
             )
@@ -124,7 +124,7 @@ class JournalReader:
     def look(self) -> Lives:
         """Return what `lives` does, after a look at all else that an agent begins with."""
         self.time_of(self.last)
-        self.happenings()
+        self.history()
         return self.lives()
 
     def page(self, after: int, upto: int, count: int) -> tuple[bytes, int, int]:
@@ -134,7 +134,7 @@ class JournalReader:
             The records as JSON with commas between, how many they are, and the number of the
             last one, `after` without any.
         """
-        with told_as_damage():
+        with as_corruption():
             text, number, last = self._db.execute(
                 "SELECT group_concat(record), count(*), max(seq) FROM (SELECT seq, record "
                 "FROM event WHERE seq > ? AND seq <= ? ORDER BY seq LIMIT ?)",
@@ -154,7 +154,7 @@ class JournalReader:
         """
         # a record begins with its numbers and its source, and quotes within texts are escaped
         source = msgspec.json.encode((address, boot)).decode()[:-1] + ","
-        with told_as_damage():
+        with as_corruption():
             begin = self._one(
                 "SELECT coalesce(max(seq), 0) FROM mark WHERE address = ? AND boot = ? "
                 "AND number <= ?",
@@ -178,25 +178,25 @@ class JournalReader:
 
     def lives_of(self, address: str) -> list[tuple[str, int]]:
         """Return the latest lives of one supervisord with their highest numbers, latest first."""
-        with told_as_damage():
+        with as_corruption():
             rows = self._db.execute(
                 "SELECT boot, number FROM high WHERE address = ? ORDER BY rank DESC LIMIT ?",
                 (address, LIVES_TOLD_MAX),
             )
             return convert(rows.fetchall(), list[tuple[str, int]])
 
-    def happenings(self) -> list[Happening]:
+    def history(self) -> list[HistoryEntry]:
         """Return the latest happenings, the oldest first."""
-        with told_as_damage():
+        with as_corruption():
             rows = self._db.execute(
                 "SELECT t, kind, who, what, why FROM happening ORDER BY rowid DESC LIMIT ?",
-                (HAPPENINGS_MAX,),
+                (HISTORY_ENTRIES_MAX,),
             ).fetchall()
-            return convert(rows[::-1], list[Happening])
+            return convert(rows[::-1], list[HistoryEntry])
 
     def first(self) -> int:
         """Return the number of the oldest row, 1 when there is none."""
-        with told_as_damage():
+        with as_corruption():
             return int(self._one("SELECT coalesce(min(seq), 1) FROM event"))
 
     def first_since(self, t_ms: int) -> int:
@@ -212,13 +212,13 @@ class JournalReader:
                 low = middle + 1
             else:
                 high = middle
-        with told_as_damage():
+        with as_corruption():
             row = self._one("SELECT min(seq) FROM event WHERE seq >= ?", low)
         return low if row is None else int(row)
 
     def time_of(self, seq: int) -> int | None:
         """Return when the first row from `seq` on was published, None without one."""
-        with told_as_damage():
+        with as_corruption():
             row = self._db.execute(
                 "SELECT t FROM event WHERE seq >= ? ORDER BY seq LIMIT 1", (seq,)
             ).fetchone()

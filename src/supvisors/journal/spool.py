@@ -1,7 +1,7 @@
 """Events that were taken and are not in the database yet, in files that survive a `kill -9`.
 
 Holds: `Spool`, two files that take turns: one grows while the other's events are committed;
-    `Item`, what of their records is read again.
+    `SpoolItem`, what of their records is read again.
 Must not touch: the database; what an event means.
 Invariants: a record that was appended is in a file, whole or, when the disk is full, not at all
 for whoever reads it again. An emptied file is one that nobody needs any more. Files are bounded.
@@ -31,7 +31,7 @@ FILE_BYTES_MAX: Final = 40 * 1024 * 1024
 LONG_BYTES: Final = 1024 * 1024
 
 
-class Item(msgspec.Struct, omit_defaults=True):
+class SpoolItem(msgspec.Struct, omit_defaults=True):
     """A record, or an event that was passed over.
 
     Attributes:
@@ -45,10 +45,10 @@ class Item(msgspec.Struct, omit_defaults=True):
     after: Number | None = None
 
 
-def item_of(line: bytes) -> Item | None:
+def item_of(line: bytes) -> SpoolItem | None:
     """Return what a line says, None for one that a full disk has torn, or nobody of us wrote."""
     try:
-        return msgspec.json.decode(line, type=Item)
+        return msgspec.json.decode(line, type=SpoolItem)
     except (msgspec.DecodeError, UnicodeDecodeError, RecursionError):
         return None
 

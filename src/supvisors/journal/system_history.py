@@ -1,6 +1,6 @@
 """What happened to the system, for people: hosts, masters, plans, conflicts, operators' orders.
 
-Holds: `History`; `TOLD`, the notes of the core that are happenings, and how each reads.
+Holds: `SystemHistory`; `TEXTS`, the notes of the core that are happenings, and how each reads.
 Must not touch: processes, whose events are in the journal as clients get them; the log.
 Invariants: bounded; in the order in which it happened; a line says who, what and why in words.
 Tests: tests/journal/test_history.py, tests/live/test_cluster_past.py.
@@ -20,7 +20,7 @@ from operator import attrgetter
 from typing import Final
 
 from supvisors.core.outputs import Fact, LogEntry
-from supvisors.journal import HAPPENINGS_MAX, Happening, Journal
+from supvisors.journal import HISTORY_ENTRIES_MAX, HistoryEntry, Journal
 
 NS_PER_MS: Final = 1_000_000
 #: Longest part of a line, in characters: peers say some of them.
@@ -38,7 +38,7 @@ class _Words:
 
 
 _ADDRESS_WHY: Final = "{because}"
-TOLD: Final[Mapping[str, _Words]] = {
+TEXTS: Final[Mapping[str, _Words]] = {
     "address state changed": _Words("address", "{address}", "{from} → {to}", _ADDRESS_WHY),
     "host lost": _Words("address", "{address}", "is lost: {ran} ran there"),
     "an agent was started again": _Words("address", "{address}", "its agent was started again"),
@@ -69,7 +69,7 @@ _ENDED: Final = ("rules decide again", "drained no more")
 _NO_MASTER: Final = _Words("master", "", "nobody leads")
 
 
-class History:
+class SystemHistory:
     """The last happenings.
 
     Args:
@@ -78,12 +78,12 @@ class History:
 
     def __init__(self, journal: Journal | None) -> None:
         self._journal = journal
-        found = journal.happenings if journal is not None else ()
-        self._told: deque[Happening] = deque(found, HAPPENINGS_MAX)
+        found = journal.history if journal is not None else ()
+        self._entries: deque[HistoryEntry] = deque(found, HISTORY_ENTRIES_MAX)
 
     def take(self, note: LogEntry) -> None:
         """Keep a note of the core, if it is a happening."""
-        words = TOLD.get(note.reason)
+        words = TEXTS.get(note.reason)
         if words is None:
             return
         facts = dict(note.facts)
@@ -91,20 +91,20 @@ class History:
             facts["wanted"] = _ENDED[":" not in str(facts["name"])]
         if words.kind == "master" and facts.get("master") is None:
             words = _NO_MASTER
-        happening = Happening(
+        entry = HistoryEntry(
             time.time_ns() // NS_PER_MS,
             words.kind,
             _filled(words.who, facts),
             _filled(words.what, facts),
             _filled(words.why, facts),
         )
-        self._told.append(happening)
+        self._entries.append(entry)
         if self._journal is not None:
-            self._journal.keep(happening)
+            self._journal.keep(entry)
 
-    def since(self, t_ms: int) -> list[Happening]:
+    def since(self, t_ms: int) -> list[HistoryEntry]:
         """Return what happened from a POSIX time on, in ms, the oldest first."""
-        told = sorted(self._told, key=attrgetter("t_ms"))  # a clock may have been set back
+        told = sorted(self._entries, key=attrgetter("t_ms"))  # a clock may have been set back
         return told[bisect_left(told, t_ms, key=attrgetter("t_ms")) :]
 
 

@@ -1,6 +1,6 @@
 """The key that comes after the own one.
 
-Holds: `Change`: it is made, waits until all others know it, and takes the place of the own one.
+Holds: `KeyRotation`: is made, waits until all others know it, and takes the place of the own one.
 Must not touch: who knows it.
 Invariants: the own key stays whole until the new one is in its place, whenever this is killed.
 Tests: tests/keys/test_change.py, tests/cli/test_keys_rotate.py.
@@ -14,7 +14,7 @@ import os
 from contextlib import suppress
 from typing import Final
 
-from supvisors.keys.pairs import WRITE, new_pair, public_of, read_secret, told
+from supvisors.keys.pairs import WRITE, as_keys_error, new_pair, public_of, read_secret
 from supvisors.keys.store import KeyStore
 from supvisors.system.atomic_file import sync_directory, write_file
 
@@ -24,7 +24,7 @@ _NONE: Final = "no new key was made. Run 'supvisors keys rotate'"
 _BAD: Final = "Remove the file, and run 'supvisors keys rotate' again"
 
 
-class Change:
+class KeyRotation:
     """The change of the own key of a store."""
 
     def __init__(self, store: KeyStore) -> None:
@@ -43,7 +43,7 @@ class Change:
         """
         self._store.public()
         _, secret = new_pair()
-        with told(self._path, "cannot be written", WRITE), suppress(FileExistsError):
+        with as_keys_error(self._path, "cannot be written", WRITE), suppress(FileExistsError):
             write_file(self._path, f"{secret}\n".encode(), replace=False)
             return True
         return False
@@ -64,6 +64,6 @@ class Change:
             KeysError: there is no new key, or it cannot be written.
         """
         self.pair()
-        with told(self._store.own_path, "cannot be replaced", WRITE):
+        with as_keys_error(self._store.own_path, "cannot be replaced", WRITE):
             os.replace(self._path, self._store.own_path)
             sync_directory(self._store.directory)

@@ -1,7 +1,5 @@
 """What a key is: 40 characters in Z85, and a secret one in a file of its owner alone.
 
-Holds: `read_key`, `read_secret`, pairs and their files; `KeysError` and `told`, for what is wrong
-with any file of keys.
 Must not touch: where the keys of a host lie.
 Invariants: no file is overwritten. A secret key that others may read is refused.
 Tests: tests/keys/test_keys.py, tests/cli/test_client_keys.py.
@@ -77,7 +75,7 @@ def read_secret(path: str, absent: str, none: str) -> str:
     Raises:
         KeysError: it is not there, it is no key, or others may read it.
     """
-    with told(path, "cannot be read", ACCESS):
+    with as_keys_error(path, "cannot be read", ACCESS):
         try:
             with opened(path) as stream:
                 mode = stat.S_IMODE(os.fstat(stream.fileno()).st_mode)
@@ -112,7 +110,9 @@ def make_pair_file(path: str) -> str:
         KeysError: the file is there, or cannot be written.
     """
     public, secret = new_pair()
-    with told(path, "cannot be written", "Name a file in a directory that you may write to"):
+    with as_keys_error(
+        path, "cannot be written", "Name a file in a directory that you may write to"
+    ):
         try:
             write_file(os.path.abspath(path), f"{secret}\n".encode(), replace=False)
         except FileExistsError:
@@ -138,7 +138,7 @@ WRITE: Final = "Run this as the agent's user or as root, and see that the disk h
 
 
 @contextmanager
-def told(path: str, problem: str, cure: str) -> Iterator[None]:
+def as_keys_error(path: str, problem: str, cure: str) -> Iterator[None]:
     """Turn what the system refuses into the words of a `KeysError`."""
     try:
         yield

@@ -30,11 +30,11 @@ from supvisors.keys.pairs import (
     FILE_BYTES_MAX,
     WRITE,
     KeysError,
+    as_keys_error,
     new_pair,
     public_of,
     read_key,
     read_secret,
-    told,
 )
 from supvisors.shared.files import opened
 from supvisors.system.atomic_file import make_directory, sync_directory, write_file
@@ -115,7 +115,7 @@ class KeyStore:
         Raises:
             KeysError: the directory may not be looked at.
         """
-        with told(self.own_path, "cannot be looked at", ACCESS):
+        with as_keys_error(self.own_path, "cannot be looked at", ACCESS):
             try:
                 os.lstat(self.own_path)
             except FileNotFoundError:
@@ -129,7 +129,7 @@ class KeyStore:
             KeysError: there is one already, or it cannot be written.
         """
         public, secret = new_pair()
-        with told(self.own_path, "cannot be written", WRITE):
+        with as_keys_error(self.own_path, "cannot be written", WRITE):
             make_directory(self._peers)
             try:
                 write_file(self.own_path, f"{secret}\n".encode(), replace=False)
@@ -164,7 +164,7 @@ class KeyStore:
         except ValueError as error:
             raise KeysError(path, str(error), _SHOWN[kind]) from None
         self._refuse_taken(path, name, key, kind)
-        with told(path, "cannot be written", WRITE):
+        with as_keys_error(path, "cannot be written", WRITE):
             make_directory(os.path.dirname(path))
             self._forget_coming(name, kind)
             write_file(path, f"{key}\n".encode())
@@ -176,14 +176,14 @@ class KeyStore:
             KeysError: there is none, or it cannot be removed.
         """
         path = self._path_of(name, kind)
-        with told(path, "cannot be removed", WRITE):
+        with as_keys_error(path, "cannot be removed", WRITE):
             self._forget_coming(name, kind)
             try:
                 os.unlink(path)
             except FileNotFoundError:
-                held = ", ".join(self.others(kind)) or "none"
+                known = ", ".join(self.others(kind)) or "none"
                 raise KeysError(
-                    path, "there is no such key", f"Keys are held for: {held}"
+                    path, "there is no such key", f"Keys are held for: {known}"
                 ) from None
 
     def peers(self) -> dict[str, str]:
@@ -212,7 +212,7 @@ class KeyStore:
         except ValueError as error:
             raise KeysError(path, str(error), _SHOWN[KeyKind.PEER]) from None
         self._refuse_taken(path, name, key, KeyKind.PEER)
-        with told(path, "cannot be written", WRITE):
+        with as_keys_error(path, "cannot be written", WRITE):
             write_file(path, f"{key}\n".encode())
 
     def settle(self, name: str, key: str) -> None:
@@ -224,7 +224,7 @@ class KeyStore:
         path = self._coming_path(name)
         if self.coming().get(name) != key:
             return  # an operator was faster
-        with told(path, "cannot be renamed", WRITE):
+        with as_keys_error(path, "cannot be renamed", WRITE):
             try:
                 os.rename(path, self._path_of(name, KeyKind.PEER))
             except FileNotFoundError:
@@ -258,7 +258,7 @@ class KeyStore:
         Raises:
             KeysError: our own key is not as it must be, or a directory cannot be read.
         """
-        self._refuse_open_doors()
+        self._refuse_exposure()
         secret = self._secret()
         return self._with_others(self._public_of(secret), secret)
 
@@ -294,10 +294,10 @@ class KeyStore:
         problems: list[tuple[str, str]] = []
         peers = self._read_all(KeyKind.PEER, problems, public)
         clients = self._read_all(KeyKind.CLIENT, problems, public)
-        held = Counter([public, *peers.values(), *clients.values()])
+        uses = Counter([public, *peers.values(), *clients.values()])
         coming = {name: key for name, key in self.coming().items() if name in peers}
-        held.update(coming.values())
-        coming = {name: key for name, key in coming.items() if held[key] == 1}
+        uses.update(coming.values())
+        coming = {name: key for name, key in coming.items() if uses[key] == 1}
         return Keys(public, secret, peers, clients, tuple(problems), coming)
 
     def _read_all(
@@ -324,7 +324,7 @@ class KeyStore:
                 problems.append((problem, "Remove the wrong one of them"))
         return {n: k for n, k in keys.items() if list(keys.values()).count(k) == 1}
 
-    def _refuse_open_doors(self) -> None:
+    def _refuse_exposure(self) -> None:
         """Whoever may write to these directories may let anybody in."""
         for directory in (self.directory, self._peers, self._clients):
             if os.path.isdir(directory) and (mode := os.stat(directory).st_mode) & 0o022:
@@ -375,7 +375,7 @@ class KeyStore:
 
 def _key_files(directory: str, suffix: str = SUFFIX) -> Iterator[tuple[str, str]]:
     """Yield name and path of every key in a directory, sorted; none when it is not there."""
-    with told(directory, "cannot be read", ACCESS):
+    with as_keys_error(directory, "cannot be read", ACCESS):
         try:
             files = sorted(os.listdir(directory))
         except FileNotFoundError:

@@ -36,7 +36,7 @@ _guard.wrap(leave_agent_out_of_stop_all, None)(_guard)
 _guard.wrap(refuse_disabled, None)(_guard)
 _guard.wrap(count_bytes, None)()
 _guard.wrap(note_callers, None)()
-_inside = Assembly(_guard)
+_assembly = Assembly(_guard)
 
 
 def make_supvisors_rpcinterface(supervisord: Any, **extras: str) -> SupvisorsRPCInterface:
@@ -49,6 +49,6 @@ def make_supvisors_rpcinterface(supervisord: Any, **extras: str) -> SupvisorsRPC
     """
     _guard.log_to(supervisord.options.logger)
     xmlrpc_commands = extras.pop(access.OPTION, "")
-    _guard.wrap(_inside.attach, None)(supervisord, sorted(extras))
-    door = _guard.wrap(_inside.next_door, access.SHUT)(xmlrpc_commands)
-    return SupvisorsRPCInterface(_inside.calls, door)
+    _guard.wrap(_assembly.attach, None)(supervisord, sorted(extras))
+    allowed = _guard.wrap(_assembly.next_access, access.SHUT)(xmlrpc_commands)
+    return SupvisorsRPCInterface(_assembly.calls, allowed)

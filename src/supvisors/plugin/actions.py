@@ -17,7 +17,7 @@ from supervisor.rpcinterface import SupervisorNamespaceRPCInterface
 from supervisor.states import SupervisorStates
 from supervisor.xmlrpc import Faults, RPCError, getFaultDescription
 
-from supvisors.plugin.tap.process_hooks import ProcessHooks, held_of, monotonic_ns
+from supvisors.plugin.tap.process_hooks import ProcessHooks, hooks_of, monotonic_ns
 from supvisors.shared.files import read_end
 
 #: Most that is read of a log.
@@ -81,12 +81,12 @@ class SupervisorActions:
         return done if result is None else {**done, "result": result}
 
     def _start(self, namespec: str, extra_args: str = "", cause: str = "") -> None:
-        held = self._held(namespec)
-        with held.causes.given(cause):
-            held.start_with_args(extra_args, lambda: self._rpc.startProcess(namespec, False))
+        hooks = self._hooks(namespec)
+        with hooks.causes.given(cause):
+            hooks.start_with_args(extra_args, lambda: self._rpc.startProcess(namespec, False))
 
     def _stop(self, namespec: str, cause: str = "") -> None:
-        with self._held(namespec).causes.given(cause):
+        with self._hooks(namespec).causes.given(cause):
             self._rpc.stopProcess(namespec, False)
 
     def _tail(self, namespec: str, argument: str) -> str:
@@ -118,10 +118,10 @@ class SupervisorActions:
         if problem:
             raise RPCError(Faults.FAILED, problem)
 
-    def _held(self, namespec: str) -> ProcessHooks:
-        held = held_of(self._process(namespec))
-        assert held is not None, "every process is held from its creation on"
-        return held
+    def _hooks(self, namespec: str) -> ProcessHooks:
+        hooks = hooks_of(self._process(namespec))
+        assert hooks is not None, "every process is held from its creation on"
+        return hooks
 
     def _process(self, namespec: str) -> Any:
         group_name, process_name = split_namespec(namespec)

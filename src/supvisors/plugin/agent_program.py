@@ -28,7 +28,7 @@ from supervisor.states import getProcessStateDescription
 
 from supvisors.plugin.config_hook import TAP_PATH, TAP_VARIABLE
 from supvisors.plugin.guard import Guard
-from supvisors.plugin.tap.process_hooks import held_of
+from supvisors.plugin.tap.process_hooks import hooks_of
 from supvisors.shared.plain_text import printable
 
 #: TICK_5 events in a row without a beat of the agent after which it is replaced. Ticks are
@@ -131,7 +131,7 @@ class AgentProgram:
             return "dies", process.spawnerr or ""
         return "runs", ""
 
-    def may_spawn(self, process: Any) -> bool:
+    def admit_spawn(self, process: Any) -> bool:
         """Hold back automatic restarts of an agent that has died too often, or refused.
 
         One that refused its configuration goes FATAL, with the refusal where `supervisorctl
@@ -141,8 +141,8 @@ class AgentProgram:
             return True
         if self.refusal:
             return self._may_spawn_refused(process)
-        held = held_of(process)
-        if held is None or not held.causes.by_itself or time.monotonic() >= self._due_s:
+        hooks = hooks_of(process)
+        if hooks is None or not hooks.causes.by_itself or time.monotonic() >= self._due_s:
             return True
         process.change_state(ProcessStates.BACKOFF)  # nothing when it is in it
         return False
@@ -187,7 +187,7 @@ class AgentProgram:
     def _wait_in_backoff(self, process: Any) -> None:
         """Take Supervisor's own count of tries back, so that there is no last one.
 
-        Its `delay` only wakes the loop: `may_spawn` holds the agent back.
+        Its `delay` only wakes the loop: `admit_spawn` holds the agent back.
         """
         process.backoff = min(0, process.config.startretries)
         if self.refusal:

@@ -17,8 +17,7 @@ from supvisors.plugin import config_hook
 from supvisors.plugin.actions import SupervisorActions, failed
 from supvisors.plugin.agent_program import AgentProgram
 from supvisors.plugin.guard import Guard
-from supvisors.plugin.rpc import access
-from supvisors.plugin.rpc.access import RpcAccess
+from supvisors.plugin.rpc.access import INET, UNIX, RpcAccess, read_access
 from supvisors.plugin.rpc.callers import note_server
 from supvisors.plugin.rpc.forwarding import PendingCalls
 from supvisors.plugin.tap.orphans import Takeover, roll_path
@@ -40,7 +39,7 @@ class Assembly:
         self._guard = guard
         self._program = AgentProgram(guard)
         self._orphans = Takeover(guard)
-        self._tap = Tap(guard, self._may_spawn, self._orphans.changed)
+        self._tap = Tap(guard, self._admit_spawn, self._orphans.changed)
         why_absent = guard.wrap(self._program.why_absent, "an error of ours: see supervisord's log")
         self._listener: TapListener | None = None
         self._socket_map: dict[int, Any] = {}
@@ -49,8 +48,8 @@ class Assembly:
             guard, config_hook.BOOT, guard.wrap(self._program.fate, ("runs", ""))
         )
         self._supervisord: Any = None
-        self._doors: list[RpcAccess] = []
-        self._verbs: SupervisorActions | None = None
+        self._accesses: list[RpcAccess] = []
+        self._actions: SupervisorActions | None = None
 
     def attach(self, supervisord: Any, unknown_extras: list[str]) -> None:
         """Connect to a supervisord that starts or reloads; later calls do nothing.
@@ -61,7 +60,7 @@ class Assembly:
         if self._supervisord is supervisord:
             return
         self._supervisord = supervisord
-        self._doors = []
+        self._accesses = []
         for name in unknown_extras:
             self._guard.say(
                 "warn",
@@ -73,27 +72,27 @@ class Assembly:
         self._program.subscribe(supervisord)
         self._tap.subscribe(supervisord)
 
-    def next_door(self, xmlrpc_commands: str) -> RpcAccess:
+    def next_access(self, xmlrpc_commands: str) -> RpcAccess:
         """Return of the HTTP servers, one after the other, what they let through.
 
         Supervisor calls the factory once for each, in the order of its list, and does not say
         for which.
         """
         configs = self._supervisord.options.server_configs
-        config = configs[len(self._doors) % len(configs)]
-        family = access.UNIX if config["family"] == socket.AF_UNIX else access.INET
-        door = access.door(xmlrpc_commands, family, bool(config["username"]))
-        self._doors.append(door)
-        if door.is_mistake:
-            self._guard.say("error", door.why)
-        return door
+        config = configs[len(self._accesses) % len(configs)]
+        family = UNIX if config["family"] == socket.AF_UNIX else INET
+        access = read_access(xmlrpc_commands, family, bool(config["username"]))
+        self._accesses.append(access)
+        if access.is_mistake:
+            self._guard.say("error", access.why)
+        return access
 
     def _on_running(self, _event: Any) -> None:
         supervisord = self._supervisord
         self._guard.wrap(self._note_servers, None)()
         socket_map = supervisord.options.get_socket_map()
         wakeups = Wakeups(self._guard, self._group_to_pop)
-        self._verbs = SupervisorActions(supervisord, wakeups.soon, self._witness.take)
+        self._actions = SupervisorActions(supervisord, wakeups.soon, self._witness.take)
         self._guard.wrap(self._orphans.adopt, None)(supervisord)
         self._tap.begin(wakeups)
         self._guard.wrap(self._orphans.watch, None)(socket_map)
@@ -124,8 +123,8 @@ class Assembly:
     def _note_servers(self) -> None:
         """Say of each HTTP server what is known of it, before it hears anybody."""
         options = self._supervisord.options
-        for (_, server), door in zip(options.httpservers, self._doors, strict=False):
-            note_server(server, door, options.identifier)
+        for (_, server), access in zip(options.httpservers, self._accesses, strict=False):
+            note_server(server, access, options.identifier)
 
     def _on_tick(self, _event: Any) -> None:
         self._witness.look()
@@ -140,12 +139,12 @@ class Assembly:
             self._guard.wrap(run_directory.remove, None)(config_hook.RUN_DIRECTORY)
         self._guard.log_to_nobody()  # it is closed now; after a reload there is another
 
-    def _may_spawn(self, process: Any) -> bool:
-        return self._orphans.may_spawn(process) and self._program.may_spawn(process)
+    def _admit_spawn(self, process: Any) -> bool:
+        return self._orphans.admit_spawn(process) and self._program.admit_spawn(process)
 
     def _hello(self) -> dict[str, Any]:
         supervisor_options = self._supervisord.options
-        collected: config_hook.Collected = supervisor_options.supvisors
+        collected: config_hook.ExpandedOptions = supervisor_options.supvisors
         return {
             "type": "hello",
             "v": TAP_VERSION,
@@ -162,8 +161,8 @@ class Assembly:
     def _line_of_agent(self, commands: CommandConnection, line: dict[str, Any]) -> None:
         self._program.beat()
         if "do" in line:
-            assert self._verbs is not None
-            done = self._guard.wrap(self._verbs.perform, None)(line)
+            assert self._actions is not None
+            done = self._guard.wrap(self._actions.perform, None)(line)
             commands.send(done or failed(line))
             return
         match line.get("type"):

@@ -53,7 +53,7 @@ TAP_PATH = os.path.join(RUN_DIRECTORY, SOCKET_NAME)
 
 
 @dataclass(frozen=True)
-class Collected:
+class ExpandedOptions:
     """The options of `[supvisors]` with their expansions done.
 
     Attributes:
@@ -69,7 +69,7 @@ class Collected:
 
 def collect(
     parser: Any, configfile: str | None, here: str | None, environ_expansions: Mapping[str, str]
-) -> Collected:
+) -> ExpandedOptions:
     """Return what `[supvisors]` says.
 
     Args:
@@ -80,7 +80,7 @@ def collect(
     """
     file = parser.section_to_file.get(SECTION, configfile) or ""
     if not parser.has_section(SECTION):
-        return Collected(file=file)
+        return ExpandedOptions(file=file)
     expansions = {"host_node_name": platform.node(), **environ_expansions, "here": here}
     options: dict[str, str] = {}
     problems: dict[str, str] = {}
@@ -91,7 +91,7 @@ def collect(
             value = parser.saneget(SECTION, option, do_expand=False)
             problems[option] = str(error)
         options[option] = str(value)
-    return Collected(file, options, problems)
+    return ExpandedOptions(file, options, problems)
 
 
 def is_wanted(parser: Any) -> bool:
@@ -168,7 +168,7 @@ def install(guard: Guard) -> None:
         return
 
     def prepare(options: Any, parser: Any) -> None:
-        options.supvisors = Collected()
+        options.supvisors = ExpandedOptions()
         if not is_wanted(parser):
             return
         if not has_http_server(parser):  # Supervisor makes its RPC interfaces for them alone

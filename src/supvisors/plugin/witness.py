@@ -1,6 +1,5 @@
 """The witness: supervisord itself tells peers that it lives, whatever became of its agent.
 
-Holds: `WitnessPort`, one TCP port in supervisord's own loop, and `Asker`, one connection to it.
 Must not touch: what follows from an answer; the agent's process.
 Invariants: never blocks; connections, their age and their bytes are bounded; who does not know
 the secret is answered nothing and cut. Secret and place survive the agent and a reload.
@@ -44,7 +43,7 @@ QUESTION = re.compile(rb"([0-9a-f]{32}) ([0-9a-f]{64})")
 RETRY_ERRNOS = frozenset({errno.EAGAIN, errno.EWOULDBLOCK, errno.EINTR})
 
 
-class Asker:
+class WitnessClient:
     """One accepted connection.
 
     Attributes:
@@ -146,7 +145,7 @@ class WitnessPort:
         self._host, self._port = "", 0
         self._socket_map: dict[int, Any] | None = None
         self._sock: socket.socket | None = None
-        self._askers: list[Asker] = []
+        self._clients: list[WitnessClient] = []
         self._is_full = False
 
     def begin(self, socket_map: dict[int, Any]) -> None:
@@ -156,10 +155,10 @@ class WitnessPort:
 
     def end(self, *, reloads: bool) -> None:
         """Close everything; peers hear that a reload is no end."""
-        for asker in list(self._askers):
-            if reloads and asker.nonce:
-                self.guard.wrap(asker.say, None)(self.words(reloads=True))
-            asker.close()
+        for client in list(self._clients):
+            if reloads and client.nonce:
+                self.guard.wrap(client.say, None)(self.words(reloads=True))
+            client.close()
         self._close()
         self._socket_map = None
 
@@ -174,8 +173,8 @@ class WitnessPort:
             Why nobody can ask there, '' when everybody can.
         """
         if (secret, host, port) != (self.secret, self._host, self._port):
-            for asker in list(self._askers):
-                asker.close()
+            for client in list(self._clients):
+                client.close()
             self._close()
             self.secret, self._host, self._port, self.problem = secret, host, port, ""
         self._listen()
@@ -184,9 +183,9 @@ class WitnessPort:
     def look(self) -> None:
         """Cut strangers, and try again what could not be done. Called every 5 s."""
         oldest_s = time.monotonic() - STRANGER_AGE_MAX_S
-        for asker in list(self._askers):
-            if not asker.nonce and asker.heard_s < oldest_s:
-                asker.close()
+        for client in list(self._clients):
+            if not client.nonce and client.heard_s < oldest_s:
+                client.close()
         self._is_full = False
         self._listen()
 
@@ -196,11 +195,11 @@ class WitnessPort:
         what = {"boot": self._boot, "agent": agent, "why": why[:WHY_CHARACTERS_MAX]}
         return json.dumps({**what, "reloads": True} if reloads else what)
 
-    def forget(self, asker: Asker) -> None:
+    def forget(self, client: WitnessClient) -> None:
         """Let go of a connection that is being closed."""
         if self._socket_map is not None:
-            self._socket_map.pop(asker.fd, None)
-        self._askers.remove(asker)
+            self._socket_map.pop(client.fd, None)
+        self._clients.remove(client)
 
     # what supervisord's loop calls
 
@@ -255,18 +254,18 @@ class WitnessPort:
         sock.setsockopt(socket.IPPROTO_TCP, socket.TCP_KEEPIDLE, KEEPALIVE_S)
         sock.setsockopt(socket.IPPROTO_TCP, socket.TCP_KEEPINTVL, KEEPALIVE_S // 3)
         sock.setsockopt(socket.IPPROTO_TCP, socket.TCP_KEEPCNT, 3)
-        asker = Asker(self, sock)
-        self._askers.append(asker)
+        client = WitnessClient(self, sock)
+        self._clients.append(client)
         assert self._socket_map is not None, "it listens in a loop only"
-        self._socket_map[asker.fd] = asker
-        asker.handle_read_event()  # a peer has asked already: it is no stranger for long
-        self._make_room(bool(asker.nonce))
+        self._socket_map[client.fd] = client
+        client.handle_read_event()  # a peer has asked already: it is no stranger for long
+        self._make_room(bool(client.nonce))
 
     def _make_room(self, of_peers: bool) -> None:
         """Cut the most idle one of those that there are too many of."""
-        kind = [asker for asker in self._askers if bool(asker.nonce) is of_peers]
+        kind = [client for client in self._clients if bool(client.nonce) is of_peers]
         if len(kind) > (PEERS_MAX if of_peers else STRANGERS_MAX):
-            min(kind, key=lambda asker: asker.heard_s).close()
+            min(kind, key=lambda client: client.heard_s).close()
 
 
 def listening(host: str, port: int) -> socket.socket:

@@ -144,7 +144,7 @@ class Connections:
 
     def _sent_bytes(self, connection: int) -> int | None:
         """Return how much was sent to a connection, None when it is gone or cannot be known."""
-        with self._far.held(connection) as sock:
+        with self._far.borrow(connection) as sock:
             if sock is None or sock.getsockname()[1] != self._port:
                 return None
             info = sock.getsockopt(sockets.IPPROTO_TCP, sockets.TCP_INFO, _SENT.size)
@@ -156,7 +156,7 @@ class Connections:
     # --- places ----------------------------------------------------------------------------
 
     def _whose(self, connection: int) -> str:
-        with self._far.held(connection) as sock:
+        with self._far.borrow(connection) as sock:
             return self._far.whose(sock) if sock is not None else ""
 
     def _make_room(self) -> None:

@@ -31,7 +31,7 @@ import zmq
 
 from supvisors.publisher.client_auth import ClientAuth
 from supvisors.publisher.connections import Connections
-from supvisors.publisher.registrations import Change, Registrations
+from supvisors.publisher.registrations import Registrations, SubscriptionChange
 from supvisors.system.file_limit import FULL
 from supvisors.wire.requests import ReplayRequest, SnapshotRequest
 
@@ -90,7 +90,7 @@ class Port:
     Args:
         context: ZeroMQ context; the caller ends it.
         host, port: where to listen.
-        door: says by their keys who is let in; None in the clear.
+        auth: says by their keys who is let in; None in the clear.
 
     Raises:
         EventPortTaken: another process listens there.
@@ -102,18 +102,18 @@ class Port:
         context: zmq.Context[Any],
         host: str,
         port: int,
-        door: ClientAuth | None = None,
+        auth: ClientAuth | None = None,
     ) -> None:
         self._place = host, port
-        self._door = door
+        self._auth = auth
         self._registrations = Registrations()
         self._wanted: dict[bytes, bool] = {}
         self._is_shifted = False
         self._socket = _made(context)
         self._socket.setsockopt(zmq.IPV6, int(":" in host))
         self._connections = Connections(context, self._socket, port, CONNECTIONS_MAX)
-        if door is not None:
-            door.arm(self._socket)
+        if auth is not None:
+            auth.arm(self._socket)
         try:
             self._socket.bind(f"tcp://{f'[{host}]' if ':' in host else host}:{port}")
         except zmq.ZMQError as error:
@@ -193,7 +193,7 @@ class Port:
 
     def cut_keys(self, keys: frozenset[str]) -> None:
         """End the connections with one of these keys, as `ClientAuth.look` returns them."""
-        if self._door is not None:
+        if self._auth is not None:
             self._connections.cut_keys(keys)
 
     def age(self) -> None:
@@ -211,16 +211,16 @@ class Port:
             if connection >= 0:
                 self._connections.cut(connection, "a message that is no subscription")
             return []
-        is_wish, topic = data[:1] == b"\x01", data[1:]
-        if connection >= 0 and not self._is_let_in(connection, frame):
+        is_subscription, topic = data[:1] == b"\x01", data[1:]
+        if connection >= 0 and not self._admit(connection, frame):
             return []
-        if connection < 0 and is_wish and not self._connections.cut_strangers():
+        if connection < 0 and is_subscription and not self._connections.cut_strangers():
             return []  # nobody is there who can have sent it: ZeroMQ subscribed for a stranger
         self._wanted.clear()
-        change = self._change(connection, is_wish, topic)
+        change = self._change(connection, is_subscription, topic)
         if change.cut:
             self._cut(connection, "too many subscriptions")
-        if is_wish and self._is_shifted:
+        if is_subscription and self._is_shifted:
             self._cut(connection, "a subscription behind a message that is none")
             return []
         if not self._is_shifted:
@@ -229,26 +229,26 @@ class Port:
             return []
         return [ClientRequest(connection, change.request, change.withdrawn)]
 
-    def _is_let_in(self, connection: int, frame: zmq.Frame) -> bool:
+    def _admit(self, connection: int, frame: zmq.Frame) -> bool:
         if connection not in self._connections:
             return False  # it is gone
-        key = self._door.key_of(frame) if self._door is not None else ""
+        key = self._auth.key_of(frame) if self._auth is not None else ""
         if key is None:
             self._connections.cut(connection, "a key that is not in force")
             return False
         self._connections.heard(connection, key)
         return True
 
-    def _change(self, connection: int, is_wish: bool, topic: bytes) -> Change:
-        if connection >= 0 and is_wish:
+    def _change(self, connection: int, is_subscription: bool, topic: bytes) -> SubscriptionChange:
+        if connection >= 0 and is_subscription:
             return self._registrations.subscribe(connection, topic)
         if connection >= 0:
             return self._registrations.unsubscribe(connection, topic)
-        if is_wish:
+        if is_subscription:
             return self._registrations.subscribe_nameless(topic)
-        return self._registrations.ended(topic)  # the end of any connection, or an old client
+        return self._registrations.end_topic(topic)  # the end of any connection, or an old client
 
-    def _apply(self, change: Change) -> None:
+    def _apply(self, change: SubscriptionChange) -> None:
         for topic in change.remove:
             self._socket.setsockopt(zmq.UNSUBSCRIBE, topic)
         for topic in change.add:

@@ -25,7 +25,7 @@ from supvisors.model import ApplicationStatus, Body, ProcessStatus
 from supvisors.publisher.port import ClientRequest, Port
 from supvisors.publisher.request_queue import PendingRequest, RequestQueue
 from supvisors.publisher.snapshot_cache import SnapshotCache
-from supvisors.publisher.sources import Sources
+from supvisors.publisher.sources import SourcePositions
 from supvisors.system.clock import wall_clock_ms
 from supvisors.utils import PROCESS_EVENT_HEADER
 from supvisors.wire import dialect2
@@ -82,8 +82,8 @@ class Publisher:
         self.ports = tuple(ports)
         self._journal = journal
         self._seqs = dict.fromkeys(SEQUENCED, 0)
-        self._statuses = SnapshotCache()
-        self._sources = Sources(journal.lives() if journal is not None else None)
+        self._snapshots = SnapshotCache()
+        self._sources = SourcePositions(journal.lives() if journal is not None else None)
         self._waiting = RequestQueue(time.monotonic())
 
     def publish(
@@ -122,7 +122,7 @@ class Publisher:
                     meta = Meta(VERSION, self.stream, seq, t_ms, source, facts, record)
                     frames = encode_live(name, meta, data)
                 port.send(frames)
-        self._statuses.keep(name, body, data, facts, gone=gone)
+        self._snapshots.keep(name, body, data, facts, gone=gone)
         if gone:
             self._tell_gone(body, t_ms)
 
@@ -167,13 +167,13 @@ class Publisher:
             When to call this again, None when nobody waits.
         """
         is_served = False
-        while (waiter := self._waiting.take(now_s)) is not None:
+        while (pending := self._waiting.take(now_s)) is not None:
             is_served = True
-            match waiter.request:
+            match pending.request:
                 case SnapshotRequest():
-                    self._send_snapshot(waiter, waiter.request)
+                    self._send_snapshot(pending, pending.request)
                 case ReplayRequest():
-                    self._read_page(waiter, waiter.request)
+                    self._read_page(pending, pending.request)
         if is_served:
             self._waiting.served(now_s)
         return self._waiting.due_s()
@@ -221,16 +221,16 @@ class Publisher:
         if asked.request is not None:
             self._waiting.add(PendingRequest(port, asked.connection, asked.request))
 
-    def _send_snapshot(self, waiter: PendingRequest, request: SnapshotRequest) -> None:
-        data = self._statuses.snapshot(request.headers)
+    def _send_snapshot(self, pending: PendingRequest, request: SnapshotRequest) -> None:
+        data = self._snapshots.snapshot(request.headers)
         frames = encode_snapshot(request.topic, self._stand(self._sources.all()), data)
-        self.ports[waiter.port].send(frames, copy=False)
+        self.ports[pending.port].send(frames, copy=False)
         self._waiting.charge(len(data))
 
-    def _read_page(self, waiter: PendingRequest, request: ReplayRequest) -> None:
+    def _read_page(self, pending: PendingRequest, request: ReplayRequest) -> None:
         # All events below this number are in the journal: each is kept before it is sent.
         live_from = self._seqs[PROCESS_EVENT_HEADER] + 1
-        answer = functools.partial(self._send_page, waiter, live_from, self._sources.all())
+        answer = functools.partial(self._send_page, pending, live_from, self._sources.all())
         if self._journal is None:
             answer(None)
             return
@@ -239,7 +239,7 @@ class Publisher:
 
     def _send_page(
         self,
-        waiter: PendingRequest,
+        pending: PendingRequest,
         live_from: int,
         sources: dialect2.Sources,
         page: PageRead | None,
@@ -262,8 +262,8 @@ class Publisher:
                 page.gone,
                 sources if is_last else LEFT_OUT,
             )
-        frames = encode_page(waiter.request.topic, meta, records)
-        self.ports[waiter.port].send(frames, copy=False)
+        frames = encode_page(pending.request.topic, meta, records)
+        self.ports[pending.port].send(frames, copy=False)
         self._waiting.charge(len(frames[-1]))
 
     def _stand(self, sources: dialect2.Sources) -> Positions:

@@ -1,6 +1,5 @@
 """Which subscriptions are registered as what, and what anybody wants.
 
-Holds: `Registrations`, told of every subscription; `Change`, what the socket is to do about one.
 Must not touch: sockets; what a request is answered.
 Invariants: who subscribed to a header or a prefix of it is registered for it, whatever else
 subscribes and unsubscribes; `wants` is true of every topic that anybody subscribed to and still
@@ -44,7 +43,7 @@ _NAMES: Final = tuple(header.encode() for header in HEADERS)
 
 
 @dataclass(frozen=True, slots=True)
-class Change:
+class SubscriptionChange:
     """What the socket is to do for the connection that it heard last.
 
     Attributes:
@@ -62,15 +61,15 @@ class Change:
     cut: bool = False
 
 
-_NOTHING: Final = Change()
-_CUT: Final = Change(cut=True)
+_NOTHING: Final = SubscriptionChange()
+_CUT: Final = SubscriptionChange(cut=True)
 
 
 class Registrations:
     """The subscriptions of one socket."""
 
     def __init__(self) -> None:
-        self._held: dict[int, set[bytes]] = {}
+        self._topics: dict[int, set[bytes]] = {}
         self._counts: Counter[bytes] = Counter()
         self._nameless = 0
         self._nameless_topics: set[bytes] = set()
@@ -82,26 +81,26 @@ class Registrations:
         if topic in self._lent or topic in self._lent_before:
             return True
         lengths = [len(topic)] if topic.startswith(MARK) else range(len(topic) + 1)
-        wishes = [topic[:length] for length in lengths]
-        return any(wish in self._counts or wish in self._nameless_topics for wish in wishes)
+        prefixes = [topic[:length] for length in lengths]
+        return any(prefix in self._counts or prefix in self._nameless_topics for prefix in prefixes)
 
-    def subscribe(self, connection: int, topic: bytes) -> Change:
+    def subscribe(self, connection: int, topic: bytes) -> SubscriptionChange:
         """Take note of a subscription."""
-        held = self._held.setdefault(connection, set())
-        if topic not in held:
-            if len(held) >= SUBSCRIPTIONS_MAX:
+        subscribed = self._topics.setdefault(connection, set())
+        if topic not in subscribed:
+            if len(subscribed) >= SUBSCRIPTIONS_MAX:
                 return _CUT
-            held.add(topic)
+            subscribed.add(topic)
             self._counts[topic] += 1
-        return self._wished(topic)
+        return self._register(topic)
 
-    def subscribe_nameless(self, topic: bytes) -> Change:
+    def subscribe_nameless(self, topic: bytes) -> SubscriptionChange:
         """Take note of a subscription of a connection that is not known."""
         self._nameless += 1
         if self._nameless > NAMELESS_MAX:
             self.forget_nameless()
             return _CUT
-        change = self._wished(topic)
+        change = self._register(topic)
         if change.add and change.request is None:
             self._nameless_topics.add(topic)
         return change
@@ -111,44 +110,46 @@ class Registrations:
         self._nameless = 0
         self._nameless_topics.clear()
 
-    def _wished(self, topic: bytes) -> Change:
+    def _register(self, topic: bytes) -> SubscriptionChange:
         if not topic.startswith(MARK):
-            return Change(add=tuple(name for name in _NAMES if name.startswith(topic)))
+            return SubscriptionChange(add=tuple(name for name in _NAMES if name.startswith(topic)))
         match parse(topic):
             case LiveRequest():
-                return Change(add=(topic,))
+                return SubscriptionChange(add=(topic,))
             case SnapshotRequest(headers=headers) as request:
                 topics = (*(TOPICS[header] for header in headers), REMOVED)
                 self._lent.update(topics)
-                return Change(add=(topic, *topics), request=request)
+                return SubscriptionChange(add=(topic, *topics), request=request)
             case ReplayRequest() as request:
                 self._lent.add(TOPICS[PROCESS_EVENT_HEADER])
-                return Change(add=(topic, TOPICS[PROCESS_EVENT_HEADER]), request=request)
+                return SubscriptionChange(
+                    add=(topic, TOPICS[PROCESS_EVENT_HEADER]), request=request
+                )
         return _NOTHING
 
-    def unsubscribe(self, connection: int, topic: bytes) -> Change:
+    def unsubscribe(self, connection: int, topic: bytes) -> SubscriptionChange:
         """Take note that a connection does not want a topic any more."""
-        held = self._held.get(connection, set())
-        if topic not in held:
+        subscribed = self._topics.get(connection, set())
+        if topic not in subscribed:
             return _NOTHING
-        held.discard(topic)
+        subscribed.discard(topic)
         self._uncount(topic)
         if topic.startswith(MARK):
-            return Change(remove=(topic,), withdrawn=topic)
+            return SubscriptionChange(remove=(topic,), withdrawn=topic)
         covered = [name for name in _NAMES if name.startswith(topic)]
-        rest = [other for other in held if not other.startswith(MARK)]
-        return Change(
+        rest = [other for other in subscribed if not other.startswith(MARK)]
+        return SubscriptionChange(
             remove=tuple(n for n in covered if not any(n.startswith(other) for other in rest))
         )
 
-    def ended(self, topic: bytes) -> Change:
+    def end_topic(self, topic: bytes) -> SubscriptionChange:
         """Take note of the end of a topic; ZeroMQ does not say of which connection."""
         self._nameless = max(0, self._nameless - 1)
-        return Change(withdrawn=topic) if topic.startswith(MARK) else _NOTHING
+        return SubscriptionChange(withdrawn=topic) if topic.startswith(MARK) else _NOTHING
 
     def forget(self, connection: int) -> None:
         """Forget what a connection had that is gone."""
-        for topic in self._held.pop(connection, ()):
+        for topic in self._topics.pop(connection, ()):
             self._uncount(topic)
 
     def age(self) -> None:

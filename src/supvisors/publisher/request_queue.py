@@ -54,12 +54,12 @@ class RequestQueue:
     def __len__(self) -> int:
         return len(self._queue)
 
-    def add(self, waiter: PendingRequest) -> None:
+    def add(self, pending: PendingRequest) -> None:
         """Let a request wait; one too many of a connection is forgotten, and asked again."""
-        key = waiter.port, waiter.request.topic
-        place = waiter.port, waiter.connection
+        key = pending.port, pending.request.topic
+        place = pending.port, pending.connection
         if key not in self._queue and self._per_connection[place] < SLOTS:
-            self._queue[key] = waiter
+            self._queue[key] = pending
             self._per_connection[place] += 1
 
     def withdraw(self, port: int, topic: bytes) -> None:
@@ -91,9 +91,9 @@ class RequestQueue:
         return max(self._next_s, self._filled_s + max(0.0, -self._budget) / BYTES_PER_S)
 
     def _drop(self, key: tuple[int, bytes]) -> PendingRequest:
-        waiter = self._queue.pop(key)
-        place = waiter.port, waiter.connection
+        pending = self._queue.pop(key)
+        place = pending.port, pending.connection
         self._per_connection[place] -= 1
         if not self._per_connection[place]:
             del self._per_connection[place]
-        return waiter
+        return pending

@@ -18,7 +18,7 @@ from supvisors.core.messages import Past, PastWanted
 from supvisors.core.outputs import EventGap, EventOutput, EventsBegin, ProcessFacts, Publish
 from supvisors.journal import Journal
 from supvisors.journal.recall import EventRing, recall
-from supvisors.journal.system_history import History
+from supvisors.journal.system_history import SystemHistory
 from supvisors.publisher import ClientAuth, Port, Publisher
 from supvisors.system.log import Log
 from supvisors.wire.dialect2 import Facts, encode_record
@@ -38,22 +38,22 @@ class EventService:
 
     Args:
         ports: in the clear first; closed by this object, as are the journal and the door.
-        door: of the port for other hosts, None without one.
+        auth: of the port for other hosts, None without one.
     """
 
     def __init__(
-        self, ports: Sequence[Port], journal: Journal | None, door: ClientAuth | None, log: Log
+        self, ports: Sequence[Port], journal: Journal | None, auth: ClientAuth | None, log: Log
     ) -> None:
         self._loop = asyncio.get_running_loop()
         self._journal = journal
-        self._door = door
+        self._auth = auth
         self._log = log
         self._ring = EventRing()
-        self.history = History(journal)
+        self.history = SystemHistory(journal)
         self._publisher = Publisher(ports, journal)
         self._is_due = False
         self._serving: asyncio.TimerHandle | None = None
-        self._told_s = self._loop.time() - TELL_PERIOD_S
+        self._reported_s = self._loop.time() - TELL_PERIOD_S
         #: what was cut for a limit, as it was told last
         self._cuts: list[str] = []
         self._filenos = [fileno for port in ports for fileno in port.filenos()]
@@ -109,8 +109,8 @@ class EventService:
         for fileno in self._filenos:
             self._loop.remove_reader(fileno)
         self._publisher.close()
-        if self._door is not None:
-            self._door.close()
+        if self._auth is not None:
+            self._auth.close()
         if self._journal is not None:
             self._journal.close()
 
@@ -144,15 +144,15 @@ class EventService:
         self._drain_soon()
 
     def _beat(self) -> None:
-        if self._door is not None:
-            self._publisher.cut_keys(self._door.look())
+        if self._auth is not None:
+            self._publisher.cut_keys(self._auth.look())
         self._publisher.beat()
         self._tell_of_cuts()
         self._drain_soon()
         self._beating = self._loop.call_later(BEAT_PERIOD_S, self._beat)
 
     def _tell_of_cuts(self) -> None:
-        is_due = self._loop.time() - self._told_s >= TELL_PERIOD_S
+        is_due = self._loop.time() - self._reported_s >= TELL_PERIOD_S
         counts = self._publisher.take_cuts(is_due)
         if is_due:
             self._cuts = [
@@ -161,7 +161,7 @@ class EventService:
                 if why.startswith(LIMIT)
             ]
         if counts:
-            self._told_s = self._loop.time()
+            self._reported_s = self._loop.time()
             for why, count in sorted(counts.items()):
                 self._log.write("warn", "clients were cut", [("why", why), ("count", count)])
 

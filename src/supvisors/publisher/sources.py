@@ -1,6 +1,6 @@
 """How far the process events of each address go, as stands tell it.
 
-Holds: `Sources`.
+Holds: `SourcePositions`.
 Must not touch: frames; how an agent knows that events are lost.
 Invariants: what is told of an address was published, or can be had nowhere. It never goes back.
 Tests: tests/publisher/test_sources.py. For every language: wire/README.md, section "Stand".
@@ -18,7 +18,7 @@ from supvisors.wire.sync.watermarks import HighWatermarks, Lives
 BEATS: Final = 10
 
 
-class Sources:
+class SourcePositions:
     """The latest life of each supervisord, and the number up to which its events are over.
 
     Args:

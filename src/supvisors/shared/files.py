@@ -1,6 +1,6 @@
 """Reading a file without ever waiting for it, whatever lies in its place.
 
-Holds: `opened`, `read_end` and `read_whole`; `Unfit`, what is no such file.
+Holds: `opened`, `read_end` and `read_whole`; `UnreadableFile`, what is no such file.
 Must not touch: what is in a file; anything but the standard library, since it runs inside
 supervisord too.
 Invariants: a pipe, a device or a terminal in the place of a file is an error, not a wait; what is
@@ -20,7 +20,7 @@ from typing import IO, Final
 _WITHOUT_WAITING: Final = os.O_RDONLY | os.O_NONBLOCK | os.O_NOCTTY | os.O_CLOEXEC
 
 
-class Unfit(OSError):
+class UnreadableFile(OSError):
     """What lies there is no file that can be read, today or later."""
 
 
@@ -33,18 +33,18 @@ def opened(path: str, *, follows: bool = True) -> Iterator[IO[bytes]]:
             make links, one of his could lead to any file that we may read.
 
     Raises:
-        Unfit: it is something else.
+        UnreadableFile: it is something else.
         OSError: it cannot be read.
     """
     is_link = os.path.islink(path)
     if is_link and not follows:
-        raise Unfit(errno.ELOOP, "it is a link", path)
+        raise UnreadableFile(errno.ELOOP, "it is a link", path)
     if is_link and os.lstat(path).st_uid not in (0, os.geteuid()):
-        raise Unfit(errno.ELOOP, "it is a link of another user", path)
+        raise UnreadableFile(errno.ELOOP, "it is a link of another user", path)
     descriptor = os.open(path, _WITHOUT_WAITING | (0 if is_link else os.O_NOFOLLOW))
     try:
         if not stat.S_ISREG(os.fstat(descriptor).st_mode):
-            raise Unfit(errno.EINVAL, "it is no regular file", path)
+            raise UnreadableFile(errno.EINVAL, "it is no regular file", path)
         with open(descriptor, "rb", buffering=0, closefd=False) as stream:
             yield stream
     finally:
@@ -69,13 +69,13 @@ def read_whole(path: str, bytes_max: int, writers: Collection[int] | None = None
         writers: the users that may have written it, beside root; None for all.
 
     Raises:
-        Unfit: it is something else than a file, or longer.
+        UnreadableFile: it is something else than a file, or longer.
         OSError: it cannot be read, or another user may have written it.
     """
     with opened(path, follows=False) as stream:
         info = os.fstat(stream.fileno())
         if info.st_size > bytes_max:
-            raise Unfit(errno.EFBIG, f"it is longer than {bytes_max} bytes", path)
+            raise UnreadableFile(errno.EFBIG, f"it is longer than {bytes_max} bytes", path)
         is_open = info.st_mode & (stat.S_IWGRP | stat.S_IWOTH)
         if writers is not None and (is_open or info.st_uid not in (0, *writers)):
             raise PermissionError(errno.EPERM, "another user may have written it", path)

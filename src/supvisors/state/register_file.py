@@ -20,7 +20,7 @@ from typing import Any, Final, Generic, TypeVar
 import msgspec
 
 from supvisors.core.messages import Absence, Fence, Intent
-from supvisors.shared.files import Unfit, read_whole
+from supvisors.shared.files import UnreadableFile, read_whole
 from supvisors.system.atomic_file import make_directory, sync_directory, write_file
 
 Register = TypeVar("Register", Fence, Intent, Absence)
@@ -110,7 +110,7 @@ class StateFile(Generic[Register]):
             return self._decoded(read_whole(self._path, FILE_BYTES_MAX))
         except FileNotFoundError:
             return ()
-        except Unfit as error:
+        except UnreadableFile as error:
             raise self._damaged(error.strerror) from error
         except OSError as error:
             raise self._refused("cannot be read", error, "read and write") from error
@@ -155,10 +155,10 @@ class StateFile(Generic[Register]):
             self._kind.cure,
         )
 
-    def _refused(self, problem: str, error: OSError, wish: str) -> StateError:
+    def _refused(self, problem: str, error: OSError, action: str) -> StateError:
         return StateError(
             self._path,
             f"{problem} ({error.strerror})",
-            f"Make room on its disk, or let the agent's user {wish} there; until then "
+            f"Make room on its disk, or let the agent's user {action} there; until then "
             f"{self._kind.name} do not outlive this agent",
         )

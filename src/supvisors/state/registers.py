@@ -70,11 +70,11 @@ class Registers:
             case PersistAbsences(absences):
                 self._absences.save(absences)
 
-    def _tell_disabled(self, kept: PersistIntents) -> None:
-        wishes = [i for i in kept.intents if (i.kind, i.wanted) == ("process", "disabled")]
-        self._tell([intent.name for intent in wishes])
+    def _tell_disabled(self, output: PersistIntents) -> None:
+        disabled = [i for i in output.intents if (i.kind, i.wanted) == ("process", "disabled")]
+        self._tell([intent.name for intent in disabled])
 
     def warnings(self) -> tuple[str, ...]:
         """Return what an operator should look at."""
-        kept = (self._fences, self._intents, self._absences)
-        return tuple(line for each in kept for line in each.warnings())
+        savers = (self._fences, self._intents, self._absences)
+        return tuple(line for each in savers for line in each.warnings())

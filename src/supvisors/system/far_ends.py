@@ -53,7 +53,7 @@ class FarEnds:
             self._asked = sockets.socket(sockets.AF_NETLINK, sockets.SOCK_RAW, _SOCK_DIAG)
 
     @contextlib.contextmanager
-    def held(self, connection: int) -> Iterator[sockets.socket | None]:
+    def borrow(self, connection: int) -> Iterator[sockets.socket | None]:
         """Give a socket of our own for a connection, None when its descriptor is another's."""
         sock: sockets.socket | None = None
         is_open = False
@@ -70,7 +70,7 @@ class FarEnds:
 
     def end(self, connection: int, ports: Collection[int]) -> None:
         """End a connection, if it has one of these ports at our end."""
-        with self.held(connection) as sock, contextlib.suppress(OSError):
+        with self.borrow(connection) as sock, contextlib.suppress(OSError):
             if sock is not None and sock.getsockname()[1] in ports:
                 sock.shutdown(sockets.SHUT_RDWR)
 
@@ -124,7 +124,7 @@ class FarEnds:
 
     def received(self, connection: int) -> int:
         """Return how many bytes a connection has brought, 0 where that is not known."""
-        with self.held(connection) as sock, contextlib.suppress(OSError, struct.error):
+        with self.borrow(connection) as sock, contextlib.suppress(OSError, struct.error):
             if sock is not None:
                 info = sock.getsockopt(sockets.IPPROTO_TCP, sockets.TCP_INFO, _RECEIVED.size)
                 return int(_RECEIVED.unpack(info)[0])
@@ -161,11 +161,11 @@ def surplus(whose: Mapping[int, str], places: int) -> list[int]:
     Args:
         whose: by connection; the latest is the last.
     """
-    held: dict[str, list[tuple[int, int]]] = {}
+    by_owner: dict[str, list[tuple[int, int]]] = {}
     for age, (connection, owner) in enumerate(whose.items()):
-        held.setdefault(owner, []).append((age, connection))
+        by_owner.setdefault(owner, []).append((age, connection))
     gone = []
     for _ in range(len(whose) - places):
-        most = max(held.values(), key=lambda of_one: (len(of_one), of_one[-1:]))
+        most = max(by_owner.values(), key=lambda of_one: (len(of_one), of_one[-1:]))
         gone.append(most.pop()[1])
     return gone

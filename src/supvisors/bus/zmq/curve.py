@@ -31,7 +31,7 @@ from typing import Any, Final
 import zmq
 from zmq.utils import z85
 
-from supvisors.bus.zmq.handshakes import HandshakeFailure, HandshakeLog, trouble_of
+from supvisors.bus.zmq.handshakes import HandshakeFailure, HandshakeLog, failure_of
 from supvisors.keys import Keys
 from supvisors.system.log import Log
 
@@ -106,7 +106,7 @@ class CurveSecurity:
         self._context = context
         self._local = local
         self._loop = asyncio.get_running_loop()
-        self._complaints = HandshakeLog(log, self._loop.time)
+        self._handshake_log = HandshakeLog(log, self._loop.time)
         self._watched: dict[int, _Watched] = {}
         self._count = 0
         self._turned: set[str] = set()
@@ -121,7 +121,7 @@ class CurveSecurity:
     @property
     def refused(self) -> int:
         """How many connections were refused for their key."""
-        return self._complaints.refused
+        return self._handshake_log.refused
 
     # --- what the mesh uses ----------------------------------------------------------------
 
@@ -158,7 +158,7 @@ class CurveSecurity:
             name, key = frame.get("User-Id"), frame.get(KEY_PROPERTY)
         except zmq.ZMQError:  # the connection has no such property
             return None
-        return str(name) if self._names[BUS_DOMAIN].get(str(key)) == name else None
+        return str(name) if self._resolver[BUS_DOMAIN].get(str(key)) == name else None
 
     # --- what the agent uses ---------------------------------------------------------------
 
@@ -187,7 +187,7 @@ class CurveSecurity:
             else:
                 watched.key = self._set_server_key(watched.socket, watched.peer)
                 self._connect_anew(watched)
-        self._complaints.forget()
+        self._handshake_log.forget()
         return frozenset(changed & set(before))
 
     def changed_over(self) -> dict[str, str]:
@@ -215,7 +215,7 @@ class CurveSecurity:
 
     def _set_keys(self, keys: Keys) -> None:
         self._keys = keys
-        self._names = {
+        self._resolver = {
             BUS_DOMAIN: {**_by_key(keys.coming), **_by_key(keys.peers)},
             EVENTS_DOMAIN: _by_key(keys.clients),
         }
@@ -227,7 +227,7 @@ class CurveSecurity:
         if key is None:
             # A key whose secret nobody has: the socket stays armed, and meets only refusals.
             key = zmq.curve_keypair()[0].decode("ascii")
-            self._complaints.tell(HandshakeFailure.NO_KEY, peer, self._cures(peer))
+            self._handshake_log.tell(HandshakeFailure.NO_KEY, peer, self._cures(peer))
         socket.curve_serverkey = key.encode("ascii")
         return key
 
@@ -247,9 +247,11 @@ class CurveSecurity:
         if mechanism != b"CURVE" or len(frames[6]) != 32:
             return [b"400", b"no key", b"", b""]
         key = z85.encode(frames[6]).decode("ascii")
-        name = self._names.get(domain, {}).get(key)
+        name = self._resolver.get(domain, {}).get(key)
         if name is None:
-            self._complaints.refuse(domain.decode("ascii", "replace"), key, ip, self._name_of(key))
+            self._handshake_log.refuse(
+                domain.decode("ascii", "replace"), key, ip, self._name_of(key)
+            )
             return [REFUSALS.get(domain, b"400"), b"unknown key", b"", b""]
         return [b"200", b"", name.encode(), _property(KEY_PROPERTY, key)]
 
@@ -257,7 +259,7 @@ class CurveSecurity:
         """Return whose key it is in any domain, '' when it is nobody's."""
         if key == self._keys.public:
             return self._local
-        return next((names[key] for names in self._names.values() if key in names), "")
+        return next((names[key] for names in self._resolver.values() if key in names), "")
 
     # --- handshakes that fail --------------------------------------------------------------
 
@@ -307,12 +309,12 @@ class CurveSecurity:
             if watched.retry is None:
                 watched.retry = self._loop.call_later(TURN_S, self._turn, watched)
             return
-        trouble = trouble_of(event, value, bool(watched.peer), watched.failures)
-        is_late = trouble in (HandshakeFailure.OTHER_KEY_OF_OURS, HandshakeFailure.LEFT)
+        failure = failure_of(event, value, bool(watched.peer), watched.failures)
+        is_late = failure in (HandshakeFailure.OTHER_KEY_OF_OURS, HandshakeFailure.LEFT)
         if is_late and self._loop.time() < self._changed_s + CHANGE_S:
             return
-        if trouble is not None and not (watched.peer and watched.peer not in self._keys.peers):
-            self._complaints.tell(trouble, watched.peer, self._cures(watched.peer))
+        if failure is not None and not (watched.peer and watched.peer not in self._keys.peers):
+            self._handshake_log.tell(failure, watched.peer, self._cures(watched.peer))
         for_ever = event in (zmq.EVENT_HANDSHAKE_FAILED_AUTH, zmq.EVENT_HANDSHAKE_FAILED_PROTOCOL)
         if watched.peer and for_ever and watched.retry is None:
             watched.retry = self._loop.call_later(RETRY_S, self._connect_anew, watched)

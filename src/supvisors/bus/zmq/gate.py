@@ -100,8 +100,10 @@ class Gate:
         if self._is_closed:  # an agent that ends may have a beat left
             return False
         infos = {file: info for file in open_files() if (info := _info_of(file)) is not None}
-        kept = ((file, seen) for file, seen in self._seen.items() if file in infos)  # oldest first
-        self._seen = {file: seen for file, seen in kept if infos[file].st_ino == seen.inode}
+        open_ones = (
+            (file, seen) for file, seen in self._seen.items() if file in infos
+        )  # oldest first
+        self._seen = {file: seen for file, seen in open_ones if infos[file].st_ino == seen.inode}
         self._cut &= {info.st_ino for info in infos.values()}
         for file in infos.keys() - self._seen.keys():
             self._judge(file, infos[file])
@@ -132,7 +134,7 @@ class Gate:
         Raises:
             _Stranger: he may not, and is cut.
         """
-        with self._far.held(file) as sock:
+        with self._far.borrow(file) as sock:
             if sock is None:
                 if self._users is not None and self._far.has_ended(file):
                     raise _Stranger(None)  # whoever it was may have said something before

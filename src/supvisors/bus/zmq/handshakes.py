@@ -1,6 +1,6 @@
 """What an operator is told about a connection that does not come about.
 
-Holds: `HandshakeFailure`, the table of what can be the matter; `trouble_of`, which reads libzmq's
+Holds: `HandshakeFailure`, the table of what can be the matter; `failure_of`, which reads libzmq's
 events; `HandshakeLog`, which tells each once in a while.
 Must not touch: sockets, keys.
 Invariants: memory and lines are bounded, whoever knocks how often; what is left out is counted.
@@ -71,7 +71,7 @@ class HandshakeFailure(Enum):
     )
 
 
-def trouble_of(event: int, value: int, connects: bool, failures: int) -> HandshakeFailure | None:
+def failure_of(event: int, value: int, connects: bool, failures: int) -> HandshakeFailure | None:
     """Return what an event of libzmq means, None when it is not worth a word.
 
     Args:
@@ -111,15 +111,15 @@ class HandshakeLog:
         self.refused = 0
         self._log = log
         self._clock = clock
-        self._told: set[tuple[str, str]] = set()
+        self._logged: set[tuple[str, str]] = set()
         self._since = clock()
         self._left_out = 0
 
-    def tell(self, trouble: HandshakeFailure, peer: str, values: Mapping[str, str]) -> None:
+    def tell(self, failure: HandshakeFailure, peer: str, values: Mapping[str, str]) -> None:
         """Tell a trouble with one peer, '' when it is not known who it is."""
-        reason, cure = trouble.value
+        reason, cure = failure.value
         facts = [("address", peer)] if peer else []
-        self._write(trouble.name, peer, reason, [*facts, ("cure", cure.format(**values))])
+        self._write(failure.name, peer, reason, [*facts, ("cure", cure.format(**values))])
 
     def refuse(self, domain: str, key: str, ip: str, whose: str) -> None:
         """Tell that a key was refused.
@@ -141,23 +141,23 @@ class HandshakeLog:
 
     def forget(self) -> None:
         """Tell all of it again if it is still so: the keys have changed."""
-        self._told.clear()
+        self._logged.clear()
 
     def _write(self, kind: str, subject: str, reason: str, facts: Facts) -> None:
         now = self._clock()
         if now - self._since >= REPEAT_S:
             self._begin_anew(now)
-        if (kind, subject) in self._told:
+        if (kind, subject) in self._logged:
             return
-        if len(self._told) >= SUBJECTS_MAX:
+        if len(self._logged) >= SUBJECTS_MAX:
             self._left_out += 1
             return
-        self._told.add((kind, subject))
+        self._logged.add((kind, subject))
         self._log.write("warn", reason, facts)
 
     def _begin_anew(self, now: float) -> None:
         self._since = now
-        self._told.clear()
+        self._logged.clear()
         if self._left_out:
             facts = [("count", self._left_out), ("seconds", int(REPEAT_S))]
             self._log.write("warn", "more connections were refused than are told", facts)

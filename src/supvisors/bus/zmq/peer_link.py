@@ -19,7 +19,7 @@ from typing import Any, Final
 import zmq
 
 from supvisors.bus.codec import ANSWER_BYTES_MAX, STREAM_BYTES_MAX
-from supvisors.bus.endpoint import Endpoint, Names, literal, url
+from supvisors.bus.endpoint import Endpoint, Resolver, literal, url
 from supvisors.bus.zmq.sockets import SocketReader, SocketSecurity, made
 from supvisors.system.log import Log
 
@@ -67,7 +67,7 @@ class PeerLink:
         self,
         local: LocalEnd,
         peer: Endpoint,
-        names: Names,
+        resolver: Resolver,
         heard: Take,
         answered: Take,
         log: Log,
@@ -76,7 +76,7 @@ class PeerLink:
         self._context = local.context
         self._own = local.endpoint.name
         self._peer = peer
-        self._names = names
+        self._resolver = resolver
         self._heard = heard
         self._answered = answered
         self._log = log
@@ -124,7 +124,7 @@ class PeerLink:
     # --- where it is -----------------------------------------------------------------------
 
     def _look_up(self) -> None:
-        self._names.find(self._peer.host, self._found)
+        self._resolver.find(self._peer.host, self._found)
 
     def _found(self, result: Sequence[str] | OSError) -> None:
         if self._is_closed:

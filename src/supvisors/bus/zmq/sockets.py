@@ -175,7 +175,7 @@ class SocketListener:
         self._log = log
         self._loop = asyncio.get_running_loop()
         self._retry: asyncio.TimerHandle | None = None
-        self._told: int | None = None
+        self._logged: int | None = None
         self.socket = make()
         try:
             self._bind()
@@ -194,9 +194,9 @@ class SocketListener:
             self._tell(error.errno, error)
             self._later(BIND_RETRY_S)
             return
-        if self._told is not None:
+        if self._logged is not None:
             self._log.write("info", "bus bound", [("host", self._host), ("port", self._port)])
-        self._told = None
+        self._logged = None
 
     def _bind_again(self) -> None:
         self._retry = None
@@ -208,8 +208,8 @@ class SocketListener:
 
     def _tell(self, number: int | None, error: zmq.ZMQError) -> None:
         """Say why it is not bound, each reason once."""
-        if number != self._told:
-            self._told = number
+        if number != self._logged:
+            self._logged = number
             facts = [("host", self._host), ("port", self._port), ("why", error.strerror)]
             self._log.write("warn", "bus not bound yet", facts)
 

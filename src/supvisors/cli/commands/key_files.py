@@ -19,7 +19,7 @@ from supvisors.cli.conf.key_target import KeyTarget, site_of, tell
 from supvisors.cli.conf.supervisor_conf import ConfOption
 from supvisors.cli.errors import CommandError
 from supvisors.keys import KeyStore, read_key
-from supvisors.keys.change import Change
+from supvisors.keys.change import KeyRotation
 
 #: The key of an address, and the one to which it changes, if it does.
 Line = tuple[str, ...]
@@ -36,7 +36,7 @@ def export(
     """Print the name and the public key of this host, as 'keys import' reads them."""
     site = site_of(conf)
     with site.open() as store:
-        change = Change(store)
+        change = KeyRotation(store)
         own = (store.public(), *((change.pair()[0],) if change.is_begun() else ()))
         others = _held(store) if every else {}
     for name, keys in {site.settings.local.name: own, **others}.items():

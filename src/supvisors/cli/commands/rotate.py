@@ -15,7 +15,7 @@ from supvisors.cli.conf.key_target import KeyTarget, site_of, tell
 from supvisors.cli.conf.supervisor_conf import ConfOption
 from supvisors.cli.errors import FAILURE, SUCCESS, CommandError
 from supvisors.cli.remote.key_probe import KeyProbeResult, KeyProbeTarget, ask
-from supvisors.keys.change import Change
+from supvisors.keys.change import KeyRotation
 
 _WORDS = {
     KeyProbeResult.KNOWS: "knows the new key",
@@ -59,7 +59,7 @@ def rotate(
     if unknown:
         raise CommandError(f"{', '.join(unknown)}: not in address_list", "correct --without")
     with site.open() as store:
-        change = Change(store)
+        change = KeyRotation(store)
         if change.begin():
             tell("made a new key; the old one stays in force until all others know the new one")
             if not make and _peers(site):
@@ -77,7 +77,7 @@ def rotate(
         tell(_HAND_ON)
         return FAILURE
     with site.open() as store:
-        Change(store).finish()
+        KeyRotation(store).finish()
     tell("the new key is in force; a running agent takes it within a second or two")
     if lacking:
         tell(f"{', '.join(lacking)}: without this host, until 'supvisors keys import' there")

@@ -27,7 +27,12 @@ from supervisor.options import (
 )
 
 from supvisors.cli.errors import CommandError
-from supvisors.plugin.config_hook import PROGRAM_SECTION, Collected, collect, temporary_directory
+from supvisors.plugin.config_hook import (
+    PROGRAM_SECTION,
+    ExpandedOptions,
+    collect,
+    temporary_directory,
+)
 
 _INCLUDED = re.compile(r'Included extra file "(.*)" during parsing', re.DOTALL)
 _HTTP_SERVERS = ("inet_http_server", "unix_http_server")
@@ -74,7 +79,7 @@ class ConfReading:
 
     files: tuple[str, ...]
     parser: Any
-    collected: Collected
+    collected: ExpandedOptions
     identifier: str
     processes: dict[str, tuple[str, ...]]
     autostarted: tuple[tuple[str, str], ...]
@@ -195,9 +200,9 @@ class _Reader(ServerOptions):  # type: ignore[misc]
         except ValueError:  # complained of already
             return default
 
-    def collected(self) -> Collected:
+    def collected(self) -> ExpandedOptions:
         if self.parser is None:
-            return Collected(file=self.configfile)
+            return ExpandedOptions(file=self.configfile)
         return collect(self.parser, self.configfile, self.here, self.environ_expansions)
 
     def processes(self) -> dict[str, tuple[str, ...]]:

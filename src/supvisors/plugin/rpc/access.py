@@ -60,7 +60,7 @@ CURE = "write cluster, local or off, or for each kind of server, such as 'unix:c
 SHUT = RpcAccess(OFF, "an error of ours: see supervisord's log")
 
 
-def door(text: str, family: str, has_password: bool) -> RpcAccess:
+def read_access(text: str, family: str, has_password: bool) -> RpcAccess:
     """Return what an HTTP server lets through.
 
     Args:

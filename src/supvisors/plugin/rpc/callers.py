@@ -37,7 +37,7 @@ class CallerEntry:
         names: of this host, in lower case; None where no web page can send anything.
     """
 
-    door: RpcAccess
+    access: RpcAccess
     names: frozenset[str] | None
 
 
@@ -58,7 +58,7 @@ def is_local() -> bool:
 
     He came through a server that lets nobody reach other hosts, or a page of another site did.
     """
-    return bool(_requests) and (_entry().door.allows != CLUSTER or why_refused() != "")
+    return bool(_requests) and (_entry().access.allows != CLUSTER or why_refused() != "")
 
 
 def why_refused() -> str:
@@ -72,7 +72,7 @@ def _entry() -> CallerEntry:
     return entry
 
 
-def note_server(server: Any, door: RpcAccess, identifier: str) -> None:
+def note_server(server: Any, access: RpcAccess, identifier: str) -> None:
     """Note what is known of an HTTP server of supervisord's.
 
     Args:
@@ -82,7 +82,7 @@ def note_server(server: Any, door: RpcAccess, identifier: str) -> None:
     if not isinstance(server, supervisor_af_unix_http_server):
         said = ("localhost", platform.node(), identifier, server.server_name, server.ip)
         names = frozenset(name.lower() for name in said if name)
-    setattr(server, ATTRIBUTE, CallerEntry(door, names))
+    setattr(server, ATTRIBUTE, CallerEntry(access, names))
 
 
 def note_callers() -> None:

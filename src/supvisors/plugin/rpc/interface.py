@@ -22,20 +22,20 @@ class SupvisorsRPCInterface:
     """What `supvisors.*` offers. Supervisor lists the methods defined in this very class.
 
     Args:
-        door: what its HTTP server lets through.
+        access: what its HTTP server lets through.
     """
 
-    def __init__(self, calls: PendingCalls, door: RpcAccess) -> None:
+    def __init__(self, calls: PendingCalls, access: RpcAccess) -> None:
         self._calls = calls
-        self._door = door
+        self._access = access
 
     def _inform(self, method: str, params: tuple[Any, ...]) -> Any:
         """Forward what informs about this site."""
-        return self._forward(method, params, self._door.refusal(controls=False))
+        return self._forward(method, params, self._access.refusal(controls=False))
 
     def _control(self, method: str, params: tuple[Any, ...], wait: Any = False) -> Any:
         """Forward what starts or stops something, or reaches other hosts."""
-        return self._forward(method, params, self._door.refusal(controls=True), wait)
+        return self._forward(method, params, self._access.refusal(controls=True), wait)
 
     def _forward(
         self, method: str, params: tuple[Any, ...], refusal: str, wait: Any = False

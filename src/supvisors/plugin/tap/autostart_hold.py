@@ -55,10 +55,10 @@ class AutostartHold:
             return
         path = os.path.join(directory, FILE_NAME)
         try:
-            wishes = of_processes(read_whole(path, FILE_BYTES_MAX, {os.geteuid(), agent}))
-            held = {name: i for name, i in wishes.items() if _holds_back(i)}
-            self._held_back = {name.partition(" at ")[0]: _why(i) for name, i in held.items()}
-            self._arguments = {name: _argument(i) for name, i in wishes.items()}
+            intents = of_processes(read_whole(path, FILE_BYTES_MAX, {os.geteuid(), agent}))
+            held_back = {name: i for name, i in intents.items() if _holds_back(i)}
+            self._held_back = {name.partition(" at ")[0]: _why(i) for name, i in held_back.items()}
+            self._arguments = {name: _argument(i) for name, i in intents.items()}
         except FileNotFoundError:
             return
         except (OSError, ValueError, RecursionError) as error:

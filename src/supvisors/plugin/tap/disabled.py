@@ -21,7 +21,7 @@ from supervisor.xmlrpc import Faults
 
 from supvisors.plugin.guard import Guard
 from supvisors.plugin.rpc.answers import fault
-from supvisors.plugin.tap.process_hooks import held_of
+from supvisors.plugin.tap.process_hooks import hooks_of
 
 
 def refuse_disabled(guard: Guard) -> None:
@@ -57,8 +57,8 @@ def _why_refused(supervisord: Any, name: str) -> str:
     process = group.processes.get(process_name) if group else None
     if process is None or process.get_state() in RUNNING_STATES:
         return ""  # Supervisor says so
-    held = held_of(process)
-    if held is None or held.is_ordered or not held.is_disabled():
+    hooks = hooks_of(process)
+    if hooks is None or hooks.is_ordered or not hooks.is_disabled():
         return ""
-    namespec = f"{held.group}:{held.name}"
+    namespec = f"{hooks.group}:{hooks.name}"
     return f"{namespec} is disabled: 'supvisors enable {namespec}' first"

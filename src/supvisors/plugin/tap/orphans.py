@@ -28,7 +28,7 @@ from supvisors.plugin.agent_program import is_agent
 from supvisors.plugin.causes import BY_RELOAD, BY_SHUTDOWN
 from supvisors.plugin.guard import Guard
 from supvisors.plugin.tap.autostart_hold import is_stopped
-from supvisors.plugin.tap.process_hooks import UNKNOWN_STATUS, ProcessHooks, held_of
+from supvisors.plugin.tap.process_hooks import UNKNOWN_STATUS, ProcessHooks, hooks_of
 from supvisors.shared.process_roll import SUFFIX, Roll, RollEntry, boot_ns, start_time, survivors
 
 #: How long an agent or an event listener may take to make room for its successor, in s.
@@ -46,7 +46,7 @@ class Takeover:
         self._guard = guard
         self._supervisord: Any = None
         self._roll: Roll | None = None
-        self._is_kept = True
+        self._is_roll_written = True
         self._socket_map: dict[int, Any] = {}
         self._adopted: list[tuple[Any, RollEntry]] = []
         self._tied: dict[str, tuple[RollEntry, float]] = {}
@@ -79,12 +79,12 @@ class Takeover:
         """Wait for the ends of what was taken over; its processes are held now."""
         self._socket_map = socket_map
         for process, entry in self._adopted:
-            held = held_of(process)
-            assert held is not None, "every process is held before its end is watched"
-            held.note_survival(boot_ns(entry.started))
+            hooks = hooks_of(process)
+            assert hooks is not None, "every process is held before its end is watched"
+            hooks.note_survival(boot_ns(entry.started))
             self._watch_end(entry, functools.partial(self._ended, process, entry))
             if entry.stopping:
-                with held.causes.given(entry.stopping):
+                with hooks.causes.given(entry.stopping):
                     process.stop()
         for entry, _ in self._tied.values():
             self._watch_end(entry, lambda: None)  # its end lets the loop turn
@@ -103,7 +103,7 @@ class Takeover:
 
     # --- while it runs ---------------------------------------------------------------------
 
-    def may_spawn(self, process: Any) -> bool:
+    def admit_spawn(self, process: Any) -> bool:
         """Tell whether nothing has to end before this process begins."""
         name = f"{process.group.config.name}:{process.config.name}" if process.group else ""
         entry, deadline_s = self._tied.get(name, (None, 0.0))
@@ -116,16 +116,16 @@ class Takeover:
             self._guard.wrap(entry.kill, None)()
         return False
 
-    def changed(self, held: ProcessHooks, state: int) -> None:
+    def changed(self, hooks: ProcessHooks, state: int) -> None:
         """A process changed state: keep the roll."""
-        process = held.process
+        process = hooks.process
         if not process.pid:
             return
         if state in (ProcessStates.STARTING, ProcessStates.STOPPING):
             started = start_time(process.pid)
             if started is not None:
-                stopping = held.causes.cause if state == ProcessStates.STOPPING else ""
-                entry = _entry(held, started, stopping)
+                stopping = hooks.causes.cause if state == ProcessStates.STOPPING else ""
+                entry = _entry(hooks, started, stopping)
                 self._keep(lambda roll: roll.add(entry))
         elif state != ProcessStates.RUNNING:
             self._keep(lambda roll: roll.remove(process.pid))
@@ -190,11 +190,11 @@ class Takeover:
         if (process, entry) not in self._adopted:
             return
         self._adopted.remove((process, entry))
-        held = held_of(process)
-        assert held is not None, "every process is held before its end is watched"
-        if process.state == ProcessStates.RUNNING and is_stopped(held.held_back):
+        hooks = hooks_of(process)
+        assert hooks is not None, "every process is held before its end is watched"
+        if process.state == ProcessStates.RUNNING and is_stopped(hooks.held_back):
             # an operator's stop was under way when the agent made room for its successor
-            held.causes.assume(held.held_back)
+            hooks.causes.assume(hooks.held_back)
             process.killing = True
             process.change_state(ProcessStates.STOPPING)
         process.finish(entry.pid, UNKNOWN_STATUS)
@@ -211,15 +211,15 @@ class Takeover:
         try:
             change(self._roll)
         except OSError as error:
-            if self._is_kept:
+            if self._is_roll_written:
                 self._guard.say(
                     "error",
                     f"cannot write {self._roll.path} ({error}): if this supervisord is killed, the "
                     "next one starts a second copy of what then still runs",
                 )
-            self._is_kept = False
+            self._is_roll_written = False
         else:
-            self._is_kept = True
+            self._is_roll_written = True
 
 
 def roll_path(options: Any) -> str:
@@ -263,18 +263,18 @@ class _End:
         self._guard.report("Orphans")
 
 
-def _entry(held: ProcessHooks, started: int, stopping: str) -> RollEntry:
-    config = held.process.config
+def _entry(hooks: ProcessHooks, started: int, stopping: str) -> RollEntry:
+    config = hooks.process.config
     return RollEntry(
-        held.group,
-        held.name,
-        held.process.pid,
+        hooks.group,
+        hooks.name,
+        hooks.process.pid,
         started,
         int(config.stopsignal),
         int(config.stopwaitsecs),
         bool(config.stopasgroup),
         bool(config.killasgroup),
-        is_agent(held.process) or isinstance(config, EventListenerConfig),
+        is_agent(hooks.process) or isinstance(config, EventListenerConfig),
         stopping,
     )
 

@@ -52,7 +52,7 @@ class ProcessHooks:
 
     Args:
         process: Supervisor's `Subprocess`.
-        may_spawn: asked before each spawn; False when it took the process elsewhere.
+        admit_spawn: asked before each spawn; False when it took the process elsewhere.
         flush: tells the STARTING that was kept back until the pid is known.
         is_disabled: tells whether an operator has a process disabled.
 
@@ -65,14 +65,14 @@ class ProcessHooks:
         self,
         process: Any,
         guard: Guard,
-        may_spawn: Callable[[Any], bool],
+        admit_spawn: Callable[[Any], bool],
         flush: Callable[[ProcessHooks], None],
         is_disabled: Callable[[ProcessHooks], bool],
     ) -> None:
         self.process = process
         self.group = process.group.config.name if process.group else process.config.name
         self.name = process.config.name
-        self.told = ReportedState(process.state, pid=process.pid)
+        self.reported = ReportedState(process.state, pid=process.pid)
         self.causes = Causes(guard.wrap(is_local, True))
         self.held_back = ""
         self.stopped_by: int | None = None
@@ -82,7 +82,7 @@ class ProcessHooks:
         self._spawned_mono_ns = 0
         self._wait_status: int | None = None
         self._guard = guard
-        self._may_spawn = guard.wrap(may_spawn, True)
+        self._admit_spawn = guard.wrap(admit_spawn, True)
         self._flush = guard.wrap(flush, None)
         self._is_disabled = guard.wrap(is_disabled, False)
         self._override_runs()
@@ -95,7 +95,7 @@ class ProcessHooks:
         spawn, finish, get_execv_args = process.spawn, process.finish, process.get_execv_args
 
         def spawn_with_pid() -> Any:
-            if not self._may_spawn(process) or stays_stopped():
+            if not self._admit_spawn(process) or stays_stopped():
                 return None
             starts(process.state)
             try:
@@ -204,18 +204,18 @@ class ProcessHooks:
         """Take over a run that an earlier supervisord began."""
         self.note_spawn(spawned_mono_ns)
         self.causes.assume(BY_SURVIVAL)
-        self.told.cause = BY_SURVIVAL
-        self.told.event_ns = int(self.process.laststart * 1e9)
+        self.reported.cause = BY_SURVIVAL
+        self.reported.event_ns = int(self.process.laststart * 1e9)
 
     def tell(
         self, state: int, expected: bool, wall_ns: int, exit_facts: dict[str, Any] | None
     ) -> ReportedState:
         """Note what is told of the process now, and return what was told before."""
-        before, causes = self.told, self.causes
+        before, causes = self.reported, self.causes
         leaving = why_leaving(self.process.config.options.mood)
         if leaving and state == ProcessStates.FATAL:  # out of BACKOFF, without a stop
             causes.assume(leaving)
-        self.told = ReportedState(
+        self.reported = ReportedState(
             state,
             expected,
             self.process.pid,
@@ -254,7 +254,7 @@ class ProcessHooks:
         }
 
 
-def held_of(process: Any) -> ProcessHooks | None:
+def hooks_of(process: Any) -> ProcessHooks | None:
     """Return the plugin's part of a process, None before it has one."""
     return getattr(process, ATTRIBUTE, None)
 

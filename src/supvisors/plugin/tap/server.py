@@ -232,7 +232,7 @@ class CommandConnection(TapConnection):
         return not self.closed
 
 
-class Opening(TapConnection):
+class NewConnection(TapConnection):
     """A connection that has not yet said which of the two it is."""
 
     def line_received(self, line: dict[str, Any]) -> None:
@@ -329,7 +329,7 @@ class TapListener:
         elif len(self._connections) >= CONNECTIONS_MAX:
             self._refuse(sock, pid, f"it has {CONNECTIONS_MAX} already")
         else:
-            self._add(Opening(self, sock), sock.fileno())
+            self._add(NewConnection(self, sock), sock.fileno())
 
     def _refuse(self, sock: socket.socket, pid: int, why: str) -> None:
         self.refused_connections += 1

@@ -26,7 +26,7 @@ from supvisors.plugin.tap.process_hooks import (
     ATTRIBUTE,
     ProcessHooks,
     ReportedState,
-    held_of,
+    hooks_of,
     monotonic_ns,
 )
 from supvisors.plugin.tap.ring import RecordRing
@@ -40,21 +40,21 @@ class Tap:
 
     Args:
         guard: stands between Supervisor's events and every method here.
-        may_spawn: asked before a process is spawned.
+        admit_spawn: asked before a process is spawned.
         changed: is told of each new state of a process.
     """
 
     def __init__(
         self,
         guard: Guard,
-        may_spawn: Callable[[Any], bool],
+        admit_spawn: Callable[[Any], bool],
         changed: Callable[[ProcessHooks, int], None],
     ) -> None:
         self.ring = RecordRing()
         self._guard = guard
-        self._may_spawn = may_spawn
+        self._admit_spawn = admit_spawn
         self._changed = guard.wrap(changed, None)
-        self._intents = AutostartHold(guard)
+        self._autostart_hold = AutostartHold(guard)
         self._removed: set[str] = set()
         self._supervisord: Any = None
         self._wakeups: Wakeups | None = None
@@ -80,7 +80,7 @@ class Tap:
         self._removed.clear()
         self._groups = {}
         for name, group in self._supervisord.process_groups.items():
-            self._hold_group(name, group)
+            self._hook_group(name, group)
         if self.ring.last:
             self.ring.append("reset", {"was": was, "processes": self.processes()})
 
@@ -90,52 +90,54 @@ class Tap:
 
     def processes(self) -> list[dict[str, Any]]:
         """Return every process as the records have told it."""
-        return [_told(held) for group in self._groups.values() for held in group.values()]
+        return [
+            _process_frame(hooks) for group in self._groups.values() for hooks in group.values()
+        ]
 
     def group(self, name: str) -> list[dict[str, Any]]:
         """Return the processes of one group as the records have told them."""
-        return [_told(held) for held in self._groups[name].values()]
+        return [_process_frame(hooks) for hooks in self._groups[name].values()]
 
     # --- Supervisor's events ---------------------------------------------------------------
 
     def _on_state(self, event: Any) -> None:
         process = event.process
         wall_ns, mono_ns = time.time_ns(), monotonic_ns()
-        held = self._hold(process)
-        self._flush_starting(held)
+        hooks = self._hook(process)
+        self._flush_starting(hooks)
         if process.state == ProcessStates.STARTING:
-            held.note_spawn(mono_ns)
-            held.defer_starting(wall_ns, mono_ns)
+            hooks.note_spawn(mono_ns)
+            hooks.defer_starting(wall_ns, mono_ns)
         else:
             expected = bool(event.expected) or process.state != ProcessStates.EXITED
-            self._record_state(held, process.state, expected, wall_ns, mono_ns)
+            self._record_state(hooks, process.state, expected, wall_ns, mono_ns)
         self._wake_for(process)
 
-    def _flush_starting(self, held: ProcessHooks) -> None:
-        if (dates := held.take_starting()) is not None:
+    def _flush_starting(self, hooks: ProcessHooks) -> None:
+        if (dates := hooks.take_starting()) is not None:
             wall_ns, mono_ns = dates
-            self._record_state(held, ProcessStates.STARTING, True, wall_ns, mono_ns)
+            self._record_state(hooks, ProcessStates.STARTING, True, wall_ns, mono_ns)
 
     def _record_state(
-        self, held: ProcessHooks, state: int, expected: bool, wall_ns: int, mono_ns: int
+        self, hooks: ProcessHooks, state: int, expected: bool, wall_ns: int, mono_ns: int
     ) -> None:
-        exit_facts = None if state == ProcessStates.STARTING else held.exit_facts(mono_ns)
-        was, told = held.tell(state, expected, wall_ns, exit_facts), held.told
-        self._changed(held, state)
+        exit_facts = None if state == ProcessStates.STARTING else hooks.exit_facts(mono_ns)
+        was, reported = hooks.tell(state, expected, wall_ns, exit_facts), hooks.reported
+        self._changed(hooks, state)
         self.ring.append(
             "event",
             {
                 "wall_ns": wall_ns,
                 "mono_ns": mono_ns,
-                "group": held.group,
-                "name": held.name,
+                "group": hooks.group,
+                "name": hooks.name,
                 "state": state,
                 "expected": expected,
-                "pid": told.pid,
+                "pid": reported.pid,
                 "exit": exit_facts,
-                "cause": told.cause,
-                "restarts": told.restarts,
-                "again": told.again,
+                "cause": reported.cause,
+                "restarts": reported.restarts,
+                "again": reported.again,
                 "was": _was(was),
             },
         )
@@ -144,14 +146,14 @@ class Tap:
         if self._wakeups is None:  # before the start or in a reload: `begin` tells them all
             return
         self._read_intents()
-        self._hold_group(event.group, self._supervisord.process_groups[event.group])
+        self._hook_group(event.group, self._supervisord.process_groups[event.group])
         self.ring.append("added", {"group": event.group, "processes": self.group(event.group)})
 
     def _on_group_removed(self, event: Any) -> None:
         was, remover = self.group(event.group), caller()
-        held = self._groups.pop(event.group)
+        hooks = self._groups.pop(event.group)
         # who removes a group stops it first, over the same connection: no wish is in that
-        stopped = [n for n, h in held.items() if remover is not None and h.stopped_by == remover]
+        stopped = [n for n, h in hooks.items() if remover is not None and h.stopped_by == remover]
         self._removed.update(f"{event.group}:{name}" for name in stopped)
         self.ring.append("removed", {"group": event.group, "was": was, "stopped": stopped})
 
@@ -172,71 +174,71 @@ class Tap:
         else:  # an automatic restart, or a call that waits for this state
             self._wakeups.soon()
 
-    def _hold_group(self, name: str, group: Any) -> None:
+    def _hook_group(self, name: str, group: Any) -> None:
         self._groups[name] = {
-            process_name: self._hold(process) for process_name, process in group.processes.items()
+            process_name: self._hook(process) for process_name, process in group.processes.items()
         }
-        for held in self._groups[name].values():
-            self._hold_back(held)
+        for hooks in self._groups[name].values():
+            self._hold_back(hooks)
 
     def _read_intents(self) -> None:
         options = self._supervisord.options.supvisors.options
         agent = user_of(agent_of(self._supervisord))
-        self._guard.wrap(self._intents.read, None)(options, agent)
+        self._guard.wrap(self._autostart_hold.read, None)(options, agent)
 
-    def _hold_back(self, held: ProcessHooks) -> None:
+    def _hold_back(self, hooks: ProcessHooks) -> None:
         """Keep `autostart` from starting what an operator wants stopped; never the agent.
 
         What it starts has the extra arguments that it had.
         """
-        namespec = f"{held.group}:{held.name}"
-        why = self._intents.why_held_back(namespec, namespec in self._removed)
-        if is_agent(held.process):
+        namespec = f"{hooks.group}:{hooks.name}"
+        why = self._autostart_hold.why_held_back(namespec, namespec in self._removed)
+        if is_agent(hooks.process):
             return
         if not why:
-            held.restore_args(self._intents.argument(namespec))
+            hooks.restore_args(self._autostart_hold.argument(namespec))
             return
-        held.hold_back(why)
-        if not held.process.config.autostart:
+        hooks.hold_back(why)
+        if not hooks.process.config.autostart:
             return
         self._guard.say("info", f"autostart of {namespec} is held back, {why}")
 
     def disable(self, namespecs: Iterable[str]) -> None:
         """Take from the agent what operators have disabled now: these, and nothing else."""
-        self._intents.disable(namespecs)
+        self._autostart_hold.disable(namespecs)
 
-    def _is_disabled(self, held: ProcessHooks) -> bool:
-        namespec = f"{held.group}:{held.name}"
-        return self._intents.is_disabled(namespec) and not is_agent(held.process)
+    def _is_disabled(self, hooks: ProcessHooks) -> bool:
+        namespec = f"{hooks.group}:{hooks.name}"
+        return self._autostart_hold.is_disabled(namespec) and not is_agent(hooks.process)
 
-    def _hold(self, process: Any) -> ProcessHooks:
-        held = held_of(process)
-        if held is None:
-            held = ProcessHooks(
-                process, self._guard, self._may_spawn, self._flush_starting, self._is_disabled
+    def _hook(self, process: Any) -> ProcessHooks:
+        hooks = hooks_of(process)
+        if hooks is None:
+            hooks = ProcessHooks(
+                process, self._guard, self._admit_spawn, self._flush_starting, self._is_disabled
             )
-            setattr(process, ATTRIBUTE, held)
-        return held
+            setattr(process, ATTRIBUTE, hooks)
+        return hooks
 
 
-def _told(held: ProcessHooks) -> dict[str, Any]:
-    told, config = held.told, held.process.config
+def _process_frame(hooks: ProcessHooks) -> dict[str, Any]:
+    reported, config = hooks.reported, hooks.process.config
     return {
-        "group": held.group,
-        "name": held.name,
-        "state": told.state,
-        "expected": told.expected,
-        "pid": told.pid,
-        "event_ns": told.event_ns,
-        "exit": told.exit,
-        "cause": told.cause,
-        "restarts": told.restarts,
-        "again": told.again,
+        "group": hooks.group,
+        "name": hooks.name,
+        "state": reported.state,
+        "expected": reported.expected,
+        "pid": reported.pid,
+        "event_ns": reported.event_ns,
+        "exit": reported.exit,
+        "cause": reported.cause,
+        "restarts": reported.restarts,
+        "again": reported.again,
         "timing": [int(config.startsecs), int(config.startretries), int(config.stopwaitsecs)],
     }
 
 
-def _was(told: ReportedState) -> list[Any]:
+def _was(reported: ReportedState) -> list[Any]:
     """Return what was told before, in the order of the fields of `ReportedState`."""
-    before = [told.state, told.expected, told.pid, told.event_ns, told.exit]
-    return [*before, told.cause, told.restarts, told.again]
+    before = [reported.state, reported.expected, reported.pid, reported.event_ns, reported.exit]
+    return [*before, reported.cause, reported.restarts, reported.again]

@@ -1,6 +1,6 @@
 """What the journal keeps beside events, until it is in the file.
 
-Holds: `Notes`: happenings, and events that will never be taken.
+Holds: `PendingHistory`: happenings, and events that will never be taken.
 Must not touch: events that are taken (`journal.py`); SQL.
 Invariants: bounded; the loop never waits for the disk; what could not be written is written later.
 A kill costs the happenings of the last moment.
@@ -12,23 +12,23 @@ from __future__ import annotations
 import threading
 
 from supvisors.journal.database import Database
-from supvisors.journal.records import HAPPENINGS_MAX, Happening
+from supvisors.journal.records import HISTORY_ENTRIES_MAX, HistoryEntry
 
 
-class Notes:
+class PendingHistory:
     """What waits to be written."""
 
     def __init__(self) -> None:
         self._lock = threading.Lock()
-        self._happened: list[Happening] = []
+        self._happened: list[HistoryEntry] = []
         #: the highest number of each life
         self._passed: dict[tuple[str, str], int] = {}
 
-    def keep(self, happening: Happening) -> None:
+    def keep(self, entry: HistoryEntry) -> None:
         """Take what happened."""
         with self._lock:
-            self._happened.append(happening)
-            del self._happened[:-HAPPENINGS_MAX]
+            self._happened.append(entry)
+            del self._happened[:-HISTORY_ENTRIES_MAX]
 
     def pass_over(self, source: tuple[str, str, int]) -> None:
         """Take an event that will never be taken, and with it all before."""

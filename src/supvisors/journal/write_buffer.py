@@ -1,6 +1,6 @@
 """Events that were taken and are not in the database yet, in memory.
 
-Holds: `Waiting`, those that are gathered and those that are being written.
+Holds: `WriteBuffer`, those that are gathered and those that are being written.
 Must not touch: files (`spool.py`, `database.py`), threads and locks.
 Invariants: bounded, in events and in bytes; their order is that in which they were taken.
 Tests: tests/journal/test_journal.py.
@@ -20,7 +20,7 @@ LENGTH_MAX: Final = 20 * 1024 * 1024
 _RECORD: Final = attrgetter("record")
 
 
-class Waiting:
+class WriteBuffer:
     """What waits.
 
     Args:

@@ -1,6 +1,6 @@
 """The engine for real hosts: ZeroMQ between every two agents.
 
-Holds: `Mesh`: one PUB for all that we tell, one ROUTER for the requests of peers, and a
+Holds: `ZmqTransport`: one PUB for all that we tell, one ROUTER for the requests of peers, and a
 `PeerLink` for each of them.
 Must not touch: liveness and meaning.
 Invariants: no socket is waited for; no fact is told and no request answered from within a
@@ -25,7 +25,7 @@ from supvisors.bus.codec import (
     Directed,
     PastRequest,
 )
-from supvisors.bus.endpoint import Endpoint, Lookup, Names, system_lookup
+from supvisors.bus.endpoint import Endpoint, Lookup, Resolver, system_lookup
 from supvisors.bus.session import UNKNOWN, BusSession
 from supvisors.bus.zmq.peer_link import ANSWER_QUEUE, ASK_QUEUE, STREAM_QUEUE, LocalEnd, PeerLink
 from supvisors.bus.zmq.sockets import (
@@ -59,7 +59,7 @@ class NotLoopback(Exception):
         return f"no keys, and not on the loopback network: {', '.join(self.hosts)}"
 
 
-class Mesh:
+class ZmqTransport:
     """One agent's end of the bus.
 
     Args:
@@ -89,8 +89,8 @@ class Mesh:
         self._log = log
         self._security = security
         self._loop = asyncio.get_running_loop()
-        self._names = Names(lookup)
-        self._desk = BusSession(
+        self._resolver = Resolver(lookup)
+        self._session = BusSession(
             own.name, agent.boot, list(self._peers), agent.lists, codec, self._dropped
         )
         self._is_closed = False
@@ -117,28 +117,28 @@ class Mesh:
     @property
     def counts(self) -> Mapping[tuple[str, str], int]:
         """How many messages were dropped, by peer ('' for who is none) and reason."""
-        return self._desk.counts
+        return self._session.counts
 
     # --- verbs -----------------------------------------------------------------------------
 
     def tick(self, beat: Heartbeat) -> None:
-        self._publish(self._desk.tick(beat, wall_clock_ms()))
+        self._publish(self._session.tick(beat, wall_clock_ms()))
         self._wake()
 
     def record(self, record: StreamRecord) -> None:
-        data = self._desk.record(record)
+        data = self._session.record(record)
         if data is not None:
             self._publish(data)
 
     def fetch(self, address: str, boot: str, whole: bool, via: str | None = None) -> None:
         peer = via or address
-        data = self._desk.ask(address, boot, whole, peer)
+        data = self._session.ask(address, boot, whole, peer)
         if peer in self._links:
             self._links[peer].ask(data)
 
     def ask_past(self, address: str, wanted: PastWanted) -> None:
         if address in self._links:
-            self._links[address].ask(self._desk.ask_past(wanted))
+            self._links[address].ask(self._session.ask_past(wanted))
 
     def call(self, address: str, call: Call) -> None:
         self._direct(address, CallEnvelope(call))
@@ -148,17 +148,17 @@ class Mesh:
 
     def _direct(self, address: str, envelope: Directed) -> None:
         if address in self._links:
-            self._links[address].ask(self._desk.codec.encode(envelope))
+            self._links[address].ask(self._session.codec.encode(envelope))
 
     def cut(self, address: str) -> None:
-        self._desk.cut(address)
+        self._session.cut(address)
         link = self._links.pop(address, None)
         if link is not None:
             link.close()
         self._loop.call_soon(self._tell, address, [LinkChanged(address, up=False)])
 
     def join(self, address: str) -> None:
-        self._desk.join(address)
+        self._session.join(address)
         if address not in self._links and not self._is_closed:
             self._link(self._peers[address])
         self._loop.call_soon(self._tell, address, [LinkChanged(address, up=True)])
@@ -225,39 +225,39 @@ class Mesh:
 
     def _link(self, peer: Endpoint) -> None:
         self._links[peer.name] = PeerLink(
-            self._local, peer, self._names, self._heard, self._answered, self._log
+            self._local, peer, self._resolver, self._heard, self._answered, self._log
         )
 
     # --- from peers ------------------------------------------------------------------------
 
     def _heard(self, peer: str, data: bytes) -> None:
         now_ms = wall_clock_ms()
-        envelope = self._desk.open(peer, data, now_ms)
+        envelope = self._session.open(peer, data, now_ms)
         if envelope is not None:
-            self._tell(peer, self._desk.heard(peer, envelope, now_ms))
+            self._tell(peer, self._session.take_broadcast(peer, envelope, now_ms))
 
     def _answered(self, peer: str, data: bytes) -> None:
-        envelope = self._desk.open(peer, data, wall_clock_ms())
+        envelope = self._session.open(peer, data, wall_clock_ms())
         if envelope is not None:
-            self._tell(peer, self._desk.answered(peer, envelope))
+            self._tell(peer, self._session.take_reply(peer, envelope))
 
     def _asked(self, frames: list[zmq.Frame]) -> None:
         if len(frames) != 2:
-            self._desk.drop(UNKNOWN, "not an envelope")
+            self._session.drop(UNKNOWN, "not an envelope")
             return
         sender, data = frames
         peer = self._sender(sender, data)
-        envelope = self._desk.open(peer, data.bytes, wall_clock_ms())
+        envelope = self._session.open(peer, data.bytes, wall_clock_ms())
         if isinstance(envelope, Directed):
-            self._tell(peer, [self._desk.directed(peer, envelope)])
+            self._tell(peer, [self._session.take_directed(peer, envelope)])
             return
         if isinstance(envelope, PastRequest):
             answer_to = sender.bytes
             self._agent.recall(
-                envelope.wanted, lambda past: self._reply(answer_to, self._desk.past(past))
+                envelope.wanted, lambda past: self._reply(answer_to, self._session.past(past))
             )
             return
-        answer = None if envelope is None else self._desk.asked(peer, envelope)
+        answer = None if envelope is None else self._session.take_request(peer, envelope)
         if answer is not None:
             self._reply(sender.bytes, answer)
 
@@ -273,7 +273,7 @@ class Mesh:
     def _tell(self, peer: str, facts: Sequence[BusFact]) -> None:
         """Tell facts, as long as those told before have not ended the link."""
         for fact in facts:
-            gone = self._desk.is_cut(fact.address) or self._desk.is_cut(peer)
+            gone = self._session.is_cut(fact.address) or self._session.is_cut(peer)
             if self._is_closed or (gone and not isinstance(fact, LinkChanged)):
                 return
             try:
@@ -281,7 +281,7 @@ class Mesh:
             except Exception:  # noqa: BLE001 - whatever it is
                 # what one peer says must not end an agent: its successor would hear it again
                 self._log.exception("a message of a peer caused an error of ours", [("peer", peer)])
-                self._desk.drop(peer, "they caused an error of ours, which is in the log")
+                self._session.drop(peer, "they caused an error of ours, which is in the log")
 
     def _dropped(self, peer: str, reason: str, total: int) -> None:
         """Say the first of each kind, then each time that there are ten times as many."""
