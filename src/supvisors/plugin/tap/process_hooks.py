@@ -1,7 +1,5 @@
-"""What the plugin keeps for one process, and the five methods it stands in front of.
+"""The plugin's state for one process, and its hooks on five methods of Supervisor's.
 
-Holds: `ProcessHooks`: the last state told, the wait status of the end being handled, extra
-arguments, what holds `autostart` back.
 Must not touch: `process.config` (a change there makes `update` stop the process), decisions.
 Invariants: an overridden method does what Supervisor's own does, and raises what that raises.
 Tests: tests/live/test_plugin_facts.py, tests/live/test_process_facts.py.
@@ -17,7 +15,7 @@ import os
 import shlex
 import time
 from collections.abc import Callable
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from typing import Any
 
 from supervisor.datatypes import RestartUnconditionally
@@ -204,8 +202,8 @@ class ProcessHooks:
         """Take over a run that an earlier supervisord began."""
         self.note_spawn(spawned_mono_ns)
         self.causes.assume(BY_SURVIVAL)
-        self.reported.cause = BY_SURVIVAL
-        self.reported.event_ns = int(self.process.laststart * 1e9)
+        event_ns = int(self.process.laststart * 1e9)
+        self.reported = replace(self.reported, cause=BY_SURVIVAL, event_ns=event_ns)
 
     def tell(
         self, state: int, expected: bool, wall_ns: int, exit_facts: dict[str, Any] | None
