@@ -1,6 +1,5 @@
 """`python -m supvisors.agent` is the program of the agent.
 
-Holds: nothing but the call.
 Must not touch: anything else.
 Tests: tests/live/.
 """

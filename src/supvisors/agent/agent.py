@@ -1,7 +1,7 @@
 """The agent: one process per address, a program of the supervisord that it serves.
 
-Holds: the composition of link, bus, core and publisher, and the ring: an input comes in, the core
-decides, its outputs are performed, one timer is set to the core's deadline.
+Holds: `Agent`, which composes tap link, bus, core and publisher into the ring. An input comes in,
+the core decides, its outputs are performed, one timer is set to the core's deadline.
 Must not touch: rules. This is the only file that knows everyone.
 Tests: tests/live/.
 

@@ -1,6 +1,5 @@
-"""What the core has done on this host: by its supervisord, or by this agent itself.
+"""The core's actions on this host, performed by its supervisord or by the agent itself.
 
-Holds: `LocalActions`.
 Must not touch: whether it should be done.
 Invariants: every `RunLocal` gets exactly one `LocalResult`, whatever becomes of the connection;
 what a frozen supervisord finds when it goes on is refused when it is older than the core waits for
@@ -27,13 +26,13 @@ NS_PER_S: Final = 1_000_000_000
 
 
 class Supervisord(Protocol):
-    """Who performs verbs: supervisord itself, or who stands in for it."""
+    """The performer of verbs: supervisord itself, or its stand-in."""
 
     async def do(self, verb: str, **arguments: object) -> DoneFrame: ...
 
 
 class LocalActions:
-    """The hands of one agent.
+    """Performs each `RunLocal` of the core, and reports its result.
 
     Args:
         supervisord: performs the verbs.

@@ -1,6 +1,5 @@
 """Looks after the programs of a supervisord that is dead, until they end or another one comes.
 
-Holds: `OrphanKeeper`, which stands in the place of the tap and of supervisord's verbs then.
 Must not touch: whether a program should be stopped.
 Invariants: every end is told once, in the numbers of the supervisord that died; nothing is
 started; a signal reaches the process that was meant, or nobody.

@@ -1,6 +1,5 @@
 """The other hosts, as this one reaches them: the bus, its keys, the witnesses.
 
-Holds: `PeerBus`.
 Must not touch: what is said, and what becomes of it.
 Invariants: a key that was removed acts soon after the next beat: nothing is taken from its holder
 any more, and nothing is told to it. Other keys cost no peer a beat.
@@ -107,7 +106,7 @@ class PeerBus:
     def _guarded(
         self, context: zmq.Context[Any], own: Endpoint, peers: Sequence[Endpoint]
     ) -> tuple[Gate, OwnUsers | None]:
-        """Return who watches the connections, and without keys who says which users may speak."""
+        """Return the watcher of the connections and, without keys, the check of their users."""
         if self._keys is not None or not peers:
             return Gate(own, peers), None
         if not knows_users():
@@ -230,7 +229,7 @@ class PeerBus:
 
 
 def _users() -> frozenset[int]:
-    """Return who may speak for an agent of this machine without a key."""
+    """Return the users that may speak for an agent of this machine without a key."""
     return frozenset((0, os.geteuid()))
 
 

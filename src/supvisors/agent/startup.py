@@ -1,8 +1,5 @@
-"""From the options that supervisord hands over to what an agent needs to serve.
+"""The agent's start: reads settings, rules and keys, and opens log, ports and journal.
 
-Holds: reading the settings, the rules and the keys, opening the log file, the event ports and
-the journal, and the `Refusal` that tells the operator what is wrong, in one line with file,
-option, value and cure.
 Must not touch: the core, the tap.
 Tests: tests/live/test_mistakes.py.
 """

@@ -2,8 +2,8 @@
 
 Holds: one msgspec struct per frame, their translation into core inputs, and `rewind`.
 Must not touch: sockets; the meaning of a state.
-Invariants: `rewind(list, records)` is the list that leads to `list` when the records are
-applied to it, so that the core can hear late what it missed, record by record.
+Invariants: applying the records to `rewind(list, records)` gives `list`. So the core can catch up
+on missed records one by one.
 Tests: tests/agent/test_tap_frames.py.
 """
 

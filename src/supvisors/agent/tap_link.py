@@ -1,6 +1,5 @@
 """The agent's end of the tap.
 
-Holds: `TapLink`: the two connections to supervisord, kept alive; frames in, core inputs out.
 Must not touch: the meaning of a state; whether a verb should be done.
 Invariants: the core hears a list first, then every record once and in order, whatever
 happens to the connection; the cursor moves when a record was handled, not before.

@@ -58,7 +58,7 @@ _FATES: Final[dict[str, Fate]] = {
 
 
 class WitnessAnswer(msgspec.Struct):
-    """What a witness says."""
+    """The answer of a witness."""
 
     boot: str
     agent: str

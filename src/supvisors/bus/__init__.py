@@ -1,16 +1,15 @@
-"""Between agents: the contract that every engine keeps.
+"""Between agents: the contract that every transport keeps.
 
-Holds: `Bus`, the verbs; `PeerLists`, what an engine asks of its agent. Facts come back as the
-inputs of the core that are called `BusFact`.
-Must not touch: liveness and meaning. An engine says what arrived; the core judges.
-Invariants, held by one suite for all engines:
+Must not touch: liveness and meaning. A transport reports arrivals as `BusFact` inputs; the core
+judges.
+Invariants, held by one suite for all transports:
   - no verb blocks, and none raises because of the network;
   - the records of one stream `(address, agent boot)` reach the core in order and once;
-  - none is lost in silence: a hole is told as `StreamGap` before any later record of the stream,
-    and a `FetchStream` fills it with the records, or replaces them by a `SnapshotReceived` list;
+  - none is lost in silence: a `StreamGap` reports a hole before any later record of the stream. A
+    `FetchStream` fills it with the records, or replaces them by a `SnapshotReceived` list;
   - nothing of a stream is told before its list was fetched once;
   - memory is bounded, whatever a peer does or fails to do;
-  - who sent a message is what the link says, never what the message says;
+  - the link names the sender of a message, never the message itself;
   - no fact is told and no request answered from within a verb. The agent has done what follows
     from a fact when its `take` returns: what `PeerLists` then gives is true at that record.
 Tests: tests/contract/.
@@ -27,14 +26,14 @@ from supvisors.core.messages import Call, CallResult, Heartbeat, Past, PastWante
 
 
 class PeerLists(Protocol):
-    """What an engine asks of its agent when a peer fetches."""
+    """The agent's source of snapshots, asked when a peer fetches."""
 
     def __call__(self, address: str) -> PeerSnapshot | None:
         """Return what is known of an address at this instant, None when that is nothing yet."""
 
 
 class Recall(Protocol):
-    """What an engine asks of its agent when a peer asks for the past."""
+    """The agent's source of past events, asked when a peer has missed some."""
 
     def __call__(self, wanted: PastWanted, answer: Callable[[Past], None]) -> None:
         """Have `answer` called with what is held of it: on the loop, at once or later, or never."""
@@ -81,9 +80,9 @@ class Bus(Protocol):
         ticks; what it has later has to be asked for again.
 
         Args:
-            address: whose stream it is.
+            address: the owner of the stream.
             boot: identity of its agent.
-            via: the peer to ask, when it is not the one whose stream it is.
+            via: the peer to ask, when it is not the owner of the stream.
         """
 
     def ask_past(self, address: str, wanted: PastWanted) -> None:
@@ -98,9 +97,9 @@ class Bus(Protocol):
     def cut(self, address: str) -> None:
         """Take nothing from a peer and answer nothing that it asks, until `join`.
 
-        What we tell everybody it may still hear, our fences among it: an engine need not be
-        able to choose its listeners. After `join` nothing of its stream is told before its
-        list was fetched anew.
+        The peer may still hear our broadcasts, fences included: a transport need not be able to
+        choose its listeners. After `join` nothing of its stream is told before its list was fetched
+        anew.
         """
 
     def join(self, address: str) -> None:

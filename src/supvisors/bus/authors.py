@@ -1,10 +1,9 @@
-"""Whose word a message is: what an operator wants is told by the agent to which he said it.
+"""Authorship of messages: an intent is sent by the agent that took it from the operator.
 
-Holds: `is_own`.
 Must not touch: what is done with the message; what an agent passes on of others.
-Invariants: nobody orders or wishes in the name of another address. What an agent keeps names its
-authors, who may be others: the list of all wishes, the fences in a beat, and what a master orders
-because of a request that it took.
+Invariants: no agent sends an order or an intent in the name of another address. Stored values name
+their authors, which may be others. These are the list of all intents, the fences in a heartbeat,
+and a master's orders for a forwarded request.
 Tests: tests/contract/test_member.py.
 """
 

@@ -1,7 +1,6 @@
-"""Envelopes: what agents say to each other, as JSON bytes and back.
+"""Envelopes: the messages between agents, as JSON bytes and back.
 
-Holds: one value for each kind of envelope, `Codec`, and `BadPeer`.
-Must not touch: sockets; who sent what.
+Must not touch: sockets; the sender's identity.
 Invariants: any bytes give an envelope or `BadPeer`, and nothing else; an envelope that was
 encoded is decoded to what it was. `v` is the version of its writer and `since` the oldest
 reader that understands it. Changes only add fields that have a default, so that versions `v`
@@ -76,7 +75,7 @@ class BadPeer(Exception):
 
 
 class HeartbeatEnvelope(msgspec.Struct, frozen=True, tag_field="kind", tag="tick"):
-    """A beat.
+    """A heartbeat.
 
     Attributes:
         boot: identity of the agent.
@@ -103,7 +102,7 @@ class StreamRequest(msgspec.Struct, frozen=True, tag_field="kind", tag="ask"):
 
     Attributes:
         number: comes back in the answer.
-        address: whose stream it is.
+        address: the owner of the stream.
         boot: identity of its agent, '' when the asker never heard it.
         after: the last record that the asker has, None when it wants the list.
     """
@@ -148,7 +147,7 @@ class CallEnvelope(msgspec.Struct, frozen=True, tag_field="kind", tag="call"):
 
 
 class CallResultEnvelope(msgspec.Struct, frozen=True, tag_field="kind", tag="outcome"):
-    """What became of a call, for the agent whose call it was."""
+    """The result of a call, for the agent that made it."""
 
     answer: CallAnswer
 
@@ -160,7 +159,7 @@ class PastRequest(msgspec.Struct, frozen=True, tag_field="kind", tag="past wante
 
 
 class PastReply(msgspec.Struct, frozen=True, tag_field="kind", tag="past"):
-    """Answer: what the journal of the one who is asked has of them."""
+    """Answer: the past events that the asked agent still has."""
 
     past: Past
 

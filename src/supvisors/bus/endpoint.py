@@ -1,6 +1,5 @@
-"""Where agents listen, and how they are found.
+"""The endpoints of agents, and the look-up of their host names.
 
-Holds: `Endpoint`, the rule of what it binds, `Resolver`, which looks up host names.
 Must not touch: ZeroMQ; what is said.
 Invariants: a look-up never holds up the loop, nor the end of the process.
 Tests: tests/contract/test_endpoint.py.
@@ -84,8 +83,8 @@ def system_lookup(host: str) -> Sequence[str]:
 class Resolver:
     """Looks up host names in threads, a few at a time.
 
-    They are threads of our own: an executor of asyncio or of the standard library waits for
-    its threads when the process ends, as long as the name server pleases.
+    The threads are our own. An executor would wait for its threads when the process ends, as long
+    as the name server pleases.
     """
 
     def __init__(self, lookup: Lookup = system_lookup) -> None:

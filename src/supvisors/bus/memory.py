@@ -1,9 +1,8 @@
-"""The engine for tests and simulation: a network whose laws are given.
+"""The transport for tests and simulation: a network with a given delivery rule.
 
-Holds: `Network`, which carries messages as a law says; `MemoryTransport`, one agent's end of it.
 Must not touch: clocks, randomness, sockets; what a message means.
-Invariants: the same calls, the same law and the same schedule give the same facts; every
-message is bytes on its way; no fact is told and no request answered from within a verb.
+Invariants: the same calls, the same rule and the same schedule give the same facts; every message
+is bytes on its way; no fact is told and no request answered from within a verb.
 Tests: tests/contract/.
 """
 
@@ -56,7 +55,7 @@ class Message:
 
 
 class NetworkEnd(Protocol):
-    """What a network brings messages to."""
+    """A receiver of messages on a network."""
 
     def arrive(self, sender: str, deliver: Callable[[NetworkEnd], None]) -> None:
         """Take what `deliver` hands to one of the others, now or later."""
@@ -120,7 +119,7 @@ class Network:
         self._schedule(0.0, action)
 
     def carry(self, sender: str, receiver: str, deliver: Callable[[NetworkEnd], None]) -> None:
-        """Bring a message to whoever is `receiver` now, as the law says."""
+        """Bring a message to the agent that is `receiver` now, as the delivery rule says."""
         end = self._attached.get(receiver)
         if end is None:
             return
@@ -167,7 +166,7 @@ class MemoryTransport:
 
     @property
     def counts(self) -> Mapping[tuple[str, str], int]:
-        """How many messages were dropped, by peer ('' for who is none) and reason."""
+        """Counts of dropped messages, by peer ('' for a stranger) and reason."""
         return self._session.counts
 
     # --- verbs -----------------------------------------------------------------------------

@@ -1,7 +1,5 @@
-"""What every engine does with envelopes, whatever carries them.
+"""The half of the protocol between agents that is the same for every transport.
 
-Holds: `BusSession`: our stream and those of our peers, requests and answers, the cut peers, and the
-count of what was dropped.
 Must not touch: sockets, clocks; liveness and meaning.
 Invariants: nothing of a cut or unknown peer is taken, and of no peer more than its allowance; what
 is not taken is counted under a reason; names that peers make up are never kept.
@@ -105,7 +103,7 @@ class BusSession:
 
     @property
     def counts(self) -> Mapping[tuple[str, str], int]:
-        """How many messages were dropped, by peer ('' for who is none) and reason."""
+        """Counts of dropped messages, by peer ('' for a stranger) and reason."""
         return MappingProxyType(self._counts)
 
     def drop(self, peer: str, reason: str) -> None:
@@ -201,7 +199,7 @@ class BusSession:
         """Take what `peer` told everybody; return the facts.
 
         Args:
-            peer: who sent it, one that we hear.
+            peer: the sender, a peer that we hear.
             local_ms: date of its arrival, in POSIX ms.
         """
         inbox = self._inboxes[peer]
@@ -229,7 +227,7 @@ class BusSession:
     def take_directed(self, peer: str, envelope: Directed) -> BusFact:
         """Take a call, or the outcome of a call, of a peer that we hear; return the fact.
 
-        Who repeats a call lacks its answer: the core knows what was asked and answered already.
+        A peer that repeats a call lacks its answer: the core knows which calls it has answered.
         """
         match envelope:
             case CallEnvelope(call):

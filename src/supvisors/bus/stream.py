@@ -1,7 +1,6 @@
 """Both ends of a stream of records, without the network between them.
 
-Holds: `Outbox`, our stream; `Inbox`, what has arrived of a peer's.
-Must not touch: bytes, sockets, clocks; who may speak for whom.
+Must not touch: bytes, sockets, clocks; a peer's right to speak for another.
 Invariants: what an inbox tells of one stream `(address, agent boot)` is a list, then the
 records after it in order and once; a hole is told once, before what follows it; a boot that
 was left never comes back; both ends are bounded.
@@ -90,7 +89,7 @@ class Outbox:
 
 
 class Inbox:
-    """What arrives of one peer: its ticks, and the stream of its agent.
+    """The receiving end for one peer: its heartbeats, and the stream of its agent.
 
     Args:
         address: the peer.

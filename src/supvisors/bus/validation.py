@@ -1,9 +1,9 @@
-"""What a value inside an envelope must be beside having the right type.
+"""Checks of the values inside an envelope, beyond their types.
 
-Holds: one check for each value of `core/messages.py` and each record of a tap.
-Must not touch: bytes; who sent what.
+Must not touch: bytes; the sender's identity.
 Invariants: a number is a count or a date, never negative, and fits 63 bits; a name is never
-empty. What may be '' by its own docstring may be '' here. What is kept of every event is short.
+empty. A field may be '' here if its own docstring allows that. Texts that are stored with every
+event are short.
 Tests: tests/contract/test_codec.py.
 """
 

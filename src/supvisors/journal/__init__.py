@@ -1,8 +1,8 @@
 """The journal: every process event of the system on the agent's disk, for replay.
 
-Holds: `Journal`, which takes events from the loop and writes them in batches from a thread of its
-own; `pages.py`, what is read of them, in another; `database.py` and `records.py`, the SQLite
-file to be written and to be read; `spool.py`, what is not in it yet.
+Holds: `journal.py`, which writes events in batches from a thread of its own; `pages.py`, which
+reads them in another; `database.py` and `records.py`, the SQLite file; `spool.py`, the events that
+are not in it yet.
 Must not touch: what an event means; sockets.
 Invariants:
   - an event that was taken is in the journal though the agent is killed at any instant;

@@ -1,14 +1,13 @@
 """The SQLite file of the journal, to be written.
 
-Holds: `Database`, its schema, appending, trimming; setting a damaged file aside.
 Must not touch: threads, the loop; what an event means; how it is read (`records.py`).
 Invariants: one transaction appends rows and the last number of every address among them. Every
 statement that touches many rows is a single step of SQLite.
 Tests: tests/journal/test_database.py.
 
 The module `sqlite3` gives the interpreter's lock away for each step of a statement, and takes
-it back afterwards. Beside a busy loop that takes up to 5 ms for each, so that 1,000 rows one by
-one took 0.8 s of waiting where one statement with 1,000 rows took 20 ms.
+it back afterwards. Beside a busy loop, that takes up to 5 ms for each step. So 1,000 rows one by
+one took 0.8 s, where one statement with 1,000 rows took 20 ms.
 """
 
 from __future__ import annotations
@@ -171,7 +170,7 @@ class Database(JournalReader):
             self._note((*source, self.last) for source in sources)
 
     def keep(self, history: Sequence[HistoryEntry]) -> None:
-        """Add happenings, and forget the oldest.
+        """Add entries to the history, and forget the oldest.
 
         Raises:
             CorruptJournal: the file is not whole.

@@ -1,6 +1,5 @@
-"""The directory of the journal, in which all that has the name of a file is one.
+"""The directory of the journal, where each of our file names must name a regular file.
 
-Holds: `prepare`; `MARK`, the file of the last number.
 Must not touch: what is in a file.
 Invariants: nothing there is opened that would keep its reader waiting, as a pipe does.
 Tests: tests/journal/test_hostile.py.

@@ -1,9 +1,8 @@
 """Pages of the journal, and the thread that reads them.
 
-Holds: `PageReader`; `PageRequest` and `PageRead`, what is asked for and what comes; `JournalTail`.
 Must not touch: what is written; what an event means; SQL (`records.py`).
-Invariants: a page has all that was taken before it was asked for and can still be had: what the
-disk has not taken yet comes from memory. Who asks waits for no write, however long it hangs.
+Invariants: a page has every event that was taken before the request and can still be had. Events
+that are not on disk yet come from memory. A request waits for no write, however long that hangs.
 Tests: tests/journal/test_journal.py.
 """
 
@@ -53,8 +52,8 @@ class PageRequest:
     """A page that somebody waits for.
 
     Attributes:
-        identity, after: a journal and a number in it: from the record after that on; None for
-            a wish by time.
+        identity, after: a journal and a number in it: from the record after that on; None for a
+            request by time.
         since_ms: from this POSIX time on, in ms.
         upto: number of the last event that was taken when it was asked for.
         count: records in the page, at the most.
@@ -76,8 +75,9 @@ class LifeRequest:
     Attributes:
         source: address, boot identity, and number there: from the event after that on.
         count: records of the file, at the most.
-        answer: is called in the loop with JSON texts, in each one record or several with commas
-            between, and with the lives of that supervisord that the file knows, the latest first.
+        answer: is called in the loop with JSON texts, each of one record or of several with commas
+            between. It also gets the lives of that supervisord that the file knows, the latest
+            first.
     """
 
     source: tuple[str, str, int]
@@ -87,7 +87,7 @@ class LifeRequest:
 
 @dataclass(frozen=True, slots=True)
 class JournalTail:
-    """What the journal has at one moment.
+    """The end of the journal at one moment, with the events that are not written yet.
 
     Attributes:
         identity, safe: of the file, and number of the last record in it.
@@ -100,9 +100,9 @@ class JournalTail:
 
 
 class PageReader:
-    """Answers wishes one after the other, in a thread of its own.
+    """Answers requests one after the other, in a thread of its own.
 
-    A wish that cannot be met just now is not answered: who wants a page asks again.
+    A request that cannot be met just now is not answered: the client asks again.
 
     Args:
         directory: of the file.
@@ -141,7 +141,7 @@ class PageReader:
         return [f"the journal in {self._directory} cannot be read: {trouble}"] if trouble else []
 
     def close(self) -> None:
-        """Let go of the file; who still waits is not answered."""
+        """Let go of the file; pending requests are not answered."""
         self._requests.put(None)
         self._thread.join(CLOSE_TIMEOUT_S)
 

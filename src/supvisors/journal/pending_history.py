@@ -1,9 +1,8 @@
-"""What the journal keeps beside events, until it is in the file.
+"""History entries and marks of skipped events, until they are in the journal's file.
 
-Holds: `PendingHistory`: happenings, and events that will never be taken.
 Must not touch: events that are taken (`journal.py`); SQL.
 Invariants: bounded; the loop never waits for the disk; what could not be written is written later.
-A kill costs the happenings of the last moment.
+A kill costs the history entries of the last moment.
 Tests: tests/journal/test_history.py, tests/journal/test_past.py.
 """
 
@@ -16,7 +15,7 @@ from supvisors.journal.records import HISTORY_ENTRIES_MAX, HistoryEntry
 
 
 class PendingHistory:
-    """What waits to be written."""
+    """The history entries and the marks of skipped events that wait to be written."""
 
     def __init__(self) -> None:
         self._lock = threading.Lock()

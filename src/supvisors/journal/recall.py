@@ -1,7 +1,6 @@
-"""What this agent can tell peers of process events that they have missed.
+"""Answers to peers that have missed process events, from the journal or from memory.
 
-Holds: `EventRing`, the last events in memory; `recall`, which asks the journal instead.
-Must not touch: who asks, and what is missing there (`core/ingest/event_sequencer.py`); files.
+Must not touch: the asking peer and its gaps (`core/ingest/event_sequencer.py`); files.
 Invariants: an answer has events of one life of a supervisord, in the order of their numbers, and
 is bounded. The loop does not wait for the disk.
 Tests: tests/journal/test_past.py, tests/live/test_cluster_past.py.

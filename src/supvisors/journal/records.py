@@ -1,9 +1,8 @@
-"""What can be read of the journal's SQLite file.
+"""The SQLite file of the journal, to be read.
 
-Holds: `JournalReader`, a connection that reads; `CorruptJournal`; the name of the file.
 Must not touch: what is written (`database.py`); threads; what an event means.
-Invariants: a reader neither waits for who writes nor holds him up, since the file has a WAL.
-Every statement that touches many rows is a single step of SQLite (see `database.py`).
+Invariants: a reader neither waits for the writer nor holds it up, since the file has a WAL. Every
+statement that touches many rows is a single step of SQLite (see `database.py`).
 Tests: tests/journal/test_database.py, tests/journal/test_journal.py.
 """
 
@@ -35,7 +34,7 @@ LOCK_TIMEOUT_S: Final = 2.0
 
 
 class HistoryEntry(NamedTuple):
-    """What happened to something else than a process, in words.
+    """An event of anything but a process, in words.
 
     Attributes:
         t_ms: when, in POSIX ms.
@@ -186,7 +185,7 @@ class JournalReader:
             return convert(rows.fetchall(), list[tuple[str, int]])
 
     def history(self) -> list[HistoryEntry]:
-        """Return the latest happenings, the oldest first."""
+        """Return the latest entries of the history, the oldest first."""
         with as_corruption():
             rows = self._db.execute(
                 "SELECT t, kind, who, what, why FROM happening ORDER BY rowid DESC LIMIT ?",

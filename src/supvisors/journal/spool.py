@@ -1,7 +1,6 @@
 """Events that were taken and are not in the database yet, in files that survive a `kill -9`.
 
-Holds: `Spool`, two files that take turns: one grows while the other's events are committed;
-    `SpoolItem`, what of their records is read again.
+Holds: `Spool`, two files that take turns. One grows while the events of the other are committed.
 Must not touch: the database; what an event means.
 Invariants: a record that was appended is in a file, whole or, when the disk is full, not at all
 for whoever reads it again. An emptied file is one that nobody needs any more. Files are bounded.

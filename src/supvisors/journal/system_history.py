@@ -1,6 +1,5 @@
-"""What happened to the system, for people: hosts, masters, plans, conflicts, operators' orders.
+"""The history of the system, for people: hosts, masters, plans, conflicts, operators' orders.
 
-Holds: `SystemHistory`; `TEXTS`, the notes of the core that are happenings, and how each reads.
 Must not touch: processes, whose events are in the journal as clients get them; the log.
 Invariants: bounded; in the order in which it happened; a line says who, what and why in words.
 Tests: tests/journal/test_history.py, tests/live/test_cluster_past.py.
@@ -64,13 +63,13 @@ TEXTS: Final[Mapping[str, _Words]] = {
     "a conflict begins": _Words("conflict", "{process}", "runs more often than its rule wants"),
     "a conflict is over": _Words("conflict", "{process}", "runs no more often than its rule wants"),
 }
-#: What is wanted by a wish that ends another one: of a process, of an address.
+#: The value of an intent that ends another one: of a process, of an address.
 _ENDED: Final = ("rules decide again", "drained no more")
 _NO_MASTER: Final = _Words("master", "", "nobody leads")
 
 
 class SystemHistory:
-    """The last happenings.
+    """The last entries of the history.
 
     Args:
         journal: keeps them over restarts; None for nowhere.
@@ -82,7 +81,7 @@ class SystemHistory:
         self._entries: deque[HistoryEntry] = deque(found, HISTORY_ENTRIES_MAX)
 
     def take(self, note: LogEntry) -> None:
-        """Keep a note of the core, if it is a happening."""
+        """Keep a log entry of the core, if it belongs in the history."""
         words = TEXTS.get(note.reason)
         if words is None:
             return

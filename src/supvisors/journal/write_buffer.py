@@ -1,6 +1,5 @@
 """Events that were taken and are not in the database yet, in memory.
 
-Holds: `WriteBuffer`, those that are gathered and those that are being written.
 Must not touch: files (`spool.py`, `database.py`), threads and locks.
 Invariants: bounded, in events and in bytes; their order is that in which they were taken.
 Tests: tests/journal/test_journal.py.
@@ -21,7 +20,7 @@ _RECORD: Final = attrgetter("record")
 
 
 class WriteBuffer:
-    """What waits.
+    """The events that are gathered, and those that are being written.
 
     Args:
         rows: of an agent before this one.

@@ -1,7 +1,6 @@
-"""The key that comes after the own one.
+"""Key rotation: the next key is made, waits until all peers know it, and replaces our own.
 
-Holds: `KeyRotation`: is made, waits until all others know it, and takes the place of the own one.
-Must not touch: who knows it.
+Must not touch: its distribution to other hosts.
 Invariants: the own key stays whole until the new one is in its place, whenever this is killed.
 Tests: tests/keys/test_change.py, tests/cli/test_keys_rotate.py.
 
@@ -25,7 +24,7 @@ _BAD: Final = "Remove the file, and run 'supvisors keys rotate' again"
 
 
 class KeyRotation:
-    """The change of the own key of a store."""
+    """The rotation of the own key of a store."""
 
     def __init__(self, store: KeyStore) -> None:
         self._store = store

@@ -1,4 +1,4 @@
-"""What a key is: 40 characters in Z85, and a secret one in a file of its owner alone.
+"""Key pairs: 40 characters in Z85 each, the secret one in a file of its owner alone.
 
 Must not touch: where the keys of a host lie.
 Invariants: no file is overwritten. A secret key that others may read is refused.

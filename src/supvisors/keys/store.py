@@ -1,6 +1,5 @@
-"""The key store: who may speak on the bus, and who we are there.
+"""The key store: our own key pair, and the public keys of peers and clients.
 
-Holds: `KeyStore`, the files under `state_dir/keys/`, and `Keys`, what they say at an instant.
 Must not touch: sockets; the options of `[supvisors]`.
 Invariants: an existing own key is never overwritten. The secret half leaves its file only
 inside `Keys`, which does not show it. One key belongs to one name. A file of another's key
@@ -51,13 +50,13 @@ _BAD_OWN: Final = "Restore the file, or remove it and run 'supvisors keys init'"
 
 
 class KeyKind(Enum):
-    """What a key of another opens: the bus, or the events. No key opens both."""
+    """The use of another's key: the bus, or the events. No key opens both."""
 
     PEER = "address"
     CLIENT = "client"
 
 
-#: How an operator comes by a key, and what he does with it.
+#: How an operator comes by a key, and what to do with it.
 _SHOWN: Final = {
     KeyKind.PEER: "'supvisors keys show' prints it on the host that it belongs to",
     KeyKind.CLIENT: "'supvisors keys client make' prints it where the client runs",
@@ -75,7 +74,7 @@ _NAMES: Final = {
 
 @dataclass(frozen=True, slots=True)
 class Keys:
-    """What the store holds at an instant. Keys are in Z85.
+    """The contents of the store at an instant. Keys are in Z85.
 
     Attributes:
         public, secret: our own pair.
@@ -325,7 +324,7 @@ class KeyStore:
         return {n: k for n, k in keys.items() if list(keys.values()).count(k) == 1}
 
     def _refuse_exposure(self) -> None:
-        """Whoever may write to these directories may let anybody in."""
+        """A user that may write to these directories may let anybody in."""
         for directory in (self.directory, self._peers, self._clients):
             if os.path.isdir(directory) and (mode := os.stat(directory).st_mode) & 0o022:
                 raise KeysError(

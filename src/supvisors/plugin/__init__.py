@@ -1,9 +1,7 @@
-"""What runs inside supervisord.
+"""The part of Supvisors that runs inside supervisord.
 
-Holds: the factory that `[rpcinterface:supvisors]` names, and the composition of the tap
-(`tap.py`, `ring.py`, `process_hooks.py`), its socket (`plugin/tap/server.py`), the wake-ups
-(`wake.py`), the agent's program (`agent_program.py`), the verbs (`actions.py`), the XML-RPC
-namespace (`interface.py`) and what forwards it (`plugin/rpc/forwarding.py`, `access.py`).
+Holds: `make_supvisors_rpcinterface`, the factory that the configuration names; `assembly.py`, which
+composes all other modules.
 Must not touch: anything but the standard library and `supervisor`; any decision.
 Invariants: nothing here ever ends, blocks or slows supervisord; what is not understood is
 logged and lived with. Module globals survive a reload.

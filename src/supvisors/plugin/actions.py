@@ -1,7 +1,5 @@
-"""What the agent may have supervisord do.
+"""The verbs that supervisord performs for the agent, none of which waits.
 
-Holds: the table of verbs, each a call of Supervisor's own RPC interface that does not wait,
-but `tail`, which reads the end of a log.
 Must not touch: whether it should be done; the agent decided that.
 Invariants: every verb gets exactly one result: done, or a fault in Supervisor's terms.
 Tests: tests/live/test_verbs.py.
@@ -31,7 +29,7 @@ class SupervisorActions:
     Args:
         supervisord: Supervisor's `Supervisor` object.
         soon: makes its loop turn once more at once.
-        take_witness: has supervisord answer peers (`Witness.take`).
+        take_witness: has supervisord answer peers (`WitnessPort.take`).
     """
 
     def __init__(
@@ -56,8 +54,8 @@ class SupervisorActions:
     def perform(self, line: dict[str, Any]) -> dict[str, Any]:
         """Perform `{"do": verb, "id": …, **arguments}` and return its result.
 
-        With `until_ns`, a date on the clock of `monotonic_ns`, it is refused after that: what was
-        ordered before supervisord was frozen is not done when it goes on.
+        A verb is refused after its `until_ns`, a date on the clock of `monotonic_ns`. So a frozen
+        supervisord performs no stale order when it goes on.
 
         Returns:
             `{"type": "done", "id": …}`, with `fault` (a name of Supervisor's `Faults`) and

@@ -1,9 +1,8 @@
-"""The agent as a program of supervisord: who it is, whether it lives, what it refused.
+"""The agent as a program of supervisord: its process, its watchdog, its refusal.
 
-Holds: `AgentProgram`: finding the agent's process, its watchdog, its returns, its refusal.
 Must not touch: sockets; what a refusal means.
 Invariants: the agent is started again after it hangs or dies, however often, and not after it
-refused the configuration; an operator's stop and start are done as he says.
+refused the configuration; an operator's stop and start are done as ordered.
 Tests: tests/live/test_agent_program.py, tests/live/test_agent_returns.py.
 
 Supervisor gives up on a program that dies `startretries` times within its `startsecs`. An agent

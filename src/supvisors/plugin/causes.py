@@ -1,7 +1,5 @@
 """Why a process was started or stopped last.
 
-Holds: the causes that are Supervisor's own, in the words that the agent knows too; `Causes`,
-which follows one process.
 Must not touch: Supervisor's classes; what is done because of a cause.
 Invariants: an end keeps the cause of its start, or of its stop when it was one.
 Tests: tests/plugin/test_causes.py, tests/live/test_causes.py.

@@ -1,7 +1,5 @@
-"""What the plugin takes from and adds to supervisord's configuration while that is read.
+"""The hook in supervisord's configuration: reads `[supvisors]`, and adds the agent's program.
 
-Holds: `collect`, which expands `[supvisors]`; `install`, the hook that adds the agent's
-program and hands the options over.
 Must not touch: the meaning of an option (the agent validates them), the running system.
 Invariants: reading never fails because of `[supvisors]`; the program section is the same
 at every reading within one life of supervisord, so that `update` finds no change.
@@ -141,8 +139,8 @@ def add_agent_program(parser: Any, user: str = "") -> None:
 def user_problem(user: str, supervisord_user: str | None) -> str:
     """Return why the agent cannot run as `user`, '' when it can.
 
-    Supervisor ends when a program names a user that does not exist, and the program fails
-    when supervisord may not become that user: both have to be known before.
+    Supervisor ends when a program names a user that does not exist. The program fails when
+    supervisord may not become that user. Both have to be known before.
     """
     if not user:
         return ""
@@ -159,9 +157,9 @@ def user_problem(user: str, supervisord_user: str | None) -> str:
 def install(guard: Guard) -> None:
     """Hook into the reading of the configuration, once for the life of this process.
 
-    Supervisor reads `[rpcinterface:…]`, and so imports us, before it makes its program
-    groups: from there the hook sees the first reading, every `reread` and every `reload`.
-    What it collects is left in the attribute `supvisors` of the `ServerOptions` instance.
+    Supervisor reads `[rpcinterface:…]`, and so imports us, before it makes its program groups. So
+    the hook sees the first reading, every `reread` and every `reload`. The options are left in the
+    attribute `supvisors` of the `ServerOptions` instance.
     """
     original: Callable[..., Any] = ServerOptions.process_groups_from_parser
     if hasattr(original, "supvisors"):

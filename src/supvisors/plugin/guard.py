@@ -1,12 +1,10 @@
 """The rule that nothing of ours ever ends supervisord.
 
-Holds: `Guard`, which every entry from supervisord into the plugin passes through, and all that the
-plugin writes to supervisord's log.
 Must not touch: anything but supervisord's logger.
 Tests: tests/plugin/test_guard.py, tests/live/test_plugin_facts.py.
 
-Supervisord calls event callbacks, `readable()`, `writable()` and `poll` with no net under
-them: an exception there ends it, and with it the care for every supervised program.
+Supervisord catches no exception of event callbacks, `readable()`, `writable()` and `poll`. An
+exception there ends it, and with it the care for every supervised program.
 """
 
 from __future__ import annotations

@@ -1,14 +1,13 @@
 """Makes supervisord's loop turn when there is something to do.
 
-Holds: `Wakeups`: the pipe that a signal writes to, and the time-out of the poll.
 Must not touch: processes; anything but the poller and the signal wake-up descriptor.
 Invariants: the time-out is only ever shortened; a failure leaves Supervisor's own.
 Tests: tests/plugin/test_wake.py, tests/live/test_latency.py.
 
-Supervisord polls for up to one second. A SIGCHLD does not end the poll (PEP 475 restarts
-it), and what is due at a time (RUNNING after `startsecs`, the next try of a BACKOFF, SIGKILL
-after `stopwaitsecs`) waits for the next turn. So a signal writes to a pipe in the poll, and
-the poll never sleeps past the next time at which a process has something due.
+Supervisord polls for up to one second. A SIGCHLD does not end the poll (PEP 475 restarts it). Timed
+steps wait for the next turn: RUNNING after `startsecs`, the next try of a BACKOFF, SIGKILL after
+`stopwaitsecs`. So a signal writes to a pipe in the poll, and the poll never sleeps past the next
+deadline of a process.
 """
 
 from __future__ import annotations

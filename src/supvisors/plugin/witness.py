@@ -1,8 +1,8 @@
 """The witness: supervisord itself tells peers that it lives, whatever became of its agent.
 
 Must not touch: what follows from an answer; the agent's process.
-Invariants: never blocks; connections, their age and their bytes are bounded; who does not know
-the secret is answered nothing and cut. Secret and place survive the agent and a reload.
+Invariants: never blocks; connections, their age and their bytes are bounded; a client without the
+secret gets no answer and is cut. Secret and place survive the agent and a reload.
 Tests: tests/plugin/test_witness.py, tests/live/test_cluster_witness.py.
 
 A peer sends lines `<nonce> <proof>\n`, and gets `<proof> <JSON>\n` for each (`witness_proof.py`).
@@ -67,7 +67,7 @@ class WitnessClient:
             self._sock.close()
 
     def say(self, words: str) -> None:
-        """Send a line that answers the last question; who does not read is cut."""
+        """Send a line that answers the last question; a client that does not read is cut."""
         line = f"{proof(self._owner.secret, 'witness', self.nonce, words)} {words}\n".encode()
         try:
             is_sent = self._sock.send(line) == len(line)

@@ -1,8 +1,5 @@
 """The event port: bodies to clients, in both dialects.
 
-Holds: `Publisher`; `port.py`, its sockets; `connections.py`, who is there; `registrations.py`, who
-is registered for what; `snapshot_cache.py`, what snapshots are made of; `request_queue.py`, who
-waits for one; `client_auth.py`, who is let in from other hosts.
 Must not touch: the choice of what deserves publishing: it publishes what it is given.
 Invariants: in the clear it listens on 127.0.0.1 alone; it never blocks; a client of dialect 1
 sees nothing of dialect 2; nothing is encoded that nobody wants.

@@ -1,10 +1,9 @@
-"""The door for event clients on other hosts: keys.
+"""Authentication of event clients on other hosts, by their keys.
 
-Holds: `ClientAuth`, with a ZeroMQ context of its own for the port on `event_host`.
 Must not touch: what is sent; the keys of the bus, which open nothing here.
 Invariants: a connection whose key is not in force any more is cut, and nothing that it sends is
-heard; who was refused gets in as soon as his key is there. What encryption costs is paid by a
-thread that serves these clients alone.
+heard; a refused client gets in as soon as its key is there. Encryption runs in a thread that serves
+these clients alone.
 Tests: tests/publisher/test_client_auth.py.
 """
 
@@ -57,8 +56,8 @@ class ClientAuth:
         """Put the keys in force that are there now.
 
         Returns:
-            Those of the connections to cut: what is not in force any more, and `REFUSED` if others
-            came, so that who was refused tries again at once.
+            The keys of the connections to cut: those that are not in force any more. `REFUSED` is
+            among them if new keys came, so that refused clients try again at once.
         """
         try:
             keys = self._store.reload(self._keys)

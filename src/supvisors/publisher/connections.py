@@ -1,15 +1,14 @@
-"""Who is connected to a socket of the event port, and how one of them is ended.
+"""The connections to a socket of the event port, and the way to cut one.
 
-Holds: `Connections`, which ZeroMQ's monitor tells who came and went.
 Must not touch: what is sent and received; why somebody is cut.
 Invariants: nobody can take the places of others: when all are taken, who has the most makes room.
 Tests: tests/publisher/test_hostile.py, tests/publisher/test_greetings.py.
 
-**Strangers.** Whatever does not begin as ZMTP 2 or later does, ZeroMQ takes for a client of its
-version 2, for which it subscribes to everything: a browser, a probe, TLS. It tells nobody, and its
-messages name no connection. But it answers each greeting by its version, and the system counts the
-bytes that were sent. So the socket has a name: a stranger is sent the signature and the name, and
-nothing else; a client of ZMTP 2 was sent more than a signature before it can subscribe.
+**Strangers.** A browser, a probe or TLS does not begin as ZMTP 2 or later does. ZeroMQ takes it for
+a client of its version 2, and subscribes it to everything. It tells nobody, and its messages name
+no connection. But it answers each greeting by its version, and the system counts the bytes that
+were sent. So the socket has a name: a stranger is sent the signature and the name, and nothing
+else; a client of ZMTP 2 was sent more than a signature before it can subscribe.
 """
 
 from __future__ import annotations
@@ -72,7 +71,7 @@ class Connections:
         return int(self._monitor.getsockopt(zmq.FD))
 
     def look(self) -> list[int]:
-        """Take note of who came and went; return the descriptors of who went."""
+        """Take note of new and ended connections; return the descriptors of the ended ones."""
         went: list[int] = []
         while True:
             try:
@@ -166,7 +165,7 @@ class Connections:
             self.cut(connection, TOO_MANY)
 
     def _staying(self) -> dict[int, str]:
-        """Return who was not cut, and whose each is: of a key, else of a user or a host."""
+        """Return the uncut connections, each with its owner: a key, else a user or a host."""
         return {
             connection: self._named.get(connection) or whose
             for connection, whose in self._open.items()
@@ -174,7 +173,7 @@ class Connections:
         }
 
     def most(self) -> tuple[str, int]:
-        """Return who has the most connections, and how many."""
+        """Return the owner of the most connections, and their number."""
         return next(iter(Counter(self._staying().values()).most_common(1)), ("", 0))
 
 

@@ -1,9 +1,8 @@
-"""A socket of the event port: registers, hears of subscriptions, sends, and cuts who misbehaves.
+"""A socket of the event port: registers subscriptions, sends, and cuts clients that misbehave.
 
-Holds: `Port`; the numbers that bound what clients can cost.
 Must not touch: what is sent, and what a request is answered.
-Invariants: after `drain` whatever has arrived counts. What one client asks is registered for that
-one alone. Who sends what is no subscription, or holds too many, is cut.
+Invariants: after `drain` whatever has arrived counts. A subscription is registered for its own
+client alone. A client is cut if it sends anything but subscriptions, or holds too many.
 Tests: tests/publisher/test_port.py, tests/publisher/test_hostile.py,
 tests/publisher/test_attribution.py.
 
@@ -16,8 +15,9 @@ Clients of ZMTP 2 (ZeroMQ 3, JeroMQ 0.3) have no descriptor in their messages, a
 notice that a connection ended. Of these nothing is unregistered before they are gone, and they are
 bounded together.
 
-No heartbeats of ZMTP are sent: ZeroMQ sends them to clients of ZMTP 3.0 too (4.0, 4.1, go-zeromq),
-which hand them to their users and do not answer. The system finds who is frozen or gone.
+No heartbeats of ZMTP are sent. ZeroMQ would send them to clients of ZMTP 3.0 too (4.0, 4.1,
+go-zeromq), which hand them to their users and do not answer. The system finds who is frozen or
+gone.
 """
 
 from __future__ import annotations
@@ -51,9 +51,9 @@ MESSAGE_BYTES_MAX: Final = 512
 LINGER_MS: Final = 500
 #: Who does not finish the handshake in this time is cut.
 HANDSHAKE_MS: Final = 5_000
-#: Who takes nothing for so long of what waits for him is cut: he is frozen, or his host is gone.
+#: A client that takes none of its messages for so long is cut: it is frozen, or its host is gone.
 STANDSTILL_MS: Final = 40_000
-#: When nothing waits for a client, the system asks this often whether his host is there.
+#: When nothing waits for a client, the system asks this often whether its host is there.
 KEEPALIVE_S: Final = 10
 #: Messages of clients that are taken at once.
 BATCH: Final = 1_000

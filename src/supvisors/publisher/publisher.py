@@ -1,13 +1,12 @@
 """Both dialects on all ports: numbers, frames, snapshots, pages, beats.
 
-Holds: `Publisher`.
 Must not touch: clocks but the wall time of a message; loops and threads, which its owner has.
-Invariants: the number of a header rises by one with each message of it, sent or not. What a
-snapshot holds is true at the numbers that it tells. A body is encoded once.
+Invariants: the number of a header rises by one with each message of it, sent or not. A snapshot is
+true at the numbers that it carries. A body is encoded once.
 Tests: tests/publisher/.
 
-Its owner calls `drain` whenever a port is readable and after he published, `serve` when it is
-due, and `beat` once a second.
+Its owner calls `drain` whenever a port is readable and after publishing, `serve` when it is due,
+and `beat` once a second.
 """
 
 from __future__ import annotations
@@ -188,7 +187,7 @@ class Publisher:
         return any(port.has_messages() for port in self.ports)
 
     def cut_keys(self, keys: frozenset[str]) -> None:
-        """End the connections with one of these keys, as `Door.look` returns them."""
+        """End the connections with one of these keys, as `ClientAuth.look` returns them."""
         for port in self.ports:
             port.cut_keys(keys)
 

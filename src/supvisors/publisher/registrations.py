@@ -1,16 +1,16 @@
-"""Which subscriptions are registered as what, and what anybody wants.
+"""The subscriptions of clients, and the topics that are registered for them.
 
 Must not touch: sockets; what a request is answered.
-Invariants: who subscribed to a header or a prefix of it is registered for it, whatever else
-subscribes and unsubscribes; `wants` is true of every topic that anybody subscribed to and still
-may want. What one connection says changes nothing of another one, but among old clients. Memory is
-bounded by the numbers below and that of connections.
+Invariants: a subscriber of a header or of its prefix is registered for it, whatever else subscribes
+and unsubscribes; `wants` is true of every topic that anybody subscribed to and still may want. One
+connection changes nothing of another one, except among old clients. Memory is bounded by the
+numbers below and that of connections.
 Tests: tests/publisher/test_registrations.py.
 
 ZeroMQ registers one pipe at most once for one topic and does not count. So a prefix is registered
-as the headers that it matches, and a header is only removed when none of the connection's topics
-matches it any more. A connection is known by its descriptor, which another one may have later:
-what is held of it until it is forgotten is too much, and never too little.
+as the headers that it matches. A header is only removed when none of the connection's topics
+matches it any more. A connection is known by its descriptor, which another one may have later.
+Until it is forgotten, that one may get more topics than it asked for, never fewer.
 
 Old clients (ZMTP 2) cannot be told apart, and nor can what they take back from what ZeroMQ says
 when any connection ends. So what they want is held until none of them is there.
@@ -44,7 +44,7 @@ _NAMES: Final = tuple(header.encode() for header in HEADERS)
 
 @dataclass(frozen=True, slots=True)
 class SubscriptionChange:
-    """What the socket is to do for the connection that it heard last.
+    """The socket's next step for the connection that it heard last.
 
     Attributes:
         add: topics to register.

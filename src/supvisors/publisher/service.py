@@ -1,8 +1,7 @@
-"""What clients of the event interface get: the publisher, the journal and the loop together.
+"""The event interface: the publisher and the journal, driven by the loop.
 
-Holds: `EventService`, which performs `Publish`, and keeps publisher and journal going.
 Must not touch: what deserves publishing; frames and files.
-Invariants: what is published is offered to the journal in the same step, and before it: so a
+Invariants: an event is offered to the journal just before it is published, in the same step. So a
 client knows by which number it can have it again.
 Tests: tests/publisher/test_events.py, tests/live/test_event_clients.py.
 """
@@ -37,7 +36,7 @@ class EventService:
     Made inside the running loop.
 
     Args:
-        ports: in the clear first; closed by this object, as are the journal and the door.
+        ports: in the clear first; closed by this object, as are `journal` and `auth`.
         auth: of the port for other hosts, None without one.
     """
 

@@ -1,6 +1,5 @@
 """The present statuses, encoded, as snapshots hold them.
 
-Holds: `SnapshotCache`.
 Must not touch: sockets; what a status means.
 Invariants: what was published, folded: the last status of everything that was not said to be
 gone. It is encoded once, and its facts when a snapshot first needs them.
@@ -22,7 +21,7 @@ _Bare = tuple[bytes, Facts | None]
 
 
 class SnapshotCache:
-    """What the clients were told last of everything."""
+    """The last published status of everything."""
 
     def __init__(self) -> None:
         self._items: dict[str, dict[Key, bytes | _Bare]] = {

@@ -1,6 +1,5 @@
-"""How far the process events of each address go, as stands tell it.
+"""The position of each address in its process events, as `Positions` carries it.
 
-Holds: `SourcePositions`.
 Must not touch: frames; how an agent knows that events are lost.
 Invariants: what is told of an address was published, or can be had nowhere. It never goes back.
 Tests: tests/publisher/test_sources.py. For every language: wire/README.md, section "Stand".

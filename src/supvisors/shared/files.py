@@ -1,6 +1,5 @@
 """Reading a file without ever waiting for it, whatever lies in its place.
 
-Holds: `opened`, `read_end` and `read_whole`; `UnreadableFile`, what is no such file.
 Must not touch: what is in a file; anything but the standard library, since it runs inside
 supervisord too.
 Invariants: a pipe, a device or a terminal in the place of a file is an error, not a wait; what is
@@ -21,7 +20,7 @@ _WITHOUT_WAITING: Final = os.O_RDONLY | os.O_NONBLOCK | os.O_NOCTTY | os.O_CLOEX
 
 
 class UnreadableFile(OSError):
-    """What lies there is no file that can be read, today or later."""
+    """The path leads to no file that can be read, today or later."""
 
 
 @contextmanager
@@ -29,8 +28,8 @@ def opened(path: str, *, follows: bool = True) -> Iterator[IO[bytes]]:
     """Give a regular file to be read.
 
     Args:
-        follows: whether it may be a link to one, of root or ourselves: where another user may
-            make links, one of his could lead to any file that we may read.
+        follows: whether it may be a link to one, of root or ourselves. A link of another user could
+            lead to any file that we may read.
 
     Raises:
         UnreadableFile: it is something else.

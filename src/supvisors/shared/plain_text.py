@@ -1,7 +1,5 @@
 """Texts from anywhere, such that they neither steer a terminal nor forge a line.
 
-Holds: `printable`, for what stands in one line; `printable_lines`, for what has several;
-`json_text`, for what programs read as well.
 Must not touch: where a text is written.
 Invariants: nothing is cut or added, so that columns stay where they are.
 Tests: tests/shared/test_plain_text.py.

@@ -1,12 +1,10 @@
 """The roll: which processes a supervisord has running, in a file that outlives it.
 
-Holds: `RollEntry`, one process; `Roll`, which the plugin keeps; `survivors`, what a supervisord
-that died has left running.
 Must not touch: anything but the standard library and `shared/files.py`, since it runs inside
 supervisord too; what becomes of a survivor.
-Invariants: a process is known by its pid and its start time, and by the boot of the machine, so
-that neither a pid that is used again nor a file of before a reboot names a stranger. Nobody but
-root and ourselves may have written what is believed.
+Invariants: a process is known by its pid, its start time and the boot of the machine. So neither a
+reused pid nor a file from before a reboot names a stranger. Nobody but root and ourselves may have
+written what is believed.
 Tests: tests/shared/test_process_roll.py.
 
 The file has a line for its writer, then one for each process that began, and one for each that

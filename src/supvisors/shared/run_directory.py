@@ -1,11 +1,10 @@
 """The directory of the tap's socket, which belongs to the agent's user.
 
-Holds: `listen`, which makes it and the socket in it; `remove_socket` and `remove`, their ends.
 Must not touch: anything but the standard library, since it runs inside supervisord too; what is
 said over the socket.
 Invariants: supervisord may be root, and that user may change the directory between any two calls.
 So a name in it is only ever given to a file that is ready, or taken away; owner and mode are set
-where nobody but ourselves comes in. What a link leads to is never touched.
+where nobody but ourselves comes in. The target of a link is never touched.
 Tests: tests/plugin/test_rundirectory.py, tests/live/test_agent_program.py.
 """
 
@@ -30,7 +29,7 @@ _DIRECTORY: Final = os.O_RDONLY | os.O_DIRECTORY | os.O_NOFOLLOW | os.O_CLOEXEC
 def listen(directory: str, uid: int, connections_max: int) -> socket.socket:
     """Return a socket that listens in `directory`, for user `uid` alone.
 
-    The directory is made if need be. What another user has there, or a link, makes room.
+    The directory is made if need be. A link there, or anything of another user, makes room.
 
     Raises:
         OSError: one of them cannot be made.
@@ -64,7 +63,7 @@ def remove_socket(directory: str) -> None:
 def remove(directory: str) -> None:
     """Remove the directory with all that belongs there: nobody comes back to it.
 
-    What else a user has put there stays, and so does the directory then.
+    Other files that a user has put there stay, and so does the directory then.
     """
     with contextlib.suppress(OSError):
         with _entered(directory) as place:

@@ -1,6 +1,5 @@
 """How a supervisord and its peers prove to each other that they know one secret.
 
-Holds: `proof`, which the plugin and the agents share.
 Must not touch: anything but the standard library.
 Tests: tests/plugin/test_witness.py, tests/agent/test_witness_monitor.py.
 """

@@ -1,10 +1,9 @@
 """The registers of a running agent, kept as well as the disk allows.
 
-Holds: `RegisterSaver`, and the thread that waits for the disk in the place of the loop.
 Must not touch: what a register means; files (`state/register_file.py`).
-Invariants: a disk that works has the registers before `save` returns. One that hangs holds up
-the loop once, for `PATIENCE_S`: the beats of an agent must not wait for it, or its peers would
-take the host for lost. What was saved last is what the disk gets in the end.
+Invariants: a disk that works has the registers before `save` returns. One that hangs holds up the
+loop once, for `PATIENCE_S`. Heartbeats must not wait for it, or the peers would take the host for
+lost. In the end the disk gets the registers that were saved last.
 Tests: tests/state/test_background_save.py.
 """
 

@@ -1,7 +1,5 @@
-"""What `state_dir` has to hold for the settings, and what it holds.
+"""Checks of `state_dir` and of the log file, in the same words for agent and `supvisors check`.
 
-Holds: `examine`, in the same words for the agent, which refuses or logs them, and for
-`supvisors check`; `examine_logfile`, whether the agent's log can be led elsewhere.
 Must not touch: the running system but for looking at files; it makes and changes none.
 Invariants: agents and events that leave loopback have keys, or there is a fault. Nobody but root
 and the agent's user may change what lies there, or there is a fault.
@@ -25,7 +23,7 @@ _SET = "Write an absolute path, for example: state_dir = %(here)s/state"
 
 @dataclass(frozen=True, slots=True)
 class StateDir:
-    """What was found.
+    """The result of examining `state_dir`.
 
     Attributes:
         keys: those that the agent uses, None when it talks in the clear.

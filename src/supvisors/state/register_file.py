@@ -1,7 +1,5 @@
-"""The registers that outlive a restart of the agent: fences, operators' wishes, absences.
+"""The files of the registers that outlive a restart of the agent: fences, intents, absences.
 
-Holds: `StateFile`, which saves and loads one kind of register in `state_dir`; the kinds `FENCES`,
-`INTENTS` and `ABSENCES`.
 Must not touch: what a register means; what becomes of the agent when the disk refuses
 (`state/background_save.py`).
 Invariants: a save is whole or did not happen. Nothing that lies in the file, and nothing that
@@ -27,7 +25,7 @@ Register = TypeVar("Register", Fence, Intent, Absence)
 
 #: Of the files; there are only additions.
 VERSION: Final = 1
-#: A longer file is damaged: it has a line for each wish of an operator.
+#: A longer file is damaged: it has a line for each intent of an operator.
 FILE_BYTES_MAX: Final = 16 * 1024 * 1024
 
 
@@ -61,7 +59,7 @@ class RegisterKind(Generic[Register]):
 
     @property
     def damaged_name(self) -> str:
-        """What a file that cannot be understood is renamed to; it replaces an older one."""
+        """The new name of a file that cannot be understood; it replaces an older one."""
         return f"{self.name}.json.damaged"
 
 

@@ -1,6 +1,5 @@
-"""All registers of a running agent: fences, wishes, absences.
+"""All registers of a running agent: fences, intents, absences.
 
-Holds: `Registers`.
 Must not touch: files, and what a bad disk does (`state/background_save.py`); what a register means.
 Tests: tests/state/test_background_save.py, tests/live/test_control_wishes.py.
 """
@@ -23,7 +22,7 @@ Register = TypeVar("Register", Fence, Intent, Absence)
 
 
 class Registers:
-    """What outlives the agent.
+    """Loads and saves the registers that outlive the agent.
 
     Args:
         state_dir: the option, None without one: then nothing does.

@@ -1,10 +1,9 @@
 """Writing a file so that a kill or a full disk leaves the old one or the new one, whole.
 
-Holds: `write_file`, `make_directory`.
 Must not touch: what is written.
-Invariants: whoever reads `path` sees what was there before or all of the new data, even after
-the machine lost its power. A file that was begun and not finished has a name of its own,
-`.NAME.new`, and the next writing of the same file removes it.
+Invariants: a reader of `path` sees the old data or all of the new, even after the machine lost its
+power. A file that was begun and not finished has a name of its own, `.NAME.new`, and the next
+writing of the same file removes it.
 Tests: tests/state/test_register_file.py, tests/keys/test_keys.py.
 """
 

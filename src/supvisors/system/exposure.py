@@ -1,6 +1,5 @@
 """Whether another user of this host could change what lies at a path.
 
-Holds: `exposed`.
 Must not touch: anything; it only looks.
 Invariants: root, whoever owns the root directory, and the users that are named count as no others.
 Every directory counts in which a name of the path is looked up, those behind a link too.
@@ -25,7 +24,7 @@ _GROUP: Final = "Run 'chmod g-w {}'"
 
 @dataclass(frozen=True, slots=True)
 class Exposure:
-    """What lets another user in.
+    """A way for another user to change a path.
 
     Attributes:
         path: a directory, or a link, on the way.
@@ -39,12 +38,12 @@ class Exposure:
 def exposed(path: str, users: Collection[int], *, to_groups: bool = True) -> Exposure | None:
     """Return what lets somebody else change what lies at a path, None when nothing does.
 
-    What is not there yet is passed over. A directory where all may write, and only remove what is
-    theirs, as /tmp, may lie above.
+    Parts that do not exist yet are passed over. A directory where all may write, and only remove
+    what is theirs, as /tmp, may lie above.
 
     Args:
         path: absolute.
-        users: who may change it, beside root.
+        users: the users that may change it, beside root.
         to_groups: whether the members of a group are others; else it was somebody's choice to let
             them write, as for /var/log.
     """

@@ -1,7 +1,6 @@
-"""Who is at the far end of a TCP connection of this process, and how the connection is ended.
+"""The far end of a TCP connection of this process, and the way to cut the connection.
 
-Holds: `FarEnds`; `knows_users`; `surplus`, which connections go when there are too many.
-Must not touch: what is said over a connection; who may stay.
+Must not touch: what is said over a connection; the right to stay connected.
 Invariants: a descriptor that belongs to something else by now is left alone. Nothing here takes a
 new descriptor, so that it also works when none is left. A user is told only of a connection that
 is open at both ends: of another one the system may name root.
@@ -156,7 +155,8 @@ def knows_users() -> bool:
 def surplus(whose: Mapping[int, str], places: int) -> list[int]:
     """Return which connections go so that the others find a place.
 
-    Who has the most loses the latest, again and again: so nobody can take the places of others.
+    The owner of the most loses the latest, again and again: so nobody can take the places of
+    others.
 
     Args:
         whose: by connection; the latest is the last.

@@ -1,6 +1,5 @@
-"""How near this agent is to what its system lets it have.
+"""Warnings of an agent that is near its limit of open files.
 
-Holds: `FULL`, from which part of a limit on it is near; `near_limits`, files; `open_files`.
 Must not touch: what takes them; places for clients, of which `publisher/port.py` tells.
 Tests: tests/system/test_file_limit.py, tests/publisher/test_hostile.py.
 """

@@ -1,6 +1,5 @@
-"""What this host is called and reached by, learnt without asking any name server.
+"""The names and IP addresses of this host, learnt without asking any name server.
 
-Holds: `host_facts`, and the readers of the three files of Linux it rests on.
 Must not touch: DNS. `gethostname` and files answer at once; a look-up may hang for minutes.
 Tests: tests/config/test_hostfacts.py.
 

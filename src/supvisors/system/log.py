@@ -1,6 +1,5 @@
-"""The agent's log: one line for each happening, with its reason and facts.
+"""The agent's log: one line for each entry, with its reason and facts.
 
-Holds: the line format, and where the lines go.
 Must not touch: decisions.
 Tests: tests/system/test_log.py.
 

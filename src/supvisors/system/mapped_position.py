@@ -1,6 +1,5 @@
-"""Where the agent stands in the tap, so that its successor goes on there.
+"""The agent's position in the tap, in a memory-mapped file, so that its successor goes on there.
 
-Holds: `MappedPosition`, a boot identity and a record number in a memory-mapped file.
 Must not touch: anything else.
 Invariants: a write is one store to memory; it is whole at every instant, survives a `kill -9`
 of the agent and costs no system call. It need not survive the machine: the numbers die with

@@ -1,14 +1,14 @@
-"""CURVE for the mesh: who is let in, and who it is that speaks.
+"""CURVE for the bus: admits connections by their keys, and names the sender of a message.
 
-Holds: `CurveSecurity`, which arms sockets with keys, answers libzmq's question about each key that
-knocks (ZAP, RFC 27), names the sender of a message, and tells what does not fit.
-Must not touch: what is said; the files of the keys (`keys.py`).
+Holds: `CurveSecurity`, which gives sockets their keys and answers libzmq's question about each
+connecting key (ZAP, RFC 27).
+Must not touch: what is said; the files of the keys (`keys/store.py`).
 Invariants:
-  - a key that is not in the store in force gets no connection and gives no message: whoever
-    was let in before is checked again with every message;
+  - a key that is not in force gets no connection and gives no message. An admitted key is checked
+    again with every message;
   - a socket that was armed never speaks in the clear, whatever keys are missing;
   - the key of an event client opens no socket of the bus, and the other way round;
-  - who is refused is told with his key and the cure, and cannot fill the log;
+  - a refusal is logged with the key and the cure, and refusals cannot fill the log;
   - while a peer changes its key, it is let in with either, and called with one and the other in
     turn. That it was reached with the new one says that the old one is not needed any more.
 Tests: tests/contract/test_curve.py.
@@ -74,8 +74,8 @@ class _Watched:
 
     Attributes:
         monitor: tells of its handshakes.
-        peer: whom it connects to, '' for a socket that is bound.
-        anew: has its owner take another socket instead; None where he does not.
+        peer: the peer that it connects to, '' for a socket that is bound.
+        anew: has its owner take another socket instead; None where the owner does not.
         key: the one of the peer.
         failures: handshakes in a row that failed.
         retry: the next try, while one is to come.
@@ -165,10 +165,9 @@ class CurveSecurity:
     def reload(self, keys: Keys) -> frozenset[str]:
         """Put other keys in force; return the peers whose key is gone or another one.
 
-        Of these no message is taken any more, and sockets that connect to a peer whose key
-        is new, gone or another one are connected anew. What a bound socket publishes they
-        hear until it is bound anew, which is the caller's to do. Another own pair is that of the
-        sockets that are armed from now on.
+        No message of these peers is taken any more. Sockets to a peer with a new, removed or
+        changed key are connected anew. These peers still hear a bound socket until the caller binds
+        it anew. Another own pair is that of the sockets that are armed from now on.
         """
         before = self._keys.peers
         if keys.public != self._keys.public:
@@ -222,7 +221,7 @@ class CurveSecurity:
         self._turned &= keys.coming.keys()
 
     def _set_server_key(self, socket: Socket, peer: str) -> str:
-        """Let a socket talk to who has a key of this peer; return that key."""
+        """Let a socket talk to the holder of a key of this peer; return that key."""
         key = (self._keys.coming if peer in self._turned else self._keys.peers).get(peer)
         if key is None:
             # A key whose secret nobody has: the socket stays armed, and meets only refusals.

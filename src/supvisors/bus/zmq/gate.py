@@ -1,14 +1,15 @@
-"""Who is connected to the ports between agents, and who has to go.
+"""Admission to the ports between agents: strangers and surplus connections are cut.
 
 Holds: `Gate`, which looks at the connections of this process; `OwnUsers`, which has ZeroMQ ask it
 where there are no keys.
 Must not touch: what is said; keys.
 Invariants: without keys nobody speaks on the bus but programs of root and of our own user.
-Connections are bounded, and who has the most makes room. It works when no descriptor is left too.
+Connections are bounded, and the owner of the most makes room. It works when no descriptor is left
+too.
 Tests: tests/contract/test_gate.py, tests/live/test_strangers.py.
 
 ZeroMQ asks before it lets a connection in (ZAP, RFC 27), and does not say which one it is. But the
-one that it asks for is open. So nobody is let in as long as a stranger is there: he is cut, and the
+one that it asks for is open. So nobody is let in as long as a stranger is there: it is cut, and the
 others come in a moment later.
 """
 
@@ -34,7 +35,7 @@ from supvisors.system.file_limit import open_files
 #: Connections at once: each peer has two, and two more while it begins again.
 PLACES: Final = 64
 PLACES_PER_PEER: Final = 4
-#: How long a stranger may take to be gone. He whom ZeroMQ asks for stays until he is refused.
+#: How long a stranger may take to be gone. One that ZeroMQ asks about stays until it is refused.
 GONE_S: Final = 2.0
 LOOK_S: Final = 0.01
 #: What ZeroMQ is answered. Who is refused is gone at once, and does not come back by himself. When
@@ -50,7 +51,7 @@ class _Seen(NamedTuple):
 
     Attributes:
         inode: of what it belongs to; another one means that it is another's by now.
-        whose: who has connected to a port of ours with it, '' for anything else.
+        whose: the owner of a connection to a port of ours, '' for anything else.
     """
 
     inode: int
@@ -61,7 +62,7 @@ class _Stranger(Exception):
     """A connection that may not be there.
 
     Attributes:
-        user: whose it is, None when it is gone already.
+        user: the owner of the connection, None when it is gone already.
     """
 
     def __init__(self, user: int | None) -> None:
@@ -75,10 +76,10 @@ class Gate:
     Args:
         own: where we listen.
         peers: where the other addresses do.
-        users: who may be at the far end; None where keys say it.
+        users: the users that may be at the far end; None where keys say it.
 
     Attributes:
-        cut_counts: whose connections were cut, and how many.
+        cut_counts: the number of cut connections, by owner.
     """
 
     def __init__(
@@ -96,7 +97,7 @@ class Gate:
         self._is_closed = False
 
     def look(self) -> bool:
-        """Cut who may not be there, and who is too many; tell whether there is a stranger."""
+        """Cut strangers and surplus connections; tell whether there is a stranger."""
         if self._is_closed:  # an agent that ends may have a beat left
             return False
         infos = {file: info for file in open_files() if (info := _info_of(file)) is not None}
@@ -129,10 +130,10 @@ class Gate:
                 self._seen[file] = _Seen(info.st_ino, whose)
 
     def _whose(self, file: int) -> str | None:
-        """Return who has connected to us, '' for anything else; None when that is not known yet.
+        """Return the owner of a connection to us, '' for anything else; None while unknown.
 
         Raises:
-            _Stranger: he may not, and is cut.
+            _Stranger: the owner may not connect, and is cut.
         """
         with self._far.borrow(file) as sock:
             if sock is None:
@@ -159,7 +160,7 @@ class Gate:
         callers = {file: seen.whose for file, seen in self._seen.items() if seen.whose}
         if len(callers) <= self._places:
             return
-        # who has said nothing goes first: he may be on the same host as a peer
+        # a silent connection goes first: it may be on the same host as a peer
         callers = dict(sorted(callers.items(), key=lambda caller: -self._far.received(caller[0])))
         for file in surplus(callers, self._places):
             self.cut_counts[callers[file]] += 1

@@ -1,7 +1,5 @@
-"""What an operator is told about a connection that does not come about.
+"""Failed handshakes, explained to the operator.
 
-Holds: `HandshakeFailure`, the table of what can be the matter; `failure_of`, which reads libzmq's
-events; `HandshakeLog`, which tells each once in a while.
 Must not touch: sockets, keys.
 Invariants: memory and lines are bounded, whoever knocks how often; what is left out is counted.
 Tests: tests/contract/test_curve.py.
@@ -28,7 +26,7 @@ BROKEN_OFF_MIN: Final = 2
 _LEFT: Final = (errno.EPIPE, errno.ECONNRESET)
 
 
-#: What lets in a key that knocked, for each door.
+#: The cure for a refused key, for each kind of port.
 _ADD_PEER: Final = (
     "if you know that host: supvisors keys add ADDRESS '{key}'; while it changes its key: "
     "supvisors keys import, with what 'supvisors keys export' prints there"
@@ -37,7 +35,7 @@ _ADD: Final = {"events": "if you know that client: supvisors keys client add NAM
 
 
 class HandshakeFailure(Enum):
-    """What is the matter: a reason, and a cure with the values that it names."""
+    """The reason for a failed handshake, and a cure with the values that it names."""
 
     NO_KEY = (
         "no key is held for this address, so it cannot be talked to",

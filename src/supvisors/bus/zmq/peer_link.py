@@ -1,4 +1,4 @@
-"""The link to one peer of the mesh.
+"""The link to one peer of the transport.
 
 Holds: `PeerLink`: a SUB for its ticks and records, a DEALER for our requests, and the look-up
 of where it is.

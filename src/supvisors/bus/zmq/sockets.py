@@ -1,9 +1,8 @@
-"""ZeroMQ sockets as the mesh uses them: driven by the loop, bounded, never waited for.
+"""ZeroMQ sockets as the transport uses them: driven by the loop, bounded, never waited for.
 
-Holds: `SocketReader`, `SocketListener`, the options that all sockets share, `SocketSecurity`.
-Must not touch: what is said; who may say it.
-Invariants: one turn of the loop takes at most `BATCH` messages from one socket, so that who
-floods one of them does not starve the others.
+Must not touch: what is said; the right to say it.
+Invariants: one turn of the loop takes at most `BATCH` messages from one socket, so that a
+flood on one of them does not starve the others.
 Tests: tests/contract/test_mesh.py.
 """
 
@@ -48,7 +47,7 @@ Socket = zmq.Socket[Any]
 
 
 class SocketSecurity(Protocol):
-    """What makes a link safe and tells who is at its other end."""
+    """Secures a link, and names the peer at its other end."""
 
     def server(self, socket: Socket) -> None:
         """Prepare a socket that will be bound."""
@@ -85,7 +84,7 @@ def made(context: zmq.Context[Any], kind: int, queue: int, bytes_max: int) -> So
 
     Args:
         queue: how many messages wait in it, for each peer and direction; then ZeroMQ drops.
-        bytes_max: longest message that it takes; who sends a longer one is disconnected.
+        bytes_max: longest message that it takes; the sender of a longer one is disconnected.
     """
     socket: Socket = context.socket(kind)
     socket.setsockopt(zmq.SNDHWM, queue)

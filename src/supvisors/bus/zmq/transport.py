@@ -1,7 +1,7 @@
-"""The engine for real hosts: ZeroMQ between every two agents.
+"""The transport for real hosts: ZeroMQ between every two agents.
 
-Holds: `ZmqTransport`: one PUB for all that we tell, one ROUTER for the requests of peers, and a
-`PeerLink` for each of them.
+Holds: `ZmqTransport`, with one PUB for our broadcasts, one ROUTER for the requests of peers, and a
+link to each peer.
 Must not touch: liveness and meaning.
 Invariants: no socket is waited for; no fact is told and no request answered from within a
 verb; without keys nothing listens and nothing is connected but on the loopback network.
@@ -116,7 +116,7 @@ class ZmqTransport:
 
     @property
     def counts(self) -> Mapping[tuple[str, str], int]:
-        """How many messages were dropped, by peer ('' for who is none) and reason."""
+        """Counts of dropped messages, by peer ('' for a stranger) and reason."""
         return self._session.counts
 
     # --- verbs -----------------------------------------------------------------------------
@@ -175,7 +175,7 @@ class ZmqTransport:
                 listener.close()
 
     def rebind_publisher(self) -> None:
-        """Disconnect all who hear us; who has a key that counts connects again."""
+        """Disconnect all our subscribers; those with a key in force connect again."""
         if self._publisher is not None and not self._is_closed:
             self._publisher.rebind()
 
@@ -194,7 +194,7 @@ class ZmqTransport:
     def _wake(self) -> None:
         """Look at every socket at every beat.
 
-        Who arms sockets with keys uses them beside us, and may take note of a message for us.
+        The `SocketSecurity` uses our sockets too, and may consume the notice of a message for us.
         """
         for link in self._links.values():
             link.wake()

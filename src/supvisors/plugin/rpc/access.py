@@ -1,9 +1,7 @@
-"""What each HTTP server of supervisord lets through to the agent.
+"""The access policy of each HTTP server of supervisord, from the option `xmlrpc_commands`.
 
-Holds: `RpcAccess` of one server, and `door`, which reads the option `xmlrpc_commands` of
-`[rpcinterface:supvisors]`; `mistake_in` for who only wants to know whether it can be read.
 Must not touch: the methods.
-Invariants: a mistake in the option closes a door, and never opens one; every refusal names the
+Invariants: a mistake in the option denies access, and never grants it; every refusal names the
 reason and the cure.
 Tests: tests/plugin/test_access.py, tests/live/test_doors.py.
 
@@ -31,7 +29,7 @@ NO_PASSWORD = (
 
 @dataclass(frozen=True)
 class RpcAccess:
-    """What one HTTP server lets through.
+    """The access policy of one HTTP server.
 
     Attributes:
         allows: `cluster` for everything; `local` for what informs about this site; `off` for

@@ -1,14 +1,12 @@
-"""Who asks supervisord for what it does right now.
+"""The caller of the request that supervisord is serving right now.
 
-Holds: `caller`, `is_local`, `why_refused`; `note_callers`, which lets Supervisor's HTTP servers
-tell who asks; `note_server`, which says what is known of one of them.
 Must not touch: what a server lets through (`access.py`); what follows from a caller.
 Invariants: what Supervisor does by itself, or because the agent asks, has no caller.
 Tests: tests/live/test_doors.py, tests/live/test_hold_back.py, tests/live/test_control_groups.py.
 
 `supervisorctl update` stops a group and removes it over one connection; an operator's `stop` and
-his `remove` come over two. Nothing else tells a stop that is a wish from one that only serves the
-removal: both are the same calls, and may follow on each other as fast.
+`remove` come over two. Nothing else tells an intended stop from one that only serves the removal.
+Both are the same calls, and may follow on each other as fast.
 """
 
 from __future__ import annotations
@@ -56,7 +54,7 @@ def caller() -> int | None:
 def is_local() -> bool:
     """Tell whether somebody asks right now whose word counts on this host alone.
 
-    He came through a server that lets nobody reach other hosts, or a page of another site did.
+    Such a caller used a server that lets nobody reach other hosts, or is a page of another site.
     """
     return bool(_requests) and (_entry().access.allows != CLUSTER or why_refused() != "")
 
@@ -86,8 +84,9 @@ def note_server(server: Any, access: RpcAccess, identifier: str) -> None:
 
 
 def note_callers() -> None:
-    """Have the requests of Supervisor's HTTP servers noted: those that it answers at once, and
-    those that it goes on with in later turns, as it does with all that its page asks for."""
+    """Have the requests of Supervisor's HTTP servers noted.
+
+    That includes the requests that it continues in later turns, such as all those of its page."""
     asked: Callable[..., Any] = supervisor_xmlrpc_handler.continue_request
     if hasattr(asked, ATTRIBUTE):
         return

@@ -1,7 +1,5 @@
 """Calls of `supvisors.*` on their way to the agent and back.
 
-Holds: `PendingCalls`, what waits for the agent's answers; `marshallable`, what they are returned
-as.
 Must not touch: what a command means: the agent's table of commands knows that.
 Invariants: never blocks; every call is answered, by a fault at its deadline at the latest;
 fault codes are Supervisor's own, since supervisorctl ends at one that it does not know.

@@ -1,8 +1,7 @@
 """The XML-RPC namespace `supvisors` on supervisord's HTTP servers.
 
-Holds: one method for each command, which forwards it to the agent.
 Must not touch: what a command means: the agent's table of commands knows that.
-Invariants: every method is listed on every server, and refused where its door is shut.
+Invariants: every method is listed on every server, and refused where the access policy forbids it.
 Tests: tests/plugin/test_interface.py, tests/live/test_rpc.py.
 """
 
@@ -19,7 +18,7 @@ from supvisors.plugin.rpc.forwarding import PendingCalls
 
 
 class SupvisorsRPCInterface:
-    """What `supvisors.*` offers. Supervisor lists the methods defined in this very class.
+    """The methods of `supvisors.*`. Supervisor lists the methods defined in this very class.
 
     Args:
         access: what its HTTP server lets through.
@@ -115,9 +114,9 @@ class SupvisorsRPCInterface:
     def get_status(self) -> Any:
         """Return all that is known at one instant, and what an operator should look at.
 
-        Its keys are `supvisors`, `addresses`, `applications` and `processes` with the
-        statuses, `master` with the name of the master's address, empty when there is none,
-        and `warnings` with sentences.
+        The keys `supvisors`, `addresses`, `applications` and `processes` hold the statuses.
+        `master` is the name of the master's address, empty when there is none, and `warnings` holds
+        sentences.
 
         @return struct result  The statuses.
         """

@@ -1,13 +1,12 @@
-"""Which requests a web page may have sent that is not ours.
+"""Detects requests that a page of another site may have sent.
 
-Holds: `why_foreign`.
 Must not touch: what follows from it (`interface.py`, `callers.py`).
 Invariants: what no browser sent passes, as long as it names this host or an address.
 Tests: tests/plugin/test_web_pages.py, tests/live/test_doors.py.
 
 A browser on a host reaches what listens on its loopback address, and sends there what any page
-tells it to. It names the page in `Origin`. A page whose own name leads to this host, a moment after
-it was loaded, counts as ours for the browser: so the name in `Host` has to be one of this host.
+tells it to. It names the page in `Origin`. A page counts as ours for the browser if its name leads
+to this host a moment after loading. So the name in `Host` has to be one of this host.
 """
 
 from __future__ import annotations

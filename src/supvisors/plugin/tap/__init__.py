@@ -1,7 +1,7 @@
-"""What supervisord's processes do, as records for the agent.
+"""The tap: changes of supervisord's processes, as records for the agent.
 
-Holds: `tap.py`, the records; `process_hooks.py`, where they come from; `ring.py` and `server.py`,
-how they leave; what an earlier supervisord left running, and what may not start.
+Holds: `tap.py`, the records; `process_hooks.py`, their source; `ring.py` and `server.py`, their way
+to the agent.
 Must not touch: decisions.
 Tests: tests/plugin/, tests/live/test_tap.py.
 """

@@ -1,8 +1,6 @@
-"""What operators want of processes, as the agent keeps it over restarts.
+"""Operators' intents from `intents.json`: the processes not to start, and extra arguments.
 
-Holds: `AutostartHold`, which reads `intents.json` in `state_dir` and names the processes that are
-not to be started by `autostart`, or by anybody, and the extra arguments of the others.
-Must not touch: writing there; what a wish means beyond that.
+Must not touch: writing there; any further meaning of an intent.
 Invariants: a file that is absent, damaged, of another version or by another user than the agent's
 holds nothing back, and supervisord's log says so.
 Tests: tests/plugin/test_autostart_hold.py, tests/live/test_hold_back.py.
@@ -33,7 +31,7 @@ class AutostartHold:
     """The processes that `autostart` has to leave alone.
 
     Args:
-        guard: whose logger hears what is wrong with the file.
+        guard: logs the faults of the file.
     """
 
     def __init__(self, guard: Guard) -> None:
@@ -73,8 +71,8 @@ class AutostartHold:
 
         Args:
             was_removed: it was stopped here only to remove its group, which comes again, as
-                `supervisorctl update` does: that stop was nobody's wish, even if the agent has
-                not yet come to lift it.
+                `supervisorctl update` does. That stop was nobody's intent, even if the agent has
+                not lifted it yet.
         """
         why = self._held_back.get(namespec, "")
         return "" if was_removed and why == _STOPPED_BY_COMMAND else why

@@ -1,9 +1,9 @@
-"""What an operator has disabled, and Supervisor's own commands would start.
+"""Keeps Supervisor's own commands from starting a process that an operator has disabled.
 
-Holds: `refuse_disabled`, which stands in front of `startProcess`: `supervisorctl start`, of one
-program, a group or all, and the page of supervisord come through it.
-Must not touch: who is disabled (`autostart_hold.py`); what the agent orders: it has decided
-already.
+Holds: `refuse_disabled`, which stands in front of Supervisor's startProcess. Every start by
+supervisorctl or by the page of supervisord comes through it.
+Must not touch: the list of disabled processes (`autostart_hold.py`); what the agent orders: it has
+decided already.
 Invariants: whatever is not disabled starts as ever; the fault is one that supervisorctl knows.
 Tests: tests/live/test_disabled.py.
 """

@@ -1,10 +1,8 @@
-"""What an earlier supervisord of this host has left running is taken over, not doubled.
+"""Processes that an earlier supervisord of this host left running are taken over, not doubled.
 
-Holds: `Takeover`: the roll of what this supervisord runs, the processes of its predecessor that
-it takes over, and those that have to end before their successors begin.
 Must not touch: sockets of the agent; what is to become of a process: Supervisor goes on with it.
-Invariants: a process that is taken over is one of Supervisor's like any other from then on, but
-that its output and how it ends are not known; `autostart` starts no second copy of it.
+Invariants: a process that is taken over is one of Supervisor's like any other. Only its output and
+its exit status are unknown; `autostart` starts no second copy of it.
 Tests: tests/live/test_orphans_host.py, tests/shared/test_process_roll.py.
 
 A supervisord that dies alone leaves its programs running. They are nobody's children any more,
@@ -39,7 +37,7 @@ class Takeover:
     """The processes of an earlier supervisord in this one, and the roll for the next.
 
     Args:
-        guard: whose logger hears what is found, and what cannot be kept.
+        guard: logs the survivors, and a roll that cannot be written.
     """
 
     def __init__(self, guard: Guard) -> None:

@@ -1,6 +1,5 @@
 """The numbered records that the tap keeps and sends, and how they are written as bytes.
 
-Holds: `RecordRing`, the bounded memory of the last records; `frame`, one JSON line.
 Must not touch: sockets, supervisord.
 Invariants: numbers rise by one; the ring holds a contiguous range of them. Process events have
 a second number, which counts them alone: it is the one that clients know.

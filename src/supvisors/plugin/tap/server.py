@@ -7,8 +7,8 @@ Invariants: never blocks; memory of a connection is bounded whatever the agent d
 the agent that supervisord started is served.
 Tests: tests/plugin/test_server.py, tests/live/test_tap.py.
 
-There are two connections because registering a descriptor for writing takes its reading out
-of Supervisor's poller: on one connection, commands would starve behind a blocked stream.
+There are two connections because registering a descriptor for writing takes its reading out of
+Supervisor's poller. On one connection, commands would starve behind a blocked stream.
 """
 
 from __future__ import annotations

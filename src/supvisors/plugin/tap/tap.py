@@ -1,7 +1,5 @@
-"""What supervisord's processes do, as numbered records.
+"""Changes of supervisord's processes, as numbered records.
 
-Holds: `Tap`: subscriptions to Supervisor's events, the ring, the snapshot; which processes
-`autostart` has to leave alone, and which nobody may start.
 Must not touch: sockets, the agent, decisions.
 Invariants: one record for each change, numbered in the order in which Supervisor made them;
 a snapshot is the effect of all records up to the ring's last; ring, numbers and boot
@@ -152,7 +150,7 @@ class Tap:
     def _on_group_removed(self, event: Any) -> None:
         was, remover = self.group(event.group), caller()
         hooks = self._groups.pop(event.group)
-        # who removes a group stops it first, over the same connection: no wish is in that
+        # a group is stopped before its removal, over the same connection: that is no intent
         stopped = [n for n, h in hooks.items() if remover is not None and h.stopped_by == remover]
         self._removed.update(f"{event.group}:{name}" for name in stopped)
         self.ring.append("removed", {"group": event.group, "was": was, "stopped": stopped})
@@ -189,7 +187,7 @@ class Tap:
     def _hold_back(self, hooks: ProcessHooks) -> None:
         """Keep `autostart` from starting what an operator wants stopped; never the agent.
 
-        What it starts has the extra arguments that it had.
+        A process that it starts has the extra arguments that it had.
         """
         namespec = f"{hooks.group}:{hooks.name}"
         why = self._autostart_hold.why_held_back(namespec, namespec in self._removed)
