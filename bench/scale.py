@@ -22,6 +22,7 @@ from supvisors.core import Core
 from supvisors.core.inputs import (
     HeartbeatReceived,
     Input,
+    LocalTick,
     ProcessChanged,
     ProcessListLoaded,
     Started,
@@ -89,7 +90,7 @@ class Agent:
     def tick(self) -> None:
         """Beat, now and each second."""
         ms = WALL_MS + round(self._scheduler.now_s * 1000)
-        self.turn(HeartbeatReceived(self.name, ms, ms))
+        self.turn(LocalTick(self.name, ms, ms))
         self._scheduler.schedule(1.0, self.tick)
 
     def change(self, number: int) -> None:
@@ -141,7 +142,7 @@ class Agent:
 
 def _kind(happening: Input) -> str:
     match happening:
-        case HeartbeatReceived(beat=None):
+        case LocalTick():
             return "own beat"
         case HeartbeatReceived():
             return "beat"

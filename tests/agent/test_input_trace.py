@@ -13,8 +13,8 @@ from supvisors.agent.input_trace import InputTrace
 from supvisors.core.inputs import (
     AgentLeaving,
     GroupRemoved,
-    HeartbeatReceived,
     Input,
+    LocalTick,
     ProcessChanged,
     ProcessListLoaded,
     RulesRead,
@@ -67,13 +67,11 @@ def lines(path: str) -> list[dict[str, object]]:
         (Wake(), {}),
         (AgentLeaving(), {"with_supervisord": False}),
         (
-            HeartbeatReceived("alpha", 5, 6),
+            LocalTick("alpha", 5, 6),
             {
                 "address": "alpha",
                 "remote_ms": 5,
                 "local_ms": 6,
-                "boot": "",
-                "beat": None,
                 "troubles": [],
             },
         ),
@@ -143,9 +141,9 @@ def test_a_file_that_cannot_be_opened_is_an_error(tmp_path: Path) -> None:
     ("inputs", "expected"),
     [
         ([], None),
-        ([Started(), HeartbeatReceived("alpha", 1, 2), Wake()], None),
+        ([Started(), LocalTick("alpha", 1, 1), Wake()], None),
         ([change(1), change(2)], (BOOT, 2)),
-        ([change(1), HeartbeatReceived("alpha", 1, 2), Wake()], (BOOT, 1)),
+        ([change(1), LocalTick("alpha", 1, 1), Wake()], (BOOT, 1)),
         ([change(9), change(1, "f" * 16)], ("f" * 16, 1)),
         ([change(1), GroupRemoved("alpha", BOOT, 2, "g")], (BOOT, 2)),
         ([change(1), many(3, 5)], (BOOT, 5)),
@@ -159,13 +157,13 @@ def test_the_last_record_is_the_last_line_with_a_number(
 
 
 def test_it_is_found_behind_many_beats(path: str) -> None:
-    assert write(path, change(7), *[HeartbeatReceived("alpha", 1, 2)] * 5000).last_record() == (
+    assert write(path, change(7), *[LocalTick("alpha", 1, 1)] * 5000).last_record() == (
         BOOT,
         7,
     )
 
 
-@pytest.mark.parametrize("behind", [[], [Wake()], [HeartbeatReceived("alpha", 1, 2)] * 2000])
+@pytest.mark.parametrize("behind", [[], [Wake()], [LocalTick("alpha", 1, 1)] * 2000])
 def test_it_is_found_in_a_line_of_any_length(path: str, behind: list[Input]) -> None:
     trace = write(path, change(1), many(10_000, 2), *behind)
     assert os.stat(path).st_size > 500_000

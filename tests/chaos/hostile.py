@@ -46,7 +46,7 @@ from supvisors.core.inputs import (
     StreamGap,
     StreamRecordReceived,
 )
-from supvisors.core.messages import Call, Fence, Heartbeat, Intent, Request, Vote
+from supvisors.core.messages import Call, Fence, Heartbeat, Intent, Request, Verb, Vote
 from supvisors.keys import KeyStore
 from supvisors.model import ProcessState, SupvisorsState
 from supvisors.system.log import Log
@@ -135,11 +135,11 @@ class Hostile:
         if isinstance(fact, HeartbeatReceived):
             before = self._beats.get(fact.address)
             self._beats[fact.address] = fact
-            if before is None or before.boot != fact.boot:
-                self._words.append(fact.boot)
-                self._mesh.fetch(fact.address, fact.boot, whole=False)
+            if before is None or before.incarnation != fact.incarnation:
+                self._words.append(fact.incarnation)
+                self._mesh.fetch(fact.address, fact.incarnation, whole=False)
         elif isinstance(fact, StreamGap):
-            self._mesh.fetch(fact.address, fact.boot, whole=False)
+            self._mesh.fetch(fact.address, fact.incarnation, whole=False)
 
     def _list_of(self, address: str) -> PeerSnapshot | None:
         if address == self._own.name:
@@ -150,7 +150,7 @@ class Hostile:
     def _beat(self) -> Heartbeat:
         """Return a beat that agrees with the others."""
         self._number += 1
-        beats = [ticked.beat for ticked in self._beats.values() if ticked.beat is not None]
+        beats = [ticked.beat for ticked in self._beats.values()]
         model = beats[-1] if beats else Heartbeat(0, SupvisorsState.INITIALIZATION)
         others = tuple(self._names[1:])
         return Heartbeat(
@@ -188,7 +188,7 @@ class Hostile:
 
     def _claim(self) -> None:
         """Claim to lead, and order what only a master or an operator may."""
-        heard = [ticked.beat.vote for ticked in self._beats.values() if ticked.beat]
+        heard = [ticked.beat.vote for ticked in self._beats.values()]
         epoch = max((vote.epoch for vote in heard if vote is not None), default=0) + 1
         vote = Vote(epoch, self._own.name, self._boot)
         states = (SupvisorsState.SHUTTING_DOWN, SupvisorsState.RESTARTING, SupvisorsState.OPERATION)
@@ -200,15 +200,18 @@ class Hostile:
         self._mesh.tick(replace(beat, fences=fences if self._chance.random() < 0.5 else ()))
         peer = self._peer()
         ticked = self._beats.get(peer)
-        if ticked is None or ticked.beat is None:
+        if ticked is None:
             return
-        verb = self._chance.choice(("start", "start", "stop", "restart", "shutdown", "request"))
+        verbs: tuple[Verb, ...] = ("start", "start", "stop", "restart", "shutdown", "request")
+        verb = self._chance.choice(verbs)
         name = self._chance.choice((HELD, *PROGRAMS))
         request = Request("shutdown") if verb == "request" else None
         argument = WORDS if verb == "start" else ""
         identity = f"{self._own.name}-{self._number}"
         leader = self._chance.choice((vote, ticked.beat.vote, None))
-        call = Call(identity, verb, name, argument, leader, ticked.boot, ticked.beat.number, 9)  # type: ignore[arg-type]
+        call = Call(
+            identity, verb, name, argument, leader, ticked.incarnation, ticked.beat.number, 9
+        )
         self._mesh.call(peer, replace(call, request=request, cause="an operator"))
 
     def _repeat(self) -> None:
@@ -216,10 +219,10 @@ class Hostile:
         if not self._heard:
             return
         match self._chance.choice(self._heard):
-            case HeartbeatReceived(boot=boot, beat=Heartbeat() as beat, remote_ms=sent_ms):
+            case HeartbeatReceived(incarnation=boot, beat=Heartbeat() as beat, remote_ms=sent_ms):
                 boots = (boot, self._boot)
                 self._say(HeartbeatEnvelope(self._chance.choice(boots), self._seq, sent_ms, beat))
-            case StreamRecordReceived(boot=boot, record=record):
+            case StreamRecordReceived(incarnation=boot, record=record):
                 self._say(RecordEnvelope(boot, self._seq + 1, record))
             case CallReceived(call=call):
                 self._ask(CallEnvelope(call))

@@ -114,7 +114,7 @@ class Agent:
                     words.append(f"got {seq}")
                 case SnapshotReceived(peer_list=PeerSnapshot(tap_seq=seq)):
                     words.append(f"list {seq}")
-                case StreamGap(boot=boot):
+                case StreamGap(incarnation=boot):
                     words.append(f"missed {boot}")
                 case _:
                     continue

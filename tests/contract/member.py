@@ -210,7 +210,7 @@ class Member:
             if isinstance(output, Publish):
                 encode(output.body)
             elif isinstance(output, FetchStream) and NAME in (output.address, output.via):
-                asked = self._session.ask(output.address, output.boot, output.whole, NAME)
+                asked = self._session.ask(output.address, output.incarnation, output.whole, NAME)
                 said = self._codec.decode(asked)
                 assert isinstance(said, StreamRequest)
                 self._asked.append(said.number)

@@ -39,14 +39,14 @@ async def main(names: list[str], ports: list[int]) -> None:
     heard: dict[str, str] = {}
 
     def take(fact: BusFact) -> None:
-        if isinstance(fact, HeartbeatReceived) and fact.beat and fact.beat.leaving:
+        if isinstance(fact, HeartbeatReceived) and fact.beat.leaving:
             print("bye", fact.address, flush=True)
         match fact:
-            case HeartbeatReceived(address=address, boot=boot) if heard.get(address) != boot:
+            case HeartbeatReceived(address=address, incarnation=boot) if heard.get(address) != boot:
                 heard[address] = boot
                 print("heard", address, flush=True)
                 mesh.fetch(address, boot, whole=False)
-            case StreamGap(address=address, boot=boot):
+            case StreamGap(address=address, incarnation=boot):
                 mesh.fetch(address, boot, whole=False)
             case StreamRecordReceived(address=address, record=ProcessChanged(seq=seq)):
                 print("got", address, seq, flush=True)

@@ -274,7 +274,7 @@ def test_an_agent_that_was_started_again_is_followed_from_its_list(
     assert beta.asks[-1].after is None
     beta.give_list(0, "b2")
     driver.until(lambda: len(alpha.of(StreamRecordReceived)) == 2)
-    assert [(got.boot, got.record.seq) for got in alpha.of(StreamRecordReceived)] == [
+    assert [(got.incarnation, got.record.seq) for got in alpha.of(StreamRecordReceived)] == [
         ("b1", 1),
         ("b2", 1),
     ]
@@ -329,7 +329,7 @@ def test_a_late_beat_of_an_agent_that_we_never_met_does_not_displace_the_living_
     beta.tick("b1", number=9, sent_ms=99)
     beta.tick("b2", number=3, sent_ms=102)
     driver.until(lambda: len(alpha.of(HeartbeatReceived)) == 3)
-    assert [tick.boot for tick in alpha.of(HeartbeatReceived)] == ["b2"] * 3
+    assert [tick.incarnation for tick in alpha.of(HeartbeatReceived)] == ["b2"] * 3
     assert dropped(alpha, "doubtful boot") == 3
 
 
@@ -340,7 +340,7 @@ def test_a_new_agent_whose_clock_was_set_back_is_heard_soon(
     for number in (1, 1, 2, 3):
         beta.tick("b2", number=number, sent_ms=1000 * number)
     driver.until(lambda: len(alpha.of(HeartbeatReceived)) == 2)
-    assert [(tick.boot, tick.beat.number) for tick in alpha.of(HeartbeatReceived)] == [
+    assert [(tick.incarnation, tick.beat.number) for tick in alpha.of(HeartbeatReceived)] == [
         ("b1", 50),
         ("b2", 3),
     ]
@@ -469,7 +469,7 @@ def test_an_agent_that_was_started_again_takes_its_place(
     again = driver.agent("beta", boot="b2")
     again.lists["beta"] = a_list(0)
     alpha.lists["alpha"] = a_list(0)
-    driver.until(lambda: alpha.of(HeartbeatReceived)[-1].boot == "b2", again.tick)
+    driver.until(lambda: alpha.of(HeartbeatReceived)[-1].incarnation == "b2", again.tick)
     load(driver, alpha, "beta", "b2")
     again.record(1)
     driver.until(lambda: len(alpha.of(StreamRecordReceived)) == 2)
@@ -611,7 +611,7 @@ def test_a_stream_is_followed_through_a_third_host(driver: Driver) -> None:
     three.ask(3)
     assert three.alpha.of(HeartbeatReceived, "beta") == []
     assert three.alpha.story() == ["list 0", "got 1", "got 2", "got 3"]
-    assert {got.boot for got in three.alpha.of(StreamRecordReceived)} == {"b1"}
+    assert {got.incarnation for got in three.alpha.of(StreamRecordReceived)} == {"b1"}
 
 
 def test_a_third_host_knows_of_a_new_agent(driver: Driver) -> None:
@@ -620,7 +620,7 @@ def test_a_third_host_knows_of_a_new_agent(driver: Driver) -> None:
     three.beta.close()
     again = driver.agent("beta", boot="b2", deaf_to=["alpha"])
     again.lists["beta"] = a_list(0)
-    driver.until(lambda: three.gamma.of(HeartbeatReceived)[-1].boot == "b2", again.tick)
+    driver.until(lambda: three.gamma.of(HeartbeatReceived)[-1].incarnation == "b2", again.tick)
     load(driver, three.gamma, "beta", "b2")
     three.gamma.lists["beta"] = a_list(5)
     load(driver, three.alpha, "beta", "b1", via="gamma")

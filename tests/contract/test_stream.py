@@ -11,7 +11,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from supvisors.bus.memory import WAITING_MAX, MemoryTransport
-from supvisors.bus.stream import Outbox
+from supvisors.bus.stream import StreamOutbox
 from supvisors.core.inputs import (
     BusFact,
     HeartbeatReceived,
@@ -75,7 +75,7 @@ class Reality:
     def take(self, fact: BusFact) -> None:
         self.facts.append(fact)
         match fact:
-            case HeartbeatReceived(boot=boot):
+            case HeartbeatReceived(incarnation=boot):
                 if boot != self.heard_boot:
                     self.heard_boot = boot
                     self.fetch()
@@ -102,17 +102,17 @@ class Reality:
         boot, beat, shown = "", 0, None
         for fact in self.facts:
             match fact:
-                case HeartbeatReceived(boot=ticked, beat=Heartbeat(number=number)):
+                case HeartbeatReceived(incarnation=ticked, beat=Heartbeat(number=number)):
                     if ticked != boot:
                         assert int(ticked[1:]) > int(boot[1:] or "0"), "a dead agent came back"
                         boot, beat, shown = ticked, 0, None
                     assert number > beat
                     beat = number
-                case SnapshotReceived(boot=fetched, peer_list=PeerSnapshot(tap_seq=seq)):
+                case SnapshotReceived(incarnation=fetched, peer_list=PeerSnapshot(tap_seq=seq)):
                     assert fetched == boot
                     assert shown is None or seq >= shown
                     shown = seq
-                case StreamRecordReceived(boot=got, record=ProcessChanged(seq=seq)):
+                case StreamRecordReceived(incarnation=got, record=ProcessChanged(seq=seq)):
                     assert got == boot
                     assert shown is not None, "a record came before the list"
                     assert seq == shown + 1
@@ -153,7 +153,7 @@ def test_the_same_seed_gives_the_same_facts() -> None:
 
 
 def test_an_outbox_keeps_the_last_records() -> None:
-    outbox = Outbox("b1", size=3)
+    outbox = StreamOutbox("b1", size=3)
     records = [changed("beta", number) for number in range(5)]
     assert outbox.after("b1", 0) == ()
     assert [outbox.append(record) for record in records] == [1, 2, 3, 4, 5]

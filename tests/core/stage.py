@@ -14,6 +14,7 @@ from supvisors.core.clock import Clock
 from supvisors.core.inputs import (
     HeartbeatReceived,
     Input,
+    LocalTick,
     PeerSnapshot,
     SnapshotReceived,
     Started,
@@ -90,7 +91,7 @@ class Stage:
         for _ in range(count):
             self.now += 1.0
             ms = round(self.now * 1000)
-            outputs += self.turn(HeartbeatReceived(LOCAL, ms, ms))
+            outputs += self.turn(LocalTick(LOCAL, ms, ms))
             for peer in self.peers.values():
                 if peer.beats:
                     outputs += self.turn(peer.ticked(ms))

@@ -18,6 +18,7 @@ from supvisors.core.inputs import (
     GroupsReset,
     HeartbeatReceived,
     Input,
+    LocalTick,
     PeerSnapshot,
     ProcessChanged,
     ProcessListLoaded,
@@ -54,8 +55,8 @@ class Tap:
         self.seq += 1
         return self.seq
 
-    def beat(self, ms: int = 1_000) -> HeartbeatReceived:
-        return HeartbeatReceived(self.address, remote_ms=ms, local_ms=ms + 1)
+    def beat(self, ms: int = 1_000) -> LocalTick:
+        return LocalTick(self.address, remote_ms=ms, local_ms=ms + 1)
 
     def loaded(self, lost: tuple[int, int] | None = None) -> ProcessListLoaded:
         return ProcessListLoaded(
@@ -140,9 +141,9 @@ def heard(local: str, input_: Input) -> Input:
     address = getattr(input_, "address", local)
     if address == local:
         return input_
-    if isinstance(input_, HeartbeatReceived):
+    if isinstance(input_, LocalTick):
         beat = Heartbeat(next(_numbers), SupvisorsState.OPERATION, ready=True, heard=(local,))
-        return replace(input_, boot=AGENT_BOOT, beat=beat)
+        return HeartbeatReceived(address, input_.remote_ms, input_.local_ms, AGENT_BOOT, beat)
     if isinstance(input_, ProcessListLoaded):
         listed = PeerSnapshot(input_.boot, input_.seq, input_.processes)
         listed = replace(listed, tap_number=input_.number)

@@ -12,8 +12,8 @@ from hypothesis import strategies as st
 
 from supvisors.core import ClusterView, Core, CoreOptions
 from supvisors.core.inputs import (
-    HeartbeatReceived,
     Input,
+    LocalTick,
     ProcessChanged,
     ProcessListLoaded,
     Started,
@@ -133,7 +133,7 @@ def other_moves(draw: st.DrawFn) -> Move:
     if kind == "wake":
         return lambda taps: Wake()
     if kind == "stranger":
-        return lambda taps: HeartbeatReceived("omega", ms, ms)
+        return lambda taps: LocalTick("omega", ms, ms)
     return lambda taps: taps[index % len(taps)].beat(ms)
 
 
@@ -251,11 +251,7 @@ def test_agents_that_hear_addresses_in_another_order_agree(
 ) -> None:
     inputs = list(history.inputs())
     by_address = sorted(
-        (
-            said
-            for said in inputs
-            if isinstance(said, HeartbeatReceived | ProcessListLoaded | TapRecord)
-        ),
+        (said for said in inputs if isinstance(said, LocalTick | ProcessListLoaded | TapRecord)),
         key=lambda said: order[ADDRESSES.index(said.address)] if said.address in ADDRESSES else 9,
     )
     views = []
@@ -367,7 +363,7 @@ def test_event_then_process_then_application_then_address(history: History) -> N
 def test_an_address_is_running_once_it_beat_and_its_list_is_loaded(history: History) -> None:
     beaten, loaded = set(), set()
     for step in history.steps():
-        if isinstance(step.input_, HeartbeatReceived):
+        if isinstance(step.input_, LocalTick):
             beaten.add(step.input_.address)
         if isinstance(step.input_, ProcessListLoaded):
             loaded.add(step.input_.address)

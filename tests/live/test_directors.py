@@ -71,7 +71,7 @@ async def claim_and_end(hosts: Cluster) -> None:
     heard: dict[str, Heartbeat] = {}
 
     def take(fact: BusFact) -> None:
-        if isinstance(fact, HeartbeatReceived) and fact.beat is not None:
+        if isinstance(fact, HeartbeatReceived):
             heard[fact.address] = fact.beat
 
     context, number = zmq.Context[zmq.Socket[bytes]](), 0

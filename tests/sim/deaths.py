@@ -98,7 +98,7 @@ class Deaths:
                     self._beat(self._said(agent, input_.address), input_, beat)
 
     def _beat(self, said: Said, ticked: HeartbeatReceived, beat: Heartbeat) -> None:
-        said.heard_s, said.boot, said.beat = self._scheduler.now_s, ticked.boot, beat
+        said.heard_s, said.boot, said.beat = self._scheduler.now_s, ticked.incarnation, beat
         said.left = beat.leaving == "supervisord"
         said.grace_s, said.is_dead = 0.0, False
         if beat.leaving == "agent":

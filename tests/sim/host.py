@@ -24,9 +24,9 @@ from supvisors.core.cluster.peer_rpc import TIMEOUT_S
 from supvisors.core.inputs import (
     AgentLeaving,
     BusFact,
-    HeartbeatReceived,
     Input,
     LocalResult,
+    LocalTick,
     ProcessListLoaded,
     RulesRead,
     Started,
@@ -405,7 +405,7 @@ class Agent:
     def tick(self) -> None:
         """Beat, and again after a period."""
         ms = self.host.wall_ns // 1_000_000
-        self.turn(HeartbeatReceived(self.host.address, ms, ms))
+        self.turn(LocalTick(self.host.address, ms, ms))
         self.later(self.host.setting.limits.tick_period_s, self.tick)
 
     def leave(self, *, with_supervisord: bool = False) -> None:

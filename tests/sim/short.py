@@ -10,6 +10,7 @@ from supvisors.core.inputs import (
     GroupAdded,
     GroupsReset,
     HeartbeatReceived,
+    LocalTick,
     PastReceived,
     PeerSnapshot,
     ProcessChanged,
@@ -52,14 +53,14 @@ def _input(value: object) -> str:
     match value:
         case Started(fences):
             return f"Started{_fences(fences)}"
-        case HeartbeatReceived(beat=None):
-            return "Ticked"
+        case LocalTick():
+            return "Tick"
         case HeartbeatReceived():
-            return f"Ticked {value.address}.{value.boot[-4:]} {short(value.beat)}"
+            return f"Heartbeat {value.address}.{value.incarnation[-4:]} {short(value.beat)}"
         case StreamRecordReceived():
-            return f"Got {value.address}.{value.boot[-4:]} {short(value.record)}"
+            return f"Received {value.address}.{value.incarnation[-4:]} {short(value.record)}"
         case SnapshotReceived():
-            return f"Fetched {value.address}.{value.boot[-4:]} {short(value.peer_list)}"
+            return f"Snapshot {value.address}.{value.incarnation[-4:]} {short(value.peer_list)}"
         case ProcessListLoaded():
             lost = f" lost={value.lost}" if value.lost else ""
             return f"Loaded #{value.seq}.{value.boot[-4:]}{lost} {_infos(value.processes)}"
@@ -85,9 +86,9 @@ def _output(value: object) -> str:
             facts = " ".join(f"{name}={fact}" for name, fact in value.facts)
             return f"{value.level}: {value.reason} | {facts}"
         case PersistFences(fences):
-            return f"Save{_fences(fences)}"
+            return f"Persist{_fences(fences)}"
         case SendHeartbeat(beat):
-            return f"Say {short(beat)}"
+            return f"Send {short(beat)}"
         case AppendRecord(record):
             return f"Record {short(record)}"
     return ""

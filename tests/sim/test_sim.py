@@ -141,7 +141,7 @@ class Credulous(Core):
     def handle(self, now: float, input_: Input) -> list[Output]:
         states = {a.address_name: a.state for a in self.view().addresses}
         outputs = super().handle(now, input_)
-        is_beat = isinstance(input_, HeartbeatReceived) and input_.beat is not None
+        is_beat = isinstance(input_, HeartbeatReceived)
         if is_beat and states[getattr(input_, "address", "")] is AddressState.ISOLATED:
             outputs.append(Publish(ProcessStatus("shop", "web", ProcessState.STOPPED)))
         return outputs

@@ -44,8 +44,8 @@ from supvisors.core import ClusterView, Core, CoreOptions, PeerLimits, Policy
 from supvisors.core.inputs import (
     AgentLeaving,
     BusFact,
-    HeartbeatReceived,
     Input,
+    LocalTick,
     ProcessChanged,
     ProcessListLoaded,
     TapRecord,
@@ -194,13 +194,13 @@ class Agent:
         rules = self._read_rules()
         self._actions = LocalActions(self._link, self._turn, rules, self._read_rules)
         keys = security_of(settings, hello, self._log)
-        boot = secrets.token_hex(8)
+        incarnation = secrets.token_hex(8)
         witnesses = WitnessMonitor(settings, hello.witness, self._link, self._from_bus, self._log)
         self._core = Core(
             [entry.name for entry in settings.addresses],
             settings.local.name,
             _core_options(settings),
-            incarnation=boot,
+            incarnation=incarnation,
             digests=Digests(
                 *digests(settings), rules.digest, shared_options(settings), __version__, reload=""
             ),
@@ -209,7 +209,7 @@ class Agent:
         )
         self._registers = Registers(settings.state_dir, self._log, self._link.disabled)
         self._events = await open_events(settings, hello, self._context, keys, self._log)
-        agent = LocalAgent(boot, self._core.peer_list, self._from_bus, self._events.recall)
+        agent = LocalAgent(incarnation, self._core.peer_list, self._from_bus, self._events.recall)
         self._peers = await open_peer_bus(
             settings,
             hello,
@@ -279,9 +279,7 @@ class Agent:
         settings = self._settings_in_use
         wall_ms = time.time_ns() // 1_000_000
         self._peers.look()
-        self._turn(
-            HeartbeatReceived(settings.local.name, wall_ms, wall_ms, troubles=self._troubles())
-        )
+        self._turn(LocalTick(settings.local.name, wall_ms, wall_ms, self._troubles()))
         self._loop.call_later(settings.tick_period_s, self._tick)
 
     def _beat(self) -> None:

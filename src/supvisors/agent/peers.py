@@ -130,8 +130,8 @@ class PeerBus:
                 self._transport.tick(beat)
             case AppendRecord(record):
                 self._transport.record(record)
-            case FetchStream(address, boot, whole, via):
-                self._transport.fetch(address, boot, whole, via)
+            case FetchStream(address, incarnation, whole, via):
+                self._transport.fetch(address, incarnation, whole, via)
             case FetchPast(address, wanted):
                 self._transport.ask_past(address, wanted)
             case SendCall(address, call):

@@ -49,13 +49,13 @@ class LocalAgent:
     """The agent that a transport serves.
 
     Attributes:
-        boot: identity of this life of the agent.
+        incarnation: identity of this life of the agent.
         lists: asked when a peer fetches.
         take: gets the facts, on the loop; when it returns, `lists` knows of the fact.
         recall: asked when a peer wants events of the past.
     """
 
-    boot: str
+    incarnation: str
     lists: PeerLists
     take: Callable[[BusFact], None]
     recall: Recall = recall_nothing

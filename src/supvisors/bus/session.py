@@ -34,7 +34,7 @@ from supvisors.bus.codec import (
     SnapshotReply,
     StreamRequest,
 )
-from supvisors.bus.stream import Inbox, Outbox
+from supvisors.bus.stream import StreamInbox, StreamOutbox
 from supvisors.core.inputs import (
     BusFact,
     CallReceived,
@@ -92,8 +92,8 @@ class BusSession:
         self.codec = codec or Codec()
         self._lists = lists
         self._noticed = noticed
-        self._outbox = Outbox(boot)
-        self._inboxes = {peer: Inbox(peer, partial(self.drop, peer)) for peer in peers}
+        self._outbox = StreamOutbox(boot)
+        self._inboxes = {peer: StreamInbox(peer, partial(self.drop, peer)) for peer in peers}
         self._allowances = {peer: Allowance() for peer in peers}
         self._cut: set[str] = set()
         self._asks = 0

@@ -61,7 +61,7 @@ class _Ring:
         return tuple(self._records)[-count:] if count > 0 else ()
 
 
-class Outbox:
+class StreamOutbox:
     """Our stream: numbers our records from 1 and keeps the last ones.
 
     Args:
@@ -88,7 +88,7 @@ class Outbox:
         return self._ring.after(seq) if boot == self.boot else None
 
 
-class Inbox:
+class StreamInbox:
     """The receiving end for one peer: its heartbeats, and the stream of its agent.
 
     Args:

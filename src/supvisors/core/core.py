@@ -35,6 +35,7 @@ from supvisors.core.inputs import (
     Input,
     LinkChanged,
     LocalResult,
+    LocalTick,
     MasterRequest,
     PeerSnapshot,
     ProcessChanged,
@@ -173,19 +174,18 @@ class Core:
             else:
                 self._orchestrator.respond()
             return self._outbox.take()
-        if isinstance(input_, HeartbeatReceived) and self._says_nothing_new(now, input_):
+        if isinstance(input_, HeartbeatReceived) and self._take_if_unchanged(now, input_):
             return []
         self._take(now, input_)
         if not self._left:
-            is_tick = isinstance(input_, HeartbeatReceived) and input_.beat is None
-            self._turn.finish(is_tick=is_tick)
+            self._turn.finish(is_tick=isinstance(input_, LocalTick))
         return self._outbox.take()
 
-    def _says_nothing_new(self, now: float, ticked: HeartbeatReceived) -> bool:
-        peer = self._addresses.peer(ticked.address)
+    def _take_if_unchanged(self, now: float, received: HeartbeatReceived) -> bool:
+        peer = self._addresses.peer(received.address)
         if peer is None:
             return False
-        return self._membership.beat_unchanged(peer, ticked, now)
+        return self._membership.take_if_unchanged(peer, received, now)
 
     def _take(self, now: float, input_: Input) -> None:
         match input_:
@@ -202,7 +202,7 @@ class Core:
             case RulesRead():
                 self._report.take_rules(input_)
                 self._orchestrator.take(input_)
-            case HeartbeatReceived() if input_.address == self._local.name:
+            case LocalTick():
                 self._tick(input_)
             case WitnessReport():
                 self._coordinator.witnesses.hear(input_, now)
@@ -289,10 +289,10 @@ class Core:
 
     # --- what the local supervisord says ---------------------------------------------------
 
-    def _tick(self, ticked: HeartbeatReceived) -> None:
-        self._clock.set_date(ticked.local_ms)
+    def _tick(self, tick: LocalTick) -> None:
+        self._clock.set_date(tick.local_ms)
         self._coordinator.absences.be_there(self._clock.wall_ns)
-        self._tap.beat(ticked)
+        self._tap.beat(tick)
         for peer in self._membership.peers:
             if peer.liveness.relay is not None:
                 self._streams.fetch(peer)

@@ -57,23 +57,18 @@ class Wake:
 
 
 @dataclass(frozen=True, slots=True)
-class HeartbeatReceived:
-    """A beat of an address arrived, the local one's included.
+class LocalTick:
+    """Our own timer beats, once in every tick period.
 
     Attributes:
-        address: name of the address that beats.
-        remote_ms: date of the beat on its own clock, in POSIX ms.
-        local_ms: date of its arrival here, in POSIX ms.
-        boot: identity of the agent that beats, '' for the local address.
-        beat: what it says of itself, None for the local address, whose beat is our own timer.
-        troubles: of the local address: what is wrong with its disk, journal and keys, in sentences.
+        address: the local one.
+        remote_ms, local_ms: the two dates of its status, in POSIX ms; one clock gives both.
+        troubles: of the disk, the journal and the keys of this host, in sentences.
     """
 
     address: str
     remote_ms: int
     local_ms: int
-    boot: str = ""
-    beat: Heartbeat | None = None
     troubles: tuple[str, ...] = ()
 
 
@@ -192,6 +187,23 @@ class AgentLeaving:
 
 
 @dataclass(frozen=True, slots=True)
+class HeartbeatReceived:
+    """A heartbeat of a peer arrived.
+
+    Attributes:
+        remote_ms: date of the beat on the peer's clock, in POSIX ms.
+        local_ms: date of its arrival here, in POSIX ms.
+        incarnation: identity of the peer's agent.
+    """
+
+    address: str
+    remote_ms: int
+    local_ms: int
+    incarnation: str
+    beat: Heartbeat
+
+
+@dataclass(frozen=True, slots=True)
 class PeerSnapshot:
     """The state of one address, for an agent that fetches it.
 
@@ -227,11 +239,11 @@ class StreamRecordReceived:
 
     Attributes:
         address: the owner of the stream; a `TapRecord` in it carries the same address.
-        boot: identity of the peer's agent.
+        incarnation: identity of the peer's agent.
     """
 
     address: str
-    boot: str
+    incarnation: str
     record: StreamRecord
 
 
@@ -240,7 +252,7 @@ class StreamGap:
     """Records of a peer's stream did not arrive. None of it comes before `FetchStream` is asked."""
 
     address: str
-    boot: str
+    incarnation: str
 
 
 @dataclass(frozen=True, slots=True)
@@ -248,11 +260,11 @@ class SnapshotReceived:
     """The whole list of a peer, in the place of the records before it.
 
     Attributes:
-        boot: identity of the peer's agent; the records of that agent follow.
+        incarnation: identity of the peer's agent; the records of that agent follow.
     """
 
     address: str
-    boot: str
+    incarnation: str
     peer_list: PeerSnapshot
 
 
@@ -445,6 +457,7 @@ Endings = SupervisordDied | AgentLeaving
 Input = (
     Started
     | Wake
+    | LocalTick
     | ProcessListLoaded
     | TapRecord
     | BusFact

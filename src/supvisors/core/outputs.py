@@ -145,13 +145,13 @@ class FetchStream:
 
     Attributes:
         address: the owner of the stream.
-        boot: identity of its agent, as its last beat said it.
+        incarnation: identity of its agent, as its last beat said it.
         whole: the list is wanted even where the records alone would do.
         via: another peer who hears it, when we do not; None to ask it itself.
     """
 
     address: str
-    boot: str
+    incarnation: str
     whole: bool
     via: str | None = None
 

@@ -9,8 +9,8 @@ import pytest
 
 from supvisors.core.cluster.diagnosis import RECENT_S
 from supvisors.core.inputs import (
-    HeartbeatReceived,
     LinkChanged,
+    LocalTick,
     SetAbsence,
     SetFence,
     WitnessReport,
@@ -188,7 +188,7 @@ def test_what_is_wrong_on_another_host() -> None:
     it.peers["beta"].beat = replace(it.peers["beta"].beat, troubles=(full,))
     it.seconds(1)
     assert warnings(it) == f"at beta: {full}"
-    outputs = it.turn(HeartbeatReceived(LOCAL, 9_000, 9_000, troubles=("full",)))
+    outputs = it.turn(LocalTick(LOCAL, 9_000, 9_000, troubles=("full",)))
     assert [output.beat.troubles for output in of(SendHeartbeat, outputs)] == [("full",)]
     assert warnings(it) == f"at beta: {full}", "of its own the agent tells itself"
 

@@ -104,7 +104,7 @@ def test_nobody_wins_without_the_quorum() -> None:
 
 
 def test_a_vote_ends_with_the_agent_that_it_is_for() -> None:
-    me, beta = voter("alpha->beta@1"), replace(voter("beta"), boot="2")
+    me, beta = voter("alpha->beta@1"), replace(voter("beta"), incarnation="2")
     chosen = choose(me, [beta], rank=RANK, epoch=1, may_elect=True)
     assert chosen == Vote(2, "alpha", "1")
 

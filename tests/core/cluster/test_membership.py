@@ -8,7 +8,7 @@ import pytest
 
 from supvisors.core import PeerLimits
 from supvisors.core.cluster.reachability import ONE_AGAINST_ONE_S, ONE_AGAINST_TWO_S
-from supvisors.core.inputs import HeartbeatReceived, LinkChanged, SetFence
+from supvisors.core.inputs import LinkChanged, LocalTick, SetFence
 from supvisors.core.messages import Absence, Fence, HostLost
 from supvisors.core.outputs import (
     AppendRecord,
@@ -141,7 +141,7 @@ def test_what_a_relay_tells_of_a_restarted_peer_is_taken() -> None:
 def test_a_pause_of_ours_is_nobodys_death() -> None:
     it = stage("beta")
     it.now += 60.0
-    outputs = it.turn(HeartbeatReceived(LOCAL, 1, 1))
+    outputs = it.turn(LocalTick(LOCAL, 1, 1))
     assert "this agent did not run" in reasons(outputs)
     assert it.state("beta") is AddressState.RUNNING
     silent(it, "beta")

@@ -6,7 +6,7 @@ import itertools
 
 import pytest
 
-from supvisors.core.inputs import GroupRemoved, HeartbeatReceived, ProcessListLoaded
+from supvisors.core.inputs import GroupRemoved, ProcessListLoaded
 from supvisors.core.state.address import Address, AddressTrigger
 from supvisors.model import AddressState, AddressStatus
 
@@ -44,8 +44,8 @@ def test_every_pair_of_state_and_trigger(state: AddressState, trigger: AddressTr
 
 def test_its_status_has_the_dates_of_the_newest_beat() -> None:
     address = Address("alpha", 0)
-    address.date(HeartbeatReceived("alpha", remote_ms=1, local_ms=2))
-    address.date(HeartbeatReceived("alpha", remote_ms=11, local_ms=12))
+    address.date(remote_ms=1, local_ms=2)
+    address.date(remote_ms=11, local_ms=12)
 
     assert address.body(30) == AddressStatus("alpha", AddressState.UNKNOWN, 11, 12, 30)
 

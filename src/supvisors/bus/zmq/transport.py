@@ -91,7 +91,7 @@ class ZmqTransport:
         self._loop = asyncio.get_running_loop()
         self._resolver = Resolver(lookup)
         self._session = BusSession(
-            own.name, agent.boot, list(self._peers), agent.lists, codec, self._dropped
+            own.name, agent.incarnation, list(self._peers), agent.lists, codec, self._dropped
         )
         self._is_closed = False
         self._links: dict[str, PeerLink] = {}

@@ -81,9 +81,7 @@ class Directors:
                 record=HostLost() | HostRecovered() | Intent() | PlanStatus() | StateOverride(),
             ):
                 return input_ if self.may(address) else Wake()
-            case HeartbeatReceived(address=address, beat=Heartbeat() as beat) if not self.may(
-                address
-            ):
+            case HeartbeatReceived(address=address, beat=beat) if not self.may(address):
                 return replace(input_, beat=_of_itself(address, beat))
             case SnapshotReceived(address=address, peer_list=said) if not self.may(address):
                 said = replace(

@@ -35,7 +35,7 @@ class Voter:
     """
 
     address: str
-    boot: str
+    incarnation: str
     vote: Vote | None = None
     leads: bool = False
     obeyed: int = 0
@@ -46,7 +46,7 @@ class Voter:
     def claim(self) -> Vote | None:
         """Its own mastership, None when it does not lead."""
         vote = self.vote
-        own = vote is not None and (vote.address, vote.boot) == (self.address, self.boot)
+        own = vote is not None and (vote.address, vote.boot) == (self.address, self.incarnation)
         return vote if self.leads and own else None
 
 
@@ -79,7 +79,7 @@ def choose(
         usable = [voter for voter in usable if voter.address not in alone]
         claims = followed
     voters = [me, *usable]
-    candidates = {voter.address: voter.boot for voter in voters if voter.counts >= quorum}
+    candidates = {voter.address: voter.incarnation for voter in voters if voter.counts >= quorum}
 
     def first(votes: list[Vote]) -> Vote:
         return min(votes, key=lambda vote: (-vote.epoch, rank(vote.address)))
@@ -113,7 +113,11 @@ def wins(me: Voter, usable: Sequence[Voter], quorum: int = 1) -> bool:
     Once it leads, it goes on while it votes for itself, and has the quorum: see `choose`.
     """
     vote = me.vote
-    if vote is None or (vote.address, vote.boot) != (me.address, me.boot) or me.counts < quorum:
+    if (
+        vote is None
+        or (vote.address, vote.boot) != (me.address, me.incarnation)
+        or me.counts < quorum
+    ):
         return False
     return me.leads or all(voter.vote == vote for voter in usable)
 

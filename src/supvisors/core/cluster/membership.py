@@ -116,18 +116,17 @@ class Membership(Reachability):
             self._outbox.note(f"dropped: {why}", ("address", name), level="warn")
         self.dropped[name] = self.dropped.get(name, 0) + 1
 
-    def beat_unchanged(self, peer: Address, ticked: HeartbeatReceived, now: float) -> bool:
+    def take_if_unchanged(self, peer: Address, received: HeartbeatReceived, now: float) -> bool:
         """Hear a beat that says nothing new; return False, and do nothing, of another one.
 
         Nearly all beats are of this kind, and each agent hears one of every peer in a second. Their
         cost must not grow with the number of peers.
         """
-        beat, last = ticked.beat, peer.beat
+        beat, last = received.beat, peer.beat
         if (
-            beat is None
-            or last is None
+            last is None
             or peer.state is not AddressState.RUNNING
-            or ticked.boot != peer.incarnation
+            or received.incarnation != peer.incarnation
             or peer.stream.loaded_incarnation != peer.incarnation
             or peer.stream.has_hole
             or peer.liveness.relay is not None
@@ -135,23 +134,24 @@ class Membership(Reachability):
             or beat != replace(last, number=beat.number)
         ):
             return False
-        peer.date(ticked)
+        peer.date(received.remote_ms, received.local_ms)
         peer.beat, peer.liveness.heard_s = beat, now
         if self._local.name in beat.heard:
             peer.liveness.hears_us_s = now
         return True
 
-    def beat(self, peer: Address, ticked: HeartbeatReceived, now: float) -> None:
+    def beat(self, peer: Address, received: HeartbeatReceived, now: float) -> None:
         """Hear a peer's beat."""
-        beat = ticked.beat
-        assert beat is not None, f"a beat of {peer.name}, which is not local, says nothing"
-        if self._is_old(peer, ticked.boot, beat) or self._is_shut_out(peer, beat, now):
+        beat = received.beat
+        if self._is_old(peer, received.incarnation, beat) or self._drop_if_shut_out(
+            peer, beat, now
+        ):
             return
         if self._names_us(beat):
             peer.liveness.is_isolated_mutually = peer.state is not AddressState.ISOLATING
             self.step(peer, AddressTrigger.NAMES_US)
             return
-        self._remember(peer, ticked, beat, now)
+        self._remember(peer, received, beat, now)
         self._merge(peer, beat.fences, now)
         self._absences.merge(beat.absences)
         if peer.state not in SHUT_OUT:
@@ -220,14 +220,14 @@ class Membership(Reachability):
 
     # --- one beat --------------------------------------------------------------------------
 
-    def _is_old(self, peer: Address, boot: str, beat: Heartbeat) -> bool:
+    def _is_old(self, peer: Address, incarnation: str, beat: Heartbeat) -> bool:
         """Tell whether a beat comes late: after a newer one, or after the good-bye."""
-        if boot == peer.liveness.gone_incarnation:
+        if incarnation == peer.liveness.gone_incarnation:
             return True
         last = peer.beat
-        return boot == peer.incarnation and last is not None and beat.number <= last.number
+        return incarnation == peer.incarnation and last is not None and beat.number <= last.number
 
-    def _is_shut_out(self, peer: Address, beat: Heartbeat, now: float) -> bool:
+    def _drop_if_shut_out(self, peer: Address, beat: Heartbeat, now: float) -> bool:
         if peer.state not in SHUT_OUT:
             return False
         if not peer.liveness.is_isolated_mutually or self._names_us(beat):
@@ -241,20 +241,22 @@ class Membership(Reachability):
         return any(fence.fenced and fence.address == self._local.name for fence in beat.fences)
 
     def _remember(
-        self, peer: Address, ticked: HeartbeatReceived, beat: Heartbeat, now: float
+        self, peer: Address, received: HeartbeatReceived, beat: Heartbeat, now: float
     ) -> None:
-        peer.date(ticked)
-        if ticked.boot != peer.incarnation:
+        peer.date(received.remote_ms, received.local_ms)
+        if received.incarnation != peer.incarnation:
             if peer.incarnation:
                 self._outbox.note(
-                    "an agent was started again", ("address", peer.name), ("boot", ticked.boot)
+                    "an agent was started again",
+                    ("address", peer.name),
+                    ("boot", received.incarnation),
                 )
             peer.liveness.renewed_s = now if self.is_usable(peer, now) else float("-inf")
             peer.liveness.hears_us_s = float("-inf")
         if beat.orphaned and now >= peer.liveness.heard_s + self._limits.inactivity_s:
             peer.stream.invalidate()  # its state will not say that its list is needed anew
         peer.incarnation, peer.beat, peer.liveness.heard_s, peer.liveness.relay = (
-            ticked.boot,
+            received.incarnation,
             beat,
             now,
             None,

@@ -16,7 +16,7 @@ from supvisors.core.inputs import (
     GroupAdded,
     GroupRemoved,
     GroupsReset,
-    HeartbeatReceived,
+    LocalTick,
     ProcessChanged,
     ProcessListLoaded,
     SupervisordDied,
@@ -54,10 +54,10 @@ class LocalTap:
         self.troubles: tuple[str, ...] = ()
         self.recent: deque[ProcessChanged] = deque(maxlen=RECENT_MAX)
 
-    def beat(self, ticked: HeartbeatReceived) -> None:
+    def beat(self, tick: LocalTick) -> None:
         """The local address beats, by our own timer."""
-        self._local.date(ticked)
-        self.troubles = ticked.troubles
+        self._local.date(tick.remote_ms, tick.local_ms)
+        self.troubles = tick.troubles
         if not self.is_orphaned:
             self._membership.step(self._local, AddressTrigger.BEAT)
             if self._local.stream.boot is not None:

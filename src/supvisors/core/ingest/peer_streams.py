@@ -65,19 +65,19 @@ class PeerStreams:
         """
         match fact:
             case StreamRecordReceived():
-                self._got(peer, fact)
+                self._on_record(peer, fact)
             case StreamGap():
-                self._missed(peer, fact)
+                self._on_gap(peer, fact)
             case SnapshotReceived():
-                self._fetched(peer, fact, leads)
+                self._on_snapshot(peer, fact, leads)
             case PastReceived(past=past):
                 self._changes.sequencer.answered(peer, past)
             case _:
                 assert_never(fact)
 
-    def _missed(self, peer: Address, missed: StreamGap) -> None:
+    def _on_gap(self, peer: Address, missed: StreamGap) -> None:
         """Ask for the records that did not come."""
-        if self._is_heard(peer, missed.boot):
+        if self._is_heard(peer, missed.incarnation):
             peer.stream.has_hole = True
             self.fetch(peer)
 
@@ -96,17 +96,17 @@ class PeerStreams:
         elif peer.stream.has_hole:
             self._outbox.emit(FetchStream(peer.name, peer.incarnation, whole=False))
 
-    def _fetched(self, peer: Address, fetched: SnapshotReceived, leads: bool) -> None:
+    def _on_snapshot(self, peer: Address, fetched: SnapshotReceived, leads: bool) -> None:
         """Take the list of a peer."""
         if peer.state in SHUT_OUT:
             self._membership.drop(peer.name, "the address is isolated", self._clock.now)
             return
         if not peer.is_followed:
             return
-        if fetched.boot != peer.incarnation:
+        if fetched.incarnation != peer.incarnation:
             if peer.liveness.relay is None:
                 return
-            peer.introduce(fetched.boot, peer.secret)
+            peer.introduce(fetched.incarnation, peer.secret)
         told = fetched.peer_list
         self._catch_up(peer, told.recent)
         is_same_life = peer.stream.boot == told.tap_boot
@@ -119,17 +119,17 @@ class PeerStreams:
         self._losses.found(peer, leads)
         self._losses.adopt(self._membership.peers, told.silent)
         self._changes.load(peer, told.processes, is_same_life=is_same_life)
-        peer.stream.loaded_incarnation = fetched.boot
+        peer.stream.loaded_incarnation = fetched.incarnation
         self._membership.step(peer, AddressTrigger.CHECKED)
         self._changes.sequencer.listed(peer, told.tap_boot, peer.stream.number)
         self._publisher.loading(peer)
 
-    def _got(self, peer: Address, got: StreamRecordReceived) -> None:
+    def _on_record(self, peer: Address, got: StreamRecordReceived) -> None:
         """Take the next record of a peer's stream."""
         if peer.state in SHUT_OUT:
             self._membership.drop(peer.name, "the address is isolated", self._clock.now)
             return
-        if not self._is_heard(peer, got.boot):
+        if not self._is_heard(peer, got.incarnation):
             return
         peer.stream.has_hole = False
         match got.record:
@@ -158,8 +158,8 @@ class PeerStreams:
             if of_it and record.seq == peer.stream.seq + 1:
                 self._record(peer, record)
 
-    def _is_heard(self, peer: Address, boot: str) -> bool:
-        return peer.is_followed and boot == peer.stream.loaded_incarnation
+    def _is_heard(self, peer: Address, incarnation: str) -> bool:
+        return peer.is_followed and incarnation == peer.stream.loaded_incarnation
 
     def _record(self, peer: Address, record: TapRecord) -> None:
         if record.seq <= peer.stream.seq:  # the list included it

@@ -16,7 +16,7 @@ from dataclasses import dataclass, field, replace
 from enum import Enum
 from typing import Final
 
-from supvisors.core.inputs import HeartbeatReceived, ProcessListLoaded, TapRecord
+from supvisors.core.inputs import ProcessListLoaded, TapRecord
 from supvisors.core.messages import Heartbeat, HostLost, PlanStatus, StateOverride
 from supvisors.model import AddressState, AddressStatus
 
@@ -219,9 +219,9 @@ class Address:
         """Return a date by its clock, in POSIX ns, as one by the clock here, in POSIX ms."""
         return date_ns // 1_000_000 - self.ahead_ms
 
-    def date(self, ticked: HeartbeatReceived) -> None:
-        """Remember the dates of its newest beat."""
-        self.remote_time_ms, self.local_time_ms = ticked.remote_ms, ticked.local_ms
+    def date(self, remote_ms: int, local_ms: int) -> None:
+        """Remember the dates of its newest beat, by its clock and by ours, in POSIX ms."""
+        self.remote_time_ms, self.local_time_ms = remote_ms, local_ms
 
     def introduce(self, incarnation: str, secret: str) -> None:
         """Take from a peer the identity of an agent whose beats were not heard here."""
