@@ -8,7 +8,8 @@ from collections.abc import Iterator
 
 WORDS_MAX = 25
 
-_BLOCK = re.compile(r"^ *```.*?^ *```$", re.M | re.S)
+#: Code in a page, and a table of examples in a help text.
+_BLOCK = re.compile(r"^ *```.*?^ *```$|\x08\n.*?(?=\n\n|\Z)", re.M | re.S)
 #: Code, quotations and link targets count as one word, whatever they hold.
 _QUOTED = re.compile(r"`[^`]*`|\"[^\"\n]*\"|(?<=\])\([^)\s]*\)")
 _HEADING = re.compile(r"^#+ .*$", re.M)

@@ -4,16 +4,18 @@ from __future__ import annotations
 
 import ast
 import re
-from collections.abc import Iterable
+from collections import defaultdict
+from collections.abc import Collection, Iterable, Mapping
 from pathlib import Path
 
 from tests.house.tree import MADE
 
+PARAMETERS_MAX = 7
 LINES_MAX = 400
 #: A longer file says in its docstring why it is one subject and not two.
 EXEMPTION = f"Longer than {LINES_MAX} lines because"
 
-CARD = ("Holds:", "Must not touch:", "Tests:")
+CARD = ("Must not touch:", "Tests:")
 
 #: What would let the core see the clock, the world, or the accidents of one run.
 UNKNOWN_TO_CORE = frozenset(
@@ -77,6 +79,39 @@ def card_faults(module: str, source: str, root: Path) -> list[str]:
         f"{module}: its card names {path}, which does not exist"
         for path in _TEST_PATH.findall(tests)
         if not (root / path).exists()
+    ]
+
+
+def stale_holds(module: str, source: str, files: Collection[str]) -> list[str]:
+    """Find names under `Holds:` that are neither in the code of a module nor files beside it."""
+    tree = ast.parse(source)
+    holds = (ast.get_docstring(tree) or "").partition("Holds:")[2].partition(CARD[0])[0]
+    fields = (getattr(node, field, "") for node in ast.walk(tree) for field in ("id", "name"))
+    known = {*fields, *files, *(name.removesuffix(".py") for name in files)}
+    return [
+        f"{module}: its card holds `{name}`, which is not there"
+        for name in re.findall(r"`([\w.]+)/?`", holds)
+        if name not in known
+    ]
+
+
+def doubled_classes(sources: Mapping[str, str]) -> list[str]:
+    """Find public classes that share a name."""
+    modules = defaultdict(list)
+    for module, source in sources.items():
+        for node in ast.parse(source).body:
+            if isinstance(node, ast.ClassDef) and not node.name.startswith("_"):
+                modules[node.name].append(module)
+    return [f"{name}: {', '.join(found)}" for name, found in modules.items() if len(found) > 1]
+
+
+def long_constructors(module: str, source: str) -> list[str]:
+    """Find constructors with more than `PARAMETERS_MAX` parameters."""
+    return [
+        f"{module}:{node.lineno}: more than {PARAMETERS_MAX} parameters"
+        for node in ast.walk(ast.parse(source))
+        if isinstance(node, ast.FunctionDef) and node.name == "__init__"
+        if len(node.args.args[1:] + node.args.kwonlyargs) > PARAMETERS_MAX
     ]
 
 
