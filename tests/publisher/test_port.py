@@ -121,6 +121,13 @@ def test_a_port_of_another_publisher_is_taken(it: Stage) -> None:
         Port(it.context, HOST, it.port_number)
 
 
+def test_a_taken_port_may_be_tried_again_at_once(it: Stage) -> None:
+    """ZeroMQ gives the name of a closed monitor free a moment later."""
+    for _ in range(200):
+        with pytest.raises(EventPortTaken):
+            Port(it.context, HOST, it.port_number)
+
+
 def test_another_error_is_not_called_taken(it: Stage) -> None:
     with pytest.raises(zmq.ZMQError) as error:
         Port(it.context, HOST, 65536)

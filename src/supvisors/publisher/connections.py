@@ -13,6 +13,7 @@ else; a client of ZMTP 2 was sent more than a signature before it can subscribe.
 
 from __future__ import annotations
 
+import secrets
 import socket as sockets
 import struct
 from collections import Counter
@@ -178,7 +179,8 @@ class Connections:
 
 
 def _monitor(context: zmq.Context[Any], socket: Socket) -> Socket:
-    endpoint = f"inproc://supvisors.publisher.{id(socket)}"
+    # never the name of a closed one: ZeroMQ gives that free a moment later
+    endpoint = f"inproc://supvisors.publisher.{secrets.token_hex(8)}"
     socket.monitor(endpoint, _EVENTS)
     monitor: Socket = context.socket(zmq.PAIR)
     # without a bound, since ZeroMQ's thread would wait for us while we wait for it

@@ -8,6 +8,7 @@ Tests: tests/cli/test_keys_rotate.py.
 from __future__ import annotations
 
 import queue
+import secrets
 import socket
 import struct
 import threading
@@ -71,7 +72,9 @@ class _Call:
         server, public, secret = self._keys
         self._socket.curve_serverkey = server
         self._socket.curve_publickey, self._socket.curve_secretkey = public, secret
-        self._monitor = self._socket.get_monitor_socket(_EVENTS)
+        # pyzmq names it by a descriptor, and the name of the last one may not be free yet
+        endpoint = f"inproc://supvisors.probe.{secrets.token_hex(8)}"
+        self._monitor = self._socket.get_monitor_socket(_EVENTS, endpoint)
         self._socket.connect(self._url)
 
     def close(self) -> None:
