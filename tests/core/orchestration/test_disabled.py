@@ -107,6 +107,25 @@ def test_what_follows_a_required_one_is_not_started(
     assert "shop:db is disabled: 'supvisors enable shop:db' first" in text
 
 
+def test_an_earlier_run_of_a_disabled_loader_does_not_count_for_a_new_start() -> None:
+    rules = ranks(load=1, web=2)
+    it = Managed(rules | {"shop:load": replace(rules["shop:load"], wait_exit=True)})
+    it.answers["shop:load"] = (S.STARTING, S.RUNNING, S.EXITED)
+    it.obey()
+    it.ask_master("stop_application", "shop")
+    it.obey()
+    it.wish("disabled", "shop:load")
+    it.seconds(5)
+    request = it.ask_master("start_application", "shop")
+    assert "shop:load is disabled" in told(it, request)[1]
+    it.seconds(3)
+    it.wish("auto", "shop:load")
+    it.seconds(3)
+    assert it.obey() == []
+    it.ask_master("start_application", "shop")
+    assert it.obey() == ["start shop:load at alpha", "start shop:web at alpha"]
+
+
 def test_an_automatic_start_stops_there_too_until_it_is_enabled() -> None:
     it = Managed(ranks(base=1, db=2, web=3), waits=True)
     it.wish("disabled", "shop:db")

@@ -10,7 +10,7 @@ Source: semantics, section 7: a required process that fails ends the start of wh
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator
+from collections.abc import Collection, Iterable, Iterator
 from typing import Final
 
 from supvisors.core.cluster.intent_scope import has_loaded
@@ -30,13 +30,25 @@ def awaited(process: Process, members: Iterable[Process], intents: Intents) -> I
         members: the processes of its application.
     """
     for other in members:
-        rule = other.rule
-        is_before = 0 < rule.start_sequence < process.rule.start_sequence
-        if not (rule.required and is_before) or other.alive or has_loaded(other, intents):
-            continue
-        is_needed = rule.starting_failure_strategy is not StartingFailureStrategy.CONTINUE
-        if is_needed and intents.wanted(other.namespec) != "stopped":
+        is_down = _needs(process, other) and not (other.alive or has_loaded(other, intents))
+        if is_down and intents.wanted(other.namespec) != "stopped":
             yield other
+
+
+def behind_disabled_loaders(due: Collection[Process], intents: Intents) -> set[Process]:
+    """Return the processes of a start that follow a required loader which nobody may run."""
+    loaders = [
+        p for p in due if p.rule.wait_exit and not p.alive and intents.is_disabled(p.namespec)
+    ]
+    return {process for process in due if any(_needs(process, loader) for loader in loaders)}
+
+
+def _needs(process: Process, other: Process) -> bool:
+    """Tell whether a failure of the other process ends the start before this one."""
+    rule = other.rule
+    is_before = 0 < rule.start_sequence < process.rule.start_sequence
+    goes_on = rule.starting_failure_strategy is StartingFailureStrategy.CONTINUE
+    return rule.required and is_before and not goes_on
 
 
 def what_keeps(process: Process, members: Iterable[Process], intents: Intents) -> Awaited | None:

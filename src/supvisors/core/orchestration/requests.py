@@ -25,6 +25,7 @@ from supvisors.core.orchestration.copies import copies_of, homes_of
 from supvisors.core.orchestration.placement import Placer
 from supvisors.core.orchestration.plan import Plan, Step, start_steps, stop_steps
 from supvisors.core.orchestration.plan_executor import PlanExecutor
+from supvisors.core.orchestration.prerequisites import behind_disabled_loaders
 from supvisors.core.orchestration.repair import Repair
 from supvisors.core.shared import Shared
 from supvisors.core.state.address import Address
@@ -103,10 +104,13 @@ class Requests:
     def _start_application(self, request: Request, plan_id: str) -> Plan:
         (application,) = request.names
         members = self._processes.members(application)
-        steps = self._starts_of(application, self._without_done(members))
+        due = self._without_done(members)
+        steps = self._starts_of(application, due)
         if all(self._runs(self._find(name)) for step in steps for name in step.names):
             raise _Refused("ALREADY_STARTED", f"{application} runs already")
-        self._clear(members, _cause(request))
+        # these stay held: an automatic start would take an earlier run of the loader for enough
+        blocked = behind_disabled_loaders(due, self._intents)
+        self._clear([p for p in members if p not in blocked], _cause(request))
         return self._plan(request, plan_id, steps, application)
 
     def _stop_application(self, request: Request, plan_id: str) -> Plan:
