@@ -6,6 +6,7 @@ from dataclasses import replace
 
 import pytest
 
+from supvisors.core.cluster.reachability import ONE_AGAINST_TWO_S
 from supvisors.core.inputs import CallReceived, PastReceived
 from supvisors.core.messages import (
     Absence,
@@ -133,6 +134,17 @@ def test_nobody_is_heard_through_it(directors: tuple[str, ...], through: set[str
     it.seconds(10)
     assert it.state("beta").name == "RUNNING"
     assert {fetch.via for fetch in of(FetchStream, it.outputs) if fetch.via} == through
+
+
+@pytest.mark.parametrize(("directors", "state"), [((), "SILENT"), (("gamma",), "RUNNING")])
+def test_members_alone_keep_no_dead_host_alive(directors: tuple[str, ...], state: str) -> None:
+    it = Managed(ranks(web=1), peers=(*OTHERS, "delta"), directors=(LOCAL, *directors))
+    it.obey()
+    for name in ("gamma", "delta"):
+        it.peers[name].beat = replace(it.peers[name].beat, heard=(LOCAL, "beta"))
+    it.peers["beta"].beats = False
+    it.seconds(int(ONE_AGAINST_TWO_S) + 10)
+    assert it.state("beta").name == state
 
 
 def test_it_tells_nothing_of_the_past_of_others() -> None:

@@ -46,8 +46,8 @@ class Coordinator:
         self.system_state = SystemState(shared.outbox)
         self.absences = Absences(shared, quorum)
         self.witnesses = Witnesses(limits.tick_period_s, limits.inactivity_s, shared.outbox)
-        self.membership = Membership(shared, limits, self.absences, self.witnesses)
         self.directors = Directors(directors, self._local.name, shared.outbox)
+        self.membership = Membership(shared, limits, self.absences, self.witnesses, self.directors)
         self.leadership = Leadership(shared, incarnation, limits.tick_period_s, self.directors)
         self.losses = HostLosses(shared, on_loss)
         self.detector = FailureDetector(

@@ -16,6 +16,7 @@ from dataclasses import dataclass, replace
 from typing import Final
 
 from supvisors.core.cluster.absences import Absences
+from supvisors.core.cluster.directors import Directors
 from supvisors.core.cluster.fences import Fences
 from supvisors.core.cluster.reachability import Reachability
 from supvisors.core.cluster.witnesses import Witnesses
@@ -62,11 +63,18 @@ class Membership(Reachability):
     """
 
     def __init__(
-        self, shared: Shared, limits: PeerLimits, absences: Absences, witnesses: Witnesses
+        self,
+        shared: Shared,
+        limits: PeerLimits,
+        absences: Absences,
+        witnesses: Witnesses,
+        directors: Directors,
     ) -> None:
         self._addresses = shared.addresses
         self._local = shared.addresses.local
-        super().__init__(shared.addresses.peers, limits.tick_period_s, limits.inactivity_s)
+        super().__init__(
+            shared.addresses.peers, limits.tick_period_s, limits.inactivity_s, directors
+        )
         self._limits = limits
         self._absences, self._witnesses = absences, witnesses
         self._publisher, self._outbox = shared.publisher, shared.outbox

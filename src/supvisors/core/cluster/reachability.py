@@ -1,7 +1,7 @@
 """Questions without an effect: which peers are heard here, and which ones they hear.
 
 Must not touch: what follows from the answers (`membership.py`, `failure_detector.py`).
-Invariants: the word of one peer alone keeps no host alive for ever.
+Invariants: the word of one peer, or of peers that are no directors, keeps no host alive for ever.
 Tests: tests/core/cluster/test_membership.py, tests/core/cluster/test_failure_detector.py.
 
 Source: semantics, section 3. Times are those of `now`, in s.
@@ -11,6 +11,7 @@ from __future__ import annotations
 
 from typing import Final
 
+from supvisors.core.cluster.directors import Directors
 from supvisors.core.cluster.witnesses import ASK_TICKS
 from supvisors.core.state.address import SHUT_OUT, Address
 from supvisors.model import AddressState
@@ -31,8 +32,11 @@ class Reachability:
         inactivity_s: how long a peer may be silent.
     """
 
-    def __init__(self, peers: tuple[Address, ...], tick_s: float, inactivity_s: float) -> None:
+    def __init__(
+        self, peers: tuple[Address, ...], tick_s: float, inactivity_s: float, directors: Directors
+    ) -> None:
         self._peers = peers
+        self._directors = directors
         self._late_s = ASK_TICKS * tick_s
         self._inactivity_s = inactivity_s
 
@@ -89,8 +93,9 @@ class Reachability:
         return any(beat is not None and peer.name not in beat.late for beat in beats)
 
     def is_shared(self, peer: Address, now: float) -> bool:
-        """Tell whether two usable peers or more vouch for an address."""
-        return len(self._vouching(peer, now)) > 1
+        """Tell whether two usable peers or more vouch for an address, a director among them."""
+        vouching = self._vouching(peer, now)
+        return len(vouching) > 1 and any(self._directors.may(other.name) for other in vouching)
 
     def believed_until_s(self, peer: Address, now: float) -> float:
         """Return until when it counts that others hear an address; for ever from two of them."""
