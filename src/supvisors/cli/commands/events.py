@@ -152,7 +152,9 @@ def events(
         _subscribed(host, event_port, curve, chosen, event_filter) as feed,
     ):
         was_asked = _listen(feed, hearing, emit, interrupt, count, deadline)
-        hearing.is_there = feed.line.is_up() or (hearing.is_there and not feed.line.is_cut())
+        # a connection that is cut again and again may be up at this very moment
+        signs = (hearing.is_there, feed.line.is_up())
+        hearing.is_there = all(signs) if feed.line.is_cut() else any(signs)
     return hearing.status(was_asked_to_end=was_asked)
 
 
