@@ -75,6 +75,7 @@ def test_every_command(serving: Site) -> None:
         "plans": [],
         "intents": [],
         "absent": [],
+        "notes": [],
         "rules": {"alpha": ""},
     }
 

@@ -49,6 +49,7 @@ def test_a_status_for_programs_is_what_the_agent_says(serving: Site) -> None:
         "intents",
         "absent",
         "rules",
+        "notes",
         "warnings",
     ]
     assert status["supvisors"] == {"statecode": 2, "statename": "OPERATION"}

@@ -7,9 +7,10 @@ from pathlib import Path
 
 import pytest
 
+from tests.cli.harness import run
 from tests.intruder import NOBODY, connected_as_nobody, needs_root
 from tests.live.cluster import QUICK, cluster
-from tests.live.harness import wait_for
+from tests.live.harness import Site, wait_for
 
 pytestmark = [pytest.mark.slow, needs_root]
 
@@ -35,3 +36,24 @@ def test_many_connections_end_no_agent_and_part_no_hosts(tmp_path: Path) -> None
             hosts.poke("beta")
         assert alpha.agent_pid() == pid
         assert "without keys agents talk to programs of these users alone" in alpha.agent_log()
+
+
+def test_the_status_says_that_agents_talk_without_keys(tmp_path: Path) -> None:
+    with cluster(tmp_path, names=("alpha", "beta")) as hosts:
+        hosts.start()
+        done = run("status", "-c", hosts.sites["alpha"].conf)
+        assert "note: agents talk without keys" in done.stdout
+
+
+def test_no_umask_opens_our_files_to_others(site: Site) -> None:
+    site.prefix = ("sh", "-c", 'umask 000 && exec "$@"', "sh")
+    options = f"address_list = alpha\nevent_port = {site.event_port}\nstate_dir = %(here)s/state"
+    site.write(supvisors=options)
+    site.start()
+    site.rpc().supvisors.drain("alpha", True)
+    state = site.directory / "state"
+    wait_for((state / "intents.json").exists)
+    ours = [state, state / "intents.json", *state.glob("events.db*"), *site.tmpdir.iterdir()]
+    assert {
+        path.name: oct(path.stat().st_mode) for path in ours if path.stat().st_mode & 0o027
+    } == {}

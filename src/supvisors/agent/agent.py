@@ -298,7 +298,7 @@ class Agent:
     def _view(self) -> ClusterView:
         view = self._core.view()
         warnings = (*view.warnings, *self._troubles(), *self._peers.warnings())
-        return dataclasses.replace(view, warnings=warnings)
+        return dataclasses.replace(view, warnings=warnings, notes=self._peers.notes())
 
     def _troubles(self) -> tuple[str, ...]:
         """Return what is wrong on this very host, for the operators of all."""

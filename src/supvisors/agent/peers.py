@@ -51,6 +51,10 @@ _IN_THE_CLEAR: Final = (
     "agents talk in the clear, and this system does not say whose a connection is: any user of "
     "this host can give orders; run 'supvisors keys init' and exchange keys"
 )
+_WITHOUT_KEYS: Final = (
+    "agents talk without keys, on this machine and with root and their own user alone; "
+    "to encrypt that, run 'supvisors keys init' and exchange keys"
+)
 #: From a beat to the look at the keys: it has left by then, and until the next one those connect
 #: again whom other keys disconnect.
 AFTER_BEAT_S: Final = 0.1
@@ -192,6 +196,10 @@ class PeerBus:
             for name in self._peers
             if name not in self._keys.peers
         ]
+
+    def notes(self) -> tuple[str, ...]:
+        """Return the facts that an operator should know and that need no cure."""
+        return (_WITHOUT_KEYS,) if self._own_users is not None else ()
 
     def warnings(self) -> list[str]:
         """Return what an operator should look at, beside `lacking_keys`."""

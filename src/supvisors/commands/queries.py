@@ -122,6 +122,7 @@ def status(context: CommandContext) -> object:
         ],
         "absent": [each.address for each in context.view.absences if each.absent],
         "rules": dict(context.view.rules),
+        "notes": list(context.view.notes),
         "warnings": list(context.view.warnings),
     }
 

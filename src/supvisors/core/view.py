@@ -41,6 +41,7 @@ class ClusterView:
         has_quorum: as many addresses hear each other as a master needs.
         absences: the registers of who is away on purpose, by address.
         rules: of each address that is RUNNING the digest of its rules, '' without any.
+        notes: facts that an operator should know and that need no cure, in sentences.
     """
 
     supvisors: SupvisorsStatus
@@ -60,6 +61,7 @@ class ClusterView:
     has_quorum: bool = True
     absences: tuple[Absence, ...] = ()
     rules: tuple[tuple[str, str], ...] = ()
+    notes: tuple[str, ...] = ()
 
 
 @dataclass(frozen=True, slots=True)

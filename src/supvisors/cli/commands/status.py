@@ -156,8 +156,11 @@ def show_status(console: Console, found: Body, now_ms: int) -> None:
         ),
     )
     print_plans(console, found["plans"])
-    if found["warnings"]:
+    notes = found.get("notes", ())
+    if notes or found["warnings"]:
         console.print()
+    for note in notes:
+        console.print(Text(f"note: {printable(note)}", QUIET))
     for warning in found["warnings"]:
         console.print(Text.assemble(("warning: ", f"bold {BUSY}"), (printable(warning), BUSY)))
 
