@@ -33,14 +33,14 @@ def write(directory: Path, text: str, name: str = "supervisord.conf") -> Path:
 
 
 def run(
-    *args: str | Path, cwd: Path | None = None, **environment: str
+    *args: str | Path, cwd: Path | None = None, stdin: str = "", **environment: str
 ) -> subprocess.CompletedProcess[str]:
     """Run `supvisors` to its end."""
     return subprocess.run(
         [*COMMAND, *map(str, args)],
         cwd=cwd,
         env={**_environment(), **environment},
-        stdin=subprocess.DEVNULL,
+        input=stdin,
         capture_output=True,
         text=True,
         timeout=TIMEOUT_S,

@@ -43,6 +43,14 @@ def test_two_hosts_get_to_know_each_other(conf: Path, tmp_path: Path) -> None:
     assert store(conf).load().peers == {"beta": store(other).public()}
 
 
+def test_a_key_is_added_from_standard_input(conf: Path) -> None:
+    store(conf).init()
+    key = new_key()
+    done = run("keys", "add", "beta", "-", "-c", conf, stdin=f"{key}\n")
+    assert (done.returncode, done.stderr) == (0, "")
+    assert store(conf).load().peers == {"beta": key}
+
+
 def test_init_says_what_to_do_next(conf: Path) -> None:
     done = run("keys", "init", "-c", conf)
     assert (done.returncode, done.stdout) == (0, "")

@@ -27,7 +27,14 @@ from supvisors.bus.codec import (
     StreamRequest,
 )
 from supvisors.bus.session import BusSession
-from supvisors.core.inputs import BusFact, GroupAdded, GroupRemoved, ProcessChanged, TapRecord
+from supvisors.core.inputs import (
+    BusFact,
+    GroupAdded,
+    GroupRemoved,
+    Input,
+    ProcessChanged,
+    TapRecord,
+)
 from supvisors.core.messages import Call, Heartbeat, Intent, Request
 from supvisors.core.outputs import AppendRecord as Told
 from supvisors.core.outputs import FetchPast, FetchStream, Publish, SendCallResult, SendHeartbeat
@@ -103,7 +110,11 @@ class Member:
         """Send this, and let alpha do what follows."""
         self.sent = [*self.sent[-50:], envelope]
         for fact in self._facts(envelope):
-            self._perform(self.site.turn(fact))
+            self.turn(fact)
+
+    def turn(self, input_: Input) -> None:
+        """Give the core of alpha an input, and perform its outputs."""
+        self._perform(self.site.turn(input_))
 
     def rest(self, seconds: int) -> None:
         """Let the others live."""

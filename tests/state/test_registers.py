@@ -1,0 +1,24 @@
+"""Saved registers count after a restart, but for those that no newer one could follow."""
+
+from __future__ import annotations
+
+from pathlib import Path
+
+from supvisors.bus.validation import NUMBER_MAX
+from supvisors.core.inputs import Started
+from supvisors.core.messages import Absence, Fence, Intent
+from supvisors.state.register_file import ABSENCES, FENCES, INTENTS, StateFile
+from supvisors.state.registers import Registers
+from supvisors.system.log import Log
+
+
+def test_a_number_that_is_too_far_ahead_is_not_loaded(tmp_path: Path) -> None:
+    numbers = (("beta", 1), ("gamma", NUMBER_MAX))
+    fences = tuple(Fence(name, number, True, "alpha") for name, number in numbers)
+    intents = tuple(Intent("address", name, "drained", number, "alpha") for name, number in numbers)
+    absences = tuple(Absence(name, True, number, "alpha") for name, number in numbers)
+    StateFile(str(tmp_path), FENCES).save(fences)
+    StateFile(str(tmp_path), INTENTS).save(intents)
+    StateFile(str(tmp_path), ABSENCES).save(absences)
+    started = Registers(str(tmp_path), Log(), lambda _disabled: None).load({})
+    assert started == Started(fences[:1], intents[:1], {}, absences[:1])
