@@ -48,6 +48,7 @@ def test_they_outlive_a_restart_and_a_host(tmp_path: Path) -> None:
         assert arguments(hosts, "gamma") == ["-v", "one two"]
         assert rpc.restart_application("CONFIG", "app", True) is True
         assert arguments(hosts, "gamma") == ["-v", "one two"]
+        hosts.wait_true()
         hosts.kill_host("gamma")
         wait_copies(hosts, "app:server", ["beta"], "alpha", "beta")
         assert arguments(hosts, "beta") == ["-v", "one two"]
@@ -56,3 +57,4 @@ def test_they_outlive_a_restart_and_a_host(tmp_path: Path) -> None:
         assert rpc.stop_process("app:server", True) is True
         assert rpc.start_application("CONFIG", "app", True) is True
         assert arguments(hosts, "beta") == []
+        hosts.wait_true("alpha", "beta")

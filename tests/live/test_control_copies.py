@@ -42,11 +42,16 @@ def test_each_host_has_its_copy(tmp_path: Path) -> None:
         wait_copies(hosts, "e:e", ["alpha"], "alpha", "beta")
         hosts.start("gamma")  # late
         wait_copies(hosts, "e:e", ["alpha", "gamma"])
-        two_hosts_come_back(hosts)
-        the_group_of_one_host_is_updated(hosts)
-        other_rules_want_one_copy(hosts)
+        for step in (
+            two_hosts_come_back,
+            the_group_of_one_host_is_updated,
+            other_rules_want_one_copy,
+        ):
+            step(hosts)
+            hosts.wait_true()
         for name in ("e:e", f"{PLAIN}:{PLAIN}"):
             copies_restart(hosts, name)
+            hosts.wait_true()
 
 
 def two_hosts_come_back(hosts: Cluster) -> None:

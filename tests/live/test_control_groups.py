@@ -40,9 +40,9 @@ def test_groups_that_go_and_come(tmp_path: Path) -> None:
         hosts.start()
         wait_copies(hosts, "shop:db", ["beta"])
         wait_copies(hosts, "office:mail", ["beta"])
-        updated(hosts)
-        reloaded(hosts)
-        stopped_and_removed(hosts)
+        for step in (updated, reloaded, stopped_and_removed):
+            step(hosts)
+            hosts.wait_true()
 
 
 def updated(hosts: Cluster) -> None:

@@ -37,6 +37,7 @@ def test_what_runs_on_one_host_alone_runs_after_each_reload(tmp_path: Path) -> N
             before = pid_of(hosts, "app:only", "gamma")
             gamma.ctl("reload")
             wait_for(lambda pid=before: runs_anew(gamma, pid), hosts.logs)  # type: ignore[misc]
+            hosts.wait_true()
         wait_copies(hosts, "app:only", ["gamma"])
 
 

@@ -35,9 +35,9 @@ def test_an_address_is_drained_and_processes_are_restarted(tmp_path: Path) -> No
     )
     with managed(tmp_path, written=written) as hosts:
         hosts.start()
-        drained(hosts)
-        undrained(hosts)
-        restarted(hosts)
+        for step in (drained, undrained, restarted):
+            step(hosts)
+            hosts.wait_true()
         flag.touch()
         restarted_until_one_fails(hosts)
 

@@ -44,6 +44,7 @@ def test_warnings_come_and_go_with_their_causes(tmp_path: Path) -> None:
         alpha, beta = hosts.sites["alpha"], hosts.sites["beta"]
         wait_copies(hosts, "shop:web", ["alpha"])
         wait_warned(hosts)
+        hosts.wait_true()
         done = run("status", "--check", "-c", alpha.conf)
         assert (done.returncode, done.stdout, done.stderr) == (0, "OK: no warnings\n", "")
 
@@ -59,11 +60,13 @@ def test_warnings_come_and_go_with_their_causes(tmp_path: Path) -> None:
         beta.rpc().supervisor.stopProcess("shop:database")
         assert run("start", "shop:web", "-c", beta.conf).returncode == 0
         wait_warned(hosts)
+        hosts.wait_true()
 
         hosts.kill_host("gamma")
         wait_warned(hosts, "gamma", of=("alpha", "beta"))
         hosts.start("gamma")
         wait_warned(hosts)
+        hosts.wait_true()
         hosts.sites["gamma"].stop()
         wait_warned(hosts, "gamma is SILENT: its supervisord was shut down", of=("alpha", "beta"))
         assert run("absent", "gamma", "-c", alpha.conf).returncode == 0

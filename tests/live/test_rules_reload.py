@@ -79,7 +79,9 @@ def test_all_or_none(tmp_path: Path) -> None:
         (second,) = set(digests(hosts, "alpha").values()) - {first}
         assert said.splitlines() == [f"{name}: applied ({second})" for name in hosts.names]
         assert in_force(hosts) == [2, 2, 2]
+        hosts.wait_true()
         a_host_that_is_away(hosts)
+        hosts.wait_true()
 
 
 def a_host_that_is_away(hosts: Cluster) -> None:
