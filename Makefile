@@ -13,12 +13,18 @@ SETUP := tools/setup.sh
 M2 ?= $(HOME)/.m2/repository
 CHECKSUMS := $(CURDIR)/clients/java/checksums.txt
 MVN := mvn --batch-mode --quiet --file clients/java/pom.xml
-# Tests wait more than they compute: two files for each processor run at a time.
-PARALLEL := $(BIN)/pytest --numprocesses $(shell expr 2 \* $$(nproc)) \
+CORES := $(shell nproc)
+# Tests wait more than they compute: more files than processors run at a time.
+PARALLEL := $(BIN)/pytest --numprocesses $(shell expr 2 \* $(CORES) + 1) \
   --dist loadfile --no-loadscope-reorder
+# These tests only compute: no clock and no other process decides their outcome.
+PURE := tests/sim tests/core tests/stories tests/wire tests/commands tests/house
+IDLE := nice -n 19
+# pytest ends with 5 when ARGS choose no test of one part.
+CHOSEN = $(if $(ARGS),$(ARGS) || test $$? = 5)
 
 .DEFAULT_GOAL := help
-.PHONY: help demo check form types fast test live live-long events-long soak fuzz chaos sim bench lock lock-java fmt clients dist client-java client-cpp fuzz-java fuzz-cpp changelog-draft changelog clean
+.PHONY: help demo check form types fast test test-java test-pure test-real live live-long events-long soak fuzz chaos sim bench lock lock-java fmt clients dist client-java client-cpp fuzz-java fuzz-cpp changelog-draft changelog clean
 
 help:  ## list these words
 	@awk -F ':.*## ' '/^[a-z-]+:.*## / { printf "  make %-16s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
@@ -45,8 +51,19 @@ test: $(DEV)  ## all tests, those with real supervisords and the examples includ
 	@sh $(SETUP) net
 	@sh $(SETUP) go
 	$(MVN) verify -DskipTests
-	@# beside each other, on the jars that are there now
-	$(MVN) surefire:test & java=$$!; $(PARALLEL) $(ARGS); all=$$?; wait $$java && exit $$all
+	@$(MAKE) --no-print-directory --jobs=3 --keep-going --output-sync=target \
+	  test-java test-pure test-real
+
+# Compilers and pure tests take only the time that the others leave.
+test-java:  ## a part of test: those of the Java client, which is built by then
+	$(MVN) surefire:test
+
+test-pure: $(DEV)  ## a part of test: the C++ builds, then the tests that only compute
+	$(IDLE) $(BIN)/python -m tests.clients.builds
+	$(IDLE) $(BIN)/pytest --numprocesses $(CORES) --timeout 1800 $(PURE) $(CHOSEN)
+
+test-real: $(DEV)  ## a part of test: those with real programs, sockets and files
+	$(PARALLEL) $(addprefix --ignore=,$(PURE)) $(CHOSEN)
 
 live: $(DEV)  ## only the tests with real supervisords: ARGS="-k reload"
 	$(PARALLEL) tests/live $(ARGS)

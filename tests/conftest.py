@@ -6,6 +6,7 @@ chance; `pytest --hypothesis-profile=search` draws new ones, and many more.
 
 from __future__ import annotations
 
+import gc
 import signal
 from pathlib import Path
 
@@ -22,7 +23,9 @@ TESTS = Path(__file__).parent
 if signal.getsignal(signal.SIGINT) is signal.SIG_IGN:
     signal.signal(signal.SIGINT, signal.default_int_handler)
 
-hypothesis.settings.register_profile("same", deadline=None, derandomize=True)
+hypothesis.settings.register_profile(
+    "same", deadline=None, derandomize=True, suppress_health_check=[hypothesis.HealthCheck.too_slow]
+)
 hypothesis.settings.register_profile("search", deadline=None, max_examples=5000)
 hypothesis.settings.load_profile("same")
 
@@ -30,10 +33,12 @@ hypothesis.settings.load_profile("same")
 def pytest_collection_modifyitems(items: list[pytest.Item]) -> None:
     """Mark what lies in a slow folder as slow, and begin with the files that have slow tests.
 
-    Files are given to processes one by one: a long one that came last would run alone.
+    Files are given to processes one by one: a long one that came last would run alone. Those of
+    `tests/clients/` come late among them, when their programs are built.
     """
     for item in items:
         if item.path.is_relative_to(TESTS) and item.path.parts[len(TESTS.parts)] in SLOW_FOLDERS:
             item.add_marker(pytest.mark.slow)
     long = {item.path for item in items if item.get_closest_marker("slow")}
-    items.sort(key=lambda item: item.path not in long)
+    items.sort(key=lambda item: (item.path not in long, item.path.parent.name == "clients"))
+    gc.freeze()  # else every collection walks through thousands of tests

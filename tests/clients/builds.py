@@ -1,16 +1,23 @@
 """What is built once for all tests, which run in several processes.
 
-Holds: `alone`.
+`make test` runs this module beside the first tests, so that the later ones find their programs.
 """
 
 from __future__ import annotations
 
 import fcntl
+import functools
+import shutil
+import subprocess
 from collections.abc import Iterator
 from contextlib import contextmanager
 from pathlib import Path
 
-FOLDER = Path(__file__).parents[2] / "build"
+ROOT = Path(__file__).parents[2]
+FOLDER = ROOT / "build"
+SOURCE = ROOT / "clients" / "cpp"
+#: Compiler and build type, beside those of `build_release` and `build_sanitized`.
+OTHER_BUILDS = (("g++", "Debug"), ("clang++", "Release"))
 
 
 @contextmanager
@@ -20,3 +27,58 @@ def alone(name: str) -> Iterator[None]:
     with (FOLDER / f"{name}.lock").open("w") as lock:
         fcntl.flock(lock, fcntl.LOCK_EX)
         yield
+
+
+def run(*command: str | Path, stdin: str | None = None) -> str:
+    done = subprocess.run(
+        [str(word) for word in command],
+        input=stdin,
+        capture_output=True,
+        text=True,
+        encoding="utf-8",
+        timeout=1800,
+        check=False,
+    )
+    assert done.returncode == 0, f"{command}\n{done.stdout}{done.stderr}"
+    return done.stdout
+
+
+def build(name: str, *options: str) -> Path:
+    """Build the C++ client as we do, with warnings as errors, in a folder that is kept."""
+    folder = FOLDER / name
+    with alone(name):
+        run("cmake", "-S", SOURCE, "-B", folder, "-DSUPVISORS_WERROR=ON", *options)
+        run("cmake", "--build", folder, "--parallel", "2")
+    return folder
+
+
+@functools.cache
+def build_release() -> Path:
+    """Build the examples as they are used: optimised, by the compiler of this machine."""
+    return build("cpp-release", "-DCMAKE_BUILD_TYPE=Release")
+
+
+def build_sanitized() -> Path:
+    """Build all with the sanitizers, and with the other compiler where it is here."""
+    compiler = "clang++" if shutil.which("clang++") else "c++"
+    return build(
+        "cpp-sanitized",
+        f"-DCMAKE_CXX_COMPILER={compiler}",
+        "-DCMAKE_BUILD_TYPE=Debug",
+        "-DSUPVISORS_TESTS=ON",
+        "-DSUPVISORS_SANITIZERS=address,undefined",
+    )
+
+
+def build_with(compiler: str, kind: str) -> Path:
+    """Build the examples with a compiler, for a build type of CMake."""
+    name = f"cpp-{compiler.rstrip('+')}-{kind.lower()}"
+    return build(name, f"-DCMAKE_CXX_COMPILER={compiler}", f"-DCMAKE_BUILD_TYPE={kind}")
+
+
+if __name__ == "__main__":
+    build_release()
+    build_sanitized()
+    for other in OTHER_BUILDS:
+        if shutil.which(other[0]):
+            build_with(*other)

@@ -2,12 +2,10 @@
 
 from __future__ import annotations
 
-import functools
 import json
 import random
 import re
 import shutil
-import subprocess
 from collections.abc import Iterator, Sequence
 from pathlib import Path
 
@@ -16,18 +14,20 @@ import pytest
 from supvisors import __version__, wire
 from tests.client.harness import BODIES, Publisher
 from tests.client.program import Program, running
-from tests.clients.builds import alone
+from tests.clients.builds import (
+    OTHER_BUILDS,
+    SOURCE,
+    build_release,
+    build_sanitized,
+    build_with,
+    run,
+)
 from tests.wire.vectors import CASES, VALID
 
 pytestmark = [
     pytest.mark.slow,
-    pytest.mark.timeout(600),
     pytest.mark.skipif(shutil.which("cmake") is None, reason="no C++ here: tools/setup.sh cpp"),
 ]
-
-ROOT = Path(__file__).parents[2]
-SOURCE = ROOT / "clients" / "cpp"
-BUILDS = ROOT / "build"
 
 #: A project of somebody who uses the client.
 USER_PROJECT = """
@@ -40,35 +40,6 @@ target_link_libraries(watch PRIVATE supvisors::event)
 """
 
 
-def run(*command: str | Path, stdin: str | None = None) -> str:
-    done = subprocess.run(
-        [str(word) for word in command],
-        input=stdin,
-        capture_output=True,
-        text=True,
-        encoding="utf-8",
-        timeout=600,
-        check=False,
-    )
-    assert done.returncode == 0, f"{command}\n{done.stdout}{done.stderr}"
-    return done.stdout
-
-
-def build(name: str, *options: str) -> Path:
-    """Build the client as we do, with warnings as errors, in a folder that is kept."""
-    folder = BUILDS / name
-    with alone(name):
-        run("cmake", "-S", SOURCE, "-B", folder, "-DSUPVISORS_WERROR=ON", *options)
-        run("cmake", "--build", folder, "--parallel", "2")
-    return folder
-
-
-@functools.cache
-def build_release() -> Path:
-    """Build the examples as they are used: optimised, by the compiler of this machine."""
-    return build("cpp-release", "-DCMAKE_BUILD_TYPE=Release")
-
-
 @pytest.fixture(scope="session")
 def plain() -> Path:
     return build_release()
@@ -76,15 +47,7 @@ def plain() -> Path:
 
 @pytest.fixture(scope="session")
 def sanitized() -> Path:
-    """Build all with the sanitizers, and with the other compiler where it is here."""
-    compiler = "clang++" if shutil.which("clang++") else "c++"
-    return build(
-        "cpp-sanitized",
-        f"-DCMAKE_CXX_COMPILER={compiler}",
-        "-DCMAKE_BUILD_TYPE=Debug",
-        "-DSUPVISORS_TESTS=ON",
-        "-DSUPVISORS_SANITIZERS=address,undefined",
-    )
+    return build_sanitized()
 
 
 @pytest.fixture
@@ -112,16 +75,11 @@ def test_its_own_tests(sanitized: Path) -> None:
     assert "Status: SUCCESS" in run(sanitized / "tests" / "event_tests")
 
 
-@pytest.mark.parametrize(
-    ("compiler", "kind"),
-    # The fixtures above build the other half: Release by g++, Debug by clang++.
-    [("g++", "Debug"), ("clang++", "Release")],
-)
+@pytest.mark.parametrize(("compiler", "kind"), OTHER_BUILDS)
 def test_it_builds_without_a_warning(compiler: str, kind: str) -> None:
     if shutil.which(compiler) is None:
         pytest.skip(f"no {compiler} here: tools/setup.sh cpp")
-    name = f"cpp-{compiler.rstrip('+')}-{kind.lower()}"
-    build(name, f"-DCMAKE_CXX_COMPILER={compiler}", f"-DCMAKE_BUILD_TYPE={kind}")
+    build_with(compiler, kind)
 
 
 def test_a_warning_does_not_end_the_build_of_a_user(tmp_path: Path) -> None:

@@ -7,12 +7,11 @@ import shutil
 import pytest
 
 from tests.clients.absence import nothing_is_missed
-from tests.clients.test_cpp import build_release
+from tests.clients.builds import build_release
 from tests.live.harness import Site
 
 pytestmark = [
     pytest.mark.slow,
-    pytest.mark.timeout(600),
     pytest.mark.skipif(shutil.which("cmake") is None, reason="no C++ here: tools/setup.sh cpp"),
 ]
 

@@ -15,14 +15,13 @@ from typing import Final
 
 import pytest
 
+from tests.clients.builds import build_release
 from tests.clients.lines import Program, differences, expected, listening, play, recorded, vectors
-from tests.clients.test_cpp import build_release
 from tests.clients.test_java import PRINT_EVENTS, jar
 from tests.live.harness import Site, wait_for
 
 pytestmark = [
     pytest.mark.slow,
-    pytest.mark.timeout(600),
     pytest.mark.skipif(
         shutil.which("mvn") is None or shutil.which("cmake") is None,
         reason="not all languages are here: tools/setup.sh cpp; tools/setup.sh java",

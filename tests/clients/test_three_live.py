@@ -21,8 +21,8 @@ from typing import Final
 import pytest
 
 from supvisors.utils import PROCESS_EVENT_HEADER, PROCESS_STATUS_HEADER
+from tests.clients.builds import build_release
 from tests.clients.followers import Follower, Followers, Told
-from tests.clients.test_cpp import build_release
 from tests.clients.test_java import FOLLOW_CLUSTER, jar
 from tests.live.harness import Site, wait_for
 from tests.live.test_event_clients import PROGRAMS, is_stopped, section
@@ -30,7 +30,6 @@ from tests.soak.processes import Source
 
 pytestmark = [
     pytest.mark.slow,
-    pytest.mark.timeout(600),
     pytest.mark.skipif(
         shutil.which("mvn") is None or shutil.which("cmake") is None,
         reason="not all languages are here: tools/setup.sh cpp; tools/setup.sh java",

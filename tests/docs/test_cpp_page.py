@@ -15,7 +15,6 @@ from tests.live.harness import Site, serving
 
 pytestmark = [
     pytest.mark.slow,
-    pytest.mark.timeout(600),
     pytest.mark.skipif(
         shutil.which("cmake") is None or shutil.which("g++") is None,
         reason="no C++ here: tools/setup.sh cpp",

@@ -52,7 +52,6 @@ def test_how_far_others_were_heard_survives_a_kill(tmp_path: Path) -> None:
 
 
 @pytest.mark.slow
-@pytest.mark.timeout(600)
 def test_what_was_taken_survives_kills(tmp_path: Path) -> None:
     chance = random.Random(5)
     number, checked = 1, 0

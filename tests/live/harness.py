@@ -68,13 +68,17 @@ def wait_for(
     timeout_s: float = TIMEOUT_S,
     every_s: float = 0.005,
 ) -> T:
-    """Return the first true value of `condition`; an AssertionError after `timeout_s`."""
-    deadline = time.monotonic() + timeout_s
+    """Return the first true value of `condition`; an AssertionError after `timeout_s`.
+
+    A long wait looks less often than `every_s`: questions to a supervisord cost processor time.
+    """
+    began_s = time.monotonic()
     pause = threading.Event()
     while not (value := condition()):
-        if time.monotonic() > deadline:
+        waited_s = time.monotonic() - began_s
+        if waited_s > timeout_s:
             raise AssertionError(f"did not happen: {what() if callable(what) else what}")
-        pause.wait(every_s)
+        pause.wait(max(every_s, min(waited_s / 20, 0.1)))
     return value
 
 
@@ -410,7 +414,11 @@ class Site:
 
     def agent_log(self) -> str:
         """Return what the agent printed."""
-        return "".join(p.read_text() for p in sorted(self.directory.glob("supvisors-stdout*")))
+        text = ""
+        for path in sorted(self.directory.glob("supvisors-stdout*")):
+            with suppress(FileNotFoundError):  # a reload removes the logs of before
+                text += path.read_text()
+        return text
 
     def fds(self) -> list[str]:
         """Return what supervisord's descriptors are."""

@@ -16,7 +16,7 @@ from tests.cli.harness import run
 from tests.live.cluster import QUICK, Cluster, cluster
 from tests.live.harness import wait_for
 
-pytestmark = [pytest.mark.slow, pytest.mark.timeout(180)]
+pytestmark = pytest.mark.slow
 
 RESTARTS = 11
 #: What one restart of a program is to supervisord.

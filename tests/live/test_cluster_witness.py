@@ -20,7 +20,7 @@ from tests.live.cluster import LONG, QUICK_LIMIT_S, Cluster, now, pause
 from tests.live.harness import Site, wait_for
 from tests.live.managed import changes, copies, managed, pid_of, programs, told, wait_copies
 
-pytestmark = [pytest.mark.slow, pytest.mark.timeout(240 if LONG else 120)]
+pytestmark = pytest.mark.slow
 
 #: How long an agent is away after its address was shown SILENT.
 AWAY_S: Final = 60.0 if LONG else 2 * QUICK_LIMIT_S

@@ -149,7 +149,6 @@ def test_a_client_elsewhere_comes_in_by_its_key(site: Site) -> None:
         context.term()
 
 
-@pytest.mark.timeout(180)  # it starts a dozen programs
 def test_the_tools_listen_elsewhere_with_keys(site: Site, tmp_path: Path) -> None:
     """The words of the command line, with what the words for keys print."""
     site.write(PROGRAMS, section(site, "event_host = 127.0.0.9"))

@@ -20,7 +20,7 @@ from tests.live.managed import copies, programs, wait_copies
 from tests.live.netkeys import NAMES, make_keys
 from tests.live.netns import NetCluster, needs_net, net_cluster
 
-pytestmark = [pytest.mark.slow, pytest.mark.timeout(3600 if LONG else 300)]
+pytestmark = [pytest.mark.slow, pytest.mark.timeout(3600 if LONG else 600)]
 
 needs_net()
 

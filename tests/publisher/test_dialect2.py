@@ -5,8 +5,6 @@ from __future__ import annotations
 import contextlib
 from pathlib import Path
 
-import pytest
-
 from supvisors.model import ApplicationState, ApplicationStatus, ProcessState
 from supvisors.wire import HEADERS
 from supvisors.wire.dialect2 import (
@@ -189,7 +187,6 @@ class Joiner:
         self.last = max(seq, self.last)
 
 
-@pytest.mark.timeout(180)
 def test_200_clients_that_join_a_stream_miss_nothing() -> None:
     """What is published meanwhile comes as fast as it goes."""
     with stage() as it:

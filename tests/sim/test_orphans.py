@@ -27,6 +27,5 @@ def test_a_few_seeds() -> None:
 
 
 @pytest.mark.slow
-@pytest.mark.timeout(300)
 def test_more_seeds() -> None:
     assert failures(SLOW) == []

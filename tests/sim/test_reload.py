@@ -107,6 +107,5 @@ def test_all_or_none() -> None:
 
 
 @pytest.mark.slow
-@pytest.mark.timeout(300)
 def test_all_or_none_of_many() -> None:
     assert broken(SLOW)[0] == []

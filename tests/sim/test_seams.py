@@ -32,7 +32,6 @@ def test_agents_that_are_away_move_nothing() -> None:
 
 
 @pytest.mark.slow
-@pytest.mark.timeout(300)
 def test_more_agents_that_are_away_move_nothing() -> None:
     assert moved_in_maintenance(SLOW) == []
 
@@ -63,6 +62,5 @@ def test_who_was_unplugged_takes_over_nothing() -> None:
 
 
 @pytest.mark.slow
-@pytest.mark.timeout(300)
 def test_thirty_who_were_unplugged_take_over_nothing() -> None:
     assert taken_over(range(4, 34)) == []

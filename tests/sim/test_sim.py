@@ -5,6 +5,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterator
 from dataclasses import replace
 from typing import Any
 
@@ -190,17 +191,17 @@ def _belated(output: Output) -> Output:
     ],
 )
 def test_a_bent_core_breaks_its_rule(make_core: type[Core], rule: str) -> None:
-    assert rule in broken_rules(make_core)
+    assert rule in broken_rules(make_core)  # up to the first seed that finds it
 
 
-def broken_rules(make_core: type[Core]) -> set[str]:
-    """Return what the first seeds find broken."""
+def broken_rules(make_core: type[Core]) -> Iterator[str]:
+    """Yield the rules that the first seeds find broken, two different ones at most."""
     rules = set()
     for seed in range(1, 25):
         try:
             World(seed, make_core=make_core).run()
         except Broken as broken:
+            yield broken.rule
             rules.add(broken.rule)
             if len(rules) > 1:
                 break
-    return rules

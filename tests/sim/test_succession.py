@@ -39,7 +39,6 @@ def test_a_few_seeds() -> None:
 
 
 @pytest.mark.slow
-@pytest.mark.timeout(300)
 def test_more_seeds() -> None:
     assert failures(SLOW) == []
 
