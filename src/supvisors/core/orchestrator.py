@@ -123,7 +123,9 @@ class Orchestrator:
         self._deferred_stops = DeferredStops(
             shared, self.intents, self._placer, self._executor, calls.new_id
         )
-        self._requests = Requests(shared, self.intents, self._placer, self._executor, self._repair)
+        self._requests = Requests(
+            shared, self.intents, self._placer, self._executor, self._repair, self._vanished_runs
+        )
         self._reload = RulesReload(shared, calls, leadership, rules_digest)
         self._forwarder = RequestForwarder(
             shared, self.intents, self.plans, calls, self._execute, self._master, self._reload

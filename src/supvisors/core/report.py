@@ -84,6 +84,13 @@ class SelfReport:
     def _is_late(self, peer: Address, now: float) -> bool:
         return self._membership.vouches_for(peer, now) and self._membership.is_late(peer, now)
 
+    def _is_unheard(self, peer: Address) -> bool:
+        """Tell whether the agent of a peer seems to be down, so that a joiner cannot ask it."""
+        if peer.state is not AddressState.RUNNING:
+            return peer.state is AddressState.SILENT
+        is_leaving = peer.beat is not None and peer.beat.leaving is not None
+        return is_leaving or self._membership.is_late(peer, self._clock.now)
+
     def peer_list(self, address: str) -> PeerSnapshot | None:
         """Return what a peer that fetches is answered, None when that is nothing yet.
 
@@ -120,7 +127,7 @@ class SelfReport:
             tuple(known.claims.plans.values()),
             tuple(known.claims.overrides.values()),
             known.stream.number,
-            self._losses.silent(self._membership.peers),
+            self._losses.silent(filter(self._is_unheard, self._membership.peers)),
             self._orchestrator.plans.of_others,
         )
 

@@ -102,6 +102,14 @@ class FailureDetector:
                 return address
         return None
 
+    def unlisted(self) -> Address | None:
+        """Return a host that runs for others and whose processes are not known here, else None."""
+        peers = (p for p in self._membership.peers if p.state not in SHUT_OUT)
+        unknown = (peer for peer in peers if not self._losses.has_list(peer))
+        return next(
+            (p for p in unknown if self._membership.runs_for_others(p, self._judged_s)), None
+        )
+
     # --- what others are told --------------------------------------------------------------
 
     def away(self, now: float) -> Iterator[Away]:

@@ -11,7 +11,7 @@ may have heard other last records. So the master's word goes into its stream and
 
 from __future__ import annotations
 
-from collections.abc import Callable
+from collections.abc import Callable, Iterable
 from typing import Final
 
 from supvisors.core.messages import HostLost, HostRecovered
@@ -121,27 +121,31 @@ class HostLosses:
         if self.known.pop(address.name, None) is not None and leads:
             self._outbox.emit(AppendRecord(HostRecovered(address.name)))
 
-    def silent(self, peers: tuple[Address, ...]) -> tuple[HostLost, ...]:
+    def has_list(self, peer: Address) -> bool:
+        """Tell whether the processes of a host are known here, by its own word or a peer's."""
+        return peer.stream.boot is not None or peer.name in self._adopted or peer.name in self.known
+
+    def silent(self, unheard: Iterable[Address]) -> tuple[HostLost, ...]:
         """Return what was heard last of hosts that may live without their agents."""
         return tuple(
             self._loss_of(peer, 0)
-            for peer in peers
-            if peer.state is AddressState.SILENT
-            and peer.secret
+            for peer in unheard
+            if peer.secret
             and peer.name not in self.known
             and not peer.has_left
-            and (peer.stream.boot is not None or peer.name in self._adopted)
+            and self.has_list(peer)
         )
 
     def adopt(self, peers: tuple[Address, ...], silent: tuple[HostLost, ...]) -> None:
-        """Show of hosts that this agent never heard what others heard last."""
+        """Show the processes of hosts whose lists never came here, as others heard them last."""
         told = {last.address: last for last in silent}
         for peer in peers:
             last = told.get(peer.name)
-            if last is None or peer.incarnation or peer.name in self.known:
+            if last is None or self.has_list(peer):
                 continue
             self._adopted.add(peer.name)
-            peer.introduce(last.boot, last.witness)
+            if peer.beat is None:
+                peer.introduce(last.boot, last.witness)
             self._outbox.note(
                 "its agent is down, and others tell what runs there", ("address", peer.name)
             )

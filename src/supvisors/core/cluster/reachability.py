@@ -87,6 +87,11 @@ class Reachability:
         """Return the first usable peer that vouches for an address, None without one."""
         return next(iter(self._believed(peer, now)), None)
 
+    def runs_for_others(self, peer: Address, now: float) -> bool:
+        """Tell whether a usable director hears an address and has its process list."""
+        beats = [p.beat for p in self._vouching(peer, now) if self._directors.may(p.name)]
+        return any(beat is not None and peer.name in beat.running for beat in beats)
+
     def is_fresh(self, peer: Address, now: float) -> bool:
         """Tell whether the last beats of an address came to a usable peer."""
         beats = [other.beat for other in self._believed(peer, now)]

@@ -25,7 +25,14 @@ from supvisors.core.inputs import (
     SupervisordLeaving,
     TapRecord,
 )
-from supvisors.core.messages import HostLost, HostRecovered, Intent, PlanStatus, StateOverride
+from supvisors.core.messages import (
+    Heartbeat,
+    HostLost,
+    HostRecovered,
+    Intent,
+    PlanStatus,
+    StateOverride,
+)
 from supvisors.core.orchestration.plan_log import PlanLog
 from supvisors.core.outputs import FetchStream
 from supvisors.core.shared import Shared
@@ -49,6 +56,8 @@ class PeerStreams:
         self._losses = coordinator.losses
         self._intents = intents
         self._plans = plan_log
+        self._addresses = shared.addresses
+        self._asked_about: set[tuple[Address, Address]] = set()
         self._directors = coordinator.directors
         self._publisher, self._outbox = shared.publisher, shared.outbox
 
@@ -95,6 +104,20 @@ class PeerStreams:
             self._outbox.emit(FetchStream(peer.name, peer.incarnation, whole=True))
         elif peer.stream.has_hole:
             self._outbox.emit(FetchStream(peer.name, peer.incarnation, whole=False))
+        elif unlisted := self._unlisted(peer, beat):
+            self._asked_about |= unlisted
+            self._outbox.emit(FetchStream(peer.name, peer.incarnation, whole=True))
+
+    def _unlisted(self, peer: Address, beat: Heartbeat) -> set[tuple[Address, Address]]:
+        """Return the peer with each host whose agent ended before its list came here.
+
+        The snapshot of a peer that misses those beats too has that list; each peer is asked once.
+        """
+        if not self._directors.may(peer.name):
+            return set()
+        late = (self._addresses.peer(name) for name in beat.late if name in beat.running)
+        hosts = (host for host in late if host is not None and not self._losses.has_list(host))
+        return {(peer, host) for host in hosts} - self._asked_about
 
     def _on_snapshot(self, peer: Address, fetched: SnapshotReceived, leads: bool) -> None:
         """Take the list of a peer."""

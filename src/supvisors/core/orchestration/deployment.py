@@ -257,6 +257,8 @@ class Deployment:
     def _is_wanted(self, process: Process) -> bool:
         if not process.managed or process.rule.start_sequence <= 0:
             return False
+        if self._vanished_runs.possible_host(process) is not None:
+            return False
         # a loader that has done its work in the life of some agent is not run again
         has_started = self._intents.wanted(process.namespec) == "started"
         return not (has_started and process.rule.wait_exit)

@@ -27,6 +27,7 @@ from supvisors.core.orchestration.plan import Plan, Step, start_steps, stop_step
 from supvisors.core.orchestration.plan_executor import PlanExecutor
 from supvisors.core.orchestration.prerequisites import behind_disabled_loaders
 from supvisors.core.orchestration.repair import Repair
+from supvisors.core.orchestration.vanished_runs import VanishedRuns
 from supvisors.core.shared import Shared
 from supvisors.core.state.address import Address
 from supvisors.core.state.process import Process
@@ -55,6 +56,7 @@ class Requests:
         placer: Placer,
         executor: PlanExecutor,
         repair: Repair,
+        vanished_runs: VanishedRuns,
     ) -> None:
         self._clock = shared.clock
         self._addresses = shared.addresses
@@ -63,6 +65,7 @@ class Requests:
         self._placer = placer
         self._executor = executor
         self._repair = repair
+        self._vanished_runs = vanished_runs
         self._table: dict[str, Callable[[Request, str], Plan | None]] = {
             "start_application": self._start_application,
             "stop_application": self._stop_application,
@@ -243,7 +246,14 @@ class Requests:
         found = [self._executor.plan_for(process.namespec) for process in processes]
         yield from dict.fromkeys(plan for plan in found if plan is not None)
 
-    def _check_free(self, processes: Iterable[Process]) -> None:
+    def _check_free(self, processes: list[Process]) -> None:
+        for process in processes:
+            if (host := self._vanished_runs.possible_host(process)) is not None:
+                raise _Refused(
+                    "FAILED",
+                    f"{process.namespec} may run on {host.name}, which others hear and the master "
+                    "does not: try again, or look at the network between these two",
+                )
         for plan in self._plans_of(processes):
             raise _Refused(
                 "FAILED", f"a conflicting request is under way: {plan.why}; wait for it, or stop it"

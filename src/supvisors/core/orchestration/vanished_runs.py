@@ -19,6 +19,7 @@ from supvisors.core.cluster.failure_detector import FailureDetector
 from supvisors.core.cluster.intent_scope import is_last_word
 from supvisors.core.cluster.intents import Intents
 from supvisors.core.shared import Shared
+from supvisors.core.state.address import Address
 from supvisors.core.state.process import Process
 from supvisors.model import AddressState
 
@@ -51,6 +52,10 @@ class VanishedRuns:
     def has(self, namespec: str) -> bool:
         """Tell whether the last run of a process has vanished."""
         return self._looked_s - self._since_s.get(namespec, self._looked_s) >= SURE_S
+
+    def possible_host(self, process: Process) -> Address | None:
+        """Return a host that only others hear, when the last run may go on there; else None."""
+        return self._detector.unlisted() if process.rule.single and self._is_one(process) else None
 
     def _is_one(self, process: Process) -> bool:
         if process.present or process.forced or not process.managed or process.rule.wait_exit:

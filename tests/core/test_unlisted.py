@@ -1,0 +1,82 @@
+"""An agent begins while another one is not heard: the programs there are not started twice."""
+
+from __future__ import annotations
+
+from dataclasses import replace
+
+import pytest
+
+from supvisors.core.messages import HostLost, Intent, RequestVerb, Vote
+from supvisors.core.outputs import FetchStream
+from supvisors.model import ProcessInfo
+from supvisors.model import ProcessState as S
+from tests.core.managed import Managed, ranks
+from tests.core.stage import LOCAL, Stage, of, stage
+
+WEB = ProcessInfo("shop", "web", S.RUNNING, event_ns=5)
+LAST_HEARD = HostLost("gamma", "1", 9, 0, (WEB,), witness="secret")
+
+
+def told_to_joiners(it: Stage) -> list[str]:
+    snapshot = it.core.peer_list(LOCAL)
+    assert snapshot is not None
+    return [last.address for last in snapshot.silent]
+
+
+@pytest.mark.parametrize("says_good_bye", [True, False])
+def test_a_joiner_is_told_of_an_agent_that_is_not_silent_yet(says_good_bye: bool) -> None:
+    it = stage("beta", "gamma")
+    gamma = it.peers["gamma"]
+    gamma.beat = replace(gamma.beat, witness="secret")
+    it.seconds(1)
+    assert told_to_joiners(it) == []
+    gamma.beats = False
+    if says_good_bye:
+        it.turn(gamma.ticked(0, leaving="agent", grace_s=15))
+    else:
+        it.seconds(2)
+    assert (it.state("gamma").name, told_to_joiners(it)) == ("RUNNING", ["gamma"])
+
+
+def joined(*, heard_once: bool = False) -> Managed:
+    """Return a core with the list of beta, which hears gamma and knows that web was started."""
+    it = Managed(ranks(web=1), waits=True)
+    beta, gamma = it.peers["beta"], it.peers["gamma"]
+    beta.beat = replace(beta.beat, heard=(LOCAL, "gamma"), running=(LOCAL, "beta", "gamma"))
+    gamma.beats = heard_once
+    it.seconds(1)
+    gamma.beats = False
+    it.turn(beta.fetched(intents=(Intent("process", "shop:web", "started", 10**9, "beta"),)))
+    beta.beat = replace(beta.beat, vote=Vote(1, LOCAL, "1"))
+    return it
+
+
+@pytest.mark.parametrize("heard_once", [False, True])
+def test_a_joiner_asks_again_when_its_peer_misses_the_beats_too(heard_once: bool) -> None:
+    it = joined(heard_once=heard_once)
+    beta = it.peers["beta"]
+    assert of(FetchStream, it.seconds(1)) == []
+    beta.beat = replace(beta.beat, late=("gamma",))
+    assert of(FetchStream, it.seconds(2)) == [FetchStream("beta", "1", whole=True)]
+    it.turn(beta.fetched(silent=(LAST_HEARD,)))
+    assert it.where("shop:web") == ("gamma",)
+
+
+def test_an_automatic_start_waits_for_a_host_that_only_others_hear() -> None:
+    it = joined()
+    assert (it.live(30), it.supvisors) == ([], "OPERATION")
+    it.peers["gamma"].beats = True
+    it.meet()
+    assert it.live(2) == ["start shop:web at alpha"]
+
+
+@pytest.mark.parametrize(
+    ("verb", "name"), [("start_process", "shop:web"), ("restart_application", "shop")]
+)
+def test_an_operator_is_told_where_it_may_run(verb: RequestVerb, name: str) -> None:
+    it = joined()
+    it.live(30)
+    response = it.response(it.ask_master(verb, name))
+    assert response is not None
+    assert response.text.startswith("shop:web may run on gamma, which others hear")
+    assert it.live(2) == []
