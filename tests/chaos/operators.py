@@ -38,6 +38,7 @@ _REFUSALS: Final = (
     "is disabled:",
     UNDER_WAY,
     "two masters have just met",
+    "which others hear and the master does not",
 )
 #: A drained host keeps what every host has.
 NOT_EMPTY: Final = "is drained, and not empty; "

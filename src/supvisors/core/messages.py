@@ -69,7 +69,7 @@ class Absence:
 
 @dataclass(frozen=True, slots=True)
 class Away:
-    """The master's report on an address that it does not hear, or that is fenced.
+    """An agent's report on an address that it does not hear, or that is fenced.
 
     Attributes:
         agent: what became of its agent, by the word of its supervisord, which lives: `stopped` by
@@ -139,7 +139,7 @@ class Heartbeat:
         orphaned: its supervisord is dead; what its list shows as present runs on without it.
         follows: it obeys another agent as master, the one that it votes for.
         late: of `heard`, those whose last beats did not come.
-        away: as the master, who is SILENT or isolated.
+        away: as the master, the SILENT and isolated hosts; else those whose witnesses answer it.
         absences: as the master, every register of absence; else those that this agent wrote.
         witness: the secret by which its supervisord proves that it lives, '' when it has none.
         troubles: what is wrong with disk, journal and keys of its host, in sentences.

@@ -74,7 +74,7 @@ class SelfReport:
             orphaned=self._tap.is_orphaned,
             follows=leadership.master is not None and not leadership.leads,
             late=tuple(p.name for p in membership.peers if self._is_late(p, now)),
-            away=tuple(self._detector.away(now)) if leadership.leads else (),
+            away=tuple((self._detector.away if leadership.leads else self._detector.answers)(now)),
             absences=self._absences.said(leadership.leads),
             witness=self._witness,
             troubles=self._tap.troubles,

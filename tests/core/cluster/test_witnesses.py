@@ -4,9 +4,12 @@ from __future__ import annotations
 
 from dataclasses import replace
 
+import pytest
+
+from supvisors.core.cluster.reachability import ONE_AGAINST_TWO_S
 from supvisors.core.inputs import WitnessReport
-from supvisors.core.messages import HostLost, Vote
-from supvisors.core.outputs import AppendRecord, AttendedWitness, AttendWitnesses
+from supvisors.core.messages import Away, HostLost, Vote
+from supvisors.core.outputs import AppendRecord, AttendedWitness, AttendWitnesses, SendHeartbeat
 from supvisors.model import AddressState as A
 from supvisors.model import ProcessState as S
 from tests.core.stage import LOCAL, Stage, changed, of, stage
@@ -45,7 +48,8 @@ def test_the_master_holds_a_connection_to_each_and_asks_who_is_not_heard() -> No
     ]
 
 
-def test_who_neither_leads_nor_comes_next_attends_nobody() -> None:
+def third_in_line() -> Stage:
+    """Return alpha as the last of the list: beta leads, and gamma comes next."""
     it = stage("beta", "gamma", met=False, is_last=True)
     vote = Vote(2, "beta", "1")
     for name, peer in it.peers.items():
@@ -57,6 +61,11 @@ def test_who_neither_leads_nor_comes_next_attends_nobody() -> None:
         it.turn(peer.fetched())
     it.seconds(2)
     assert it.core.view().master == "beta"
+    return it
+
+
+def test_who_neither_leads_nor_comes_next_attends_nobody() -> None:
+    it = third_in_line()
     assert of(AttendWitnesses, it.outputs) == []
     it.peers["gamma"].beats = False
     it.seconds(6)
@@ -103,4 +112,30 @@ def test_a_host_without_power_is_lost_at_the_inactivity_limit() -> None:
     it.seconds(4)
     assert lost(it) == []
     it.seconds(1)
+    assert lost(it) == ["gamma"]
+
+
+def test_the_next_in_line_tells_the_master_of_a_witness_before_any_verdict() -> None:
+    it = third_in_line()
+    fall_silent(it, "gamma")
+    it.seconds(3)
+    assert AttendedWitness("gamma", "secret of gamma", ask=True) in [
+        held for output in of(AttendWitnesses, it.outputs) for held in output.held
+    ]
+    it.turn(WitnessReport("gamma", "lives", "1", "stopped"))
+    assert of(SendHeartbeat, it.seconds(1))[-1].beat.away == (Away("gamma", "stopped"),)
+
+
+@pytest.mark.parametrize("goes_on", [False, True])
+def test_a_witness_that_only_a_peer_reaches_counts_for_a_time(goes_on: bool) -> None:
+    """The agent of gamma is down, and so is the line between gamma and the master."""
+    it = witnessed()
+    fall_silent(it, "gamma")
+    beta = it.peers["beta"]
+    beta.beat = replace(beta.beat, away=(Away("gamma", "stopped"),))
+    it.seconds(30)
+    assert lost(it) == []
+    assert any("and its supervisord lives" in each for each in it.core.view().warnings)
+    beta.beat = replace(beta.beat, away=beta.beat.away if goes_on else ())
+    it.seconds(int(ONE_AGAINST_TWO_S) if goes_on else 1)
     assert lost(it) == ["gamma"]

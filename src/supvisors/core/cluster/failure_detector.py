@@ -18,6 +18,7 @@ from collections.abc import Iterator
 from supvisors.core.cluster.host_loss import HostLosses
 from supvisors.core.cluster.leadership import Leadership
 from supvisors.core.cluster.membership import Membership, PeerLimits
+from supvisors.core.cluster.reachability import ONE_AGAINST_TWO_S
 from supvisors.core.cluster.witnesses import Witnesses
 from supvisors.core.messages import Away
 from supvisors.core.shared import Shared
@@ -89,7 +90,9 @@ class FailureDetector:
         if self._judged_s < self._quorum_s + self._limits.inactivity_s:
             return False
         is_heard = self._membership.who_hears(peer, self._judged_s) is not None
-        return not is_heard and not self._witnesses.may_answer(peer, self._judged_s)
+        if is_heard or self._witnesses.may_answer(peer, self._judged_s):
+            return False
+        return self._answer_to_others(peer, self._judged_s) is None
 
     def is_lost(self, address: Address) -> bool:
         """Tell whether a host was declared lost, and nothing speaks against it now."""
@@ -116,11 +119,27 @@ class FailureDetector:
         """Yield who is silent or isolated, and what became of the agents of those who live."""
         for peer in self._membership.peers:
             if peer.state in (AddressState.SILENT, AddressState.ISOLATED):
-                answer = self._witnesses.answer_of(peer, now)
-                if answer is None:
-                    yield Away(peer.name)
-                else:
-                    yield Away(peer.name, answer.agent or "runs", answer.why)
+                yield (
+                    self._answer(peer, now) or self._answer_to_others(peer, now) or Away(peer.name)
+                )
+
+    def answers(self, now: float) -> Iterator[Away]:
+        """Yield the hosts whose witnesses answer here; the master may have no line to them."""
+        late = (peer for peer in self._membership.peers if self._membership.is_late(peer, now))
+        return filter(None, (self._answer(peer, now) for peer in late))
+
+    def _answer(self, peer: Address, now: float) -> Away | None:
+        answer = self._witnesses.answer_of(peer, now)
+        return Away(peer.name, answer.agent or "runs", answer.why) if answer is not None else None
+
+    def _answer_to_others(self, peer: Address, now: float) -> Away | None:
+        """Return the answer that a follower has of a witness; its word counts for a time only."""
+        is_over = now >= self._witnesses.last_sign_s(peer) + ONE_AGAINST_TWO_S
+        if is_over or self._witnesses.is_dead(peer):
+            return None
+        beats = [other.beat for other in self._membership.usable(now) if other.beat is not None]
+        told = (away for beat in beats if not beat.leads for away in beat.away)
+        return next((away for away in told if away.address == peer.name), None)
 
     def known_away(self, now: float) -> tuple[Away, ...]:
         """Return the same as the master says it, or by our own word where nobody else leads."""
@@ -134,4 +153,5 @@ class FailureDetector:
         master = self._leadership.master
         if master is None or master is self._local:
             return True
-        return all(peer is master or self._local < peer for peer in usable)
+        before = (peer for peer in usable if peer is not master and peer < self._local)
+        return all(self._membership.is_late(peer, self._judged_s) for peer in before)

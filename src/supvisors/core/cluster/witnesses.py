@@ -112,6 +112,11 @@ class Witnesses:
         )
         return witness.last if is_fresh else None
 
+    def last_sign_s(self, peer: Address) -> float:
+        """Return when a host gave its last sign of life here, or since when it is waited for."""
+        witness = self._known.get(peer.name, _Witness())
+        return max(witness.lives_s, peer.liveness.heard_s, peer.liveness.unknown_s)
+
     def is_dead(self, peer: Address) -> bool:
         """Tell whether a supervisord is known to be gone since its last sign of life."""
         witness = self._known.get(peer.name)
