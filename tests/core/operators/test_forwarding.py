@@ -26,6 +26,7 @@ from supvisors.core.messages import (
 )
 from supvisors.core.operators.forwarding import LIMIT_S, UNLED_S
 from supvisors.core.outputs import CompleteRequest, PersistIntents, SendCall, SendCallResult
+from tests.core.managed import Managed, ranks
 from tests.core.stage import LOCAL, Stage, of, stage
 
 START = Request("start_application", ("shop",))
@@ -176,6 +177,19 @@ def test_the_master_keeps_what_it_is_told_before_it_answers() -> None:
     ]
     assert kinds == [PersistIntents, SendCallResult]
     assert it.core.view().intents == intents
+
+
+def test_a_stop_that_crosses_the_end_of_a_start_holds() -> None:
+    """Beta knew of no run to stop, and the master wrote `started` before it heard of the stop."""
+    it = Managed(ranks(web=1))
+    it.obey()
+    (started,) = it.core.view().intents
+    stop = Intent("process", "shop:web", "stopped", started.stamp - 1, "beta", "operator beta#1")
+    it.seconds(1)
+    number = it.core._coordinator.heartbeats.next_number - 1
+    call = Call("c1", "intend", "", "", None, "1", number, TIMEOUT_S, intents=(stop,))
+    it.turn(CallReceived("beta", call))
+    assert it.live(10) == ["stop shop:web at alpha"]
 
 
 # --- inquiries ---------------------------------------------------------------------------------

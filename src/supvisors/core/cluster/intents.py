@@ -128,6 +128,19 @@ class Intents:
         if self._take_all(map(self._with_own_argument, intents)):
             self._keep()
 
+    def confirm(self, intents: Sequence[Intent], wall_ns: int) -> None:
+        """As the master: take registers whose operator still waits for the answer.
+
+        A plan may have written `started` while they were on their way, which undoes no stop.
+
+        Args:
+            wall_ns: now, in POSIX ns.
+        """
+        self.merge(intents)
+        for intent in intents:
+            if intent.wanted in HELD and self.wanted(intent.name) == "started":
+                self.write(intent.kind, [intent.name], intent.wanted, intent.why, wall_ns)
+
     def _with_own_argument(self, intent: Intent) -> Intent:
         """Return a register as it counts here."""
         if intent.kind != "process" or self.allowed(intent.name) is ExtraArgs.ALL:

@@ -189,7 +189,7 @@ class RequestForwarder:
             case "start":
                 self._start(call)
             case "intend":
-                self._intents.merge(call.intents)
+                self._intents.confirm(call.intents, self._clock.wall_ns)
                 self._calls.done(CallResult(call.call_id))
             case "request":
                 self._take_request(call)
