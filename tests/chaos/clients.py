@@ -35,6 +35,8 @@ class _Notes(Told):
         self.happenings: list[Happening] = []
 
     def take(self, line: Mapping[str, Any]) -> None:
+        if "missed" in line and line["missed"]["address"] not in NAMES:
+            return  # a hostile member skips more numbers than any list holds
         count = len(self.ids)
         super().take(line)
         # not one that a kill had printed twice, nor one of a host that makes them up

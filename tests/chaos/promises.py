@@ -11,7 +11,7 @@ import math
 from collections import Counter, defaultdict
 from collections.abc import Collection, Iterator, Sequence
 from enum import StrEnum
-from itertools import combinations, pairwise
+from itertools import pairwise
 from typing import Final
 
 from tests.chaos.evidence import (
@@ -82,7 +82,7 @@ def broken(evidence: Evidence, promises: Collection[Promise] = tuple(Promise)) -
 def _doubles(evidence: Evidence) -> Iterator[str]:
     """Never two copies of a process, but for a while where a partition or an operator made them."""
     for program, lives in _by_program(evidence.lives).items():
-        for one, other in combinations(lives, 2):
+        for one, other in _overlapping(lives):
             if program in evidence.everywhere and one.host != other.host:
                 continue
             began_s = max(one.began_s, other.began_s)
@@ -101,6 +101,15 @@ def _doubles(evidence: Evidence) -> Iterator[str]:
                     f"{program} ran twice for {ended_s - began_s:.2f} s from {began_s:.2f} on: "
                     f"pid {one.pid} on {one.host} and pid {other.pid} on {other.host}"
                 )
+
+
+def _overlapping(lives: Sequence[Life]) -> Iterator[tuple[Life, Life]]:
+    """Yield the pairs of runs that share some time; they come sorted by their beginning."""
+    running: list[Life] = []
+    for life in lives:
+        running = [earlier for earlier in running if earlier.ended_s > life.began_s]
+        yield from ((earlier, life) for earlier in running)
+        running.append(life)
 
 
 def _is_just_back(evidence: Evidence, life: Life) -> bool:
@@ -122,8 +131,9 @@ def _excuses(span: Span, one: Life, other: Life, began_s: float, ended_s: float)
 
 def _revivals(evidence: Evidence) -> Iterator[str]:
     """Nothing is started that an operator stopped, until somebody starts it."""
+    holds = {name: list(held(evidence.asked, name)) for name in _by_program(evidence.lives)}
     for life in evidence.lives:
-        for stop, span in held(evidence.asked, life.program):
+        for stop, span in holds[life.program]:
             if not span.began_s < life.began_s < span.ended_s or any(
                 _hides(away, stop, life) for away in evidence.away
             ):

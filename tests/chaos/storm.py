@@ -43,7 +43,7 @@ from tests.live.netkeys import NAMES, make_keys
 QUIET_S: Final = 90.0
 #: And to stay right for so long.
 STAYS_S: Final = 2.0
-LOOK_S: Final = 0.2
+LOOK_S: Final = 0.7
 
 
 @dataclass(frozen=True)
@@ -200,7 +200,7 @@ class Nemesis:
                 listed = status["addresses"]
                 running = {a["address_name"] for a in listed if a["statename"] == "RUNNING"}
                 # the guest is killed after each storm: until that is noticed, orders wait for it
-                if running != set(NAMES):
+                if running != set(NAMES) or any(map(_is_about_a_line, warnings[name])):
                     states[name].discard(AGENT)
             except AWRY:
                 states[name] = states.get(name, {"(no answer)"}) - {AGENT}
@@ -298,6 +298,11 @@ def run(
                 report = nemesis.judge(Storm.of(seed, which, chosen))
                 number += 1
                 yield report
+
+
+def _is_about_a_line(warning: str) -> bool:
+    """Tell whether two hosts do not hear each other yet: TCP takes seconds after a long cut."""
+    return warning.startswith("no master") or "look at the network" in warning
 
 
 def _sleep_until(at_s: float) -> None:
