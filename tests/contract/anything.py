@@ -15,7 +15,7 @@ from typing import Any, Final, Literal, Union, get_args, get_origin, get_type_hi
 from supvisors.bus.validation import NUMBER_MAX
 
 #: What a peer could send to see what becomes of it.
-EXTREMES: Final = (0, 1, 2**31, 2**53, NUMBER_MAX - 1, NUMBER_MAX)
+EXTREMES: Final = (0, 1, 2**31, 2**53 - 1, 2**53, NUMBER_MAX - 1, NUMBER_MAX)
 
 
 class Anything:

@@ -3,7 +3,7 @@
 Holds: `Member`, gamma's place in a site whose master is the core of `alpha`.
 
 What it sends goes through the codec and the desk of alpha, as from the network. What alpha then
-publishes is encoded, as for clients, and what it tells its peers has to be taken by them.
+publishes has to be taken by clients, and what it tells its peers has to be taken by them.
 """
 
 from __future__ import annotations
@@ -11,6 +11,8 @@ from __future__ import annotations
 import random
 from dataclasses import fields, replace
 from typing import Any, Final
+
+import msgspec
 
 from supvisors.bus.codec import (
     BadPeer,
@@ -37,10 +39,20 @@ from supvisors.core.inputs import (
 )
 from supvisors.core.messages import Call, Heartbeat, Intent, Request
 from supvisors.core.outputs import AppendRecord as Told
-from supvisors.core.outputs import FetchPast, FetchStream, Publish, SendCallResult, SendHeartbeat
+from supvisors.core.outputs import (
+    EventGap,
+    EventOutput,
+    FetchPast,
+    FetchStream,
+    Publish,
+    SendCallResult,
+    SendHeartbeat,
+)
 from supvisors.core.outputs import SendCall as Ask_
 from supvisors.model import ProcessEvent, ProcessInfo, ProcessRule, ProcessState
-from supvisors.wire.dialect1 import encode
+from supvisors.publisher.service import _facts_of
+from supvisors.wire.dialect1 import decode, encode
+from supvisors.wire.dialect2 import VERSION, Meta, Number
 from tests.contract.anything import Anything
 from tests.core.managed import Managed
 from tests.core.stage import LOCAL
@@ -68,6 +80,16 @@ _HEARD: Final[tuple[type, ...]] = (
 )
 _ASKED: Final[tuple[type, ...]] = (CallEnvelope, CallEnvelope, CallResultEnvelope, StreamRequest)
 _ANSWERS: Final[tuple[type, ...]] = (SnapshotReply, RecordsReply, NothingYet, PastReply)
+
+
+def _read_as_a_client(output: EventOutput) -> None:
+    """Raise where a client would refuse it: one such status spoils every snapshot."""
+    if isinstance(output, Publish):
+        decode(encode(output.body))
+        meta = Meta(VERSION, "stream", 1, 0, output.source, _facts_of(output.facts))
+        msgspec.json.decode(msgspec.json.encode(meta), type=Meta)
+    else:
+        msgspec.convert(output.last if isinstance(output, EventGap) else output.number, Number)
 
 
 class Member:
@@ -218,8 +240,8 @@ class Member:
 
     def _perform(self, outputs: list[Any]) -> None:
         for output in outputs:
-            if isinstance(output, Publish):
-                encode(output.body)
+            if isinstance(output, EventOutput):
+                _read_as_a_client(output)
             elif isinstance(output, FetchStream) and NAME in (output.address, output.via):
                 asked = self._session.ask(output.address, output.incarnation, output.whole, NAME)
                 said = self._codec.decode(asked)

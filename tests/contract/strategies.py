@@ -20,7 +20,7 @@ from supvisors.bus.codec import (
     SnapshotReply,
     StreamRequest,
 )
-from supvisors.bus.validation import NUMBER_MAX
+from supvisors.bus.validation import CODE_MAX, NUMBER_MAX, PUBLISHED_MAX
 from supvisors.core.inputs import (
     GroupAdded,
     GroupRemoved,
@@ -52,6 +52,7 @@ from supvisors.core.messages import (
     Wanted,
 )
 from supvisors.model import (
+    PID_STATES,
     ExitFacts,
     ProcessEvent,
     ProcessInfo,
@@ -64,10 +65,12 @@ T = TypeVar("T")
 Said = TypeVar("Said", ProcessInfo, ProcessChanged)
 
 _counts: Final = st.integers(0, NUMBER_MAX)
+_published: Final = st.integers(0, PUBLISHED_MAX)
+_codes: Final = st.integers(0, CODE_MAX)
 _texts: Final = st.text(max_size=8)
 _words: Final = st.text(min_size=1, max_size=8)
 #: What a group or a process may be called.
-_resolver: Final = _words.map(lambda word: word.replace(":", "."))
+_names: Final = _words.map(lambda word: word.replace(":", "."))
 _states: Final = st.sampled_from(ProcessState)
 _modes: Final[st.SearchStrategy[Literal["shutdown", "reload"]]] = st.sampled_from(
     ["shutdown", "reload"]
@@ -89,21 +92,21 @@ def _as_told(said: Said) -> Said:
 
 
 _exits = st.none() | st.builds(
-    ExitFacts, st.none() | _counts, st.none() | _counts, st.none() | _counts, _texts
+    ExitFacts, st.none() | _codes, st.none() | _codes, st.none() | _published, _texts
 )
 _timings = st.builds(Timing, _counts, _counts, _counts)
 _processes = _few(
     st.builds(
         ProcessInfo,
-        _resolver,
-        _resolver,
+        _names,
+        _names,
         _states,
         st.booleans(),
-        _counts,
+        _codes,
         _counts,
         _exits,
         _texts,
-        _counts,
+        _published,
         st.booleans(),
         _timings,
     ).map(_as_told)
@@ -113,18 +116,18 @@ _changes = st.builds(
     ProcessChanged,
     _words,
     _words,
+    _published,
     _counts,
-    _counts,
-    _resolver,
-    _resolver,
+    _names,
+    _names,
     _states,
     st.booleans(),
-    _counts,
+    _codes,
     _exits,
     _texts,
-    _counts,
+    _published,
     st.booleans(),
-    _counts,
+    _published,
 ).map(_as_told)
 _beats = st.builds(
     Heartbeat,
@@ -212,10 +215,10 @@ def records() -> st.SearchStrategy[StreamRecord]:
     """Every record of a stream."""
     return st.one_of(
         _changes,
-        st.builds(GroupAdded, _words, _words, _counts, _resolver, _processes),
-        st.builds(GroupRemoved, _words, _words, _counts, _resolver, st.lists(_resolver).map(tuple)),
-        st.builds(GroupsReset, _words, _words, _counts, _processes),
-        st.builds(SupervisordLeaving, _words, _words, _counts, _modes),
+        st.builds(GroupAdded, _words, _words, _published, _names, _processes),
+        st.builds(GroupRemoved, _words, _words, _published, _names, st.lists(_names).map(tuple)),
+        st.builds(GroupsReset, _words, _words, _published, _processes),
+        st.builds(SupervisordLeaving, _words, _words, _published, _modes),
         _lost,
         st.builds(HostRecovered, _words),
         _intents,
@@ -227,19 +230,19 @@ def records() -> st.SearchStrategy[StreamRecord]:
 @st.composite
 def _pasts(draw: st.DrawFn) -> Past:
     address, events = draw(_words), []
-    for number in sorted(draw(st.sets(st.integers(1, NUMBER_MAX), max_size=3))):
+    for number in sorted(draw(st.sets(st.integers(1, PUBLISHED_MAX), max_size=3))):
         changed = draw(_changes)
         body = ProcessEvent(
             changed.group,
             changed.name,
             changed.state,
             changed.expected,
-            changed.wall_ns,
-            changed.pid,
+            draw(_published),
+            changed.pid if changed.state in PID_STATES else 0,
             address,
         )
         events.append(PastEvent(number, body, changed.exit, changed.restarts, changed.cause))
-    lives = _few(st.tuples(_words, _counts))
+    lives = _few(st.tuples(_words, _published))
     return Past(draw(_counts), address, draw(lives), tuple(events))
 
 
@@ -248,17 +251,17 @@ def envelopes() -> st.SearchStrategy[Envelope]:
     lists = st.builds(
         PeerSnapshot,
         _texts,
-        _counts,
+        _published,
         _processes,
         _few(_lost),
         _few(_changes),
         _few(_intents),
         _few(_plans),
         _few(_decided),
-        st.none() | _counts,
+        st.none() | _published,
     )
     return st.one_of(
-        st.builds(HeartbeatEnvelope, _words, _counts, _counts, _beats),
+        st.builds(HeartbeatEnvelope, _words, _counts, _published, _beats),
         st.builds(RecordEnvelope, _words, st.integers(1, NUMBER_MAX), records()),
         st.builds(StreamRequest, _counts, _words, _texts, st.none() | _counts),
         st.builds(RecordsReply, _counts, _words, _words, _counts, _few(records())),

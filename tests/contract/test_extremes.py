@@ -54,7 +54,7 @@ from supvisors.model import ExitFacts, ProcessEvent, ProcessInfo
 from supvisors.model import ProcessState as S
 from tests.contract.member import BOOT, NAME, Member
 
-EXTREMES: Final = (-NUMBER_MAX - 1, 0, NUMBER_MAX)
+EXTREMES: Final = (-NUMBER_MAX - 1, 0, 2**31, 2**53 - 1, NUMBER_MAX)
 #: A field of a message: the names of its class and of itself.
 Field = tuple[str, str]
 
@@ -149,11 +149,11 @@ def test_the_samples_have_every_integer() -> None:
 
 @pytest.mark.parametrize("sample", SAMPLES, ids=lambda s: type(getattr(s, "record", s)).__name__)
 def test_no_extreme_does_harm(sample: Any) -> None:
-    """`Member` raises where the core fails, or says anything that its peers would refuse."""
+    """`Member` raises where the core fails, or says anything that peers or clients refuse."""
     assert after(sample).dropped == {}
     for _, envelope in bent(sample):
         member = after(envelope)
-        member.rest(1)
+        member.rest(5)  # until the statuses of addresses are published again
         # these count on from the highest numbers that are known
         member.turn(SetFence("beta", fenced=False))
         member.turn(SetIntent(1, "process", ("shop:web",), "disabled"))

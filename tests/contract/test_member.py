@@ -8,12 +8,22 @@ from typing import Any
 
 import pytest
 
-from supvisors.bus.codec import CallEnvelope, RecordEnvelope, SnapshotReply
+from supvisors.bus.codec import CallEnvelope, PastReply, RecordEnvelope, SnapshotReply
 from supvisors.bus.validation import NUMBER_MAX
 from supvisors.core.inputs import ProcessChanged
-from supvisors.core.messages import Absence, Call, Fence, Intent, Request, Verb, Vote
+from supvisors.core.messages import (
+    Absence,
+    Call,
+    Fence,
+    Intent,
+    Past,
+    PastEvent,
+    Request,
+    Verb,
+    Vote,
+)
 from supvisors.core.plausibility import WAIT_MAX_S
-from supvisors.model import ExitFacts, ProcessState
+from supvisors.model import ExitFacts, ProcessEvent, ProcessState
 from tests.contract.member import BOOT, NAME, Member
 from tests.core.stage import LOCAL
 
@@ -120,3 +130,13 @@ def test_what_it_keeps_of_others_may_name_them() -> None:
     member.say(SnapshotReply(1, NAME, BOOT, 0, told))
     assert member.dropped == {}
     assert [intent.by for intent in member.site.core.view().intents] == ["beta"]
+
+
+@pytest.mark.parametrize(
+    "fields", [{"pid": 2**31}, {"now_s": 2**53}, {"state": ProcessState.FATAL}]
+)
+def test_an_event_of_the_past_that_clients_would_refuse_is_dropped(fields: dict[str, Any]) -> None:
+    member = Member(0)
+    body = replace(ProcessEvent("shop", "web", ProcessState.RUNNING, True, 1, 7, NAME), **fields)
+    member.say(PastReply(Past(1, NAME, events=(PastEvent(1, body),))))
+    assert len(member.dropped) == 1

@@ -16,6 +16,7 @@ from typing import Any, Final
 import msgspec
 
 from supvisors.bus.validation import (
+    PUBLISHED_MAX,
     InvalidValue,
     check_beat,
     check_call,
@@ -351,7 +352,8 @@ def _opened(form: _Form) -> Envelope:
     match form:
         case HeartbeatEnvelope(boot, seq, sent_ms, beat):
             word("boot", boot)
-            count(seq, sent_ms)
+            count(seq)
+            count(sent_ms, most=PUBLISHED_MAX)
             check_beat(beat)
             return form
         case _RecordForm(boot, seq, record):

@@ -19,7 +19,6 @@ from supvisors.core.inputs import (
     PeerSnapshot,
     ProcessChanged,
     StreamRecord,
-    SupervisordLeaving,
     TapRecord,
 )
 from supvisors.core.messages import (
@@ -36,6 +35,7 @@ from supvisors.core.messages import (
     Vote,
 )
 from supvisors.model import (
+    PID_STATES,
     TEXT_LENGTH_MAX,
     ConciliationStrategy,
     ExitFacts,
@@ -45,6 +45,10 @@ from supvisors.model import (
 )
 
 NUMBER_MAX: Final = 2**63 - 1
+#: The bounds of the event interface (wire/README.md): clients refuse a snapshot or a page as a
+#: whole for one number above them. The second one is of process ids, exit codes and signals.
+PUBLISHED_MAX: Final = 2**53 - 1
+CODE_MAX: Final = 2**31 - 1
 #: Longest name of anything, in characters.
 NAME_LENGTH_MAX: Final = 1_000
 #: Longest text about a process. Agents cut what Supervisor says at a quarter of it.
@@ -65,10 +69,10 @@ class InvalidValue(Exception):
     """A value that no agent sends."""
 
 
-def count(*numbers: int) -> None:
+def count(*numbers: int, most: int = NUMBER_MAX) -> None:
     """Refuse a number that is negative or does not fit."""
     for number in numbers:
-        if not 0 <= number <= NUMBER_MAX:
+        if not 0 <= number <= most:
             raise InvalidValue(f"{number} is out of range")
 
 
@@ -145,7 +149,7 @@ def _check_request(request: Request) -> None:
 
 def check_list(peer_list: PeerSnapshot) -> None:
     """Refuse a list that no agent sends."""
-    count(peer_list.tap_seq, peer_list.tap_number or 0)
+    count(peer_list.tap_seq, peer_list.tap_number or 0, most=PUBLISHED_MAX)
     _check_processes(peer_list.processes)
     for change in peer_list.recent:
         check_record(change)
@@ -206,11 +210,14 @@ def check_past(past: Past) -> None:
     count(past.number)
     for boot, number in past.lives:
         word("a boot", boot)
-        count(number)
+        count(number, most=PUBLISHED_MAX)
     before = 0
     for event in past.events:
         body = event.body
-        count(event.number - before - 1, event.number, event.restarts, body.now_s, body.pid)
+        count(
+            event.number - before - 1, event.number, event.restarts, body.now_s, most=PUBLISHED_MAX
+        )
+        count(body.pid, most=CODE_MAX if body.state in PID_STATES else 0)
         before = event.number
         name("a process's group or name", body.group, body.name)
         text(event.reason)
@@ -227,30 +234,30 @@ def _check_vote(vote: Vote) -> None:
 
 def _check_tap_record(record: TapRecord) -> None:
     word("a record's boot", record.boot)
+    count(record.seq, most=PUBLISHED_MAX)
     match record:
         case ProcessChanged():
-            count(record.seq, record.number, record.wall_ns, record.pid, record.restarts)
+            count(record.wall_ns)
+            count(record.number, record.restarts, most=PUBLISHED_MAX)
+            count(record.pid, most=CODE_MAX)
             name("a process's group or name", record.group, record.name)
             text(record.cause)
             _check_expected(record.state, record.expected)
             _check_exit(record.exit)
-        case GroupAdded(seq=seq, group=group, processes=processes):
-            count(seq)
+        case GroupAdded(group=group, processes=processes):
             name("a group", group)
             _check_processes(processes)
-        case GroupRemoved(seq=seq, group=group, stopped=stopped):
-            count(seq)
+        case GroupRemoved(group=group, stopped=stopped):
             name("a group or a process's name", group, *stopped)
-        case GroupsReset(seq=seq, processes=processes):
-            count(seq)
+        case GroupsReset(processes=processes):
             _check_processes(processes)
-        case SupervisordLeaving(seq=seq):
-            count(seq)
 
 
 def _check_processes(processes: Iterable[ProcessInfo]) -> None:
     for process in processes:
-        count(process.pid, process.event_ns, process.restarts)
+        count(process.event_ns)
+        count(process.restarts, most=PUBLISHED_MAX)
+        count(process.pid, most=CODE_MAX)
         timing = process.timing
         count(timing.startsecs, timing.startretries, timing.stopwaitsecs)
         name("a process's group or name", process.group, process.name)
@@ -266,5 +273,6 @@ def _check_expected(state: ProcessState, expected: bool) -> None:
 
 def _check_exit(exit_facts: ExitFacts | None) -> None:
     if exit_facts is not None:
-        count(exit_facts.code or 0, exit_facts.signal or 0, exit_facts.run_time_ms or 0)
+        count(exit_facts.code or 0, exit_facts.signal or 0, most=CODE_MAX)
+        count(exit_facts.run_time_ms or 0, most=PUBLISHED_MAX)
         text(exit_facts.spawn_error)
