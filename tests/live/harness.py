@@ -87,6 +87,15 @@ def command_line(pid: int) -> list[str]:
     return Path(f"/proc/{pid}/cmdline").read_bytes().decode().split("\0")[:-1]
 
 
+def descriptors(pid: int) -> list[str]:
+    """Return the files and sockets that a process has open."""
+    found = []
+    for fd in Path(f"/proc/{pid}/fd").iterdir():
+        with suppress(FileNotFoundError):  # closed since it was listed
+            found.append(os.readlink(fd))
+    return sorted(found)
+
+
 def wait_program(pid: int, program: str) -> None:
     """Wait until a process executes a program."""
     wait_for(lambda: command_line(pid)[:1] == [program], f"{pid} executes {program}")
@@ -422,11 +431,7 @@ class Site:
 
     def fds(self) -> list[str]:
         """Return what supervisord's descriptors are."""
-        found = []
-        for fd in Path(f"/proc/{self.pid}/fd").iterdir():
-            with suppress(FileNotFoundError):  # closed since it was listed
-                found.append(os.readlink(fd))
-        return sorted(found)
+        return descriptors(self.pid)
 
     def module_path(self, name: str) -> Path:
         """Return a path where supervisord and its children find a module before all others."""

@@ -17,8 +17,17 @@ import pytest
 
 from supvisors.config import WITNESS_PORT_OFFSET
 from tests.live.cluster import LONG, QUICK_LIMIT_S, Cluster, now, pause
-from tests.live.harness import Site, wait_for
-from tests.live.managed import changes, copies, managed, pid_of, programs, told, wait_copies
+from tests.live.harness import Site, descriptors, wait_for
+from tests.live.managed import (
+    changes,
+    copies,
+    managed,
+    pid_of,
+    programs,
+    told,
+    wait_changes,
+    wait_copies,
+)
 
 pytestmark = pytest.mark.slow
 
@@ -111,15 +120,20 @@ def test_nothing_moves_while_an_agent_is_down(
         assert pid_of(hosts, DATABASE, name) == pid
 
 
-def test_a_supervisord_that_dies_is_told_of_at_once(tmp_path: Path) -> None:
+@pytest.mark.parametrize("is_agent_down", [False, True])
+def test_a_supervisord_that_dies_is_told_of_at_once(tmp_path: Path, is_agent_down: bool) -> None:
     with managed(tmp_path, rules(["gamma", "beta", "alpha"]), "", written=written()) as hosts:
         hosts.start()
         wait_copies(hosts, DATABASE, ["gamma"])
         wait_attended(hosts, "gamma")
+        first = now()
+        if is_agent_down:
+            hosts.sites["gamma"].ctl("stop", "supvisors")
+            hosts.wait_address("gamma", "SILENT", since=first)
         began = now()
         hosts.kill_host("gamma")
-        silent = hosts.wait_address("gamma", "SILENT", since=began)
-        print("SILENT after", {name: round(at - began, 2) for name, at in silent.items()})
+        hosts.wait_address("gamma", "SILENT", since=first)
+        wait_changes(hosts, "alpha", began, [(DATABASE, "beta", "RUNNING")])
         wait_copies(hosts, DATABASE, ["beta"], "alpha", "beta")
         running = [at for at, body in told(hosts, "alpha", "event", began) if body["state"] == 20]
         print("RUNNING elsewhere after", round(running[0] - began, 2))
@@ -137,18 +151,24 @@ def database(shown: dict[str, Any]) -> tuple[str, list[str]]:
 
 
 def wait_attended(hosts: Cluster, name: str) -> set[str]:
-    """Wait until an agent elsewhere holds a connection to the witness of a host; return all."""
-    port = hosts.port(name) + WITNESS_PORT_OFFSET
-    return wait_for(lambda: _connections(hosts.sites[name], port), f"somebody attends {name}")
+    """Wait until the first other agent holds a connection to the witness of a host; return it.
+
+    Further ones do so only for a moment, while they know of no master.
+    """
+    port, pid = (
+        hosts.port(name) + WITNESS_PORT_OFFSET,
+        hosts.sites[hosts.others(name)[0]].agent_pid(),
+    )
+    return wait_for(lambda: _connections(pid, port), f"somebody attends {name}")
 
 
-def _connections(site: Site, port: int) -> set[str]:
-    """Return the other ends of the connections that a supervisord holds on a port."""
-    lines = [line.split() for line in Path(f"/proc/{site.pid}/net/tcp").read_text().splitlines()]
-    return {
-        words[2]
+def _connections(pid: int, port: int) -> set[str]:
+    """Return the sockets by which a process is connected to a port."""
+    lines = [line.split() for line in Path(f"/proc/{pid}/net/tcp").read_text().splitlines()]
+    return set(descriptors(pid)) & {
+        f"socket:[{words[9]}]"
         for words in lines[1:]
-        if words[3] == "01" and int(words[1].partition(":")[2], 16) == port
+        if words[3] == "01" and int(words[2].partition(":")[2], 16) == port
     }
 
 
