@@ -35,7 +35,9 @@ def nothing_is_missed(site: Site, follow: Sequence[str], interrupted: int) -> No
         os.kill(site.agent_pid(), signal.SIGKILL)
         supervisor.stopProcess("camera")
         lines += _until(program, _camera_is("STOPPED"))
-        assert _events_of_camera(lines) == [10, 20, 40, 0]
+        if 0 not in _events_of_camera(lines):  # a snapshot told the state, and the replay follows
+            lines += _until(program, lambda line: _events_of_camera([line]) == [0])
+        assert _events_of_camera(lines) == [10, 20, 40, 0], lines
         assert _gaps(lines) == []
         site.wait_ready()
         assert program.interrupt() == interrupted
