@@ -32,6 +32,8 @@ from tests.chaos.wishes import Wish, by_hand, drained, held, is_on, wish
 AGENT: Final = "supvisors:supvisors"
 #: So late an end may be seen that a program did not write itself.
 SEEN_LATE_S: Final = 0.5
+#: The longest back-off of an agent that died.
+AGENT_BACK_S: Final = 10.0
 #: What an agent of a few hosts may take, and what lies in `state_dir` (docs/event-port.md).
 MEMORY_MB_MAX: Final = 300
 DISK_MB_MAX: Final = 120
@@ -92,7 +94,7 @@ def _doubles(evidence: Evidence) -> Iterator[str]:
                 continue
             if ended_s < began_s + RESOLVED_S and any(
                 by_hand(evidence.asked, life)
-                and (life.began_s == began_s or _is_just_back(evidence, life))
+                and (life.began_s == began_s or _is_unheard(evidence, life))
                 for life in (one, other)
             ):
                 continue
@@ -112,9 +114,12 @@ def _overlapping(lives: Sequence[Life]) -> Iterator[tuple[Life, Life]]:
         running.append(life)
 
 
-def _is_just_back(evidence: Evidence, life: Life) -> bool:
-    """Tell whether a run began where supervisord had died before: its agent may not be up yet."""
+def _is_unheard(evidence: Evidence, life: Life) -> bool:
+    """Tell whether a run began where the agent was down, or may not have been up again yet."""
     return any(
+        span.subject == life.host and span.began_s <= life.began_s < span.ended_s + AGENT_BACK_S
+        for span in evidence.tacit
+    ) or any(
         death.host == life.host and 0 <= life.began_s - death.at_s < RESOLVED_S
         for death in evidence.deaths
     )

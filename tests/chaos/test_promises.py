@@ -243,6 +243,12 @@ EXCUSED: Final = {
         asked=[order(Verb.START_HERE, 44.9, host="alpha")],
         deaths=[Death("alpha", 44.0)],
     ),
+    "an operator started the first on a host whose agent was down": lambda evidence: replace(
+        evidence,
+        lives=[replace(LATE, began_s=45.0), SECOND],
+        asked=[order(Verb.START_HERE, 44.9, host="alpha")],
+        tacit=[Span("alpha", 40.0, 44.0)],
+    ),
     "it was drained while it was away, and left soon after": lambda evidence: replace(
         evidence,
         asked=[order(Verb.DRAIN, 40.0, subject="alpha")],
