@@ -175,7 +175,7 @@ def test_a_stop_is_supervisords_own(play: Play) -> None:
         await it.until(it.ended.is_set)
         for name in ("stubborn", "leader"):
             assert it.states(name) == [S.STOPPING, S.STOPPED]
-        assert start_time(child) != child_started
+        await it.until(lambda: start_time(child) != child_started)
         assert it.running["stubborn"].wait() == -signal.SIGKILL
         assert isinstance(it.told[-1], ProcessChanged)
         assert it.told[-1].cause == "an operator"

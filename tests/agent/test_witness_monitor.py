@@ -89,6 +89,12 @@ class Peer:
         self.told.clear()
         await self.until(lambda: told in self.told)
 
+    async def settle(self) -> None:
+        """Wait, without a tick, until no connection and no question is under way."""
+        attendant = self.attendant
+        while attendant._connecting or (attendant._line and attendant._line.waits):
+            await asyncio.sleep(0.001)
+
 
 @contextlib.asynccontextmanager
 async def two(host: str = HOST) -> AsyncIterator[tuple[Supervisord, Peer]]:
@@ -201,6 +207,7 @@ async def test_one_that_reloads_is_not_gone() -> None:
     async with two() as (supervisord, peer):
         peer.attend()
         await peer.until_told(LIVES)
+        await peer.settle()  # its last word has the proof for the last question that it read
         peer.told.clear()
         supervisord.stop_to_reload()
         await peer.until(lambda: peer.attendant._refusals > REFUSALS)
@@ -264,6 +271,7 @@ async def test_a_stranger_on_the_port_is_no_witness(words: bytes) -> None:
         for _ in range(3):
             await peer.until_told(SILENT)
         assert set(peer.told) == {SILENT}
+        await peer.settle()  # else the stranger's end of a connection stays open
         peer.attendant.close()
 
 

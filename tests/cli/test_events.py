@@ -6,6 +6,7 @@ import fcntl
 import json
 import os
 import pty
+import select
 import signal
 import socket
 import subprocess
@@ -14,18 +15,18 @@ import termios
 import threading
 import time
 from collections.abc import Iterator
-from contextlib import contextmanager
+from contextlib import contextmanager, suppress
 from pathlib import Path
 from typing import Any
 
 import pytest
 
 from supvisors.cli.remote.reachability import HINT_DELAY_S
-from supvisors.publisher import port
+from supvisors.publisher import HOST, port
 from supvisors.wire import HEADERS, body_as_dict
 from tests.cli.harness import BASE, TIMEOUT_S, check_one_line, run, start, write
 from tests.client.harness import BODIES, Publisher
-from tests.publisher.harness import stage
+from tests.publisher.harness import Stage, stage
 
 pytestmark = pytest.mark.slow  # each test runs the command
 
@@ -173,7 +174,7 @@ def test_malformed_messages_are_counted_and_told(publisher: Publisher) -> None:
 
 def test_it_ends_after_the_seconds(publisher: Publisher) -> None:
     began = time.monotonic()
-    with listening(publisher, "--seconds", "0.5") as process:
+    with listening(publisher, "--seconds", "0.5", subscriptions=0) as process:
         lines, _ = ended(process)
     assert lines == []
     assert time.monotonic() - began >= 0.5
@@ -315,31 +316,54 @@ def test_it_ends_badly_when_nobody_publishes(seconds: str) -> None:
 
 
 def test_it_hints_otherwise_when_there_is_only_silence(publisher: Publisher) -> None:
-    with listening(publisher, "--seconds", str(HINT_DELAY_S + 0.2)) as process:
-        lines, stderr = ended(process)
-    assert lines == []
+    with listening(publisher) as process:
+        assert process.stderr is not None
+        stderr = process.stderr.readline()
+        process.send_signal(signal.SIGINT)
+        assert ended(process) == ([], "")
     assert stderr == (
         f"supvisors: connected to 127.0.0.1:{publisher.port}, and there was no such event so far\n"
     )
+
+
+def cut_late(it: Stage) -> None:
+    """Turn as a publisher that is busy: who is too many has subscribed before he is cut."""
+    connections = it.port._connections
+    has_subscribed = len(connections._named.keys() - connections._ending) > port.CONNECTIONS_MAX
+    connections._places = port.CONNECTIONS_MAX + (not has_subscribed)
+    it.turn()
+
+
+def cut_early(it: Stage, door: socket.socket) -> None:
+    """Lead who is at the door to the publisher, which cuts before any word of his arrives."""
+    if select.select([door], [], [], 0)[0]:
+        with door.accept()[0] as here, socket.create_connection((HOST, it.port_number)) as there:
+            while said := there.recv(4096):
+                with suppress(ConnectionError):  # the command has ended
+                    here.sendall(said)
+                it.until(lambda: select.select([there], [], [], 0)[0])
 
 
 @pytest.mark.parametrize("is_let_in_first", [True, False])
 def test_it_says_that_it_is_cut(monkeypatch: pytest.MonkeyPatch, is_let_in_first: bool) -> None:
     """This user has all places: whoever is the latest of his goes."""
     monkeypatch.setattr(port, "CONNECTIONS_MAX", 3)
-    with stage() as it:
+    with stage() as it, socket.create_server((HOST, 0)) as door:
         for _ in range(3):
             it.client(b"event")
         it.until(lambda: len(it.port._connections) == 3)
-        if is_let_in_first:  # a publisher that is busy cuts late
-            it.meanwhile = lambda: time.sleep(0.05)
-        words = ("--port", str(it.port_number), "--seconds", str(HINT_DELAY_S + 2))
-        process = start("events", *words, stdout=subprocess.PIPE)
-        it.until(lambda: process.poll() is not None)
+        number = it.port_number if is_let_in_first else door.getsockname()[1]
+        process = start("events", "--port", str(number), "--seconds", str(HINT_DELAY_S + 2))
+        while process.poll() is None:
+            if is_let_in_first:
+                cut_late(it)
+            else:
+                cut_early(it, door)
+            time.sleep(0.05)
         _, said = process.communicate()
-    assert process.returncode == 1
+    assert process.returncode == 1, said
     assert said.count("\n") == 1
-    assert f"127.0.0.1:{it.port_number} cuts this connection: this user, host or key" in said
+    assert f"127.0.0.1:{number} cuts this connection: this user, host or key" in said
 
 
 def test_it_finds_a_publisher_that_comes_back() -> None:
@@ -351,8 +375,8 @@ def test_it_finds_a_publisher_that_comes_back() -> None:
         first.close()
         second = Publisher(first.port)
         try:
-            for _ in HEADERS:
-                second.next_subscription()
+            while second.next_subscription() != b"\x01event":
+                pass
             second.publish(BODIES["event"])
             assert len(ended(process)[0]) == 1
         finally:

@@ -424,6 +424,9 @@ def test_a_removed_key_acts_at_once() -> None:
             assert alpha.security.reload(replace(alpha.keys, peers={})) == {"beta"}
             assert alpha.security.sender(before) is None
             assert alpha.security.sender(await said_to(router, dealer)) is None
+            dealer.send(b"last")  # what was slow to arrive was said more than once
+            while (await received(router))[-1].bytes != b"last":
+                pass
             again = beta.connected("alpha", port)
             again.send(b"hello")
             await until(lambda: alpha.security.refused)

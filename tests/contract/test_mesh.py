@@ -300,6 +300,8 @@ def test_who_is_sent_away_hears_nothing_more(driver: MeshDriver) -> None:
         stranger.subscribe(b"")
         stranger.connect(f"tcp://127.0.0.1:{driver.ends['alpha'].port}")
         driver.until(lambda: beta.of(HeartbeatReceived, "alpha") and stranger.poll(0), alpha.tick)
+        # no beat of before is on its way to beta any more
+        driver.until(lambda: beta.of(HeartbeatReceived, "alpha")[-1].beat.number == alpha._beats)
         assert isinstance(alpha.bus, ZmqTransport)
         driver.run(alpha.bus.rebind_publisher)
         while stranger.poll(0):

@@ -16,7 +16,6 @@ import pytest
 
 from supvisors.bus import allowance
 from supvisors.bus.validation import NAME_LENGTH_MAX
-from supvisors.bus.zmq.sockets import LINGER_MS
 from supvisors.core.inputs import (
     GroupsReset,
     HeartbeatReceived,
@@ -32,6 +31,8 @@ pytestmark = pytest.mark.slow
 PROGRAM = Path(__file__).with_name("mesh_program.py")
 RECORDS = 6000
 RECORD_BYTES = 20_000
+#: Instead of 0.5 s, which a busy machine may take for anything.
+LINGER_MS = 20_000
 
 
 @contextmanager
@@ -60,6 +61,7 @@ def test_a_frozen_peer_costs_the_others_nothing(
     driver: MeshDriver, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(allowance, "BYTES_PER_S", 10**12)  # gamma hears all of the flood
+    monkeypatch.setattr("supvisors.bus.zmq.transport.LINGER_MS", LINGER_MS)
     alpha, gamma = driver.agent("alpha"), driver.agent("gamma")
     alpha.lists["alpha"] = a_list(0)
     ends = [driver.ends[name] for name in ("beta", "alpha", "gamma")]

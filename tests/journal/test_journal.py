@@ -256,8 +256,9 @@ def test_what_a_full_disk_cost_is_a_hole_and_is_said(
     it.take(1)
     it.settle()
     free = full(it)
-    for number in range(2, 3001):
-        it.take(number)
+    with locked(it, wait_ms=10):  # else the first ones may find room in the last page
+        for number in range(2, 3001):
+            it.take(number)
     assert it.read(0, count=10_000).next == 1001
     assert it.read(1001).gone == 3001, "the last ones are lost, and nothing follows"
     free()
@@ -279,8 +280,9 @@ def test_numbers_that_were_lost_are_not_used_again(
     it.take(1)
     it.settle()
     full(it)
-    for number in range(2, 10):
-        it.take(number)
+    with locked(it, wait_ms=10):  # else the first ones may find room in the last page
+        for number in range(2, 10):
+            it.take(number)
     it.until(lambda: it.journal.warnings())
     again = desk()
     assert again.take(20)

@@ -152,8 +152,10 @@ def test_the_poll_of_the_instance_is_shortened(
 ) -> None:
     wakeups.soon()
     assert poll(poller, socket_map, LONG_S) < LONG_S / 2
-    wakeups.at(time.time() + 0.05)
-    assert 0.05 <= poll(poller, socket_map, LONG_S) < LONG_S / 2
+    deadline = time.time() + 0.05
+    wakeups.at(deadline)
+    assert poll(poller, socket_map, LONG_S) < LONG_S / 2
+    assert time.time() >= deadline
     assert poll(poller, socket_map, LONG_S) < LONG_S / 2, "what has passed gets a turn for sure"
     assert poll(poller, socket_map, 0.05) >= 0.045
 

@@ -15,6 +15,7 @@ import pytest
 import zmq
 
 from supvisors.keys import KeyKind, KeyStore
+from supvisors.model import SupvisorsState, SupvisorsStatus
 from supvisors.publisher import HOST, ClientAuth, Port, Publisher
 from supvisors.publisher.port import CONNECTIONS_MAX
 from supvisors.wire import encode
@@ -113,6 +114,8 @@ def test_a_client_with_a_key_hears_and_others_do_not(tmp_path: Path) -> None:
             ]
             assert await site.hears(site.client(mine))
             await site.until(lambda: len(site.log.lines) >= 3)
+            await site.until(lambda: any(strangers[0] in line for line in site.log.lines))
+            await site.until(lambda: any("one door only" in line for line in site.log.lines))
             assert await site.hears(site.client(mine))
             assert not any(client.poll(0) for client in outside)
             said = " ".join(site.log.lines)
@@ -162,10 +165,12 @@ def test_a_key_that_is_removed_acts_at_once(tmp_path: Path) -> None:
             client, other = site.client(mine), site.client(others)
             assert await site.hears(client)
             assert await site.hears(other)
+            last = SupvisorsStatus(SupvisorsState.SHUTDOWN)  # behind all that is on its way
+            site.publisher.publish(last)
+            while tuple(client.recv_multipart()) != encode(last):
+                pass
             site.store.remove("viewer", KeyKind.CLIENT)
             site.publisher.cut_keys(site.auth.look())
-            while client.poll(0):
-                client.recv_multipart()
             for _ in range(50):
                 site.publisher.publish(BODIES[0])
                 await site.until(lambda: not site.publisher.has_messages())

@@ -217,13 +217,19 @@ def test_who_subscribes_beside_it_is_heard_and_gets_nothing_else(it: Stage, good
     assert it.port.cut_counts[CUT_ALIEN]
 
 
+@pytest.fixture
+def _patient(monkeypatch: pytest.MonkeyPatch) -> None:
+    """Who says nothing keeps his place, however long a crowd takes to come."""
+    monkeypatch.setattr("supvisors.publisher.port.HANDSHAKE_MS", 600_000)
+
+
+@pytest.mark.usefixtures("_patient")
 def test_1000_connections_find_a_door_that_is_full(it: Stage, good: Socket) -> None:
     raws = []
     try:
         for _ in range(1000):
             raws.append(socket.create_connection((HOST, it.port_number)))
             it.turn()
-        # those that say nothing for 5 s make room for others
         it.until(lambda: it.port.cut_counts[CUT_CROWD] > 0)
         it.until(lambda: len(it.port._connections) <= CONNECTIONS_MAX)
         (warning,) = it.publisher.warnings()
@@ -264,8 +270,9 @@ def test_one_user_cannot_take_the_places_of_others(it: Stage, good: Socket) -> N
                 it.publish(BODIES[0])
         (warning,) = it.publisher.warnings()
         assert f"by uid {NOBODY.pw_uid}, and who has the most is cut" in warning
-        while good.poll(500):
-            good.recv_multipart()
+        it.publish(BODIES[1])
+        while tuple(good.recv_multipart()) != encode(BODIES[1]):
+            pass
         check(it, good)
 
 

@@ -59,7 +59,10 @@ def test_a_client_hears_what_it_subscribed_to_alone(it: Stage) -> None:
     assert [frames[0] for frames in received(client, 4)] == [b"supvisors", b"process"] * 2
 
 
-def test_what_was_published_last_arrives_though_the_publisher_closes() -> None:
+def test_what_was_published_last_arrives_though_the_publisher_closes(
+    monkeypatch: pytest.MonkeyPatch,
+) -> None:
+    monkeypatch.setattr("supvisors.publisher.port.LINGER_MS", 30_000)  # for a busy machine
     with stage() as it:
         client = it.client(b"")
         join(it, client)

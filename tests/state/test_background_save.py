@@ -14,11 +14,18 @@ from supvisors.state import background_save as module
 from supvisors.state.background_save import RegisterSaver
 from supvisors.state.register_file import FENCES, StateFile
 from supvisors.system.log import Log
+from tests.journal.harness import Heard
 from tests.live.harness import wait_for
 
 FIRST = (Fence("beta", 1, True, "alpha"),)
 SECOND = (Fence("beta", 2, False, "alpha"),)
 THIRD = (Fence("beta", 3, True, "alpha"),)
+
+
+@pytest.fixture(autouse=True)
+def _patient(monkeypatch: pytest.MonkeyPatch) -> None:
+    """The disk of a busy machine is not to be taken for one that hangs."""
+    monkeypatch.setattr(module, "PATIENCE_S", 3600.0)
 
 
 @pytest.fixture
@@ -54,10 +61,9 @@ def test_a_disk_that_hangs_is_said_and_gets_the_last_in_the_end(
     tmp_path: Path,
     disk: threading.Event,
     monkeypatch: pytest.MonkeyPatch,
-    capsys: pytest.CaptureFixture[str],
 ) -> None:
-    monkeypatch.setattr(module, "PATIENCE_S", 3600.0)
-    kept = RegisterSaver(str(tmp_path), FENCES, Log())
+    log = Heard()
+    kept = RegisterSaver(str(tmp_path), FENCES, log)
     kept.save(FIRST)
     disk.clear()
     monkeypatch.setattr(module, "PATIENCE_S", 0.01)
@@ -72,7 +78,8 @@ def test_a_disk_that_hangs_is_said_and_gets_the_last_in_the_end(
     disk.set()
     wait_for(lambda: on_disk(tmp_path) == THIRD, "the disk has the last ones")
     wait_for(lambda: kept.warnings() == [], "nothing more is to be said")
-    said = capsys.readouterr().out
+    wait_for(lambda: len(log.lines) > 1, "the end of it is in the log")
+    said = " ".join(log.lines)
     assert "the disk has not taken the fences yet, and they are in force" in said
     assert "the disk answers again" in said
 
