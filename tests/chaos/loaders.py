@@ -68,7 +68,7 @@ def _has_cause(evidence: Evidence, load: Life, again: Life) -> bool:
     """Tell whether a loader may run again.
 
     An operator may have started its application since, a supervisord may have been told of it anew,
-    or nobody may know that it was done.
+    or nobody may know that it was done: no exit code is known of an orphan.
     """
     starts = [
         one
@@ -88,7 +88,7 @@ def _has_cause(evidence: Evidence, load: Life, again: Life) -> bool:
             for span in evidence.renewed
         )
         or any(
-            death.host == load.host and 0 <= death.at_s - load.ended_s < LAST_WORDS_S
+            death.host == load.host and load.began_s <= death.at_s < load.ended_s + LAST_WORDS_S
             for death in evidence.deaths
         )
     )
