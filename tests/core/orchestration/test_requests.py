@@ -350,3 +350,11 @@ def test_what_runs_without_a_rank_restarts_with_its_application() -> None:
         "start shop:web at alpha",
         "start shop:tool at alpha",
     ]
+
+
+def test_a_drain_does_not_overlook_a_start_that_is_on_its_way() -> None:
+    it = Managed(ranks(web=1))
+    assert it.pending() == ["start shop:web at alpha"]
+    response = it.response(it.ask_master("drain", "alpha"))
+    assert response is not None
+    assert response.text.startswith("a conflicting request is under way")

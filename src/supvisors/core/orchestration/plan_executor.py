@@ -78,6 +78,11 @@ class PlanExecutor:
         """Return the plan under way that concerns a process, None without one."""
         return self._of.get(namespec)
 
+    def starting_on(self, address: Address) -> list[Process]:
+        """Return the processes whose starts are placed on an address, shown there or not yet."""
+        jobs = (job for plan in self._active.values() for job in plan.jobs)
+        return [job.process for job in jobs if job.verb == "start" and job.placed is address]
+
     def has_job(self, namespec: str) -> bool:
         """Tell whether a process is being started or stopped right now."""
         plan = self._of.get(namespec)

@@ -205,7 +205,7 @@ class Requests:
         if address is None:
             raise _Refused("BAD_NAME", f"'{name}' is not in the address list of the master")
         there = [p for p in self._processes if p.managed and address in p.alive]
-        self._check_free(there)
+        self._check_free([*there, *self._executor.starting_on(address)])
         stays = left_running(there, self._intents)
         self._intents.write("address", [name], "drained", _cause(request), self._clock.wall_ns)
         steps = []
