@@ -14,7 +14,7 @@ from collections.abc import Callable, Sequence
 from typing import Any
 
 from tests.client.program import Program, running
-from tests.live.harness import Site
+from tests.live.harness import Site, wait_for
 
 Line = dict[str, Any]
 
@@ -43,6 +43,8 @@ def nothing_is_missed(site: Site, follow: Sequence[str], interrupted: int) -> No
         assert program.interrupt() == interrupted
         assert program.errors == ""
     supervisor.startProcess("camera")
+    info = site.rpc().supvisors.get_process_info
+    wait_for(lambda: info("camera")[0]["statename"] == "RUNNING", "the agent has told it")
     with running(*follow) as program:
         lines = _until(program, lambda line: _events_of_camera([line]) == [20])
         assert any(map(_camera_is("RUNNING"), lines))

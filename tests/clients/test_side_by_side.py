@@ -75,6 +75,7 @@ def test_a_living_host(programs: Sequence[Program], camera_site: Site, tmp_path:
 
     def restarted() -> int:
         if camera_site.info("camera")["statename"] == "RUNNING":
+            camera_site.wait_executed()
             supervisor.stopProcess("camera")
         supervisor.startProcess("camera")
         pid: int = camera_site.info("camera")["pid"]

@@ -105,6 +105,12 @@ def journal(site: Site) -> list[tuple[str, str, int]]:
     return [tuple(record["id"]) for record in records if record["body"]["group"] == "flip"]
 
 
+def shown(site: Site) -> dict[str, str]:
+    """Namespec -> state name of every process, as the agent says it."""
+    infos = site.rpc().supvisors.get_all_process_info()
+    return {f"{i['application_name']}:{i['process_name']}": i["statename"] for i in infos}
+
+
 def test_beside_a_real_agent_that_is_killed(site: Site, make: Make) -> None:
     site.write(PROGRAMS, section(site))
     site.start()
@@ -157,10 +163,15 @@ def test_without_a_journal_all_tell_the_same_gaps(site: Site, make: Make) -> Non
         return truth.items() <= python.states().items() and python.state == java.state == cpp.state
 
     followers.wait(agree, "the same state")
+    followers.send(signal.SIGSTOP)  # else who connects again later than the others misses more
     os.kill(wait_for(site.agent_pid, site.log), signal.SIGKILL)
     site.ctl("start", "flip:*")
-    followers.wait(lambda: all(told.gaps for told in followers.told()), "gaps")
     wait_for(lambda: is_stopped(site), "an end of all")
+    site.wait_state("supvisors", "RUNNING")
+    site.wait_ready()
+    wait_for(lambda: shown(site) == site.states(), "the agent has told all")
+    followers.send(signal.SIGCONT)
+    followers.wait(lambda: all(told.lost for told in followers.told()), "gaps")
     followers.wait(agree, "the same final state")
     python, java, cpp = followers.told()
     assert python.gaps == java.gaps == cpp.gaps
@@ -210,7 +221,7 @@ def check_state(source: Source, followers: Followers) -> None:
         "the state is the right one",
     )
     python, java, cpp = followers.told()
-    assert python.state == java.state == cpp.state
+    followers.wait(lambda: python.state == java.state == cpp.state, "the same dates, too")
 
 
 def wait_settled(source: Source, directory: Path) -> None:
@@ -271,8 +282,23 @@ def pause_in_a_flood(source: Source, directory: Path, followers: Followers) -> N
     assert headers == [{PROCESS_EVENT_HEADER, PROCESS_STATUS_HEADER}] * 3
 
 
+def wait_saved(source: Source, followers: Followers) -> None:
+    """Publish one change: who prints its status has saved the cursor behind its event."""
+    source.change(1)
+    last = source.number()
+
+    def has_status(told: Told) -> bool:
+        return any(body.get("last_event_time") == last for body in told.state.values())
+
+    followers.wait(
+        lambda: all(told.last == last and has_status(told) for told in followers.told()),
+        f"event and status of change {last}",
+    )
+
+
 def be_away_in_a_flood(source: Source, directory: Path, followers: Followers) -> None:
     """All go at the same place, so all miss the same."""
+    wait_saved(source, followers)
     lost = [told.lost for told in followers.told()]
     followers.kill()
     first = source.number() + 1

@@ -103,6 +103,7 @@ def test_python_blocks_hear_events(site: Site, tmp_path: Path, page: str, text: 
                 return True
             assert process.poll() is None, printed
             if site.info("camera")["statename"] == "RUNNING":
+                site.wait_executed()
                 site.rpc().supervisor.stopProcess("camera")
             else:
                 site.rpc().supervisor.startProcess("camera")

@@ -97,6 +97,7 @@ def test_a_further_try_keeps_the_cause_of_its_start(site: Site, probe: Probe) ->
         """
         [program:quick]
         command = sh -c "exit 7"
+        startsecs = 60
         startretries = 1
         autostart = false
         autorestart = true
@@ -139,6 +140,7 @@ def test_who_is_about_to_be_started_again(
 BACKS_OFF = """
     [program:quick]
     command = sh -c "exit 7"
+    startsecs = 60
     startretries = 1000
     autostart = false
 """

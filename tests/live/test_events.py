@@ -214,7 +214,7 @@ def test_a_death_by_signal_is_told_with_its_facts_in_the_log(site: Site, heard: 
 
 
 def test_back_off_to_fatal(site: Site, heard: Heard) -> None:
-    site.write("[program:loser]\ncommand = false\nstartretries = 1\n")
+    site.write("[program:loser]\ncommand = false\nstartsecs = 60\nstartretries = 1\n")
     site.start()
     heard.wait("process", process_name="loser", statename="FATAL")
     heard.wait("application", count=2, application_name="loser", statename="STOPPED")

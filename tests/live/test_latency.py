@@ -62,6 +62,7 @@ def test_a_failed_start_is_tried_again_right_after_its_delay(site: Site, probe: 
         process_name = %(program_name)s_%(process_num)d
         numprocs = 9
         command = sh -c 'sleep 0.%(process_num)d; exit 7'
+        startsecs = 60
         startretries = 1
         autostart = false
         """

@@ -29,6 +29,7 @@ exitcodes = 0
 command = /bin/sh -c "trap '' TERM; while :; do sleep 0.1; done"
 startsecs = 0
 stopwaitsecs = 1
+killasgroup = true
 """
 
 

@@ -63,6 +63,7 @@ def sleeper(site: Site, probe: Probe) -> int:
     site.write(SLEEPER)
     site.start()
     pid: int = site.wait_state("sleeper", "RUNNING")["pid"]
+    probe.told.wait("ProcessChanged", name="sleeper", state=RUNNING)
     kill_and_start(site)
     return pid
 
@@ -156,6 +157,7 @@ def test_what_was_being_stopped_is_stopped(site: Site, probe: Probe, is_all: boo
     else:
         site.rpc().supervisor.stopProcess("stubborn", False)
     wait_for(lambda: "killing stubborn (pid" in site.log(), site.log)
+    site.answers()  # whatever it says: the turn that logged this has written the roll by then
     kill_and_start(site)
     info = site.wait_state("stubborn", "RUNNING" if is_all else "STOPPED")
     assert not alive(before)
@@ -189,6 +191,7 @@ def test_what_ended_meanwhile_is_started(site: Site, probe: Probe) -> None:
     site.write(SLEEPER)
     site.start()
     pid = site.wait_state("sleeper", "RUNNING")["pid"]
+    probe.told.wait("ProcessChanged", name="sleeper", state=RUNNING)
     kill(site)
     os.kill(pid, signal.SIGKILL)
     wait_for(lambda: not alive(pid), "it ends")

@@ -155,6 +155,8 @@ def test_fact_04_no_error_in_the_plugin_ends_supervisord(
     assert "sleeper:sleeper" not in site.states()
     site.ctl("stop", "all")
     assert site.info("dozer")["statename"] == "STOPPED"
+    if entry != "stopping":  # some are used only once the agent has connected
+        wait_for(lambda: "broken on purpose" in site.log(), "the entry is used")
     assert site.stop() == 0
     assert "broken on purpose" in site.log(), "the entry was used"
 

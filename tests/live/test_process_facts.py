@@ -51,6 +51,7 @@ def test_fact_13_a_failed_start_tells_why(site: Site, probe: Probe) -> None:
         """
         [program:quick]
         command = sh -c 'exit 7'
+        startsecs = 60
         startretries = 0
 
         [program:missing]

@@ -40,6 +40,7 @@ def _process(site: Site, namespec: str) -> dict[str, Any]:
 
 
 def test_every_command(serving: Site) -> None:
+    wait_for(lambda: _process(serving, "supvisors")["statename"] == "RUNNING", "the last change")
     rpc = serving.rpc().supvisors
     assert rpc.get_api_version() == API_VERSION
     assert rpc.get_supvisors_state() == {"statecode": 2, "statename": "OPERATION"}

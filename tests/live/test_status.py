@@ -123,11 +123,11 @@ def guarded(site: Site) -> Site:
     server = BASE.replace("supervisor.sock\n\n", f"supervisor.sock\n{login}\n", 1)
     port = free_port()
     site.write(f"[inet_http_server]\nport = 127.0.0.1:{port}\n{login}\n{PROGRAM}", base=server)
-    site.launch()
     text = site.conf.read_text()
     site.conf.write_text(
         text.replace("unix://%(here)s/supervisor.sock", f"http://127.0.0.1:{port}")
     )
+    site.launch()
     wait_for(lambda: "refuses the username" in run("status", "-c", site.conf).stderr, site.log)
     return site
 

@@ -180,6 +180,7 @@ def test_killed_in_bursts_nothing_is_missed(story: Story) -> None:
     story.reader.start()
     story.hear()
     story.stop_processes()
+    story.site.wait_state("supvisors", "RUNNING")  # else that event is still to come
     story.check_state()
     told = story.reader.told
     story.reader.wait(lambda: told.ids[-1] == story.published()[-1], "it has the last one")

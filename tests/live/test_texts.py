@@ -137,6 +137,6 @@ def test_from_host_to_host(tmp_path: Path) -> None:
         hosts.wait_true()
         here = hosts.sites["größe"].rpc().supvisors
         assert here.get_process_info("caméra")[0]["addresses"] == ["bêta"]
-        assert here.tail_process("caméra") == "21 °C ␛[31m"
+        assert wait_for(lambda: here.tail_process("caméra"), "it writes") == "21 °C ␛[31m"
         assert here.stop_process("caméra") is True
         assert hosts.sites["bêta"].info("caméra")["statename"] == "STOPPED"

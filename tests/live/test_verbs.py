@@ -57,7 +57,8 @@ def ready(site: Site, probe: Probe) -> Probe:
     """A site that runs the programs above."""
     site.write(PROGRAMS)
     site.start()
-    probe.told.wait("ProcessChanged", name="sleeper", state=RUNNING)
+    for name in ("sleeper", "talker"):
+        probe.told.wait("ProcessChanged", name=name, state=RUNNING)
     return probe
 
 
