@@ -122,17 +122,19 @@ class Cluster:
             self.sites[name].launch()
         self.wait_operation(*names)
 
-    def kill_host(self, name: str) -> None:
-        """End a host as a power cut does: everything of it, at once."""
-        site = self.sites[name]
-        pids = [site.pid, *(pid for pid in site.processes() if pid != site.pid)]
-        for pid in pids:
+    def kill_host(self, *names: str) -> None:
+        """End hosts as a power cut does: no supervisord or agent sees the other end."""
+        sites = [self.sites[name] for name in names]
+        signals = [(site.pid, signal.SIGSTOP) for site in sites]
+        signals += [(pid, signal.SIGKILL) for s in sites for pid in s.processes() if pid != s.pid]
+        for pid, number in signals:
             with suppress(ProcessLookupError):
-                os.kill(pid, signal.SIGKILL)
-        site.kill()
-        site.end_processes()
-        for path in site.tmpdir.iterdir():  # as the start after a power cut does
-            shutil.rmtree(path)
+                os.kill(pid, number)
+        for site in sites:
+            site.kill()
+            site.end_processes()
+            for path in site.tmpdir.iterdir():  # as the start after a power cut does
+                shutil.rmtree(path)
 
     def signal_host(self, name: str, number: signal.Signals) -> None:
         """Send a signal to supervisord and agent of a host."""
@@ -219,9 +221,10 @@ class Cluster:
 
     def _operates(self, name: str) -> bool:
         try:
-            return bool(self.status(name)["supvisors"]["statename"] == "OPERATION")
+            state = self.status(name)["supvisors"]["statename"]
         except (OSError, Fault):  # it is not there yet
             return False
+        return {state, *self.supvisors_of(name)[-1:]} == {"OPERATION"}  # its client lags behind
 
     def wait_address(
         self,
@@ -357,14 +360,14 @@ class Cluster:
 
     def wait_true(self, *names: str, timeout_s: float = TIMEOUT_S) -> dict[str, Any]:
         """Wait until these hosts, or all, show the same and that is true; return it."""
-        shown = self.wait_alike(*names, timeout_s=timeout_s)
+        self.wait_alike(*names, timeout_s=timeout_s)
         wait_for(
             lambda: not self.differences(*names),
             lambda: "\n".join(self.differences(*names)),
             timeout_s,
             EVERY_S,
         )
-        return shown
+        return self.wait_alike(*names, timeout_s=timeout_s)
 
     def logs(self) -> str:
         """Return the logs of all agents."""

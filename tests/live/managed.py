@@ -112,19 +112,28 @@ def copies(hosts: Cluster, namespec: str, *names: str) -> list[str]:
 def wait_copies(hosts: Cluster, namespec: str, expected: Sequence[str], *names: str) -> None:
     """Wait until supervisord runs a process on the expected hosts alone, and all agents say so.
 
+    Their clients have heard it by then, so that it does not count among what they hear next.
+
     Args:
         names: the hosts that are asked, all by default.
     """
 
-    def shown() -> list[list[str]]:
+    group, _, process = namespec.partition(":")
+
+    def shown() -> list[dict[str, Any]]:
         rpcs = [site.rpc().supvisors for site in everywhere(hosts, *names)]
-        return [rpc.get_process_info(namespec)[0]["addresses"] for rpc in rpcs]
+        bodies = [rpc.get_process_info(namespec)[0] for rpc in rpcs]
+        for name in names or hosts.names:
+            heard = hosts.heard[name]
+            bodies += heard.bodies("process", application_name=group, process_name=process)[-1:]
+        return bodies
+
+    def is_so(body: dict[str, Any]) -> bool:
+        is_up = not expected or body["statename"] == "RUNNING"
+        return bool(is_up and body["addresses"] == [*expected])
 
     wait_for(
-        lambda: (
-            copies(hosts, namespec, *names) == [*expected]
-            and all(addresses == [*expected] for addresses in shown())
-        ),
+        lambda: copies(hosts, namespec, *names) == [*expected] and all(map(is_so, shown())),
         lambda: (
             f"{namespec} on {expected}: {copies(hosts, namespec, *names)}, {shown()}"
             f"\n{hosts.logs()}"
@@ -141,7 +150,7 @@ def pid_of(hosts: Cluster, namespec: str, name: str) -> int:
 
 def crash(hosts: Cluster, namespec: str, name: str) -> None:
     """End a process on a host as a fault of its own does."""
-    os.kill(pid_of(hosts, namespec, name), signal.SIGKILL)
+    os.kill(hosts.sites[name].wait_state(namespec, "RUNNING")["pid"], signal.SIGKILL)
 
 
 # --- what clients heard --------------------------------------------------------------------

@@ -55,4 +55,5 @@ def test_a_host_that_is_not_there_is_waited_for_and_then_done_without(tmp_path: 
         assert shown["addresses"]["alpha"] == "SILENT"
         hosts.start("alpha")
         assert hosts.wait_true()["master"] == "beta", "who joins does not unseat the master"
+        hosts.wait_address("alpha", "RUNNING", "gamma")
         assert hosts.states_of("alpha", "gamma")[-2:] == ["CHECKING", "RUNNING"]

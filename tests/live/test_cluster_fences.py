@@ -110,10 +110,10 @@ def test_a_fence_acts_though_the_disk_is_full(tmp_path: Path) -> None:
         _order(hosts, "alpha", "fence", "beta")
         for name in ("alpha", "gamma"):
             _wait_isolated(hosts, name, "beta")
+        wait_for(lambda: "cannot be written" in hosts.sites["alpha"].agent_log(), hosts.logs)
+        wait_for(lambda: "cannot be written" in str(hosts.status("alpha")["warnings"]), hosts.logs)
         warnings = "\n".join(hosts.status("alpha")["warnings"])
-        assert "cannot be written" in warnings, warnings
         assert "Make room on its disk" in warnings
-        assert "cannot be written" in hosts.sites["alpha"].agent_log()
         _order(hosts, "alpha", "unfence", "beta")
         hosts.wait_operation()
         hosts.wait_true()

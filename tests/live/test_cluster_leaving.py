@@ -70,7 +70,7 @@ def test_a_supervisord_that_is_shut_down_is_silent_at_once(tmp_path: Path, name:
         print("SILENT after its end:", {n: round(at - ended, 2) for n, at in silent.items()})
         assert max(silent.values()) - ended < LIMIT_S / 2, "it is told, and not concluded"
         hosts.wait_operation(*others)
-        shown = hosts.wait_alike(*others)
+        shown = hosts.wait_true(*others)
         states = {p["process_name"]: (p["statename"], p["addresses"]) for p in shown["processes"]}
         assert states == {"camera": ("RUNNING", others), "radio": ("STOPPED", [])}
         assert shown["master"] == others[0]

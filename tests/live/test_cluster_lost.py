@@ -42,6 +42,7 @@ def test_a_host_is_killed_and_comes_back(tmp_path: Path, name: str, master: str)
         print(f"{name} is SILENT after", {n: round(at - killed, 2) for n, at in silent.items()})
         hosts.wait_operation(*others)
         print("OPERATION after", round(now() - killed, 2))
+        hosts.heard[master].wait("process", process_name="radio", statename="FATAL")
         shown = hosts.wait_alike(*others)
         assert shown["master"] == master
         assert process(shown, "camera") == ("RUNNING", others)
@@ -65,6 +66,7 @@ def test_a_lost_host_is_fenced_until_it_is_unfenced(tmp_path: Path, name: str) -
         for other in others:
             assert hosts.states_of(name, other, killed)[-2:] == ["ISOLATING", "ISOLATED"]
         hosts.wait_operation(*others)
+        hosts.heard[others[0]].wait("process", process_name="radio", statename="FATAL")
         assert process(hosts.wait_alike(*others), "radio") == ("FATAL", [])
 
         back = now()
@@ -90,7 +92,7 @@ def _isolated(hosts: Cluster, name: str) -> list[str]:
 def test_a_program_that_dies_with_its_host_alone_is_told_at_its_return(tmp_path: Path) -> None:
     with cluster(tmp_path, options=QUICK) as hosts:
         hosts.start()
-        camera = hosts.sites["gamma"].info("station:camera")["pid"]
+        camera = hosts.sites["gamma"].wait_state("station:camera", "RUNNING")["pid"]
         os.kill(camera, signal.SIGKILL)
         for witness in hosts.names:
             hosts.heard[witness].wait("event", name="camera", address="gamma", state=100)

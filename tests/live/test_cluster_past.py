@@ -66,15 +66,18 @@ def journal(hosts: Cluster, witness: str, name: str) -> list[dict[str, Any]]:
 
 def assert_complete(hosts: Cluster, witness: str, name: str, count: int = RESTARTS) -> None:
     """Everything that a host did to its camera was told at `witness`, once and in order."""
-    wait_for(lambda: len(heard(hosts, witness, name)) >= len(ONE) * count, hosts.logs)
-    assert heard(hosts, witness, name)[-len(ONE) * count :] == ONE * count
+    wait_for(
+        lambda: heard(hosts, witness, name)[-len(ONE) * count :] == ONE * count,
+        lambda: f"{heard(hosts, witness, name)}\n{hosts.logs()}",
+    )
 
     def kept() -> list[str]:
         records = [r["body"] for r in journal(hosts, witness, name)]
         return [ProcessState(b["state"]).name for b in records if b["name"] == "camera"]
 
-    wait_for(lambda: len(kept()) >= len(ONE) * count, hosts.logs)
-    assert kept()[-len(ONE) * count :] == ONE * count
+    wait_for(
+        lambda: kept()[-len(ONE) * count :] == ONE * count, lambda: f"{kept()}\n{hosts.logs()}"
+    )
     lives: dict[str, list[int]] = {}
     for record in journal(hosts, witness, name):
         lives.setdefault(record["id"][1], []).append(record["id"][2])

@@ -127,19 +127,19 @@ def test_random_starts_stops_and_crashes(tmp_path: Path) -> None:
         wait_for(lambda: not _unsettled(hosts), hosts.logs)
         hosts.wait_true()
         for name in hosts.names:
-            told = told_by(hosts, name)
             for witness in hosts.names:
-                wait_for(
-                    lambda witness=witness, name=name: (
-                        len(heard_by(hosts, witness, name))  # type: ignore[misc]
-                        >= len(told_by(hosts, name))
-                    ),
-                    hosts.logs,
-                )
-                assert heard_by(hosts, witness, name) == told, (witness, name)
+                _wait_same(hosts, witness, name)
         wait_for(
             lambda: not any(hosts.status(name)["warnings"] for name in hosts.names), hosts.logs, 100
         )
+
+
+def _wait_same(hosts: Cluster, witness: str, name: str) -> None:
+    """Wait until a client heard what the listener of a host wrote down; either may lag behind."""
+    wait_for(
+        lambda: heard_by(hosts, witness, name) == told_by(hosts, name),
+        lambda: f"{witness}: {heard_by(hosts, witness, name)}\n{name}: {told_by(hosts, name)}",
+    )
 
 
 def _unsettled(hosts: Cluster) -> list[str]:

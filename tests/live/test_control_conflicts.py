@@ -14,6 +14,7 @@ from tests.live.harness import wait_for
 from tests.live.managed import (
     PLAIN,
     changes,
+    copies,
     crash,
     managed,
     pid_of,
@@ -74,6 +75,7 @@ def doubled(hosts: Cluster, namespec: str, *names: str) -> float:
     """Make one copy of a process into several; return when this began."""
     begin = now()
     start_plainly(hosts, namespec, *names)
+    wait_copies(hosts, namespec, copies(hosts, namespec))  # the third one too
     wait_states(hosts, begin, "CONCILIATION")
     conflicts = hosts.sites["gamma"].rpc().supvisors.get_conflicts()
     assert [f"{c['application_name']}:{c['process_name']}" for c in conflicts] == [namespec]

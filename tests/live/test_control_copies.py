@@ -105,13 +105,14 @@ def copies_restart(hosts: Cluster, name: str) -> None:
     """Each starts again, one after the other where that is asked for."""
     rpc = hosts.sites["beta"].rpc().supvisors
     before = [pid_of(hosts, name, host) for host in hosts.names]
+    master, begin = hosts.status("alpha")["master"], now()
     assert rpc.restart_process("CONFIG", name, "", True) is True
+    wait_changes(hosts, master, begin, [(name, host, "RUNNING") for host in hosts.names])
     wait_copies(hosts, name, hosts.names)
     after = [pid_of(hosts, name, host) for host in hosts.names]
     assert not {*before} & {*after}
     begin = now()
     assert rpc.rolling_restart(name, 1, True) is True
-    master = hosts.status("alpha")["master"]
     wait_changes(hosts, master, begin, [(name, host, "RUNNING") for host in hosts.names])
     ends = [
         (host, state)

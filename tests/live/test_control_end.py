@@ -42,6 +42,10 @@ STOPS: Final = (
 
 def test_everything_is_restarted_then_shut_down(tmp_path: Path) -> None:
     with managed(tmp_path) as hosts:
+        conf = hosts.sites["alpha"].conf  # the restart would remove the log that tells of it
+        conf.write_text(
+            conf.read_text().replace("[supervisord]", "[supervisord]\nnocleanup = true")
+        )
         hosts.start()
         begin = now()
         agents = {name: hosts.sites[name].agent_pid() for name in hosts.names}
@@ -85,7 +89,9 @@ def stop_of_the_rest(hosts: Cluster, heard: list[tuple[str, str, str]]) -> int:
 
 def local_is_last(hosts: Cluster, verb: str) -> None:
     """The master tells every supervisord, and its own one last."""
-    told = re.findall(rf"ordered address=(\w+) verb={verb} ", hosts.sites["alpha"].agent_log())
+    log = hosts.sites["alpha"].agent_log
+    wait_for(lambda: f"ordered address=alpha verb={verb} " in log(), log)
+    told = re.findall(rf"ordered address=(\w+) verb={verb} ", log())
     assert sorted(told) == sorted(hosts.names)
     assert told[-1] == "alpha"
 

@@ -71,7 +71,7 @@ def written() -> str:
     applications = {n: (f"{n}_first", f"{n}_broken", f"{n}_last") for n in STARTING}
     applications |= {n: (f"{n}_mate", f"{n}_victim") for n in RUNNING}  # type: ignore[misc]
     broken = {f"{name}_broken": "sh -c 'exit 1'" for name in STARTING}
-    lines = {f"{name}_broken": "startsecs = 1" for name in STARTING}
+    lines = {f"{name}_broken": "startsecs = 30" for name in STARTING}
     lines |= {f"{name}_victim": "autorestart = false" for name in RUNNING}
     return programs(applications, broken, lines)
 
@@ -182,9 +182,16 @@ def loss(hosts: Cluster) -> None:
     assert pid_of(hosts, "again:again_mate", "alpha") == mates["again"]
     assert pid_of(hosts, "anew:anew_mate", "alpha") not in (0, mates["anew"])
     for witness in ("alpha", "beta"):
-        assert application_states(hosts, witness, "ends", begin)[-1] == "STOPPED"
+        wait_stopped(hosts, witness, "ends", begin)
         says_why(hosts, witness, "keeps:keeps_victim")
     returns(hosts)
+
+
+def wait_stopped(hosts: Cluster, witness: str, name: str, since: float) -> None:
+    """Wait until the last that a client heard of an application is that it is STOPPED."""
+    wait_for(
+        lambda: application_states(hosts, witness, name, since)[-1:] == ["STOPPED"], hosts.logs
+    )
 
 
 def says_why(hosts: Cluster, witness: str, name: str) -> None:

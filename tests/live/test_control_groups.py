@@ -84,6 +84,8 @@ def stopped_and_removed(hosts: Cluster) -> None:
     assert "office: removed process group" in beta.ctl("update", "office")
     wait_copies(hosts, "office:mail", ["gamma"], "alpha", "gamma")
     assert "shop: added process group" in beta.ctl("add", "shop")
+    facts = hosts.sites["alpha"].rpc().supvisors.get_process_facts
+    wait_for(lambda: "beta" in [fact["address"] for fact in facts("shop:db")], hosts.logs)
     assert copies(hosts, "shop:db") == []
     assert hosts.sites["alpha"].rpc().supvisors.start_application("CONFIG", "shop", True) is True
     wait_copies(hosts, "shop:db", ["beta"])

@@ -83,8 +83,7 @@ def wait_copies_of_gamma_only(hosts: Cluster) -> None:
 
 def quorum_is_lost(hosts: Cluster) -> None:
     begin = now()
-    for name in ("beta", "gamma"):
-        hosts.kill_host(name)
+    hosts.kill_host("beta", "gamma")
     for name in ("beta", "gamma"):
         hosts.wait_address(name, "SILENT", "alpha", since=begin)
     rpc = hosts.sites["alpha"].rpc().supvisors

@@ -171,4 +171,5 @@ def a_stop_at_a_fenced_host_concerns_that_host(hosts: Cluster) -> None:
     assert gamma.stop_process("e:e", True) is True
     rpc.unfence("gamma")
     runs(hosts, "e:e", ["alpha", "beta"])
+    wait_for(lambda: hosts.status("alpha")["intents"], hosts.logs)
     assert [intent["name"] for intent in hosts.status("alpha")["intents"]] == ["e:e at gamma"]

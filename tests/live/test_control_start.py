@@ -96,6 +96,8 @@ def restarted(hosts: Cluster, master: str) -> None:
     rpc = hosts.sites["beta"].rpc().supvisors
     assert rpc.start_application("LESS_LOADED", "ingest", True) is True
     wait_stages(hosts, master, begin, STARTS[3:6], "STARTING", ("RUNNING",))
+    for witness in hosts.names:
+        wait_for(lambda w=witness, b=begin: ended(hosts, w, "ingest", b) == "RUNNING")  # type: ignore[misc]
     pids = {name: pid_of(hosts, name, hosts.names[i]) for i, name in enumerate(DECODERS)}
     begin = now()
     assert rpc.restart_application("", "ingest", True) is True

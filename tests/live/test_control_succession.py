@@ -10,7 +10,7 @@ import pytest
 
 from tests.live.cluster import Cluster, now
 from tests.live.harness import wait_for
-from tests.live.managed import changes, copies, managed, programs, wait_copies
+from tests.live.managed import changes, copies, managed, programs, wait_changes, wait_copies
 
 pytestmark = pytest.mark.slow
 
@@ -95,5 +95,6 @@ def a_loader_outlives_the_master(
     assert copies(hosts, "depot:hand", *others) == []
     filled.touch()
     assert response.result() is True
+    wait_changes(hosts, "gamma", begin, [("depot:fill", "gamma", "EXITED")])
     heard = [each for each in changes(hosts, "gamma", begin) if each[0] == "depot:fill"]
     assert [state for _, _, state in heard] == ["STARTING", "RUNNING", "EXITED"]

@@ -29,9 +29,9 @@ def wait_warned(hosts: Cluster, *words: str, of: tuple[str, ...] = ()) -> None:
 
     def is_so() -> bool:
         return all(
-            len(told(name)) == len(words)
-            and all(word in warning for warning, word in zip(told(name), words, strict=True))
-            for name in of or hosts.names
+            len(warnings) == len(words)
+            and all(word in warning for warning, word in zip(warnings, words, strict=True))
+            for warnings in map(told, of or hosts.names)
         )
 
     wait_for(is_so, lambda: f"{[told(name) for name in of or hosts.names]}\n{hosts.logs()}")

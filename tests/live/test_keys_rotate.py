@@ -81,7 +81,7 @@ def test_keys_change_and_no_host_is_lost(
         # the old keys are forgotten as soon as they are not needed
         known = {name: {other: new[other] for other in hosts.others(name)} for name in hosts.names}
         wait_for(lambda: {n: store(hosts, n).peers() for n in hosts.names} == known, hosts.logs)
-        assert not any(store(hosts, name).coming() for name in hosts.names)
+        wait_for(lambda: not any(store(hosts, name).coming() for name in hosts.names), hosts.logs)
         for name in hosts.names:
             hosts.poke(name)
         assert hosts.lost_since(began) == [], hosts.logs()

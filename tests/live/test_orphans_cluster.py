@@ -17,7 +17,7 @@ import pytest
 
 from supvisors.core.orchestration.orphans import PATIENCE_S
 from tests.live.cluster import EVERY_S, Cluster
-from tests.live.harness import alive, wait_for
+from tests.live.harness import alive, wait_for, wait_program
 from tests.live.managed import managed, programs
 
 pytestmark = pytest.mark.slow
@@ -61,6 +61,7 @@ class Watched:
 
     def host_of(self, pid: int) -> str:
         """Return the host whose program a process is."""
+        wait_program(pid, "sleep")  # in the midst of its exec it has no environment
         (name,) = (name for name, site in self.hosts.sites.items() if pid in site.processes())
         return name
 
@@ -87,7 +88,7 @@ def watched(tmp_path: Path) -> Iterator[Watched]:
         for name in names:
             wait_for(lambda name=name: made.living(name), hosts.logs)  # type: ignore[misc]
             assert made.host_of(made.living(name)[0]) == "beta"
-        hosts.wait_alike()
+        hosts.wait_true()
         yield made
         for name in hosts.names:
             if not alive(hosts.sites[name].pid):
@@ -140,7 +141,9 @@ def test_one_that_comes_back_within_a_second_keeps_all(watched: Watched) -> None
     hosts.wait_operation("beta")
     shown = hosts.wait_alike()
     assert set(shown["addresses"].values()) == {"RUNNING"}
-    assert all(len(watched.living(name)) == 1 for name in ("database", "cache"))
+    wait_for(
+        lambda: all(len(watched.living(name)) == 1 for name in ("database", "cache")), hosts.logs
+    )
     assert watched.started("cache") == before[1]
     if is_in_time:  # a busy machine may take longer, and then the database is moved
         assert watched.started("database") == before[0]
@@ -172,7 +175,9 @@ def test_what_nobody_could_know_is_a_conflict_once_it_is_known(watched: Watched)
     """Supervisord and agent killed together: the host is lost, and what ran there runs twice."""
     hosts = watched.hosts
     beta = hosts.sites["beta"]
-    os.kill(beta.agent_pid(), signal.SIGKILL)
+    agent = beta.agent_pid()
+    os.kill(beta.pid, signal.SIGSTOP)  # else it may start another agent
+    os.kill(agent, signal.SIGKILL)
     beta.kill()
     for path in beta.tmpdir.iterdir():  # neither of them could
         shutil.rmtree(path)

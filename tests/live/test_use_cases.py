@@ -209,7 +209,9 @@ def test_consoles_come_and_go_and_the_server_does_not_notice(tmp_path: Path) -> 
         wait_screens(hosts, CONSOLES)
         assert {name: pids(hosts, name) for name in SERVERS} == services
         assert {*hosts.supvisors_of("server1", begin)} <= {"OPERATION"}
-        assert hosts.status("server1")["warnings"] == []
+        wait_for(
+            lambda: not hosts.status("server1")["warnings"], lambda: str(hosts.status("server1"))
+        )
 
 
 def wait_screens(hosts: Cluster, expected: Sequence[str]) -> None:
