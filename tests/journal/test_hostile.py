@@ -88,8 +88,9 @@ def test_what_is_no_file_makes_room(directory: Path, name: str, make: object) ->
         b'{"seq":4,"t":1,"id":["alpha","b1",9223372036854775808]}',
         b'{"seq":4,"t":1,"id":["alpha","b1",9],"x":' + b"[" * 200_000 + b"]" * 200_000 + b"}",
         b'{"seq":4,"t":1,"id":["alpha","\xff",9]}',
+        b'{"seq":4,"t":1,"id":["alpha","b1",9],"body":{"\x96":1}}',
     ],
-    ids=["number", "time", "source", "deep", "no text"],
+    ids=["number", "time", "source", "deep", "no text", "no text in the body"],
 )
 def test_what_nobody_of_us_spooled_is_passed_over(directory: Path, line: bytes) -> None:
     (directory / "spool.0").write_bytes(line + b"\n")

@@ -47,7 +47,8 @@ class SpoolItem(msgspec.Struct, omit_defaults=True):
 def item_of(line: bytes) -> SpoolItem | None:
     """Return what a line says, None for one that a full disk has torn, or nobody of us wrote."""
     try:
-        return msgspec.json.decode(line, type=SpoolItem)
+        # Decoded first: msgspec does not look at the bytes of the keys that it skips.
+        return msgspec.json.decode(line.decode(), type=SpoolItem)
     except (msgspec.DecodeError, UnicodeDecodeError, RecursionError):
         return None
 
