@@ -2,13 +2,14 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+import itertools
+from collections.abc import Callable, Sequence
 from dataclasses import replace
 
 import pytest
 
 from supvisors.core.inputs import TapRecord
-from supvisors.core.messages import Intent
+from supvisors.core.messages import Intent, Wanted
 from supvisors.model import (
     BY_COMMAND,
     BY_RELOAD,
@@ -253,3 +254,51 @@ def test_an_update_does_not_wait_for_the_loader_of_another_application() -> None
     update(it, LOCAL, ["web"])
     it.seconds(3)
     assert it.obey() == ["start shop:web at alpha"]
+
+
+def crossed(wishes: Sequence[Wanted], written: str, heard: str) -> Managed:
+    """Return a site whose local update has crossed the wishes of an operator at beta.
+
+    Args:
+        written: 'first' or 'stopped', that is before or after Supervisor's stop.
+        heard: 'first', 'stopped' or 'removed', the step after which the local agent hears them.
+    """
+    it = Managed(ranks(web=1))
+    it.obey()
+    steps: dict[str, Callable[[], object]] = {
+        "first": lambda: None,
+        "stopped": lambda: stop(it, LOCAL),
+        "removed": lambda: it.turn(it.taps[LOCAL].remove("shop", "web")),
+    }
+    stamps = {}
+    for name, step in steps.items():
+        # Stamps grow with time. Another register makes room between those of the process.
+        newest = max(intent.stamp for intent in it.core.view().intents)
+        it.turn(it.peers["beta"].got(Intent("address", "beta", "auto", newest + 100, "beta", "")))
+        step()
+        stamps[name] = it.core.view().intents[-1].stamp + 10
+        if name == heard:
+            for stamp, wanted in enumerate(wishes, stamps[written]):
+                intent = Intent("process", "shop:web", wanted, stamp, "beta", "operator beta#1")
+                it.turn(it.peers["beta"].got(intent))
+    it.turn(it.taps[LOCAL].add("shop", [ProcessInfo("shop", "web", S.STOPPED)]))
+    return it
+
+
+CROSSINGS = pytest.mark.parametrize(
+    ("written", "heard"),
+    [("first", "first"), *itertools.product(["first", "stopped"], ["stopped", "removed"])],
+)
+
+
+@CROSSINGS
+@pytest.mark.parametrize("wanted", ["stopped", "disabled"])
+def test_an_update_keeps_the_wish_that_it_crosses(wanted: Wanted, written: str, heard: str) -> None:
+    it = crossed([wanted], written, heard)
+    assert it.live(10) == []
+    assert it.core.view().intents[-1].wanted == wanted
+
+
+@CROSSINGS
+def test_an_update_brings_back_no_wish_that_has_ended(written: str, heard: str) -> None:
+    assert crossed(["disabled", "auto"], written, heard).live(10) == ["start shop:web at alpha"]

@@ -68,10 +68,10 @@ def stopped(process: Process, addresses: AddressTable) -> list[str]:
     return [copy_name(process.namespec, address.name) for address in near]
 
 
-def stopped_at(process: Process, address: Address) -> list[str]:
+def stopped_at(process: Process, address: Address) -> str:
     """Return the register of a process that an operator stops at its supervisord."""
     name = process.namespec
-    return [name if process.rule.single else copy_name(name, address.name)]
+    return name if process.rule.single else copy_name(name, address.name)
 
 
 def lift_at(

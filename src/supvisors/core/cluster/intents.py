@@ -3,8 +3,8 @@
 Must not touch: what is done because of a wish; files.
 Invariants: of two registers of one name the higher stamp wins, then the writer's name. So all
 agents agree whatever the order in which they hear; a stamp that is written is above all that its
-writer had seen, so that a wish is never undone by an older one; the extra arguments of a process
-hold for every start of it, until an operator stops it or starts it with others.
+writer had seen for the name, so no older wish undoes it. The extra arguments of a process hold for
+every start of it, until an operator stops it or starts it with others.
 Tests: tests/core/cluster/test_intents.py, tests/sim/.
 
 Source: semantics, section 4 ("Intent is stored"). `started` is no wish: it says that the rules
@@ -18,7 +18,7 @@ pass it on unheeded. Only that address keeps such a stop on disk.
 from __future__ import annotations
 
 from collections.abc import Iterable, Sequence
-from dataclasses import replace
+from dataclasses import dataclass, replace
 from typing import Final, Literal
 
 from supvisors.core import refusals
@@ -26,7 +26,7 @@ from supvisors.core.messages import Intent, Wanted
 from supvisors.core.outbox import Outbox
 from supvisors.core.outputs import AppendRecord, PersistIntents
 from supvisors.core.state.process_table import ProcessTable
-from supvisors.model import ExtraArgs
+from supvisors.model import BY_COMMAND, ExtraArgs
 
 #: What no rule and no repair starts.
 HELD: Final[frozenset[Wanted]] = frozenset({"stopped", "disabled"})
@@ -44,6 +44,19 @@ def copy_name(namespec: str, address: str) -> str:
     return f"{namespec}{_AT}{address}"
 
 
+@dataclass(frozen=True, slots=True)
+class _TentativeStop:
+    """A stop by Supervisor's own command, which may turn out to be part of an update.
+
+    Attributes:
+        written: the register that this agent wrote for the stop, or to take it back.
+        covered: the register that would count without the stop, None if there is none.
+    """
+
+    written: Intent
+    covered: Intent | None
+
+
 class Intents:
     """The registers that one agent knows.
 
@@ -59,6 +72,7 @@ class Intents:
         self._extra_args = extra_args
         self._outbox = outbox
         self._registers: dict[tuple[Kind, str], Intent] = {}
+        self._tentative: dict[str, _TentativeStop] = {}
         self._stamp = 0
         self._is_loaded = False
 
@@ -98,12 +112,54 @@ class Intents:
             self._stamp = max(self._stamp + 1, wall_ns)
             intent = Intent(kind, name, becomes, self._stamp, self._local, why, extra)
             written.append(intent)
+        self._commit(written)
+        return tuple(written)
+
+    def _commit(self, written: Sequence[Intent]) -> None:
         self._note(written)
         if self._take_all(written):
             self._keep()
         for intent in written:
             self._outbox.emit(AppendRecord(intent))
-        return tuple(written)
+
+    def stop_tentatively(self, name: str, wall_ns: int) -> None:
+        """Write a stop by Supervisor's own command, so that `take_back` can undo it.
+
+        Args:
+            wall_ns: when it stopped, in POSIX ns.
+        """
+        covered = self.get("process", name)
+        for written in self.write("process", [name], "stopped", BY_COMMAND, wall_ns):
+            self._tentative[name] = _TentativeStop(written, covered)
+
+    def take_back(self, name: str) -> None:
+        """Undo a tentative stop of this agent, and keep an operator's wish that crossed it."""
+        stop = self.get("process", name)
+        if stop is None or (stop.wanted, stop.why, stop.by) != ("stopped", BY_COMMAND, self._local):
+            return
+        tentative = self._tentative.get(name)  # an agent that began after the stop has none
+        self._uncover(stop, tentative.covered if tentative is not None else None)
+
+    def _uncover(self, ours: Intent, covered: Intent | None) -> None:
+        # The lowest stamp that wins: a wish that was written since, and is on its way, wins too.
+        written = replace(ours, wanted="auto", why="its group was removed", stamp=ours.stamp + 1)
+        if covered is not None and covered.wanted in HELD and covered.why != BY_COMMAND:
+            written = replace(written, wanted=covered.wanted, why=covered.why)
+        if written.wanted != ours.wanted or ours.why == BY_COMMAND:
+            self._tentative[ours.name] = _TentativeStop(written, covered)
+            self._commit([written])
+
+    def _cover(self, late: Intent) -> None:
+        """Remember a peer's register that has lost against a tentative stop alone."""
+        tentative = self._tentative.get(late.name)
+        if tentative is None or self.get(late.kind, late.name) != tentative.written:
+            return
+        is_known = tentative.covered is not None and _rank(late) <= _rank(tentative.covered)
+        if is_known or late.by == self._local:
+            return
+        self._tentative[late.name] = replace(tentative, covered=late)
+        if tentative.written.why != BY_COMMAND:  # it is taken back already
+            self._uncover(tentative.written, late)
 
     def run_with(
         self, namespecs: Iterable[str], argument: str, why: str, wall_ns: int
@@ -123,10 +179,12 @@ class Intents:
         )
         return tuple(intent for each in written for intent in each)
 
-    def merge(self, intents: Iterable[Intent]) -> None:
+    def merge(self, intents: Sequence[Intent]) -> None:
         """Take registers that others wrote."""
         if self._take_all(map(self._with_own_argument, intents)):
             self._keep()
+        for intent in intents:
+            self._cover(intent)
 
     def confirm(self, intents: Sequence[Intent], wall_ns: int) -> None:
         """As the master: take registers whose operator still waits for the answer.

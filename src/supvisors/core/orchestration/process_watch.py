@@ -49,7 +49,6 @@ class ProcessWatch:
         recovery: UpdateRecovery,
         executor: PlanExecutor,
     ) -> None:
-        self._clock = shared.clock
         self._local = shared.addresses.local
         self._intents = intents
         self._plans = plans
@@ -88,18 +87,8 @@ class ProcessWatch:
         """The local supervisord stopped some processes only to remove them: that was no wish."""
         names = [namespec(removed.group, name) for name in removed.stopped]
         stopped = {*names, *(copy_name(name, self._local.name) for name in names)}
-        intents = [
-            intent
-            for intent in self._intents.all()
-            if intent.kind == "process"
-            and intent.name in stopped
-            and (intent.wanted, intent.why, intent.by) == ("stopped", BY_COMMAND, self._local.name)
-        ]
-        why = "its group was removed"
-        for intent in intents:
-            self._intents.write(
-                "process", [intent.name], "auto", why, self._clock.wall_ns, intent.argument
-            )
+        for name in sorted(stopped):
+            self._intents.take_back(name)
 
     def _heed_operator(
         self, process: Process, before: ProcessInfo | None, info: ProcessInfo
@@ -114,8 +103,7 @@ class ProcessWatch:
         was_present = before is not None and before.state in PRESENT_STATES
         is_stop = info.state in _STOPS and was_present
         if is_stop and before is not None and before.state is not ProcessState.STOPPING:
-            names = stopped_at(process, self._local)
-            self._intents.write("process", names, "stopped", BY_COMMAND, info.event_ns)
+            self._intents.stop_tentatively(stopped_at(process, self._local), info.event_ns)
         elif info.state is ProcessState.STARTING:
             lift_at(process, self._local, self._intents, BY_COMMAND, info.event_ns)
 
