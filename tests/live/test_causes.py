@@ -52,6 +52,12 @@ def kill(site: Site, probe: Probe, count: int) -> None:
     os.kill(pid, signal.SIGKILL)
 
 
+def start_quick(probe: Probe) -> None:
+    """Start the program that exits at once: supervisord may see its end before it answers."""
+    fault, _ = probe.do("start", namespec="quick", cause="a rule")
+    assert fault in ("", "SPAWN_ERROR")
+
+
 def test_what_supervisor_starts_by_itself(site: Site, probe: Probe) -> None:
     site.write(SLEEPER.format(autorestart="unexpected"))
     site.start()
@@ -104,7 +110,7 @@ def test_a_further_try_keeps_the_cause_of_its_start(site: Site, probe: Probe) ->
         """
     )
     site.start()
-    assert probe.do("start", namespec="quick", cause="a rule") == ("", "")
+    start_quick(probe)
     probe.told.wait("ProcessChanged", name="quick", state=FATAL)
     assert changes(probe, "quick") == [
         (state, "a rule", 0, False) for state in (STARTING, BACKOFF, STARTING, BACKOFF, FATAL)
@@ -150,7 +156,7 @@ BACKS_OFF = """
 def test_a_supervisord_that_leaves(site: Site, probe: Probe, verb: str, cause: str) -> None:
     site.write(SLEEPER.format(autorestart="true") + BACKS_OFF)
     site.start()
-    assert probe.do("start", namespec="quick", cause="a rule") == ("", "")
+    start_quick(probe)
     assert cause_of(probe, name="quick", state=BACKOFF) == "a rule"
     probe.told.wait("ProcessChanged", name="sleeper", state=RUNNING)
     site.wait_executed()
