@@ -20,6 +20,7 @@ import zmq
 
 from supvisors.bus.codec import ANSWER_BYTES_MAX, STREAM_BYTES_MAX
 from supvisors.bus.endpoint import Endpoint, Resolver, literal, url
+from supvisors.bus.zmq.reconnect import Reconnector
 from supvisors.bus.zmq.sockets import SocketReader, SocketSecurity, made
 from supvisors.system.log import Log
 
@@ -86,6 +87,7 @@ class PeerLink:
         self._timer: asyncio.TimerHandle | None = None
         self._stream: SocketReader | None = None
         self._asks: SocketReader | None = None
+        self._reconnectors: list[Reconnector] = []
         self._ip = ""
         self._failure = ""
         self._retry_s = LOOKUP_RETRY_S
@@ -189,12 +191,16 @@ class PeerLink:
         else:
             self._security.client(stream, self._peer.name, self.connect_anew)
             self._security.client(asks, self._peer.name, self.connect_anew)
-        stream.connect(url(self._ip, self._peer.port))
-        asks.connect(url(self._ip, self._peer.ask_port))
         self._stream = SocketReader(stream, self._take_stream)
         self._asks = SocketReader(asks, self._take_answer)
+        for reader, port in ((self._stream, self._peer.port), (self._asks, self._peer.ask_port)):
+            if self._security is None:
+                self._reconnectors.append(Reconnector(reader, url(self._ip, port)))
+            reader.socket.connect(url(self._ip, port))
 
     def _disconnect(self) -> None:
+        while self._reconnectors:
+            self._reconnectors.pop().close()
         for reader in (self._stream, self._asks):
             if reader is not None:
                 reader.close()
