@@ -121,6 +121,15 @@ class Cluster:
         for name in names or self.names:
             self.sites[name].launch()
         self.wait_operation(*names)
+        wait_for(lambda: self._have_met(names or self.names), self.logs, every_s=EVERY_S)
+
+    def _have_met(self, names: Sequence[str]) -> bool:
+        """Tell whether hosts know each other: one may follow the master before it hears a third."""
+        return len(names) == 1 or not any(
+            address["address_name"] in names and address["statename"] in ("UNKNOWN", "CHECKING")
+            for name in names
+            for address in self.status(name)["addresses"]
+        )
 
     def kill_host(self, *names: str) -> None:
         """End hosts as a power cut does: no supervisord or agent sees the other end."""
