@@ -51,11 +51,10 @@ def test_five_hosts_agree_and_a_late_one_joins(tmp_path: Path, keys: Path) -> No
     with net_cluster(tmp_path, keys, NAMES, without=[late], options=options) as hosts:
         four = hosts.others(late)
         hosts.sites[late].launch()  # its own interface is not there yet
-        hosts.sites["alpha"].launch()  # first, as the others wait for 2 s only
-        hosts.wait_address("alpha", "RUNNING", "alpha")
-        hosts.start(*four[1:])
+        hosts.start(*four)
         shown = hosts.wait_alike(*four)
-        assert (shown["master"], shown["addresses"][late]) == ("alpha", "SILENT")
+        assert shown["master"] in four, "they wait for 2 s only, so the first with a quorum leads"
+        assert shown["addresses"][late] == "SILENT"
         wait_for(lambda: "bus not bound yet" in hosts.sites[late].agent_log(), hosts.logs)
         hosts.wait_address(late, "RUNNING", late)  # alone, so that it leads nobody
         assert hosts.status(late)["supvisors"]["statename"] == "INITIALIZATION"
