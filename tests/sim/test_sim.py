@@ -5,13 +5,13 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from dataclasses import replace
 from typing import Any
 
 import pytest
 
-from supvisors.core import ClusterView, Core
+from supvisors.core import ClusterView, Core, CoreOptions
 from supvisors.core.inputs import HeartbeatReceived, Input, SnapshotReceived
 from supvisors.core.messages import Vote
 from supvisors.core.outputs import Output, Publish, SendHeartbeat
@@ -23,6 +23,8 @@ from tests.sim.world import World
 
 FAST = range(1, 6)
 SLOW = range(6, 66)
+#: So that several workers share the slow seeds.
+PARTS = 6
 
 
 def failures(seeds: range) -> list[str]:
@@ -35,8 +37,9 @@ def test_a_few_seeds() -> None:
 
 
 @pytest.mark.slow
-def test_more_seeds() -> None:
-    assert failures(SLOW) == []
+@pytest.mark.parametrize("part", range(PARTS))
+def test_more_seeds(part: int) -> None:
+    assert failures(SLOW[part::PARTS]) == []
 
 
 def test_a_seed_does_the_same_twice() -> None:
@@ -86,9 +89,9 @@ class Parrot(Core):
 class Impatient(Core):
     """A peer is dead after two beats."""
 
-    def __init__(self, *args: Any, **options: Any) -> None:
-        options["limits"] = replace(options["limits"], inactivity_ticks=2)
-        super().__init__(*args, **options)
+    def __init__(self, names: Sequence[str], local: str, options: CoreOptions, **rest: Any) -> None:
+        limits = replace(options.limits, inactivity_ticks=2)
+        super().__init__(names, local, replace(options, limits=limits), **rest)
 
 
 class Deaf(Core):
@@ -101,9 +104,9 @@ class Deaf(Core):
 class Vain(Core):
     """Whatever the others think, it is the master."""
 
-    def __init__(self, addresses: Any, local: str, **options: Any) -> None:
-        super().__init__(addresses, local, **options)
-        self._mine = Vote(99, local, options["boot"])
+    def __init__(self, names: Sequence[str], local: str, options: CoreOptions, **rest: Any) -> None:
+        super().__init__(names, local, options, **rest)
+        self._mine = Vote(99, local, rest["incarnation"])
 
     def handle(self, now: float, input_: Input) -> list[Output]:
         outputs = super().handle(now, input_)
