@@ -35,8 +35,8 @@ def test_a_run_has_a_beginning_and_an_end(
 
 def test_a_loader_comes_to_the_end_of_its_work(tmp_path: Path) -> None:
     file = tmp_path / "diary"
-    with Watch({"alpha": file}) as watch:
-        words = [sys.executable, diary.__file__, str(file), "data:load", "0.01", "--more"]
-        subprocess.run(words, check=True)
+    words = [sys.executable, diary.__file__, str(file), "data:load", "0.01", "--more"]
+    subprocess.run(words, check=True)
+    with Watch({"alpha": file}) as watch:  # a short run may be over before anybody looks
         (life,) = watch.lives()
     assert (life.is_exact, life.is_done, life.words) == (True, True, ("--more",))

@@ -88,7 +88,8 @@ class Watch:
             self._lives[key] = Life(host, program, pid, at_s, words=tuple(words))
             self._running[host, pid] = key
             self._attend(host, pid)
-        elif (host, pid) in self._running:
+        elif keys := [key for key in self._lives if key[:2] == (host, pid)]:
+            self._running[host, pid] = keys[-1]  # it may have been gone when its beginning was read
             self._ends(host, pid, at_s, is_exact=True, is_done=what == "done")
 
     def _attend(self, host: str, pid: int) -> None:
