@@ -269,3 +269,23 @@ def test_a_restart_of_all_starts_what_ran_without_a_rank_too() -> None:
     assert sorted(it.obey()[:2]) == ["stop shop:tool at alpha", "stop shop:web at alpha"]
     started = [told.namespec for told in it.done[-3:]]
     assert (started[0], sorted(started[1:])) == ("shop:web", ["shop:probe", "shop:tool"])
+
+
+def test_a_failover_waits_for_the_loader_that_a_plan_runs() -> None:
+    """`make chaos` found it: a start by hand, an update of the loader, then a power cut."""
+    restarts = RunningFailureStrategy.RESTART_PROCESS
+    rules = {
+        "data:load": ProcessRule(required=True, start_sequence=1, wait_exit=True),
+        "data:serve": ProcessRule(start_sequence=2, running_failure_strategy=restarts),
+    }
+    site = Managed(rules, waits=True)
+    site.taps["beta"].change("data", "serve", S.RUNNING, wall_ns=1)
+    site.wish("stopped", "data:load")
+    site.meet()
+    assert (site.live(2), site.supvisors) == ([], "OPERATION")  # DEPLOYMENT repairs nothing
+    site.wish("auto", "data:load")
+    assert site.live(2) == ["start data:load at alpha"]
+    site.lose("beta")
+    assert site.live(3) == []
+    site.tell("data:load", "alpha", S.EXITED)
+    assert site.live(1) == ["start data:serve at alpha"]

@@ -43,6 +43,11 @@ def behind_disabled_loaders(due: Collection[Process], intents: Intents) -> set[P
     return {process for process in due if any(_needs(process, loader) for loader in loaders)}
 
 
+def loaders_of(process: Process, members: Iterable[Process]) -> list[Process]:
+    """Return the required loaders of earlier ranks in the application of a process."""
+    return [other for other in members if other.rule.wait_exit and _needs(process, other)]
+
+
 def _needs(process: Process, other: Process) -> bool:
     """Tell whether a failure of the other process ends the start before this one."""
     rule = other.rule

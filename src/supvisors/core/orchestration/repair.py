@@ -21,6 +21,7 @@ from supvisors.core.cluster.intents import Intents
 from supvisors.core.orchestration.plan import Plan, Step, start_steps, stop_steps
 from supvisors.core.orchestration.plan_executor import PlanExecutor
 from supvisors.core.orchestration.plan_log import PlanLog
+from supvisors.core.orchestration.prerequisites import loaders_of
 from supvisors.core.orchestration.restart_limit import TRIES_MAX, WINDOW_S, RestartLimiter
 from supvisors.core.shared import Shared
 from supvisors.core.state.address import Address
@@ -220,7 +221,7 @@ class Repair:
 
     def _restart(self, process: Process) -> None:
         name = process.namespec
-        if not self._take_try(name, [process]):
+        if self._awaits_loader(process) or not self._take_try(name, [process]):
             return
         where, why, _ = self._failures.pop(name)
         only = {name: tuple(sorted(where))} if where and not process.rule.single else {}
@@ -228,6 +229,11 @@ class Repair:
         if process.present and process.rule.single:  # it outlived its supervisord: end it first
             steps.appendleft(Step("stop", (name,)))
         self._begin(steps, f"RESTART_PROCESS: {why}", "", (name,))
+
+    def _awaits_loader(self, process: Process) -> bool:
+        """Tell whether a plan is about to run, or runs, a loader that the process needs."""
+        loaders = loaders_of(process, self._processes.members(process.group))
+        return any(self._executor.plan_for(each.namespec) is not None for each in loaders)
 
     def _take_try(self, name: str, failed: list[Process]) -> bool:
         """Count a restart if it is due, and return whether it is; give up at the limit."""
@@ -278,8 +284,8 @@ class Repair:
         process = self._processes.find(name)
         if process is None or process.alive or self._intents.is_held(name):
             del self._nowhere[name]
-        elif self._detector.awaited_for(process) is not None:
-            return  # the host that was lost with it tells of itself again
+        elif self._detector.awaited_for(process) is not None or self._awaits_loader(process):
+            return  # its lost host tells of itself again, or its loader is not done
         elif self._executor.plan_for(name) is None and self._executor.has_place(process):
             del self._nowhere[name]
             self._begin(deque([Step("start", (name,))]), why, "", (name,))
