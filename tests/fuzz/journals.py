@@ -65,5 +65,8 @@ class Journals(Door):
         wanted = Anything(self.chance, ("alpha", "b1"), EXTREMES, lambda part: part).of(PastWanted)
         self.given = (self.given, wanted)
         answers: list[Past] = []
+        identity = desk.journal.safe[0]
         recall(desk.journal, wanted, answers.append)
-        desk.until(lambda: answers)
+        desk.until(lambda: answers or desk.journal.safe[0] != identity)
+        if not answers:  # the question has shown the damage, and a peer asks again
+            self._ask(desk)

@@ -14,6 +14,8 @@ from hypothesis import strategies as st
 
 from supvisors.journal.database import CHUNK_ROWS, Database, JournalRow, _chunks, set_aside
 from supvisors.journal.records import NAME, CorruptJournal
+from supvisors.wire.dialect2 import encode_record
+from tests.journal.harness import BODY
 
 
 @pytest.fixture
@@ -23,14 +25,18 @@ def database(tmp_path: Path) -> Iterator[Database]:
     database.close()
 
 
+def records(*seqs: int) -> bytes:
+    return b",".join(encode_record(seq, seq, ("alpha", "b1", seq), None, BODY) for seq in seqs)
+
+
 def row(seq: int, t_ms: int = 0, address: str = "alpha", boot: str = "b1") -> JournalRow:
-    return JournalRow(seq, t_ms or seq, (address, boot, 100 + seq), f'{{"seq":{seq}}}')
+    return JournalRow(seq, t_ms or seq, (address, boot, 100 + seq), records(seq).decode())
 
 
 def test_what_was_appended_is_read_in_pages(database: Database) -> None:
     database.append([row(seq) for seq in range(1, 8)])
-    assert database.page(0, 100, 3) == (b'{"seq":1},{"seq":2},{"seq":3}', 3, 3)
-    assert database.page(3, 5, 3) == (b'{"seq":4},{"seq":5}', 2, 5)
+    assert database.page(0, 100, 3) == (records(1, 2, 3), 3, 3)
+    assert database.page(3, 5, 3) == (records(4, 5), 2, 5)
     assert database.page(7, 100, 3) == (b"", 0, 7)
 
 
@@ -55,7 +61,7 @@ def test_a_transaction_that_fails_leaves_nothing(database: Database) -> None:
     database.append([row(1)])
     with pytest.raises(CorruptJournal):  # the number is taken, which no journal of ours does
         database.append([row(2, address="beta"), row(1)])
-    assert database.page(0, 9, 9) == (b'{"seq":1}', 1, 1)
+    assert database.page(0, 9, 9) == (records(1), 1, 1)
     assert database.lives() == {"alpha": [("b1", 101)]}
 
 
@@ -85,7 +91,10 @@ def test_what_is_too_old_goes_and_the_last_row_stays(database: Database) -> None
 
 
 def test_the_oldest_go_while_the_file_is_too_large(database: Database) -> None:
-    rows = [JournalRow(seq, seq, ("alpha", "b", seq), f'"{1000 * "x"}"') for seq in range(1, 2001)]
+    rows = [
+        JournalRow(seq, seq, ("alpha", "b", seq), records(seq).decode().ljust(1002))
+        for seq in range(1, 2001)
+    ]
     database.append(rows)
     while database.trim(1_000_000, 0):
         pass

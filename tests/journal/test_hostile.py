@@ -22,6 +22,8 @@ DAMAGES = {
     "no text": "UPDATE event SET record = x'00ff'",
     "no UTF-8": "UPDATE happening SET what = CAST(x'ff' AS TEXT)",
     "no JSON": "UPDATE event SET record = '}'",
+    "no record": "UPDATE event SET record = '{}'",
+    "a contradiction": "UPDATE event SET record = replace(record, 'true', 'false')",
     "a deep record": "UPDATE event SET record = replace(hex(zeroblob(100000)), '00', '[')",
     "the last number": f"UPDATE event SET seq = {2**63 - 1} WHERE seq = 3",
     "a number below": "UPDATE event SET seq = -5 WHERE seq = 1",
@@ -89,8 +91,9 @@ def test_what_is_no_file_makes_room(directory: Path, name: str, make: object) ->
         b'{"seq":4,"t":1,"id":["alpha","b1",9],"x":' + b"[" * 200_000 + b"]" * 200_000 + b"}",
         b'{"seq":4,"t":1,"id":["alpha","\xff",9]}',
         b'{"seq":4,"t":1,"id":["alpha","b1",9],"body":{"\x96":1}}',
+        b'{"seq":4,"t":1,"id":["alpha","b1",9],"facts":null,"body":{}}',
     ],
-    ids=["number", "time", "source", "deep", "no text", "no text in the body"],
+    ids=["number", "time", "source", "deep", "no text", "no text in the body", "no event"],
 )
 def test_what_nobody_of_us_spooled_is_passed_over(directory: Path, line: bytes) -> None:
     (directory / "spool.0").write_bytes(line + b"\n")

@@ -12,15 +12,12 @@ from collections import deque
 from collections.abc import Callable, Sequence
 from typing import Final
 
-import msgspec
-
 from supvisors.core.messages import Past, PastEvent, PastWanted
 from supvisors.core.outputs import Publish
 from supvisors.journal import Journal
 from supvisors.model import ExitFacts, ProcessEvent
-from supvisors.utils import PROCESS_EVENT_HEADER
-from supvisors.wire import decode
-from supvisors.wire.dialect2 import Facts, SourceId
+from supvisors.wire.dialect2 import Facts, RecordMessage
+from supvisors.wire.dialect2_decode import decode_records
 from supvisors.wire.requests import NUMBER_MAX
 from supvisors.wire.sync.watermarks import HighWatermarks
 
@@ -76,32 +73,19 @@ def recall(journal: Journal, wanted: PastWanted, answer: Callable[[Past], None])
         latest = journal.lives().get(wanted.address, [])
         known = {boot for boot, _ in latest}
         lives = (*latest, *(life for life in written if life[0] not in known))
-        events = map(_event_of, _RECORDS.decode(b"[%b]" % b",".join(records)))
+        events = map(_event_of, decode_records(b",".join(records)))
         answer(Past(wanted.number, wanted.address, lives, tuple(events)[:PAGE_EVENTS]))
 
     after = min(wanted.after, NUMBER_MAX)  # a peer may ask for what SQLite cannot count
     journal.recall(read, wanted.address, wanted.boot, after, PAGE_EVENTS)
 
 
-class _Record(msgspec.Struct):
-    """A record of the journal, as `wire.dialect2.encode_record` writes it."""
-
-    id: SourceId
-    facts: Facts | None
-    body: msgspec.Raw
-
-
-_RECORDS: Final = msgspec.json.Decoder(list[_Record])
-
-
-def _event_of(record: _Record) -> PastEvent:
-    body = decode((PROCESS_EVENT_HEADER.encode(), bytes(record.body)))
-    assert isinstance(body, ProcessEvent), f"{body} is no process event"
+def _event_of(record: RecordMessage) -> PastEvent:
     facts = record.facts or Facts()
     ended = ExitFacts(facts.exit_code, facts.signal, facts.run_time_ms, facts.spawn_error)
     return PastEvent(
         record.id[2],
-        body,
+        record.body,
         ended if ended != ExitFacts() else None,
         facts.restarts,
         facts.reason,

@@ -18,7 +18,9 @@ from typing import Any, Final, NamedTuple
 import msgspec
 from msgspec import convert
 
+from supvisors.wire import WireError
 from supvisors.wire.dialect2 import Number
+from supvisors.wire.dialect2_decode import count_records
 
 NAME: Final = "events.db"
 #: Lives of one supervisord that a peer is told of: it may have been away for all of them.
@@ -69,7 +71,7 @@ def as_corruption() -> Iterator[None]:
         if _OF_DAMAGE.search(str(error)) is None:
             raise
         raise CorruptJournal(str(error)) from error
-    except (sqlite3.DatabaseError, ValueError, TypeError, RecursionError) as error:
+    except (sqlite3.DatabaseError, ValueError, TypeError, RecursionError, WireError) as error:
         raise CorruptJournal(str(error)) from error
 
 
@@ -250,12 +252,12 @@ class JournalReader:
 
 
 def _records(text: str | None, count: int) -> bytes:
-    """Return records with commas between, after a look whether they are JSON.
+    """Return records with commas between, after a look whether a client would take them.
 
     Raises:
-        ValueError, RecursionError: they are not.
+        ValueError, WireError: it would not, and would ask for them for ever.
     """
     data = (text or "").encode()
-    if len(msgspec.json.decode(b"[%b]" % data, type=list[msgspec.Raw])) != count:
-        raise ValueError("a record is no JSON")
+    if count_records(data) != count:
+        raise ValueError("a row is not one record")
     return data

@@ -18,7 +18,9 @@ from typing import Annotated, Final
 
 import msgspec
 
+from supvisors.wire import WireError
 from supvisors.wire.dialect2 import Number
+from supvisors.wire.dialect2_decode import count_records
 
 NAMES: Final = ("spool.0", "spool.1")
 _MODE: Final = 0o600
@@ -48,8 +50,9 @@ def item_of(line: bytes) -> SpoolItem | None:
     """Return what a line says, None for one that a full disk has torn, or nobody of us wrote."""
     try:
         # Decoded first: msgspec does not look at the bytes of the keys that it skips.
-        return msgspec.json.decode(line.decode(), type=SpoolItem)
-    except (msgspec.DecodeError, UnicodeDecodeError, RecursionError):
+        item = msgspec.json.decode(line.decode(), type=SpoolItem)
+        return item if item.after is not None or count_records(line) else None
+    except (msgspec.DecodeError, UnicodeDecodeError, RecursionError, WireError):
         return None
 
 

@@ -74,6 +74,8 @@ _Statuses: Final = msgspec.defstruct(
 )
 _HEADER_OF: Final = {topic: header for header, topic in TOPICS.items()}
 _META: Final = msgspec.json.Decoder(Meta)
+#: Without the bound of a page.
+_STORED_RECORDS: Final = msgspec.json.Decoder(list[_RecordItem])
 _POSITIONS: Final = msgspec.json.Decoder(Positions)
 _PAGE_META: Final = msgspec.json.Decoder(PageMeta)
 _GONE: Final = msgspec.json.Decoder(Gone)
@@ -170,8 +172,28 @@ def _statuses(frames: Sequence[bytes]) -> tuple[tuple[Body, Facts | None], ...]:
     return tuple(found)
 
 
-def _records(frames: Sequence[bytes]) -> tuple[RecordMessage, ...]:
-    items = _read(_RECORDS, frames, 2, Reason.BAD_CONTENT)
+def decode_records(data: bytes) -> tuple[RecordMessage, ...]:
+    """Return records of `encode_record`, given with commas between, as a client reads them.
+
+    Raises:
+        WireError: a client would refuse them.
+    """
+    return _records((b"journal", b"", b"[%b]" % data), _STORED_RECORDS)
+
+
+def count_records(data: bytes) -> int:
+    """Return how many records `decode_records` would give, at less cost; it raises the same."""
+    items = _read(_STORED_RECORDS, (b"journal", b"[%b]" % data), 1, Reason.BAD_CONTENT)
+    for item in items:
+        if contradiction := item.body.contradiction():
+            raise WireError(Reason.BAD_CONTENT, "journal", contradiction)
+    return len(items)
+
+
+def _records(
+    frames: Sequence[bytes], decoder: msgspec.json.Decoder[Any] = _RECORDS
+) -> tuple[RecordMessage, ...]:
+    items = _read(decoder, frames, 2, Reason.BAD_CONTENT)
     return tuple(
         RecordMessage(item.seq, item.t, item.id, item.facts, _body(item.body, frames))
         for item in items
