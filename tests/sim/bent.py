@@ -10,7 +10,7 @@ from dataclasses import replace
 from typing import Any
 
 from supvisors.core import ClusterView, Core
-from supvisors.core.inputs import Input, PeerSnapshot
+from supvisors.core.inputs import CallResultReceived, Input, PeerSnapshot
 from supvisors.core.messages import Intent, PlanStatus
 from supvisors.core.outputs import (
     AppendRecord,
@@ -42,6 +42,15 @@ class Endless(Core):
 
     def handle(self, now: float, input_: Input) -> list[Output]:
         return [o for o in super().handle(now, input_) if not _is_end(o)]
+
+
+class Impatient(Core):
+    """It takes "not yet" for "no"."""
+
+    def handle(self, now: float, input_: Input) -> list[Output]:
+        if isinstance(input_, CallResultReceived):
+            input_ = replace(input_, answer=replace(input_.answer, not_yet=False))
+        return super().handle(now, input_)
 
 
 class Stubborn(Core):

@@ -20,6 +20,7 @@ RULED = range(RULED_EVERY, 160 * RULED_EVERY, RULED_EVERY)
         (bent.Chatty, "every order gets one response"),
         (bent.Taciturn, "all that is begun ends"),
         (bent.Endless, "convergence"),
+        (bent.Impatient, "not yet ends no plan"),
         (bent.Stubborn, "a stop is not undone"),
         (bent.Tireless, "nothing restarts more often than its limit"),
         (bent.Hasty, "ranks are kept"),
