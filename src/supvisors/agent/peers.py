@@ -215,7 +215,10 @@ class PeerBus:
                     f"{count} connections were {_REFUSED}: the log says which and the cure"
                 )
             elif reason == _CUT:
-                found.append(f"{count} connections of {peer} to the ports between agents were cut")
+                found.append(
+                    f"{count} connections of {peer} to the ports between agents were cut: "
+                    "if that is an agent, give all agents keys or the same user"
+                )
             else:
                 found.append(f"{count} messages of {peer or 'nobody known'} were dropped: {reason}")
         return found
