@@ -413,10 +413,19 @@ class Past:
 
 #: What a supervisord can be made to do by an agent: the processes, the whole, and the end of
 #: an output of a process. What an agent can be made to do: read its rules anew and hold them, take
-#: a request as the master, keep registers before it answers. `rules`, to read them and have them in
-#: force at once, is what an agent of the version before asks for.
+#: a request as the master, keep registers before it answers, measure its host. `rules`, to read
+#: them and have them in force at once, is what an agent of the version before asks for.
 Verb = Literal[
-    "start", "stop", "restart", "shutdown", "tail", "rules", "read_rules", "request", "intend"
+    "start",
+    "stop",
+    "restart",
+    "shutdown",
+    "tail",
+    "rules",
+    "read_rules",
+    "request",
+    "intend",
+    "statistics",
 ]
 
 
@@ -462,6 +471,7 @@ class CallResult:
             what became of a reload.
         not_yet: nothing was done, since the agents do not know each other well enough yet.
         unheard: no answer came in time, so that whether it was done is unknown.
+        before, after: a long result travels in parts; so many characters stand around this one.
     """
 
     call_id: str
@@ -470,3 +480,5 @@ class CallResult:
     result: str = ""
     not_yet: bool = False
     unheard: bool = False
+    before: int = 0
+    after: int = 0

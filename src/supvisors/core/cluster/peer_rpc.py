@@ -33,6 +33,11 @@ FOREVER_S: Final = float("inf")
 REMEMBERED_MAX: Final = 1000
 #: Beats whose times are remembered.
 BEATS_MAX: Final = 64
+#: Verbs that change nothing. They come many times a second, and fill neither log nor memory.
+READS: Final = frozenset({"tail", "statistics"})
+#: Characters of a result in one message, where each may take six of 65,536 bytes; and in all.
+PART_LENGTH: Final = 10_000
+RESULT_LENGTH_MAX: Final = 400_000
 
 #: Takes the outcome of a call.
 Outcome = Callable[[CallResult], None]
@@ -56,16 +61,19 @@ class _Pending:
         again_s: when it is made again, FOREVER_S for never.
         is_refused: its answer was `not yet`.
         is_void: tells whether it shall not be made again.
+        received: the end of a long result, as far as it has come.
     """
 
     address: Address
     deadline_s: float
     outcome: Outcome
+    is_read: bool
     call: Call | None = None
     patience_s: int = TIMEOUT_S
     again_s: float = FOREVER_S
     is_refused: bool = False
     is_void: Callable[[], bool] = _never
+    received: str = ""
 
 
 class PeerCalls:
@@ -124,7 +132,12 @@ class PeerCalls:
         """
         number = self.new_id()
         pending = _Pending(
-            address, self._clock.now + patience_s, outcome, patience_s=patience_s, is_void=is_void
+            address,
+            self._clock.now + patience_s,
+            outcome,
+            verb in READS,
+            patience_s=patience_s,
+            is_void=is_void,
         )
         self._pending[number] = pending
         self._outbox.note(
@@ -134,6 +147,7 @@ class PeerCalls:
             ("process", namespec or None),
             ("cause", cause or None),
             ("id", number),
+            level="debug" if pending.is_read else "info",
         )
         if address is self._local:
             self._outbox.emit(RunLocal(number, verb, namespec, argument, cause))
@@ -167,8 +181,10 @@ class PeerCalls:
         is_start = pending.call is not None and pending.call.verb == "start"
         if answer.not_yet and not is_start and self._clock.now + AGAIN_S < pending.deadline_s:
             pending.again_s, pending.is_refused = self._clock.now + AGAIN_S, True
-        else:
-            self._end(answer)
+        elif answer.after in (0, len(pending.received)) and answer.after < RESULT_LENGTH_MAX:
+            pending.received = answer.result + (pending.received if answer.after else "")
+            if not answer.before:
+                self._end(replace(answer, result=pending.received, after=0))
 
     def expire(self) -> None:
         """Give those calls an outcome whose answers did not come; make those again that are due."""
@@ -210,13 +226,14 @@ class PeerCalls:
         Args:
             obeys: the mastership that is obeyed here, None without one.
         """
-        if call.call_id in self._answers:
-            known = self._answers[call.call_id]
+        if call.call_id in self._answers or call.call_id in self._callers:
+            known = self._answers.get(call.call_id)
             if known is not None:
-                self._outbox.emit(SendCallResult(peer.name, known))
+                self._send_result(peer.name, known)
             return False
         why_not = self._why_not(peer, call, obeys)
-        self._remember(call.call_id, None)
+        if call.verb not in READS:
+            self._remember(call.call_id, None)
         self._callers[call.call_id] = peer.name
         if why_not:
             text = f"{self._local.name} refused it: {why_not}"
@@ -228,6 +245,7 @@ class PeerCalls:
             ("verb", call.verb),
             ("process", call.namespec or None),
             ("id", call.call_id),
+            level="debug" if call.verb in READS else "info",
         )
         return True
 
@@ -237,8 +255,22 @@ class PeerCalls:
         if caller is None:
             self._end(answer)
             return
-        self._remember(answer.call_id, answer)
-        self._outbox.emit(SendCallResult(caller, answer))
+        if answer.call_id in self._answers:
+            self._remember(answer.call_id, answer)
+        self._send_result(caller, answer)
+
+    def _send_result(self, caller: str, answer: CallResult) -> None:
+        """Send the last part first: an agent of the version before takes it for the whole tail."""
+        if len(answer.result) > RESULT_LENGTH_MAX:
+            text = f"the answer is too long for the bus: ask at {self._local.name} itself"
+            answer = CallResult(answer.call_id, "FAILED", text)
+        length = len(answer.result)
+        for after in range(0, length or 1, PART_LENGTH):
+            before = max(0, length - after - PART_LENGTH)
+            part = answer.result[before : length - after]
+            self._outbox.emit(
+                SendCallResult(caller, replace(answer, result=part, before=before, after=after))
+            )
 
     def _why_not(self, peer: Address, call: Call, obeys: Vote | None) -> str:
         if peer.state is not AddressState.RUNNING:
@@ -262,7 +294,7 @@ class PeerCalls:
         pending = self._pending.pop(answer.call_id, None)
         if pending is None:
             return
-        if answer.fault:
+        if answer.fault and not pending.is_read:
             self._outbox.note(
                 "an order failed", ("id", answer.call_id), ("why", answer.text), level="warn"
             )
