@@ -11,7 +11,14 @@ from dataclasses import dataclass
 from random import Random
 from typing import Final
 
-from supvisors.core.inputs import DirectCommand, MasterRequest, RemoteQuery, RulesRead, SetIntent
+from supvisors.core.inputs import (
+    DirectCommand,
+    MasterRequest,
+    RemoteQuery,
+    RequestId,
+    RulesRead,
+    SetIntent,
+)
 from supvisors.core.messages import Request, RequestVerb, Wanted
 from supvisors.core.outputs import CompleteRequest
 from supvisors.model import ConciliationStrategy, StartingStrategy
@@ -90,7 +97,7 @@ class Operators:
     ) -> None:
         self._rng, self._scheduler, self._hosts = rng, scheduler, hosts
         self._site, self._gentle = site, gentle
-        self.book: dict[int, Asked] = {}
+        self.book: dict[RequestId, Asked] = {}
 
     # --- what they order -------------------------------------------------------------------
 

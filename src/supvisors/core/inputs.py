@@ -339,6 +339,8 @@ class SetAbsence:
 
 
 TapRecord = ProcessChanged | GroupAdded | GroupRemoved | GroupsReset | SupervisordLeaving
+#: Supervisord numbers its calls; a call through the door gets a word.
+RequestId = int | str
 
 
 @dataclass(frozen=True, slots=True)
@@ -350,13 +352,15 @@ class DirectCommand:
         namespecs: of the processes; the caller has checked that they are known.
         argument: extra arguments of a start.
         wait: answer when it has come to its end, not when supervisord has taken it.
+        by: the operator, '' where the caller has no name.
     """
 
-    request: int
+    request: RequestId
     verb: Literal["start", "stop"]
     namespecs: tuple[str, ...]
     argument: str = ""
     wait: bool = True
+    by: str = ""
 
 
 @dataclass(frozen=True, slots=True)
@@ -367,11 +371,13 @@ class MasterRequest:
         request: identity of the request.
         wanted: what; the caller has checked its names and its strategy.
         wait: answer when it is done, not when the master has taken it.
+        by: as in `DirectCommand`.
     """
 
-    request: int
+    request: RequestId
     wanted: Request
     wait: bool = True
+    by: str = ""
 
 
 @dataclass(frozen=True, slots=True)
@@ -381,12 +387,14 @@ class SetIntent:
     Attributes:
         request: identity of the request.
         names: of processes or of one address, as `kind` says; the caller has checked them.
+        by: as in `DirectCommand`.
     """
 
-    request: int
+    request: RequestId
     kind: Literal["process", "address"]
     names: tuple[str, ...]
     wanted: Wanted
+    by: str = ""
 
 
 @dataclass(frozen=True, slots=True)
@@ -397,11 +405,12 @@ class RemoteQuery:
         request: identity of the request.
         address: where; the caller has checked that it is listed.
         namespec: of the process.
-        argument: `stdout 4000` or `stderr 4000`: which output and how many bytes of its end.
+        argument: of `tail`, a channel and a number of bytes, then perhaps an offset and an inode.
+            Of `statistics`, `host` or `processes`.
     """
 
-    request: int
-    verb: Literal["tail"]
+    request: RequestId
+    verb: Literal["tail", "statistics"]
     address: str
     namespec: str
     argument: str

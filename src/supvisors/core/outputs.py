@@ -9,7 +9,7 @@ from __future__ import annotations
 from dataclasses import dataclass
 from typing import Literal
 
-from supvisors.core.inputs import StreamRecord
+from supvisors.core.inputs import RequestId, StreamRecord
 from supvisors.core.messages import (
     Absence,
     Call,
@@ -246,7 +246,7 @@ class CompleteRequest:
         result: what was asked for, '' when that is only that it be done.
     """
 
-    request: int
+    request: RequestId
     fault: str = ""
     text: str = ""
     result: str = ""

@@ -19,7 +19,7 @@ from supvisors.core.cluster.intents import Intents
 from supvisors.core.cluster.peer_rpc import PeerCalls
 from supvisors.core.inputs import DirectCommand
 from supvisors.core.messages import CallResult, Intent
-from supvisors.core.operators.forwarding import LIMIT_S, RequestForwarder
+from supvisors.core.operators.forwarding import LIMIT_S, RequestForwarder, author
 from supvisors.core.orchestration.plan_log import PlanLog
 from supvisors.core.outputs import CompleteRequest
 from supvisors.core.shared import Shared
@@ -124,7 +124,7 @@ class DirectCommands:
             self._outbox.emit(CompleteRequest(order.request, "NOT_RUNNING", text))
             return
         names = ", ".join(order.namespecs)
-        cause = f"operator {self._local.name}#{order.request}: {order.verb} {names}"
+        cause = f"operator {author(self._local, order)}: {order.verb} {names}"
         pending = _Pending(order, parts, self._clock.now + LIMIT_S, cause)
         self._pending.append(pending)
         written = self._want(order, cause)

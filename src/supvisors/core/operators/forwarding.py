@@ -19,7 +19,7 @@ from typing import Final
 from supvisors.core import refusals
 from supvisors.core.cluster.intents import Intents
 from supvisors.core.cluster.peer_rpc import PeerCalls
-from supvisors.core.inputs import MasterRequest, RemoteQuery, SetIntent
+from supvisors.core.inputs import DirectCommand, MasterRequest, RemoteQuery, RequestId, SetIntent
 from supvisors.core.messages import Call, CallResult, Intent, Request
 from supvisors.core.operators.rules_reload import RulesReload
 from supvisors.core.orchestration.plan_log import PlanLog
@@ -40,6 +40,11 @@ LIMIT_S: Final = 600.0
 UNLED_S: Final = 15.0
 
 
+def author(entry: Address, asked: DirectCommand | MasterRequest | SetIntent) -> str:
+    """Return how causes name a request: its entry address, its identity there, its operator."""
+    return f"{entry.name}#{asked.request}" + (f" ({asked.by})" if asked.by else "")
+
+
 @dataclass(slots=True)
 class _Waiting:
     """An operator who waits for a plan.
@@ -49,7 +54,7 @@ class _Waiting:
         unled_s: when nobody is expected to go on with it, None while a master does.
     """
 
-    request: int
+    request: RequestId
     master: str
     deadline_s: float
     unled_s: float | None = None
@@ -104,7 +109,7 @@ class RequestForwarder:
             text = "no master: see 'supvisors status' for the reason, and try again"
             self._respond(asked.request, CallResult("", "FAILED", text))
             return
-        wanted = replace(asked.wanted, by=f"{self._local.name}#{asked.request}")
+        wanted = replace(asked.wanted, by=author(self._local, asked))
         if wanted.verb == "reload_rules":
             self._reload.order(wanted, master, partial(self._respond, asked.request))
             return
@@ -155,7 +160,7 @@ class RequestForwarder:
     def set_intent(self, asked: SetIntent) -> None:
         """Write registers; answer when the master has them too."""
         word = _WORDS.get((asked.kind, asked.wanted), asked.wanted)
-        why = f"operator {self._local.name}#{asked.request}: {word}"
+        why = f"operator {author(self._local, asked)}: {word}"
         written = self._intents.write(
             asked.kind, asked.names, asked.wanted, why, self._clock.wall_ns
         )
@@ -178,8 +183,15 @@ class RequestForwarder:
             text = f"{address.name} is {address.state.name}: nobody can be asked"
             self._respond(query.request, CallResult("", "FAILED", text))
             return
-        taken = partial(self._respond, query.request)
+        taken = partial(self._queried, query)
         self._calls.ask(address, query.verb, query.namespec, query.argument, taken)
+
+    def _queried(self, query: RemoteQuery, answer: CallResult) -> None:
+        """An older plugin refuses an offset, and an older agent drops a call for statistics."""
+        if answer.fault == "INCORRECT_PARAMETERS" or (answer.unheard and query.verb != "tail"):
+            cure = "try again; if its Supvisors is older, upgrade it and restart its supervisord"
+            answer = CallResult("", "FAILED", f"{query.address} does not answer this: {cure}")
+        self._respond(query.request, answer)
 
     # --- what others ask of us -------------------------------------------------------------
 
@@ -223,5 +235,5 @@ class RequestForwarder:
     def _run(self, call: Call, argument: str) -> None:
         self._outbox.emit(RunLocal(call.call_id, call.verb, call.namespec, argument, call.cause))
 
-    def _respond(self, request: int, answer: CallResult) -> None:
+    def _respond(self, request: RequestId, answer: CallResult) -> None:
         self._outbox.emit(CompleteRequest(request, answer.fault, answer.text, answer.result))
