@@ -45,7 +45,7 @@ class SelfReport:
         self._processes, self._publisher = shared.processes, shared.publisher
         self._clock, self._system_state = shared.clock, coordinator.system_state
         self._membership, self._absences = coordinator.membership, coordinator.absences
-        self._leadership = coordinator.leadership
+        self._leadership, self._directors = coordinator.leadership, coordinator.directors.names
         self._losses, self._detector = coordinator.losses, coordinator.detector
         self._tap, self._orchestrator, self._witness = tap, orchestrator, witness
         self._process_diagnosis = ProcessDiagnosis(shared, orchestrator)
@@ -165,6 +165,8 @@ class SelfReport:
             self._membership.count(now) >= self._absences.quorum,
             self._absences.all(),
             tuple(self._rules()),
+            quorum=self._absences.quorum,
+            directors=self._directors,
         )
 
     def _rules(self) -> Iterator[tuple[str, str]]:

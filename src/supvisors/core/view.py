@@ -42,6 +42,8 @@ class ClusterView:
         absences: the registers of who is away on purpose, by address.
         rules: of each address that is RUNNING the digest of its rules, '' without any.
         notes: facts that an operator should know and that need no cure, in sentences.
+        quorum: how many addresses a master needs.
+        directors: the addresses that may lead, none for every one.
     """
 
     supvisors: SupvisorsStatus
@@ -62,6 +64,8 @@ class ClusterView:
     absences: tuple[Absence, ...] = ()
     rules: tuple[tuple[str, str], ...] = ()
     notes: tuple[str, ...] = ()
+    quorum: int = 1
+    directors: tuple[str, ...] = ()
 
 
 @dataclass(frozen=True, slots=True)

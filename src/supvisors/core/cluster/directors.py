@@ -45,25 +45,25 @@ class Directors:
     """
 
     def __init__(self, names: Iterable[str], local: str, outbox: Outbox) -> None:
-        self._names = tuple(names)
+        self.names = tuple(names)
         self._local = local
         self._outbox = outbox
 
     @property
     def words(self) -> str:
         """Their names, for operators; '' when every address is one."""
-        return ", ".join(self._names)
+        return ", ".join(self.names)
 
     def may(self, address: str) -> bool:
         """Tell whether an address may lead and give orders."""
-        return not self._names or address in self._names
+        return not self.names or address in self.names
 
     def filter(self, input_: Input) -> Input:
         """Return the part of what happens that counts; only time passes where nothing does.
 
         A request that does not count is answered with a refusal.
         """
-        if not self._names:
+        if not self.names:
             return input_
         match input_:
             case MasterRequest(request=request) | SetIntent(request=request) if not self.may(
