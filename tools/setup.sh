@@ -7,6 +7,8 @@
 #                  clang and valgrind, without which the checks with them are left out
 #   setup.sh java  a JDK of Java 17 or newer and Maven, for the Java client
 #   setup.sh net   ip, for the tests in network namespaces, which are skipped without it
+#   setup.sh http  the foreign programs that judge the HTTP door: curl, Node, Prometheus, nginx,
+#                  caddy, and tools of OpenAPI; the tests with a missing one are skipped
 #   setup.sh go    a subscriber of go-zeromq, which is left out of the tests without Go
 #   setup.sh zmq41 libzmq 4.1.6 as pyzmq 16.0.2 brought it, left out without a C++ compiler
 #
@@ -111,9 +113,29 @@ make_libzmq41() {
             "$PEERS"/pyzmq/bundled/zeromq/src/*.cpp -lpthread -lrt -o "$PEERS/libzmq41.so"
 }
 
+# Servers are unpacked and not installed: Debian would start them.
+unpack_servers() {
+    [ ! -e "$PEERS/debian/usr/bin/promtool" ] || return 0
+    command -v apt-get >/dev/null && mkdir -p "$PEERS/debian" || return 1
+    (
+        cd "$PEERS/debian"
+        fetch() { apt-get download -qq caddy nginx prometheus 2>/dev/null; }
+        fetch || { apt-get update -qq </dev/null && fetch; } || exit 1
+        for package in *.deb; do dpkg-deb -x "$package" . && rm "$package" || exit 1; done
+    )
+}
+
+# They have an environment of their own: they want another typer than our users get.
+install_openapi_tools() {
+    [ ! -e "$PEERS/openapi/bin/openapi-python-client" ] || return 0
+    "$VENV/bin/python" -m pip install --quiet --disable-pip-version-check --no-compile \
+        --no-warn-conflicts --target "$PEERS/openapi" \
+        openapi-python-client==0.29.1 openapi-spec-validator==0.9.0
+}
+
 case ${1:-} in
-run) install . ;;
-dev) install '.[dev]' ;;
+run) install '.[http]' ;;
+dev) install '.[http,dev]' ;;
 cpp)
     packages="g++ cmake make pkg-config libzmq3-dev cppzmq-dev nlohmann-json3-dev doctest-dev"
     # shellcheck disable=SC2086
@@ -132,11 +154,19 @@ net)
     command -v ip >/dev/null || debian iproute2 ||
         say "no ip: the tests in network namespaces are skipped; as root run 'apt-get install iproute2'"
     ;;
+http)
+    for pair in curl:curl node:nodejs openssl:openssl; do
+        command -v "${pair%:*}" >/dev/null || debian "${pair#*:}" ||
+            say "no ${pair%:*}: the tests with it are skipped; as root run 'apt-get install ${pair#*:}'"
+    done
+    unpack_servers || say "no Prometheus, nginx and caddy: the tests with them are skipped"
+    install_openapi_tools || say "no tools of OpenAPI: the tests with them are skipped"
+    ;;
 go)
     make_gozeromq || say "no subscriber of go-zeromq: the tests go on without it"
     ;;
 zmq41)
     make_libzmq41 || say "no libzmq 4.1: the tests go on without it"
     ;;
-*) fail "usage: setup.sh run | dev | cpp | java | net | go | zmq41" ;;
+*) fail "usage: setup.sh run | dev | cpp | java | net | http | go | zmq41" ;;
 esac

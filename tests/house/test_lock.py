@@ -20,7 +20,8 @@ CURE = "run 'make lock'"
 
 def needed() -> list[Requirement]:
     project = tomllib.loads((ROOT / "pyproject.toml").read_text())["project"]
-    return [Requirement(text) for text in project["dependencies"]]
+    texts = project["dependencies"] + project["optional-dependencies"]["http"]
+    return [Requirement(text) for text in texts]
 
 
 def entries() -> dict[str, str]:
