@@ -87,7 +87,7 @@ def utf8_able(value: Any) -> Any:
     match value:
         case str():
             return value.encode("utf-8", "backslashreplace").decode()
-        case list():
+        case list() | tuple():
             return [utf8_able(item) for item in value]
         case dict():
             return {key: utf8_able(item) for key, item in value.items()}

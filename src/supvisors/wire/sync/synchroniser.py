@@ -120,6 +120,11 @@ class Synchroniser:
         return self._events.is_replaying
 
     @property
+    def is_current(self) -> bool:
+        """Whether the mirror has the snapshot of the publisher that was heard last."""
+        return self._statuses.has_snapshot
+
+    @property
     def beginning(self) -> tuple[str, int] | None:
         """The first position that was known, before anything was told from there on."""
         return self._events.beginning
@@ -218,6 +223,10 @@ class _Statuses:
         self._request = request
         self._held: dict[str, int] | None = None
         self.has_joined = False
+
+    @property
+    def has_snapshot(self) -> bool:
+        return self._held is not None
 
     def enter(self) -> None:
         """Take nothing before the snapshot of the new stream."""

@@ -1,0 +1,114 @@
+"""The lines on the desk, which is the unix socket between an agent and its door.
+
+Must not touch: sockets.
+Invariants: one JSON object a line; either side may call, and each call has one answer.
+Tests: tests/agent/test_desk.py.
+"""
+
+from __future__ import annotations
+
+from typing import Any, Final
+
+import msgspec
+
+from supvisors.wire.dialect1 import utf8_able
+
+#: The fault of a call that nobody could take, so that nothing was done.
+UNAVAILABLE: Final = "UNAVAILABLE"
+#: The one call that is no command; its result is `AgentMetrics`.
+GET_METRICS: Final = "get_metrics"
+
+
+class DeskCall(msgspec.Struct, frozen=True, tag="call"):
+    """A command with its parameters.
+
+    Attributes:
+        by: the caller, as causes name it.
+        until_s: on `time.monotonic`; an agent that reads the call later refuses it.
+    """
+
+    id: int
+    method: str
+    params: list[str | int | bool]
+    by: str = ""
+    until_s: float | None = None
+
+
+class DeskAnswer(msgspec.Struct, frozen=True, tag="answer"):
+    """The outcome of a call.
+
+    Attributes:
+        result: JSON, which the door passes on unread.
+        fault, text: the name of a refusal and its sentence; '' for none.
+        request: the identity of an order, as causes name it.
+    """
+
+    id: int
+    result: msgspec.Raw = msgspec.Raw(b"null")
+    fault: str = ""
+    text: str = ""
+    request: str = ""
+
+
+class Board(msgspec.Struct, frozen=True):
+    """The state of the site that the bodies of the event interface do not have.
+
+    Attributes:
+        address: the host whose agent sees it so.
+        agent: the door hears that agent; else all is as it was heard last.
+    """
+
+    address: str = ""
+    agent: bool = False
+    master: str = ""
+    quorum: bool = False
+    plans: tuple[dict[str, Any], ...] = ()
+    intents: tuple[dict[str, Any], ...] = ()
+    conflicts: tuple[str, ...] = ()
+    fenced: tuple[str, ...] = ()
+    absent: tuple[str, ...] = ()
+    warnings: tuple[str, ...] = ()
+
+
+class BoardUpdate(msgspec.Struct, frozen=True, tag="board"):
+    """The first line of an agent, and a further one for each change of the board."""
+
+    board: Board
+    event_port: int
+
+
+class DoorWarnings(msgspec.Struct, frozen=True, tag="warnings"):
+    """The troubles of the door, for `supvisors status` on every host."""
+
+    warnings: tuple[str, ...]
+
+
+class AgentMetrics(msgspec.Struct, frozen=True):
+    """The numbers for `/metrics` that the event port does not tell.
+
+    Attributes:
+        processes: of this host: application, name, whether it runs, restarts, last exit code.
+        journal: its size in bytes, its last record, and its lost events; None without one.
+    """
+
+    processes: list[tuple[str, str, bool, int, int | None]]
+    journal: tuple[int, int, int] | None
+
+
+DeskLine = DeskCall | DeskAnswer | BoardUpdate | DoorWarnings
+decode_line = msgspec.json.Decoder(DeskLine).decode
+
+
+def as_json(value: object) -> bytes:
+    """Return a value as JSON; half a character is written as its escape."""
+    try:
+        return msgspec.json.encode(value)
+    except UnicodeEncodeError:
+        return msgspec.json.encode(
+            utf8_able(msgspec.to_builtins(value, builtin_types=[msgspec.Raw]))
+        )
+
+
+def encode_line(line: DeskLine) -> bytes:
+    """Return a line with its end."""
+    return as_json(line) + b"\n"

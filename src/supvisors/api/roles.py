@@ -1,0 +1,28 @@
+"""The roles of HTTP callers, and the form of their names.
+
+Must not touch: how a caller proves its role.
+Tests: tests/web/test_roles.py.
+"""
+
+from __future__ import annotations
+
+import re
+from enum import StrEnum
+from typing import Final
+
+#: The name of a token or of a person. It is a file name, and it stands in causes.
+CALLER_NAME: Final = re.compile(r"[A-Za-z0-9_][A-Za-z0-9_.@-]{0,63}")
+
+
+class Role(StrEnum):
+    """The rights of a caller. Each role includes the roles before it."""
+
+    WATCH = "watch"
+    VIEW = "view"
+    OPERATE = "operate"
+    ADMIN = "admin"
+
+    def includes(self, other: Role) -> bool:
+        """Tell whether this role may do all that the other one may."""
+        order = list(Role)
+        return order.index(self) >= order.index(other)
