@@ -49,6 +49,7 @@ DEFAULTS = Settings(
     logfile_backups=10,
     loglevel="info",
     user=None,
+    statistics=True,
 )
 
 
@@ -128,6 +129,7 @@ def test_values_go_to_their_fields() -> None:
         logfile_backups=3,
         loglevel="debug",
         user="nobody",
+        statistics=True,
     )
 
 

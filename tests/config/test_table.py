@@ -27,6 +27,7 @@ NAMES = """
     address_list internal_port event_port event_host rules_file auto_fence synchro_timeout
     tick_period inactivity_ticks quorum starting_strategy conciliation_strategy state_dir
     journal_max_mb journal_max_days logfile logfile_maxbytes logfile_backups loglevel user directors
+    statistics
 """
 
 GOOD: list[tuple[str, str, Any]] = [

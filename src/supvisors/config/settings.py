@@ -7,7 +7,6 @@ Tests: tests/config/test_settings.py.
 
 from __future__ import annotations
 
-import difflib
 from collections.abc import Mapping
 from dataclasses import dataclass, replace
 from typing import Any, Final
@@ -15,14 +14,12 @@ from typing import Any, Final
 from supvisors.config.addresslist import AddressEntry, HostFacts, find_local, leaves_loopback
 from supvisors.config.locate import Where
 from supvisors.config.mistake import ConfigError, Mistake
-from supvisors.config.table import BUS_PORT_OFFSETS, OPTIONS, Option
+from supvisors.config.reading import SectionReading
+from supvisors.config.table import BUS_PORT_OFFSETS, HTTP_PREFIX, OPTIONS
 from supvisors.model import ConciliationStrategy, ExtraArgs, StartingStrategy
 
 #: From this number of addresses on a quorum is the majority, else 1 (semantics, section 4).
 MAJORITY_ADDRESS_COUNT: Final = 3
-
-_TABLE: Final = {option.name: option for option in OPTIONS}
-_KNOWN: Final = ", ".join(_TABLE)
 
 
 @dataclass(frozen=True, slots=True)
@@ -47,6 +44,7 @@ class Settings:
         logfile_maxbytes: 0 for a log that is never rotated.
         loglevel: critical, error, warn, info or debug.
         user: as whom a root supervisord runs the agent, None for itself.
+        statistics: the agent measures its host when it is asked.
     """
 
     addresses: tuple[AddressEntry, ...]
@@ -72,6 +70,7 @@ class Settings:
     logfile_backups: int
     loglevel: str
     user: str | None
+    statistics: bool
 
     @property
     def is_open(self) -> bool:
@@ -104,7 +103,8 @@ def parse_settings(
     Raises:
         ConfigError: with every mistake, in the order of the table; unknown options come last.
     """
-    reading = _Reading(options, problems, where)
+    ours = {name: value for name, value in options.items() if not name.startswith(HTTP_PREFIX)}
+    reading = SectionReading(OPTIONS, ours, problems, where)
     values = reading.values()
     if not reading.is_wrong("address_list", "quorum"):
         _set_quorum(reading, values)
@@ -119,90 +119,12 @@ def parse_settings(
     return Settings(**values), tuple(reading.warnings)
 
 
-class _Reading:
-    """One reading of the options, with what was found wrong so far."""
-
-    def __init__(
-        self, options: Mapping[str, str], problems: Mapping[str, str], where: Where
-    ) -> None:
-        self._options = options
-        self._problems = problems
-        self._where = where
-        self.mistakes: list[Mistake] = []
-        self.warnings: list[Mistake] = []
-
-    def values(self) -> dict[str, Any]:
-        """Return field of `Settings` -> value, the default where there is a mistake."""
-        values = {}
-        for option in OPTIONS:
-            value = self._read(option)
-            values[option.field or option.name] = value
-        for name in self._options:
-            if name not in _TABLE:
-                self._refuse_unknown(name)
-        return values
-
-    def is_wrong(self, *names: str) -> bool:
-        return any(mistake.option in names for mistake in self.mistakes)
-
-    def is_written(self, name: str) -> bool:
-        return name in self._options
-
-    def refuse(self, name: str, problem: str, cure: str) -> None:
-        self.mistakes.append(self._mistake(name, problem, cure))
-
-    def warn(self, name: str, problem: str, cure: str) -> None:
-        self.warnings.append(self._mistake(name, problem, cure))
-
-    def sorted_mistakes(self) -> tuple[Mistake, ...]:
-        order = [*_TABLE, *self._options]
-        return tuple(sorted(self.mistakes, key=lambda mistake: order.index(mistake.option)))
-
-    def _read(self, option: Option) -> Any:
-        problem = self._problems.get(option.name)
-        if problem is not None:
-            self.refuse(option.name, *_explain(option, problem))
-            return option.default
-        text = self._options.get(option.name)
-        if text is None:
-            return option.default
-        try:
-            return option.kind.read(text.strip())
-        except ValueError as error:
-            problem = str(error) if text.strip() else "has no value"
-            self.refuse(option.name, problem, option.cure)
-            return option.default
-
-    def _refuse_unknown(self, name: str) -> None:
-        near = difflib.get_close_matches(name, _TABLE, n=1)
-        cure = f"Write {near[0]}, if you meant that" if near else f"Remove it; there are {_KNOWN}"
-        self.refuse(name, "there is no such option", cure)
-
-    def _mistake(self, name: str, problem: str, cure: str) -> Mistake:
-        file, line = self._where(name)
-        return Mistake(file, line, name, self._options.get(name, ""), problem, cure)
-
-
-def _explain(option: Option, problem: str) -> tuple[str, str]:
-    """Return problem and cure of a value that could not be made out.
-
-    Supervisor's words on a failed expansion end with the whole environment.
-    """
-    if not problem.startswith("Format string"):
-        return problem, option.cure
-    words, _, _ = problem.partition(" Available names: ")
-    return words.rstrip("."), (
-        "Write names that are known, such as %(here)s, %(host_node_name)s and %(ENV_HOME)s, "
-        "and %% for a percent sign"
-    )
-
-
 def default_quorum(address_count: int) -> int:
     """Return the majority of three addresses or more, else 1 (semantics, section 4)."""
     return address_count // 2 + 1 if address_count >= MAJORITY_ADDRESS_COUNT else 1
 
 
-def _set_quorum(reading: _Reading, values: dict[str, Any]) -> None:
+def _set_quorum(reading: SectionReading, values: dict[str, Any]) -> None:
     count = len(values["addresses"] or (None,))
     values["quorum_follows"] = values["quorum"] is None
     if values["quorum"] is None:
@@ -215,7 +137,7 @@ def _set_quorum(reading: _Reading, values: dict[str, Any]) -> None:
         )
 
 
-def _check_directors(reading: _Reading, values: Mapping[str, Any]) -> None:
+def _check_directors(reading: SectionReading, values: Mapping[str, Any]) -> None:
     names = [entry.name for entry in values["addresses"] or ()]
     unknown = [name for name in values["directors"] if name not in names]
     if unknown:
@@ -225,7 +147,9 @@ def _check_directors(reading: _Reading, values: Mapping[str, Any]) -> None:
         reading.refuse("directors", problem, cure)
 
 
-def _set_local(reading: _Reading, values: dict[str, Any], identifier: str, host: HostFacts) -> None:
+def _set_local(
+    reading: SectionReading, values: dict[str, Any], identifier: str, host: HostFacts
+) -> None:
     """Find the entry that is this host; without a list, the host name is the only one."""
     entries = values["addresses"]
     if entries is None:
@@ -249,7 +173,7 @@ def _set_local(reading: _Reading, values: dict[str, Any], identifier: str, host:
         )
 
 
-def _check_neighbours(reading: _Reading, entries: tuple[AddressEntry, ...]) -> None:
+def _check_neighbours(reading: SectionReading, entries: tuple[AddressEntry, ...]) -> None:
     """Refuse entries that would use one another's ports on one host."""
     owners: dict[tuple[str, int], AddressEntry] = {}
     for entry in entries:
@@ -286,7 +210,7 @@ def _no_local(
     )
 
 
-def _check_ports(reading: _Reading, values: Mapping[str, Any]) -> None:
+def _check_ports(reading: SectionReading, values: Mapping[str, Any]) -> None:
     event_port, internal_port = values["event_port"], values["internal_port"]
     if event_port - internal_port not in BUS_PORT_OFFSETS:
         return

@@ -18,6 +18,8 @@ from supvisors.config.addresslist import AddressEntry, parse_address_list
 from supvisors.model import ConciliationStrategy, StartingStrategy
 
 PORT_MAX: Final = 65535
+#: Options that begin so are the door's (`http.py`): a mistake in them never stops the agent.
+HTTP_PREFIX: Final = "http_"
 #: Where events are published in the clear, always; elsewhere only with keys.
 EVENT_HOST: Final = "127.0.0.1"
 #: Where supervisord itself tells peers that it lives, counted from `internal_port`.
@@ -78,7 +80,9 @@ _LOG_LEVELS: Final = {
 }
 
 
-def _integer(low: int, high: int, example: int, what: str = "a whole number") -> OptionKind:
+def integer_kind(low: int, high: int, example: int, what: str = "a whole number") -> OptionKind:
+    """Return the kind of whole numbers from `low` to `high`."""
+
     def read(text: str) -> int:
         if not re.fullmatch(r"[+-]?[0-9]{1,18}", text):
             raise ValueError("not a whole number")
@@ -89,8 +93,9 @@ def _integer(low: int, high: int, example: int, what: str = "a whole number") ->
     return OptionKind(read, f"{what} from {low} to {high}", str(example))
 
 
-def _port(example: int, high: int = PORT_MAX) -> OptionKind:
-    return _integer(1, high, example, "a port")
+def port_kind(example: int, high: int = PORT_MAX) -> OptionKind:
+    """Return the kind of TCP ports."""
+    return integer_kind(1, high, example, "a port")
 
 
 def _read_boolean(text: str) -> bool:
@@ -106,7 +111,7 @@ def _read_byte_size(text: str) -> int:
     return int(match[1]) * _BYTES_PER_UNIT[match[2]]
 
 
-def _one_of(words: dict[str, Any], example: str) -> OptionKind:
+def one_of(words: dict[str, Any], example: str) -> OptionKind:
     """Return the kind of `words`, in any case of their letters."""
     by_word = {word.lower(): value for word, value in words.items()}
 
@@ -126,7 +131,8 @@ def _read_path(text: str) -> str:
     return text
 
 
-def _path(example: str) -> OptionKind:
+def path_kind(example: str) -> OptionKind:
+    """Return the kind of absolute paths."""
     return OptionKind(
         _read_path, "an absolute path; %(here)s is the file's directory", f"%(here)s/{example}"
     )
@@ -138,7 +144,8 @@ def _read_word(text: str) -> str:
     return text
 
 
-def _read_names(text: str) -> tuple[str, ...]:
+def read_names(text: str) -> tuple[str, ...]:
+    """Return the words between commas, each once."""
     names = tuple(name.strip() for name in text.split(","))
     if "" in names:
         raise ValueError("has a comma with nothing beside it")
@@ -169,15 +176,15 @@ _ADDRESS_LIST = OptionKind(
     "entries of the form name, name:port, <name>host:port or [IPv6]:port, separated by commas",
     "<alpha>localhost:65001",
 )
-_INTERNAL_PORT = _port(65001, PORT_MAX - BUS_PORT_OFFSETS[-1])
-_NAMES = OptionKind(_read_names, "names of address_list, separated by commas", "alpha, beta")
-_BOOLEAN = OptionKind(_read_boolean, "true or false", "true")
+_INTERNAL_PORT = port_kind(65001, PORT_MAX - BUS_PORT_OFFSETS[-1])
+_NAMES = OptionKind(read_names, "names of address_list, separated by commas", "alpha, beta")
+BOOLEAN = OptionKind(_read_boolean, "true or false", "true")
 _BYTE_SIZE = OptionKind(_read_byte_size, "a number of bytes, which may end in KB, MB or GB", "50MB")
 _USER = OptionKind(_read_word, "the name or the number of a user of this host", "nobody")
 _EVENT_HOST = OptionKind(_read_event_host, "one IP address of this host", "192.0.2.1")
-_STARTING = _one_of(dict(StartingStrategy.__members__), "LESS_LOADED")
-_CONCILIATION = _one_of(dict(ConciliationStrategy.__members__), "SENICIDE")
-_LOG_LEVEL = _one_of(_LOG_LEVELS, "debug")
+_STARTING = one_of(dict(StartingStrategy.__members__), "LESS_LOADED")
+_CONCILIATION = one_of(dict(ConciliationStrategy.__members__), "SENICIDE")
+_LOG_LEVEL = one_of(_LOG_LEVELS, "debug")
 
 # --- The table -----------------------------------------------------------------------------
 
@@ -190,33 +197,33 @@ OPTIONS: Final = (
         "addresses",
     ),
     Option("internal_port", _INTERNAL_PORT, 65001, "First port that agents use among themselves."),
-    Option("event_port", _port(65002), 65002, "Port of the event interface, on 127.0.0.1."),
+    Option("event_port", port_kind(65002), 65002, "Port of the event interface, on 127.0.0.1."),
     Option("event_host", _EVENT_HOST, None, "Address for event clients elsewhere, with keys."),
-    Option("rules_file", _path("rules.xml"), None, "XML file with rules for applications."),
-    Option("auto_fence", _BOOLEAN, False, "Isolate an address that is lost, until it is unfenced."),
+    Option("rules_file", path_kind("rules.xml"), None, "XML file with rules for applications."),
+    Option("auto_fence", BOOLEAN, False, "Isolate an address that is lost, until it is unfenced."),
     Option(
         "synchro_timeout",
-        _integer(1, 3600, 15),
+        integer_kind(1, 3600, 15),
         15,
         "Seconds to wait at the start for the other addresses.",
         "synchro_timeout_s",
     ),
     Option(
         "tick_period",
-        _integer(1, 60, 1),
+        integer_kind(1, 60, 1),
         1,
         "Seconds from beat to beat; the same on all hosts.",
         "tick_period_s",
     ),
     Option(
         "inactivity_ticks",
-        _integer(2, 720, 5),
+        integer_kind(2, 720, 5),
         5,
         "Beats missed in a row until an address is lost.",
     ),
     Option(
         "quorum",
-        _integer(1, 1000, 1),
+        integer_kind(1, 1000, 1),
         None,
         "Addresses that must hear each other before one leads.",
     ),
@@ -228,24 +235,30 @@ OPTIONS: Final = (
         "What is done about a process that runs too often.",
     ),
     Option(
-        "state_dir", _path("state"), None, "Directory of the keys and of what outlives a restart."
+        "state_dir",
+        path_kind("state"),
+        None,
+        "Directory of the keys and of what outlives a restart.",
     ),
     Option(
         "journal_max_mb",
-        _integer(0, 100_000, 100),
+        integer_kind(0, 100_000, 100),
         100,
         "Size of the journal of events in state_dir; 0 for none.",
     ),
-    Option("journal_max_days", _integer(1, 3650, 7), 7, "Age of the oldest event in the journal."),
+    Option(
+        "journal_max_days", integer_kind(1, 3650, 7), 7, "Age of the oldest event in the journal."
+    ),
     Option(
         "logfile",
-        _path("supvisors.log"),
+        path_kind("supvisors.log"),
         None,
         "The agent's log, beside what supervisord keeps.",
     ),
     Option("logfile_maxbytes", _BYTE_SIZE, 50 * 1024**2, "Size at which the log is rotated."),
-    Option("logfile_backups", _integer(0, 1000, 10), 10, "Rotated logs to keep."),
+    Option("logfile_backups", integer_kind(0, 1000, 10), 10, "Rotated logs to keep."),
     Option("loglevel", _LOG_LEVEL, "info", "The least important lines to log."),
     Option("user", _USER, None, "As whom a root supervisord runs the agent; else as itself."),
     Option("directors", _NAMES, (), "Addresses that may order others; by default every one."),
+    Option("statistics", BOOLEAN, True, "Tell CPU, memory, disks and network when asked."),
 )

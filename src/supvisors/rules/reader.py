@@ -23,8 +23,8 @@ from supvisors.rules.table import (
     ElementRow,
 )
 
-#: The group of the agent, which supervisord looks after.
-OWN_GROUP: Final = "supvisors"
+#: Our own groups, which supervisord looks after.
+OWN_GROUPS: Final = {"supvisors": "the agent itself", "supvisors_http": "the HTTP door"}
 _ROOT_HOLDS: Final = ("application", "model", "alias")
 _ROWS: Final = {
     "application": {row.name: row for row in OF_APPLICATION},
@@ -94,8 +94,8 @@ class _Reader:
         self._refuse_doubles(models)
         self._refuse_doubles(applications)
         for application in applications:
-            if application.name == OWN_GROUP:
-                problem = "this is the agent itself, which supervisord looks after"
+            if own := OWN_GROUPS.get(application.name):
+                problem = f"this is {own}, which supervisord looks after"
                 self.said.refuse(application.line, application.path, problem, "Remove it")
         return Declarations(
             tuple(applications), {model.name: model for model in models if model.name}

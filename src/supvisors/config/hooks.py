@@ -1,0 +1,182 @@
+"""The options of a section `[supvisors_hook:NAME]`.
+
+Must not touch: files; how a message is delivered.
+Invariants: a filter that can never match is a mistake.
+Tests: tests/config/test_http.py.
+"""
+
+from __future__ import annotations
+
+import re
+import shlex
+from collections.abc import Mapping
+from dataclasses import dataclass
+from string import Template
+from typing import Final
+from urllib.parse import urlsplit
+
+from supvisors.config.locate import Where
+from supvisors.config.mistake import ConfigError
+from supvisors.config.reading import SectionReading
+from supvisors.config.table import BOOLEAN, Option, OptionKind, integer_kind, path_kind, read_names
+from supvisors.model import AddressState, ApplicationState, ProcessState, SupvisorsState
+
+#: The words of `on`, each with the states that a hook is told of.
+HOOK_STATES: Final[Mapping[str, tuple[str, ...]]] = {
+    "event": tuple(ProcessState.__members__),
+    "process": tuple(ProcessState.__members__),
+    "application": tuple(ApplicationState.__members__),
+    "address": (AddressState.RUNNING.name, AddressState.SILENT.name, AddressState.ISOLATED.name),
+    "supvisors": tuple(SupvisorsState.__members__),
+    "warnings": ("RAISED", "CLEARED"),
+}
+#: The variables of a template; a command gets them as `SUPVISORS_…`.
+HOOK_VARIABLES: Final = tuple("id hook on text state application process address time".split())
+#: The words of `on` to which a filter can apply.
+_SUBJECTS: Final = {
+    "expected": {"event", "process"},
+    "application": {"event", "process", "application"},
+    "process": {"event", "process"},
+    "address": {"event", "process", "address"},
+}
+_PERIODS_S: Final = {"s": 1, "min": 60, "h": 3600}
+
+
+@dataclass(frozen=True, slots=True)
+class HookSettings:
+    """One hook. An empty filter lets everything pass.
+
+    Attributes:
+        rate: so many messages in so many seconds.
+    """
+
+    name: str
+    on: tuple[str, ...]
+    state: tuple[str, ...]
+    expected: bool | None
+    application: tuple[str, ...]
+    process: tuple[str, ...]
+    address: tuple[str, ...]
+    url: str
+    command: tuple[str, ...]
+    template: str
+    content_type: str
+    secret_file: str | None
+    rate: tuple[int, int]
+    retries: int
+    timeout_s: int
+
+    @property
+    def target(self) -> str:
+        """The receiver, without the path or the arguments, which may be secrets."""
+        return self.command[0] if self.command else str(urlsplit(self.url).hostname)
+
+
+def _read_on(text: str) -> tuple[str, ...]:
+    names = read_names(text.lower())
+    if unknown := [name for name in names if name not in HOOK_STATES]:
+        raise ValueError(f"'{unknown[0]}' is not known")
+    return names
+
+
+def _read_namespecs(text: str) -> tuple[str, ...]:
+    return tuple(name if ":" in name else f"{name}:{name}" for name in read_names(text))
+
+
+def _read_url(text: str) -> str:
+    parts = urlsplit(text)
+    if not re.fullmatch(r"https?://[!-~]+", text) or not parts.hostname or parts.port == 0:
+        raise ValueError("not such a URL")
+    return text
+
+
+def _read_command(text: str) -> tuple[str, ...]:
+    if not text or "\0" in text:
+        raise ValueError("not a command")
+    words = tuple(shlex.split(text))
+    if of_shell := [word for word in words if re.fullmatch(r"[|&<>]+|\$\w+", word)]:
+        raise ValueError(
+            f"no shell reads {of_shell[0]}; sh -c '…' would, and knows $SUPVISORS_TEXT"
+        )
+    return words
+
+
+def _read_template(text: str) -> str:
+    template = Template(text)
+    if not template.is_valid():
+        raise ValueError("a $ names no variable")
+    if unknown := [name for name in template.get_identifiers() if name not in HOOK_VARIABLES]:
+        raise ValueError(f"there is no ${unknown[0]}")
+    return text
+
+
+def _read_media_type(text: str) -> str:
+    if not re.fullmatch(r"[a-z]+/[ -~]+", text):
+        raise ValueError("not a media type")
+    return text
+
+
+def _read_rate(text: str) -> tuple[int, int]:
+    match = re.fullmatch(r"([1-9][0-9]{0,3})/(s|min|h)", text)
+    if match is None:
+        raise ValueError("not a rate")
+    return int(match[1]), _PERIODS_S[match[2]]
+
+
+_ON = OptionKind(_read_on, f"some of {', '.join(HOOK_STATES)}", "event, address")
+_STATES = OptionKind(lambda text: read_names(text.upper()), "names of states", "FATAL, EXITED")
+_NAMES = OptionKind(read_names, "names, separated by commas", "one, other")
+_NAMESPECS = OptionKind(_read_namespecs, "namespecs, separated by commas", "shop:web, camera:*")
+_URL = OptionKind(_read_url, "an http or https URL", "https://chat.example.org/hooks/1")
+_COMMAND = OptionKind(_read_command, "a program with its arguments", "logger -t supvisors")
+_TEMPLATE = OptionKind(
+    _read_template, f"a text with ${', $'.join(HOOK_VARIABLES)}, and $$ for a $", "$text"
+)
+_MEDIA_TYPE = OptionKind(_read_media_type, "a media type", "text/plain")
+_RATE = OptionKind(_read_rate, "a number for each s, min or h", "10/min")
+
+HOOK_OPTIONS: Final = (
+    Option("on", _ON, ("event",), "The headers that the hook is told of."),
+    Option("state", _STATES, (), "Only these states."),
+    Option("expected", BOOLEAN, None, "Of exits, only the expected or the unexpected ones."),
+    Option("application", _NAMES, (), "Only these applications."),
+    Option("process", _NAMESPECS, (), "Only these processes."),
+    Option("address", _NAMES, (), "Only these addresses."),
+    Option("url", _URL, "", "Where the message is posted."),
+    Option("command", _COMMAND, (), "The program that gets the message on standard input."),
+    Option("template", _TEMPLATE, "", "The body; without it, all facts as JSON."),
+    Option("content_type", _MEDIA_TYPE, "application/json", "The media type of the body."),
+    Option("secret_file", path_kind("hook.secret"), None, "The key of the signature."),
+    Option("rate", _RATE, (60, 60), "Messages above it are told as one summary."),
+    Option("retries", integer_kind(0, 10_000, 5), 5, "Further tries after a failure."),
+    Option("timeout", integer_kind(1, 300, 10), 10, "Seconds for one try.", "timeout_s"),
+)
+
+
+def parse_hook(
+    section: str, options: Mapping[str, str], problems: Mapping[str, str], where: Where
+) -> HookSettings:
+    """Return the hook of a section.
+
+    Raises:
+        ConfigError: with every mistake.
+    """
+    reading = SectionReading(HOOK_OPTIONS, options, problems, where, section)
+    hook = HookSettings(section.partition(":")[2], **reading.values())
+    if ("url" in options) == ("command" in options):
+        reading.refuse("url", "a hook has one receiver", "Write either url or command")
+    if not reading.is_wrong("on"):
+        _check_filters(reading, hook)
+    if reading.mistakes:
+        raise ConfigError(reading.sorted_mistakes())
+    return hook
+
+
+def _check_filters(reading: SectionReading, hook: HookSettings) -> None:
+    on = f"on = {', '.join(hook.on)}"
+    known = dict.fromkeys(state for header in hook.on for state in HOOK_STATES[header])
+    if unknown := [state for state in hook.state if state not in known]:
+        reading.refuse("state", f"{on} has no {unknown[0]}", f"Write some of {', '.join(known)}")
+    for option, headers in _SUBJECTS.items():
+        if reading.is_written(option) and headers.isdisjoint(hook.on):
+            reading.refuse(option, f"it does not apply to {on}", "Remove it, or change on")

@@ -1,0 +1,133 @@
+"""The options of the HTTP door: those of `[supvisors]` that begin with `http_`.
+
+Must not touch: files and ports (`web/startup.py`).
+Invariants: nothing listens beyond loopback without TLS, ours or a proxy's.
+Tests: tests/config/test_http.py.
+"""
+
+from __future__ import annotations
+
+import ipaddress
+import re
+from collections.abc import Mapping
+from dataclasses import dataclass
+from typing import Final
+
+from supvisors.config.locate import Where
+from supvisors.config.mistake import ConfigError
+from supvisors.config.reading import SectionReading
+from supvisors.config.table import (
+    BOOLEAN,
+    BUS_PORT_OFFSETS,
+    HTTP_PREFIX,
+    OPTIONS,
+    Option,
+    OptionKind,
+    one_of,
+    path_kind,
+    port_kind,
+    read_names,
+)
+
+LOOPBACK: Final = "127.0.0.1"
+
+
+@dataclass(frozen=True, slots=True)
+class HttpSettings:
+    """The options without their prefix, with defaults filled in.
+
+    Attributes:
+        port: None for no door.
+        anonymous: callers on loopback may watch without a token; never behind a proxy.
+    """
+
+    port: int | None
+    host: str
+    certificate: str | None
+    key: str | None
+    proxy: bool
+    names: tuple[str, ...]
+    anonymous: bool
+
+    @property
+    def url(self) -> str:
+        """Where a browser finds the door."""
+        if self.proxy and self.names:
+            return f"https://{_in_url(self.names[0])}"
+        host = LOOPBACK if ipaddress.ip_address(self.host).is_unspecified else self.host
+        if self.certificate is None:
+            return f"http://{_in_url(host)}:{self.port}"
+        return f"https://{_in_url(self.names[0] if self.names else host)}:{self.port}"
+
+
+def _in_url(host: str) -> str:
+    return f"[{host}]" if ":" in host else host
+
+
+def _read_host(text: str) -> str:
+    try:
+        return str(ipaddress.ip_address(text))
+    except ValueError:
+        raise ValueError("not an IP address") from None
+
+
+def _read_host_names(text: str) -> tuple[str, ...]:
+    names = read_names(text.lower())
+    for name in names:
+        if not re.fullmatch(r"[a-z0-9_.-]+|[0-9a-f]*(:[0-9a-f]*){2,7}", name):
+            raise ValueError(f"'{name}' is no host name")
+    return names
+
+
+_HOST = OptionKind(_read_host, "one IP address of this host, or 0.0.0.0 for all", "192.0.2.1")
+_NAMES = OptionKind(
+    _read_host_names, "host names without scheme and port, separated by commas", "ops.example.org"
+)
+_ANONYMOUS = one_of({"watch": True, "none": False}, "none")
+
+HTTP_OPTIONS: Final = (
+    Option("http_port", port_kind(65080), None, "Port of the HTTP door; without it there is none."),
+    Option("http_host", _HOST, LOOPBACK, "Address of the door; another one needs TLS."),
+    Option("http_certificate", path_kind("door.crt"), None, "TLS certificate with its chain, PEM."),
+    Option("http_key", path_kind("door.key"), None, "Private key of that certificate, PEM."),
+    Option("http_proxy", BOOLEAN, False, "A reverse proxy does TLS; every caller needs a token."),
+    Option("http_names", _NAMES, (), "Host names by which the door is reached."),
+    Option("http_anonymous", _ANONYMOUS, True, "Role of a caller on loopback without a token."),
+)
+
+
+def parse_http(
+    options: Mapping[str, str], problems: Mapping[str, str], where: Where
+) -> HttpSettings:
+    """Return the settings of the door; the arguments are those of `parse_settings`.
+
+    Raises:
+        ConfigError: with every mistake.
+    """
+    ours = {name: value for name, value in options.items() if name.startswith(HTTP_PREFIX)}
+    reading = SectionReading(HTTP_OPTIONS, ours, problems, where)
+    values = {name.removeprefix(HTTP_PREFIX): value for name, value in reading.values().items()}
+    values["anonymous"] &= not values["proxy"]
+    settings = HttpSettings(**values)
+    for one, other in (("http_certificate", "http_key"), ("http_key", "http_certificate")):
+        if one in ours and other not in ours:
+            reading.refuse(one, f"TLS needs {other} too", f"Add {other}, or remove {one}")
+    if settings.port in _ports_of_agents(options, where):
+        reading.refuse("http_port", "agents use this port", "Choose another one, for example 65080")
+    is_private = settings.proxy or "http_certificate" in ours
+    if not is_private and not ipaddress.ip_address(settings.host).is_loopback:
+        reading.refuse(
+            "http_host",
+            "tokens would cross the network in the clear",
+            "Add http_certificate and http_key, or http_proxy = true behind a proxy that does TLS",
+        )
+    if reading.mistakes:
+        raise ConfigError(reading.sorted_mistakes())
+    return settings
+
+
+def _ports_of_agents(options: Mapping[str, str], where: Where) -> set[int]:
+    """Return the ports that a door, starting first, would take away from its agent."""
+    values = SectionReading(OPTIONS, options, {}, where).values()
+    firsts = {entry.port or values["internal_port"] for entry in values["addresses"] or ()}
+    return {values["event_port"], *(port + each for port in firsts for each in BUS_PORT_OFFSETS)}

@@ -1,0 +1,101 @@
+"""Reads the options of one section by a table, and collects all mistakes.
+
+Must not touch: how options depend on one another.
+Tests: tests/config/test_settings.py, tests/config/test_http.py.
+"""
+
+from __future__ import annotations
+
+import difflib
+from collections.abc import Mapping, Sequence
+from typing import Any
+
+from supvisors.config.locate import Where
+from supvisors.config.mistake import SECTION, Mistake
+from supvisors.config.table import Option
+
+
+class SectionReading:
+    """One reading of the options, with what was found wrong so far."""
+
+    def __init__(
+        self,
+        table: Sequence[Option],
+        options: Mapping[str, str],
+        problems: Mapping[str, str],
+        where: Where,
+        section: str = SECTION,
+    ) -> None:
+        self._table = {option.name: option for option in table}
+        self._section = section
+        self._options = options
+        self._problems = problems
+        self._where = where
+        self.mistakes: list[Mistake] = []
+        self.warnings: list[Mistake] = []
+
+    def values(self) -> dict[str, Any]:
+        """Return field -> value, the default where there is a mistake."""
+        values = {}
+        for option in self._table.values():
+            value = self._read(option)
+            values[option.field or option.name] = value
+        for name in self._options:
+            if name not in self._table:
+                self._refuse_unknown(name)
+        return values
+
+    def is_wrong(self, *names: str) -> bool:
+        return any(mistake.option in names for mistake in self.mistakes)
+
+    def is_written(self, name: str) -> bool:
+        return name in self._options
+
+    def refuse(self, name: str, problem: str, cure: str) -> None:
+        self.mistakes.append(self._mistake(name, problem, cure))
+
+    def warn(self, name: str, problem: str, cure: str) -> None:
+        self.warnings.append(self._mistake(name, problem, cure))
+
+    def sorted_mistakes(self) -> tuple[Mistake, ...]:
+        order = [*self._table, *self._options]
+        return tuple(sorted(self.mistakes, key=lambda mistake: order.index(mistake.option)))
+
+    def _read(self, option: Option) -> Any:
+        problem = self._problems.get(option.name)
+        if problem is not None:
+            self.refuse(option.name, *_explain(option, problem))
+            return option.default
+        text = self._options.get(option.name)
+        if text is None:
+            return option.default
+        try:
+            return option.kind.read(text.strip())
+        except ValueError as error:
+            problem = str(error) if text.strip() else "has no value"
+            self.refuse(option.name, problem, option.cure)
+            return option.default
+
+    def _refuse_unknown(self, name: str) -> None:
+        near = difflib.get_close_matches(name, self._table, n=1)
+        known = ", ".join(self._table)
+        cure = f"Write {near[0]}, if you meant that" if near else f"Remove it; there are {known}"
+        self.refuse(name, "there is no such option", cure)
+
+    def _mistake(self, name: str, problem: str, cure: str) -> Mistake:
+        file, line = self._where(name)
+        return Mistake(file, line, name, self._options.get(name, ""), problem, cure, self._section)
+
+
+def _explain(option: Option, problem: str) -> tuple[str, str]:
+    """Return problem and cure of a value that could not be made out.
+
+    Supervisor's words on a failed expansion end with the whole environment.
+    """
+    if not problem.startswith("Format string"):
+        return problem, option.cure
+    words, _, _ = problem.partition(" Available names: ")
+    return words.rstrip("."), (
+        "Write names that are known, such as %(here)s, %(host_node_name)s and %(ENV_HOME)s, "
+        "and %% for a percent sign"
+    )
