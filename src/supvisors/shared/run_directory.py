@@ -22,6 +22,12 @@ from typing import Final
 SOCKET_NAME: Final = "tap.sock"
 #: Where the agent stands in the tap: its own file beside the socket.
 CURSOR_NAME: Final = "cursor"
+#: The agent's socket for the door, and the file in which a door leaves its pid and its refusal.
+DESK_NAME: Final = "desk.sock"
+REFUSAL_NAME: Final = "refusal"
+#: The variables that tell both where the desk is, and the door its options.
+DESK_VARIABLE: Final = "SUPVISORS_DESK"
+DOOR_VARIABLE: Final = "SUPVISORS_DOOR"
 
 _DIRECTORY: Final = os.O_RDONLY | os.O_DIRECTORY | os.O_NOFOLLOW | os.O_CLOEXEC
 
@@ -67,7 +73,7 @@ def remove(directory: str) -> None:
     """
     with contextlib.suppress(OSError):
         with _entered(directory) as place:
-            for name in (SOCKET_NAME, CURSOR_NAME):
+            for name in (SOCKET_NAME, CURSOR_NAME, DESK_NAME, REFUSAL_NAME):
                 _remove_from(place, name)
         os.rmdir(directory)
 
