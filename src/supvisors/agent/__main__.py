@@ -6,6 +6,6 @@ Tests: tests/live/.
 
 import sys
 
-from supvisors.agent.agent import main
+from supvisors.agent.main import main
 
 sys.exit(main())

@@ -6,7 +6,6 @@ Must not touch: rules. This is the only file that knows everyone.
 Tests: tests/live/.
 
 `agent/startup.py` turns the options into what is composed here.
-Exit statuses: 0 told to end; 1 supervisord gone; 3 options refused; 70 an error of ours.
 """
 
 from __future__ import annotations
@@ -17,12 +16,15 @@ import os
 import secrets
 import signal
 import time
+from functools import partial
 
 import msgspec
 import zmq
 
 from supvisors import __version__, commands
-from supvisors.agent.input_trace import TRACE_VARIABLE, InputTrace
+from supvisors.agent.command_runner import CommandRunner, Invocation
+from supvisors.agent.desk import Desk, DeskServices
+from supvisors.agent.input_trace import InputTrace
 from supvisors.agent.local_actions import LocalActions
 from supvisors.agent.orphan_keeper import OrphanKeeper
 from supvisors.agent.peers import PeerBus
@@ -35,10 +37,13 @@ from supvisors.agent.startup import (
     read_settings,
     security_of,
 )
+from supvisors.agent.statistics import LocalStatistics
 from supvisors.agent.tap_frames import CallFrame, HelloFrame
-from supvisors.agent.tap_link import TapError, TapLink
+from supvisors.agent.tap_link import TapLink
 from supvisors.agent.witness_monitor import WitnessMonitor
+from supvisors.api.desk import AgentMetrics, BoardUpdate
 from supvisors.bus import LocalAgent
+from supvisors.commands.queries import board, metrics
 from supvisors.config import Settings, digests, shared_options
 from supvisors.core import ClusterView, Core, CoreOptions, PeerLimits, Policy
 from supvisors.core.inputs import (
@@ -54,16 +59,14 @@ from supvisors.core.inputs import (
 )
 from supvisors.core.messages import Digests
 from supvisors.core.outputs import CompleteRequest, EventOutput, LogEntry, Output, Persist, RunLocal
-from supvisors.model import ProcessState
+from supvisors.model import ProcessInfo, ProcessState
 from supvisors.publisher import HOST
 from supvisors.rules import SiteRules
-from supvisors.shared import run_directory
 from supvisors.state.registers import Registers
 from supvisors.system.file_limit import near_limits
 from supvisors.system.log import Log
 from supvisors.system.mapped_position import MappedPosition
 
-TAP_VARIABLE = "SUPVISORS_TAP"
 #: From binding the event port to the first publication, so that subscribers that wait for
 #: the port hear INITIALIZATION.
 FIRST_PUBLICATION_DELAY_S = 0.3
@@ -72,61 +75,7 @@ BEAT_PERIOD_S = 1.0
 #: How long an agent that is told to end waits for the last records.
 LAST_RECORDS_TIMEOUT_S = 1.0
 
-EXIT_GONE, EXIT_REFUSED, EXIT_ERROR = 1, 3, 70
-
-
-def main() -> int:
-    """Run the agent until it is told to end; return its exit status."""
-    log = Log()
-    tap = os.environ.get(TAP_VARIABLE)
-    if not tap:
-        log.write("critical", "the agent is started by supervisord, not by hand: see the README")
-        return EXIT_GONE
-    for number in (signal.SIGHUP, signal.SIGUSR1, signal.SIGUSR2):
-        signal.signal(number, signal.SIG_IGN)  # 'supervisorctl signal … all' means the others
-    return asyncio.run(_run(tap, log))
-
-
-async def _run(tap: str, log: Log) -> int:
-    end: asyncio.Future[int] = asyncio.get_running_loop().create_future()
-    _end_on_errors(end, log)
-    directory = os.path.dirname(tap)
-    trace = InputTrace(os.environ[TRACE_VARIABLE]) if os.environ.get(TRACE_VARIABLE) else None
-    try:
-        position = MappedPosition(os.path.join(directory, run_directory.CURSOR_NAME))
-        if trace is not None and (last := trace.last_record()) is not None:
-            position.write(*last)
-        agent = Agent(tap, position, trace, log, end)
-        await agent.serve()
-    except (OSError, TapError) as error:
-        log.write("critical", "no tap", [("why", error)])
-        return EXIT_GONE
-    except Refusal as refusal:
-        log.write("critical", "refused", [("why", refusal)])
-        return EXIT_REFUSED
-    status = await end
-    agent.close()
-    if status == EXIT_GONE:
-        run_directory.remove(directory)
-    return status
-
-
-def _end_on_errors(end: asyncio.Future[int], log: Log) -> None:
-    """Let any exception in a callback end the agent: what it knows may be wrong then."""
-
-    def failed(_loop: asyncio.AbstractEventLoop, context: dict[str, object]) -> None:
-        error = context.get("exception")
-        if not isinstance(error, BaseException):
-            log.write("error", "loop", [("message", context.get("message"))])
-            return
-        try:
-            raise error
-        except BaseException:
-            log.exception("an error of ours ends this agent")
-        if not end.done():
-            end.set_result(EXIT_ERROR)
-
-    asyncio.get_running_loop().set_exception_handler(failed)
+EXIT_GONE = 1
 
 
 class Agent:
@@ -148,10 +97,16 @@ class Agent:
         self._due_s: float | None = None
         self._is_started = self._leaving = False
         self._keeper: OrphanKeeper | None = None
-        self._waiting: dict[int, commands.Deferred] = {}
+        self._desk = Desk(
+            DeskServices(self._name, self._run, self._board, self._metrics, self._perform)
+        )
+        self._commands = CommandRunner(self._command_context, self._turn, self._desk.ask_door)
 
-    async def serve(self) -> None:
+    async def serve(self, desk: str | None) -> None:
         """Connect, check the options, open the ports, and let the ring turn.
+
+        Args:
+            desk: path of the socket for the door, None without a door.
 
         Raises:
             TapError: supervisord does not answer.
@@ -186,13 +141,16 @@ class Agent:
         self._turn(self._registers.load(self._events.told))
         self._tick()
         self._link.start(settings.local.name, self._from_tap)
+        if desk is not None:
+            await self._desk.open(desk)
 
     async def _compose(self, hello: HelloFrame) -> None:
         settings = self._settings_in_use = read_settings(hello, self._log)
         open_log(settings, hello, self._log)
         self._hello = hello
         rules = self._read_rules()
-        self._actions = LocalActions(self._link, self._turn, rules, self._read_rules)
+        measure = LocalStatistics(settings.local.name, settings.statistics, self._local_infos).read
+        self._actions = LocalActions(self._link, self._turn, rules, self._read_rules, measure)
         keys = security_of(settings, hello, self._log)
         incarnation = secrets.token_hex(8)
         witnesses = WitnessMonitor(settings, hello.witness, self._link, self._from_bus, self._log)
@@ -225,6 +183,7 @@ class Agent:
         self._peers.close()
         self._events.close()
         self._context.term()
+        self._desk.close()
 
     # --- the ring --------------------------------------------------------------------------
 
@@ -243,19 +202,18 @@ class Agent:
         match output:
             case _ if isinstance(output, EventOutput):
                 self._events.publish(output)
+                self._desk.changed()
             case LogEntry():
                 self._log.write(output.level, output.reason, output.facts)
                 self._events.history.take(output)
+                if output.level != "debug":
+                    self._desk.changed()
             case _ if isinstance(output, Persist):
                 self._registers.keep(output)
             case RunLocal():
                 self._actions.perform(output)
-            case CompleteRequest(request, fault, text, result):
-                asked = self._waiting.pop(request)
-                answer = asked.answer(result)
-                self._link.answer(
-                    request, **({"fault": fault, "text": text} if fault else {"result": answer})
-                )
+            case CompleteRequest():
+                self._commands.complete(output)
             case _:
                 self._peers.perform(output)
 
@@ -303,7 +261,7 @@ class Agent:
     def _troubles(self) -> tuple[str, ...]:
         """Return what is wrong on this very host, for the operators of all."""
         found = (*self._registers.warnings(), *self._events.warnings(), *near_limits())
-        return (*found, *self._peers.lacking_keys())
+        return (*found, *self._peers.lacking_keys(), *self._desk.warnings)
 
     def _command_context(self) -> commands.CommandContext:
         settings = self._settings_in_use
@@ -321,20 +279,24 @@ class Agent:
         )
 
     def _called(self, call: CallFrame) -> None:
-        try:
-            params = [msgspec.json.decode(param) for param in call.params]
-            result = commands.perform(self._command_context(), call.method, params)
-            if isinstance(result, commands.Immediate):
-                self._turn(result.input_)
-                result = result.result(self._view())
-            elif isinstance(result, commands.Deferred):
-                self._waiting[call.id] = result
-                self._turn(result.order(call.id))
-                return
-        except commands.CommandRefused as refused:
-            self._link.answer(call.id, fault=refused.fault, text=refused.text)
-        else:
-            self._link.answer(call.id, result=result)
+        params = [msgspec.json.decode(param) for param in call.params]
+        self._run(Invocation(call.id, call.method, params, partial(self._link.answer, call.id)))
+
+    def _run(self, call: Invocation) -> None:
+        self._commands.run(call)
+
+    def _name(self) -> str:
+        return self._settings_in_use.local.name
+
+    def _board(self) -> BoardUpdate:
+        return BoardUpdate(board(self._view()), self._settings_in_use.event_port)
+
+    def _metrics(self) -> AgentMetrics:
+        return metrics(self._local_infos(), self._events.journal_counts())
+
+    def _local_infos(self) -> tuple[ProcessInfo, ...]:
+        snapshot = self._core.peer_list(self._name())
+        return snapshot.processes if snapshot is not None else ()
 
     # --- the end ---------------------------------------------------------------------------
 

@@ -11,7 +11,7 @@ from __future__ import annotations
 
 import asyncio
 import time
-from collections.abc import Callable
+from collections.abc import Awaitable, Callable
 from typing import Final, Protocol
 
 from supvisors.agent.startup import Refusal
@@ -38,6 +38,7 @@ class LocalActions:
         supervisord: performs the verbs.
         turn: takes what the core is to be told.
         read_rules: reads the rules file anew; raises `Refusal` with every mistake in it.
+        measure: returns statistics as JSON; raises `Refusal` where there are none.
 
     Attributes:
         rules: those in force.
@@ -49,7 +50,9 @@ class LocalActions:
         turn: Callable[[Input], None],
         rules: SiteRules,
         read_rules: Callable[[], SiteRules],
+        measure: Callable[[str], Awaitable[str]],
     ) -> None:
+        self._measure = measure
         self._supervisord = supervisord
         self._turn = turn
         self._read_rules = read_rules
@@ -71,6 +74,9 @@ class LocalActions:
         if action.verb in ("rules", "read_rules", "apply_rules"):
             self._turn(self._rule(action))
             return
+        if action.verb == "statistics":
+            self._turn(await self._statistics(action))
+            return
         arguments: dict[str, object] = {"until_ns": _now_ns() + TIMEOUT_S * NS_PER_S}
         if action.namespec:
             arguments["namespec"] = action.namespec
@@ -87,6 +93,12 @@ class LocalActions:
             self._turn(LocalResult(action.call_id, "FAILED", text, unheard=True))
         else:
             self._turn(LocalResult(action.call_id, done.fault, done.text, done.result))
+
+    async def _statistics(self, action: RunLocal) -> LocalResult:
+        try:
+            return LocalResult(action.call_id, result=await self._measure(action.argument))
+        except Refusal as refusal:
+            return LocalResult(action.call_id, "FAILED", str(refusal))
 
     def _rule(self, action: RunLocal) -> LocalResult:
         """Read the rules file, have in force what was read before for a reload, or both at once."""

@@ -181,9 +181,12 @@ class TapLink:
         self._disabled = names
         self._say({"type": "disabled", "names": names})
 
-    def answer(self, call_id: int, **result: object) -> None:
-        """Answer a call with `result=value`, or with `fault=name, text=why`."""
-        self._say({"type": "answer", "id": call_id, **result})
+    def answer(
+        self, call_id: int, *, result: object = None, fault: str = "", text: str = ""
+    ) -> None:
+        """Answer a call with its result, or with the name and the words of a fault."""
+        outcome = {"fault": fault, "text": text} if fault else {"result": result}
+        self._say({"type": "answer", "id": call_id, **outcome})
 
     async def do(self, verb: str, **arguments: object) -> DoneFrame:
         """Have supervisord perform a verb (`supvisors.plugin.actions`), with its arguments.

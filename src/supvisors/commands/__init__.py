@@ -6,8 +6,7 @@ refusal names what was asked, why it is refused, and what to do.
 Tests: tests/commands/test_commands.py, tests/commands/test_control.py,
 tests/commands/test_explain.py, tests/live/test_rpc.py.
 
-The door to them is the XML-RPC namespace `supvisors` of supervisord
-(`supvisors.plugin.rpc.interface`).
+`supvisors.api.table` describes them. Callers come through supervisord's XML-RPC, or through HTTP.
 """
 
 from __future__ import annotations
@@ -16,11 +15,23 @@ import inspect
 from collections.abc import Callable, Sequence
 from typing import Any, Final
 
-from supvisors.commands import administration, control, explain, queries, rules_info
+from supvisors.api.table import API_VERSION
+from supvisors.commands import (
+    administration,
+    control,
+    door,
+    explain,
+    queries,
+    remote,
+    rules_info,
+    what_if,
+)
 from supvisors.commands.context import (
     CommandContext,
     CommandRefused,
+    Computation,
     Deferred,
+    ForDoor,
     Immediate,
     Strategies,
 )
@@ -30,20 +41,22 @@ __all__ = [
     "COMMANDS",
     "CommandContext",
     "CommandRefused",
+    "Computation",
     "Deferred",
+    "ForDoor",
     "Immediate",
     "Strategies",
     "perform",
 ]
 
-API_VERSION = queries.API_VERSION
 #: Types of parameters, as their annotations spell them, in the words of XML-RPC.
 _XMLRPC_NAMES: Final = {"str": "string", "bool": "boolean", "int": "int"}
 
 
 def perform(context: CommandContext, name: str, params: Sequence[object]) -> object:
-    """Return the result of command `name`, in values that JSON has, or an `Immediate` or a
-    `Deferred`.
+    """Return the result of command `name`, in values that JSON has, or the way to it.
+
+    That way is an `Immediate`, a `Deferred`, a `Computation` or a `ForDoor`.
 
     Raises:
         CommandRefused: there is no such command, or it cannot be done.
@@ -81,6 +94,7 @@ COMMANDS: dict[str, Callable[..., Any]] = {
     "get_process_rules": rules_info.process_rules,
     "get_conflicts": queries.conflicts,
     "get_plans": queries.plans,
+    "get_warnings": queries.warnings,
     "get_history": queries.history,
     "get_status": queries.status,
     "get_process_facts": explain.process_facts,
@@ -104,5 +118,15 @@ COMMANDS: dict[str, Callable[..., Any]] = {
     "unfence": administration.unfence,
     "absent": administration.absent,
     "reload_rules": administration.reload_rules,
-    "tail_process": administration.tail_process,
+    "tail_process": remote.tail_process,
+    "read_output": remote.read_output,
+    "get_host_statistics": remote.host_statistics,
+    "get_process_statistics": remote.process_statistics,
+    "plan_start": what_if.plan_start,
+    "plan_drain": what_if.plan_drain,
+    "plan_loss": what_if.plan_loss,
+    "get_statistics_history": door.statistics_history,
+    "get_hooks": door.hooks,
+    "test_hook": door.try_hook,
+    "open_session": door.open_session,
 }

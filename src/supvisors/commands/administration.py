@@ -6,20 +6,13 @@ Tests: tests/commands/test_commands.py, tests/commands/test_control.py.
 
 from __future__ import annotations
 
-from typing import Final
-
-from supvisors.commands import lookup
+from supvisors.commands import control, lookup
 from supvisors.commands.context import CommandContext, CommandRefused, Deferred, Immediate
 from supvisors.core import ClusterView
 from supvisors.core.cluster.intents import HELD
-from supvisors.core.inputs import MasterRequest, RemoteQuery, SetAbsence, SetFence, SetIntent
+from supvisors.core.inputs import MasterRequest, SetAbsence, SetFence, SetIntent
 from supvisors.core.messages import Request
 from supvisors.model import AddressState
-
-CHANNELS: Final = ("stdout", "stderr")
-#: Most that is read of a log, in bytes.
-TAIL_BYTES_MAX: Final = 64 * 1024
-
 
 # --- programs ------------------------------------------------------------------------------
 
@@ -38,48 +31,13 @@ def enable(context: CommandContext, named: str) -> Deferred:
 def disable(context: CommandContext, named: str) -> Deferred:
     """Let nobody start processes until they are enabled; what runs goes on."""
     names = tuple(map(lookup.name_of, lookup.processes(context.view, named)))
+    control.check_no_door(names)
     enabled = tuple(n for n in names if lookup.wanted(context.view, "process", n) != "disabled")
     if not enabled:
         raise CommandRefused(
             "FAILED", f"{named} is disabled already: 'supvisors enable {named}' ends that"
         )
     return Deferred(lambda request: SetIntent(request, "process", enabled, "disabled"))
-
-
-def tail_process(
-    context: CommandContext, named: str, address: str, channel: str, length: int
-) -> Deferred:
-    """Return the end of what a process wrote, on the first address where it runs, or on one."""
-    status = lookup.one_process(context.view, named)
-    name = lookup.name_of(status)
-    if channel not in CHANNELS:
-        raise CommandRefused(
-            "BAD_ARGUMENTS", f"no output is '{channel}': say {' or '.join(CHANNELS)}"
-        )
-    if not 0 < length <= TAIL_BYTES_MAX:
-        raise CommandRefused("BAD_ARGUMENTS", f"{length} bytes: say 1 to {TAIL_BYTES_MAX}")
-    if address:
-        lookup.check_address(context.view, address)
-    else:
-        address = _where(context.view, name, status.addresses)
-    return Deferred(
-        lambda request: RemoteQuery(request, "tail", address, name, f"{channel} {length}"),
-        gives_text=True,
-    )
-
-
-def _where(view: ClusterView, name: str, addresses: tuple[str, ...]) -> str:
-    """Return where a process runs, or where it did last."""
-    if addresses:
-        return addresses[0]
-    last = max(
-        (each for each in view.infos if each.info.namespec == name),
-        key=lambda each: each.info.event_ns,
-        default=None,
-    )
-    if last is None:
-        raise CommandRefused("BAD_NAME", f"no address tells of {name}: name one")
-    return last.address
 
 
 # --- rules ---------------------------------------------------------------------------------
@@ -92,7 +50,7 @@ def reload_rules(context: CommandContext) -> Deferred:
     """
     lookup.check_master(context.view)
     wanted = Request("reload_rules")
-    return Deferred(lambda request: MasterRequest(request, wanted, wait=False), gives_text=True)
+    return Deferred(lambda request: MasterRequest(request, wanted, wait=False), str)
 
 
 # --- addresses -----------------------------------------------------------------------------

@@ -10,7 +10,14 @@ from collections.abc import Callable, Sequence
 from dataclasses import dataclass
 
 from supvisors.core import ClusterView
-from supvisors.core.inputs import Input
+from supvisors.core.inputs import (
+    DirectCommand,
+    Input,
+    MasterRequest,
+    RemoteQuery,
+    RequestId,
+    SetIntent,
+)
 from supvisors.core.rulebook import RuleBook
 from supvisors.core.view import Why
 from supvisors.journal import HistoryEntry
@@ -81,13 +88,26 @@ class Deferred:
 
     Attributes:
         order: what the core is told, given the identity of the request.
-        gives_text: the answer is the text of the `Respond`, which may be empty; else it is
-            that the command was done.
+        answer: makes the caller's result of the core's; it may raise `CommandRefused`.
     """
 
-    order: Callable[[int], Input]
-    gives_text: bool = False
+    order: Callable[[RequestId], DirectCommand | MasterRequest | SetIntent | RemoteQuery]
+    answer: Callable[[str], object] = lambda _result: True
 
-    def answer(self, result: str) -> object:
-        """Return what the caller is told, given `result` of the `Respond`."""
-        return result if self.gives_text else True
+
+@dataclass(frozen=True, slots=True)
+class ForDoor:
+    """The result of a command that the door answers, with its checked parameters."""
+
+    params: tuple[str, ...]
+
+
+@dataclass(frozen=True, slots=True)
+class Computation:
+    """The result of a command that computes for long, so that the agent's loop must not wait.
+
+    Attributes:
+        work: pure; returns values that JSON has, or raises `CommandRefused`.
+    """
+
+    work: Callable[[], object]

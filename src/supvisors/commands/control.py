@@ -19,8 +19,9 @@ from supvisors.core.inputs import DirectCommand, MasterRequest
 from supvisors.core.messages import Request, RequestVerb
 from supvisors.model import ConciliationStrategy, ProcessStatus, StartingStrategy
 
-#: The program that the plugin adds.
+#: The programs that the plugin adds.
 AGENT: Final = "supvisors:supvisors"
+DOOR: Final = "supvisors_http:supvisors_http"
 #: Longest extra arguments of a start, in characters.
 EXTRA_ARGS_MAX: Final = 8_000
 
@@ -223,8 +224,16 @@ def _restartable(context: CommandContext, named: str) -> tuple[str, ...]:
     return tuple(name for name in meant if name in startable or _is_present(context, name))
 
 
+def check_no_door(meant: Sequence[str]) -> None:
+    """Refuse to shut the doors of all hosts with one word: the hooks would fall silent too."""
+    if DOOR in meant:
+        cure = "run supervisorctl on the host that you mean, or remove its http_port"
+        raise CommandRefused("FAILED", f"this would end HTTP and hooks on every host: {cure}")
+
+
 def _check_others(meant: Sequence[str]) -> None:
     """Refuse to stop the agents: none could answer, and nobody would start them again."""
+    check_no_door(meant)
     if AGENT in meant:
         raise CommandRefused(
             "FAILED",

@@ -86,7 +86,7 @@ def _transition(change: Transition, clocks: Mapping[str, int]) -> dict[str, obje
 
 def process_facts(context: CommandContext, named: str) -> object:
     """Return what each address says of the processes that are meant."""
-    names = [lookup.name_of(status) for status in lookup.processes(context.view, named)]
+    names = {lookup.name_of(status) for status in lookup.processes(context.view, named)}
     clocks = _clocks(context.view)
     wanted = {i.name: i.wanted for i in context.view.intents if i.kind == "process"}
     return [

@@ -8,16 +8,24 @@ Tests: tests/commands/test_commands.py, tests/live/test_rpc.py.
 from __future__ import annotations
 
 import time
+from collections.abc import Iterable
 from typing import Final
 
+from supvisors.api.desk import AgentMetrics, Board
+from supvisors.api.table import API_VERSION
 from supvisors.commands import lookup
 from supvisors.commands.context import CommandContext
+from supvisors.core import ClusterView
 from supvisors.core.messages import Intent, PlanStatus, Wanted
-from supvisors.model import ConciliationStrategy, StartingStrategy
+from supvisors.model import (
+    ConciliationStrategy,
+    ExitFacts,
+    ProcessInfo,
+    ProcessState,
+    StartingStrategy,
+)
 from supvisors.wire import body_as_dict
 
-#: Version of the namespace: the first number changes when a method changes or goes.
-API_VERSION: Final = "1.2"
 NS_PER_MS: Final = 1_000_000
 #: Registers that say nothing to an operator: rules decide, or what they decided was done.
 _SILENT: Final[frozenset[Wanted]] = frozenset({"auto", "started"})
@@ -96,6 +104,11 @@ def plans(context: CommandContext) -> object:
     return [_plan(plan) for plan in context.view.plans]
 
 
+def warnings(context: CommandContext) -> object:
+    """Return what an operator should look at, in sentences."""
+    return list(context.view.warnings)
+
+
 def history(context: CommandContext, seconds: int) -> object:
     """Return what happened in the last seconds, the oldest first.
 
@@ -125,6 +138,31 @@ def status(context: CommandContext) -> object:
         "notes": list(context.view.notes),
         "warnings": list(context.view.warnings),
     }
+
+
+def board(view: ClusterView) -> Board:
+    """Return the part of a view that the event interface does not tell."""
+    return Board(
+        address=view.local,
+        agent=True,
+        master=view.master or "",
+        quorum=view.has_quorum,
+        plans=tuple(map(_plan, view.plans)),
+        intents=tuple(intent_info(each) for each in view.intents if each.wanted not in _SILENT),
+        conflicts=view.conflicts,
+        fenced=tuple(each.address for each in view.fences if each.fenced),
+        absent=tuple(each.address for each in view.absences if each.absent),
+        warnings=view.warnings,
+    )
+
+
+def metrics(infos: Iterable[ProcessInfo], journal: tuple[int, int, int] | None) -> AgentMetrics:
+    """Return the metrics of this host, given its processes and the counts of its journal."""
+    processes = [
+        (p.group, p.name, p.state is ProcessState.RUNNING, p.restarts, (p.exit or ExitFacts()).code)
+        for p in infos
+    ]
+    return AgentMetrics(processes, journal)
 
 
 def _plan(plan: PlanStatus) -> dict[str, object]:

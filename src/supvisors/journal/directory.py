@@ -7,6 +7,7 @@ Tests: tests/journal/test_hostile.py.
 
 from __future__ import annotations
 
+import contextlib
 import os
 import stat
 from typing import Final
@@ -32,3 +33,13 @@ def prepare(directory: str, log: Log) -> None:
         if os.path.lexists(path) and not stat.S_ISREG(os.lstat(path).st_mode):
             os.replace(path, f"{path}.unfit")
             log.write("warn", "what is no file of the journal is set aside", [("path", path)])
+
+
+def size_of(directory: str) -> int:
+    """Return the size of the files of a journal, in bytes; a file that is gone counts nothing."""
+    size = 0
+    with contextlib.suppress(OSError):
+        for name in os.listdir(directory):
+            with contextlib.suppress(FileNotFoundError):
+                size += os.lstat(os.path.join(directory, name)).st_size
+    return size

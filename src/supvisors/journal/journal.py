@@ -96,7 +96,7 @@ class Journal:
         self._seq = self._t_ms = 0
         self._recover()
         self._safe = (self._database.identity, self._database.last)
-        self._lost = 0
+        self.lost_count = 0
         self._lost_told = 0
         self._trouble = ""
         self._lock = threading.Lock()
@@ -147,7 +147,7 @@ class Journal:
                 self._save(data)
                 self._buffer.add(row)
             else:
-                self._lost += 1
+                self.lost_count += 1
         self._mark.write(self._safe[0], self._seq)
         self._latest[source[0]] = source, self._seq
         self._wake()
@@ -212,8 +212,8 @@ class Journal:
         found = self._pages.warnings()
         if self._trouble:
             found.append(f"the journal in {self.directory} cannot be written: {self._trouble}")
-        if self._lost:
-            found.append(f"{self._lost} events are missing in the journal in {self.directory}")
+        if self.lost_count:
+            found.append(f"{self.lost_count} events are missing in the journal in {self.directory}")
         return found
 
     def close(self) -> None:
@@ -390,10 +390,10 @@ class Journal:
             self._deliver(partial(self._log.write, "warn", what, facts))
 
     def _say_no_trouble(self) -> None:
-        lost = self._lost - self._lost_told
+        lost = self.lost_count - self._lost_told
         if not self._trouble and not lost:
             return
-        self._trouble, self._lost_told = "", self._lost
+        self._trouble, self._lost_told = "", self.lost_count
         level = "warn" if lost else "info"
         facts = [("lost", lost), ("last", self._safe[1])]
         self._deliver(partial(self._log.write, level, "the journal is written again", facts))

@@ -16,6 +16,7 @@ from typing import Final
 from supvisors.core.messages import Past, PastWanted
 from supvisors.core.outputs import EventGap, EventOutput, EventsBegin, ProcessFacts, Publish
 from supvisors.journal import Journal
+from supvisors.journal.directory import size_of
 from supvisors.journal.recall import EventRing, recall
 from supvisors.journal.system_history import SystemHistory
 from supvisors.publisher import ClientAuth, Port, Publisher
@@ -94,6 +95,13 @@ class EventService:
             recall(self._journal, wanted, answer)
         else:
             answer(self._ring.answer(wanted))
+
+    def journal_counts(self) -> tuple[int, int, int] | None:
+        """Return the journal's size in bytes, its last record and its lost events, or None."""
+        journal = self._journal
+        if journal is None:
+            return None
+        return size_of(journal.directory), journal.last, journal.lost_count
 
     def warnings(self) -> list[str]:
         """Return what an operator should look at."""

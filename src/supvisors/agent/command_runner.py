@@ -1,0 +1,100 @@
+"""Runs the commands of all callers, and gives each its one answer.
+
+Must not touch: what a command means; how a caller is reached.
+Tests: tests/live/test_rpc.py, tests/web/test_rest.py.
+"""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Callable, Sequence
+from dataclasses import dataclass, replace
+from typing import Protocol
+
+from supvisors import commands
+from supvisors.agent.forked import ForkedWorker
+from supvisors.core.inputs import Input, RemoteQuery, RequestId
+from supvisors.core.outputs import CompleteRequest
+
+
+class Reply(Protocol):
+    """Takes the result of a command, or the name and the words of its fault."""
+
+    def __call__(self, *, result: object = None, fault: str = "", text: str = "") -> None: ...
+
+
+@dataclass(frozen=True, slots=True)
+class Invocation:
+    """One call of a command.
+
+    Attributes:
+        by: the caller, '' where it has no name.
+    """
+
+    request: RequestId
+    method: str
+    params: Sequence[object]
+    reply: Reply
+    by: str = ""
+
+
+class CommandRunner:
+    """The commands under way.
+
+    Args:
+        context: returns what a command sees now.
+        turn: takes an input of the core.
+        ask_door: passes a command on to the door, with its parameters.
+    """
+
+    def __init__(
+        self,
+        context: Callable[[], commands.CommandContext],
+        turn: Callable[[Input], None],
+        ask_door: Callable[[str, Sequence[str], Reply], None],
+    ) -> None:
+        self._context, self._turn, self._ask_door = context, turn, ask_door
+        self._waiting: dict[RequestId, tuple[commands.Deferred, Reply]] = {}
+        self._worker = ForkedWorker()
+        self._computing: set[asyncio.Task[None]] = set()
+
+    def run(self, call: Invocation) -> None:
+        """Begin a command; its reply is called once, now or later."""
+        try:
+            result = commands.perform(self._context(), call.method, call.params)
+        except commands.CommandRefused as refused:
+            call.reply(fault=refused.fault, text=refused.text)
+            return
+        match result:
+            case commands.Immediate():
+                self._turn(result.input_)
+                call.reply(result=result.result(self._context().view))
+            case commands.Deferred():
+                self._waiting[call.request] = result, call.reply
+                order = result.order(call.request)
+                self._turn(order if isinstance(order, RemoteQuery) else replace(order, by=call.by))
+            case commands.Computation():
+                task = asyncio.create_task(self._compute(result, call.reply))
+                self._computing.add(task)
+                task.add_done_callback(self._computing.discard)
+            case commands.ForDoor():
+                self._ask_door(call.method, result.params, call.reply)
+            case _:
+                call.reply(result=result)
+
+    def complete(self, outcome: CompleteRequest) -> None:
+        """Give a caller the outcome that the core tells."""
+        command, reply = self._waiting.pop(outcome.request)
+        if outcome.fault:
+            reply(fault=outcome.fault, text=outcome.text)
+            return
+        try:
+            reply(result=command.answer(outcome.result))
+        except commands.CommandRefused as refused:
+            reply(fault=refused.fault, text=refused.text)
+
+    async def _compute(self, command: commands.Computation, reply: Reply) -> None:
+        try:
+            reply(result=await self._worker.compute(command.work))
+        except commands.CommandRefused as refused:
+            reply(fault=refused.fault, text=refused.text)

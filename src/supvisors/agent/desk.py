@@ -1,0 +1,254 @@
+"""The agent's end of the desk: the unix socket on which the door asks, and gets the board.
+
+Must not touch: HTTP, roles; what a command means.
+Invariants: orders, questions and metrics each take at most `TIME_SHARE` of the agent's time, and
+bounded memory. Only the agent's user and root are heard, and no line ends the agent.
+Tests: tests/agent/test_desk.py, tests/web/test_process.py.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import contextlib
+import itertools
+import os
+import secrets
+import socket
+import struct
+import time
+from collections import deque
+from collections.abc import Callable, Sequence
+from dataclasses import dataclass
+from functools import partial
+from typing import Final
+
+import msgspec
+
+from supvisors.agent.command_runner import Invocation, Reply
+from supvisors.api import desk
+from supvisors.api.desk import BoardUpdate, DeskAnswer, DeskCall, DoorWarnings
+from supvisors.api.table import ROUTED
+from supvisors.core.outputs import LogEntry
+
+#: The share of the agent's time for calls, and the work that may come at once after a pause.
+TIME_SHARE: Final = 0.1
+BURST_S: Final = 0.02
+#: The least that a call counts for: some of its work comes later, or is supervisord's.
+CALL_COST_S: Final = 0.0005
+#: The share for the board, and the shortest time between two of them.
+BOARD_SHARE: Final = 0.01
+BOARD_PERIOD_S: Final = 0.2
+#: Calls that may wait, of each kind.
+WAITING_MAX: Final = 512
+LINE_BYTES_MAX: Final = 4 * 1024 * 1024
+#: A door that leaves so much unread is cut; it connects again when it goes on.
+UNREAD_BYTES_MAX: Final = 32 * 1024 * 1024
+
+NO_DOOR: Final = (
+    "the HTTP door of this host does not answer: see 'supervisorctl status supvisors_http'; "
+    "if there is none, set http_port in [supvisors] and run 'supervisorctl update'"
+)
+_CREDENTIALS: Final = struct.Struct("3i")
+
+
+@dataclass(frozen=True, slots=True)
+class DeskServices:
+    """The parts of the agent that the desk uses.
+
+    Attributes:
+        address: returns the name of this host.
+        note: takes a line for log and history.
+    """
+
+    address: Callable[[], str]
+    run: Callable[[Invocation], None]
+    board: Callable[[], BoardUpdate]
+    metrics: Callable[[], desk.AgentMetrics]
+    note: Callable[[LogEntry], None]
+
+
+class _Lane:
+    """Calls of one kind, performed in order and within their share of the time."""
+
+    def __init__(self) -> None:
+        self._loop = asyncio.get_running_loop()
+        self._waiting: deque[Callable[[], None]] = deque()
+        self._serving: asyncio.TimerHandle | None = None
+        self._free_s = 0.0
+
+    def add(self, perform: Callable[[], None]) -> bool:
+        """Queue a call; return False when too many wait."""
+        if len(self._waiting) >= WAITING_MAX:
+            return False
+        self._waiting.append(perform)
+        self._serving = self._serving or self._loop.call_at(self._free_s, self._serve)
+        return True
+
+    def clear(self) -> None:
+        self._waiting.clear()
+
+    def _serve(self) -> None:
+        began_s = time.thread_time()
+        if self._waiting:
+            self._waiting.popleft()()
+        cost_s = max(CALL_COST_S, time.thread_time() - began_s)
+        self._free_s = max(self._free_s, self._loop.time() - BURST_S / TIME_SHARE)
+        self._free_s += cost_s / TIME_SHARE
+        self._serving = self._loop.call_at(self._free_s, self._serve) if self._waiting else None
+
+
+class Desk:
+    """Serves one door at a time; a new connection replaces the one before.
+
+    Attributes:
+        warnings: those of the door.
+    """
+
+    def __init__(self, services: DeskServices) -> None:
+        self._services = services
+        self._loop = asyncio.get_running_loop()
+        self._server: asyncio.Server | None = None
+        self._door: asyncio.StreamWriter | None = None
+        self._orders, self._questions, self._metrics = _Lane(), _Lane(), _Lane()
+        self._asked: dict[int, Reply] = {}
+        self._ids = itertools.count(1)
+        self._telling: asyncio.TimerHandle | None = None
+        self._board_due_s = 0.0
+        self._told: BoardUpdate | None = None
+        self.warnings: tuple[str, ...] = ()
+
+    async def open(self, path: str) -> None:
+        """Listen. A failure is a warning: the agent serves without a door."""
+        try:
+            self._server = await asyncio.start_unix_server(self._hear, path, limit=LINE_BYTES_MAX)
+            os.chmod(path, 0o600)
+        except OSError as error:
+            self.warnings = (f"the HTTP door has no socket {path} ({error}): restart the agent",)
+            self._services.note(LogEntry("no desk", (("why", self.warnings[0]),), "warn"))
+
+    def close(self) -> None:
+        """Listen no more."""
+        if self._server is not None:
+            self._server.close()
+        self._drop()
+
+    def changed(self) -> None:
+        """Have the board told soon, if it is another one."""
+        if self._door is not None and self._telling is None:
+            # the events of this moment go first
+            due_s = max(self._board_due_s, self._loop.time() + BURST_S)
+            self._telling = self._loop.call_at(due_s, self._tell_board)
+
+    def ask_door(self, method: str, params: Sequence[str], reply: Reply) -> None:
+        """Pass a command on to the door."""
+        if self._door is None or len(self._asked) >= WAITING_MAX:
+            reply(fault="FAILED", text=NO_DOOR)
+            return
+        call = DeskCall(next(self._ids), method, list(params))
+        self._asked[call.id] = reply
+        _send(self._door, call)
+
+    # --- the connection --------------------------------------------------------------------
+
+    async def _hear(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
+        try:
+            _check_user(writer)
+            self._drop()
+            self._door = writer
+            self.changed()
+            with contextlib.suppress(asyncio.CancelledError):  # the agent ends
+                while (line := await reader.readuntil()) and self._door is writer:
+                    self._take(writer, desk.decode_line(line))
+        except (asyncio.IncompleteReadError, ConnectionError):
+            self._services.note(LogEntry("the door has left the desk"))
+        except (OSError, ValueError, RecursionError, asyncio.LimitOverrunError) as error:
+            self._services.note(LogEntry("the desk cut a caller", (("why", str(error)),), "warn"))
+        finally:
+            writer.transport.abort()
+            if self._door is writer:
+                self._drop()
+
+    def _drop(self) -> None:
+        if self._door is not None:
+            self._door.transport.abort()
+        self._door, self._told, self.warnings = None, None, ()
+        for lane in (self._orders, self._questions, self._metrics):
+            lane.clear()
+        while self._asked:
+            self._asked.popitem()[1](fault="FAILED", text=NO_DOOR)
+
+    def _take(self, door: asyncio.StreamWriter, line: desk.DeskLine) -> None:
+        match line:
+            case DeskCall():
+                if not self._lane_of(line.method).add(partial(self._perform, door, line)):
+                    text = f"{WAITING_MAX} calls wait for the agent already: try again later"
+                    _reply(door, line.id, "", fault=desk.UNAVAILABLE, text=text)
+            case DeskAnswer() if line.id in self._asked:
+                result = msgspec.json.decode(line.result)
+                self._asked.pop(line.id)(result=result, fault=line.fault, text=line.text)
+            case DoorWarnings():
+                self.warnings = line.warnings
+                self.changed()
+
+    # --- calls and the board ---------------------------------------------------------------
+
+    def _lane_of(self, method: str) -> _Lane:
+        if method not in ROUTED:
+            return self._metrics
+        return self._orders if ROUTED[method].acts else self._questions
+
+    def _perform(self, door: asyncio.StreamWriter, call: DeskCall) -> None:
+        request = secrets.token_hex(5)
+        reply = partial(_reply, door, call.id, f"{self._services.address()}#{request}")
+        if call.until_s is not None and time.monotonic() > call.until_s:
+            reply(fault=desk.UNAVAILABLE, text="the agent read it too late to do it: try again")
+        elif call.method == desk.GET_METRICS:
+            reply(result=self._services.metrics())
+        elif (spec := ROUTED.get(call.method)) is None:
+            reply(fault="UNKNOWN_METHOD", text=f"no command is '{call.method}': restart the agent")
+        else:
+            if spec.acts:
+                given = zip(spec.parameters, call.params, strict=False)
+                words = " ".join([spec.name, *(str(v) for p, v in given if spec.is_in_path(p))])
+                facts = (("by", call.by), ("command", words), ("request", request))
+                self._services.note(LogEntry("an order through the door", facts))
+            self._services.run(Invocation(request, call.method, call.params, reply, call.by))
+
+    def _tell_board(self) -> None:
+        self._telling = None
+        if self._door is None:
+            return
+        began_s = time.thread_time()
+        update = self._services.board()
+        if update != self._told:
+            self._told = update
+            _send(self._door, update)
+        pause_s = max(BOARD_PERIOD_S, (time.thread_time() - began_s) / BOARD_SHARE)
+        self._board_due_s = self._loop.time() + pause_s
+
+
+def _check_user(writer: asyncio.StreamWriter) -> None:
+    sock = writer.get_extra_info("socket")
+    told = sock.getsockopt(socket.SOL_SOCKET, socket.SO_PEERCRED, _CREDENTIALS.size)
+    _, uid, _ = _CREDENTIALS.unpack(told)
+    if uid not in (0, os.geteuid()):
+        raise PermissionError(f"user {uid} is not the agent's user")
+
+
+def _reply(
+    door: asyncio.StreamWriter,
+    call_id: int,
+    request: str,
+    *,
+    result: object = None,
+    fault: str = "",
+    text: str = "",
+) -> None:
+    _send(door, DeskAnswer(call_id, msgspec.Raw(desk.as_json(result)), fault, text, request))
+
+
+def _send(door: asyncio.StreamWriter, line: desk.DeskLine) -> None:
+    if door.transport.get_write_buffer_size() > UNREAD_BYTES_MAX:
+        door.transport.abort()
+    if not door.is_closing():
+        door.write(desk.encode_line(line))

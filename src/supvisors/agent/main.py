@@ -1,0 +1,78 @@
+"""The process of the agent, from its environment to its exit status.
+
+Must not touch: the parts of the agent (`agent.py`).
+Tests: tests/live/.
+
+Exit statuses: 0 told to end; 1 supervisord gone; 3 options refused; 70 an error of ours.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import os
+import signal
+
+from supvisors.agent.agent import EXIT_GONE, Agent
+from supvisors.agent.input_trace import TRACE_VARIABLE, InputTrace
+from supvisors.agent.startup import Refusal
+from supvisors.agent.tap_link import TapError
+from supvisors.shared import run_directory
+from supvisors.system.log import Log
+from supvisors.system.mapped_position import MappedPosition
+
+TAP_VARIABLE = "SUPVISORS_TAP"
+EXIT_REFUSED, EXIT_ERROR = 3, 70
+
+
+def main() -> int:
+    """Run the agent until it is told to end; return its exit status."""
+    log = Log()
+    tap = os.environ.get(TAP_VARIABLE)
+    if not tap:
+        log.write("critical", "the agent is started by supervisord, not by hand: see the README")
+        return EXIT_GONE
+    for number in (signal.SIGHUP, signal.SIGUSR1, signal.SIGUSR2):
+        signal.signal(number, signal.SIG_IGN)  # 'supervisorctl signal … all' means the others
+    return asyncio.run(_run(tap, log))
+
+
+async def _run(tap: str, log: Log) -> int:
+    end: asyncio.Future[int] = asyncio.get_running_loop().create_future()
+    _end_on_errors(end, log)
+    directory = os.path.dirname(tap)
+    trace = InputTrace(os.environ[TRACE_VARIABLE]) if os.environ.get(TRACE_VARIABLE) else None
+    try:
+        position = MappedPosition(os.path.join(directory, run_directory.CURSOR_NAME))
+        if trace is not None and (last := trace.last_record()) is not None:
+            position.write(*last)
+        agent = Agent(tap, position, trace, log, end)
+        await agent.serve(os.environ.get(run_directory.DESK_VARIABLE))
+    except (OSError, TapError) as error:
+        log.write("critical", "no tap", [("why", error)])
+        return EXIT_GONE
+    except Refusal as refusal:
+        log.write("critical", "refused", [("why", refusal)])
+        return EXIT_REFUSED
+    status = await end
+    agent.close()
+    if status == EXIT_GONE:
+        run_directory.remove(directory)
+    return status
+
+
+def _end_on_errors(end: asyncio.Future[int], log: Log) -> None:
+    """Let any exception in a callback end the agent: what it knows may be wrong then."""
+
+    def failed(_loop: asyncio.AbstractEventLoop, context: dict[str, object]) -> None:
+        error = context.get("exception")
+        if not isinstance(error, BaseException):
+            log.write("error", "loop", [("message", context.get("message"))])
+            return
+        try:
+            raise error
+        except BaseException:
+            log.exception("an error of ours ends this agent")
+        if not end.done():
+            end.set_result(EXIT_ERROR)
+
+    asyncio.get_running_loop().set_exception_handler(failed)

@@ -1,0 +1,36 @@
+"""Commands that the door of this host answers: sessions, hooks, the history of statistics.
+
+Must not touch: the way to the door.
+Tests: tests/web/test_access.py, tests/web/test_hooks.py.
+"""
+
+from __future__ import annotations
+
+from supvisors.api.roles import CALLER_NAME, Role
+from supvisors.commands import lookup
+from supvisors.commands.context import CommandContext, CommandRefused, ForDoor
+
+
+def open_session(_context: CommandContext, role: str, user: str) -> ForDoor:
+    """Return a link that signs a browser in, once."""
+    if role not in list(Role):
+        raise CommandRefused("BAD_ARGUMENTS", f"no role is '{role}'; known: {', '.join(Role)}")
+    if not CALLER_NAME.fullmatch(user):
+        raise CommandRefused("BAD_ARGUMENTS", f"'{user}' is no name: use letters, digits and _.@-")
+    return ForDoor((role, user))
+
+
+def hooks(_context: CommandContext) -> ForDoor:
+    """Return the hooks with their counts."""
+    return ForDoor(())
+
+
+def try_hook(_context: CommandContext, name: str) -> ForDoor:
+    """Send a test message through a hook."""
+    return ForDoor((name,))
+
+
+def statistics_history(context: CommandContext, name: str, named: str) -> ForDoor:
+    """Return ten minutes of statistics of an address, and of one process if one is named."""
+    lookup.check_address(context.view, name)
+    return ForDoor((name, named and lookup.name_of(lookup.one_process(context.view, named))))

@@ -1,0 +1,130 @@
+"""Commands that read from one host: the output of its programs, and its statistics.
+
+Must not touch: how a host is reached.
+Invariants: the answer of a peer is checked before a caller gets it.
+Tests: tests/commands/test_control.py, tests/commands/test_remote.py, tests/web/test_cluster.py.
+"""
+
+from __future__ import annotations
+
+import re
+from functools import partial
+from typing import Any, Final
+
+import msgspec
+
+from supvisors.api.results import HostStatistics, OutputBody, ProcessStatistics
+from supvisors.api.table import OUTPUT_BYTES_MAX
+from supvisors.commands import lookup
+from supvisors.commands.context import CommandContext, CommandRefused, Deferred
+from supvisors.core import ClusterView
+from supvisors.core.inputs import RemoteQuery
+
+CHANNELS: Final = ("stdout", "stderr")
+#: A shorter piece may not hold one character of UTF-8.
+PIECE_BYTES_MIN: Final = 4
+#: XML-RPC has no integers beyond 32 bits, so an offset may come as a text.
+_OFFSET: Final = re.compile(r"-?[0-9]{1,18}")
+_FILE: Final = re.compile(r"(?:([0-9]{1,20})@(.+))?")
+
+
+def tail_process(
+    context: CommandContext, named: str, address: str, channel: str, length: int
+) -> Deferred:
+    """Return the end of what a process wrote, on the first address where it runs, or on one."""
+    name, address = _log_of(context.view, named, address, channel)
+    _check_length(length, 1)
+    argument = f"{channel} {length}"
+    return Deferred(lambda request: RemoteQuery(request, "tail", address, name, argument), str)
+
+
+def read_output(
+    context: CommandContext,
+    named: str,
+    address: str,
+    channel: str,
+    offset: str | int,
+    length: int,
+    file: str,
+) -> Deferred:
+    """Return what a process wrote from an offset on, and where to go on."""
+    name, address = _log_of(context.view, named, address, channel)
+    _check_length(length, PIECE_BYTES_MIN)
+    before = _FILE.fullmatch(file)
+    if before is None or not _OFFSET.fullmatch(str(offset)):
+        cure = "pass those of the last answer, or a number of bytes and no file"
+        raise CommandRefused("BAD_ARGUMENTS", f"offset '{offset}' of file '{file}': {cure}")
+    has_moved = before[2] not in (None, address)
+    place = "run" if has_moved else f"{offset} {before[1] or 0}"
+
+    def answer(result: str) -> OutputBody:
+        text, end, inode, more, gap = _checked(address, tuple[str, int, int, bool, bool], result)
+        return OutputBody(
+            address=address,
+            text=text,
+            offset=end,
+            file=f"{inode}@{address}",
+            more=more,
+            gap=gap or has_moved,
+        )
+
+    argument = f"{channel} {length} {place}"
+    return Deferred(lambda request: RemoteQuery(request, "tail", address, name, argument), answer)
+
+
+def host_statistics(context: CommandContext, name: str) -> Deferred:
+    """Return CPU, memory, load, disks and network of an address."""
+    return _statistics(context, name, "host", HostStatistics)
+
+
+def process_statistics(context: CommandContext, name: str) -> Deferred:
+    """Return CPU and memory of each process that runs on an address."""
+    return _statistics(context, name, "processes", list[ProcessStatistics])
+
+
+def _statistics(context: CommandContext, address: str, subject: str, shape: Any) -> Deferred:
+    lookup.check_address(context.view, address)
+    return Deferred(
+        lambda request: RemoteQuery(request, "statistics", address, "", subject),
+        partial(_checked, address, shape),
+    )
+
+
+def _checked(address: str, shape: Any, result: str) -> Any:
+    try:
+        return msgspec.json.decode(result, type=shape)
+    except (msgspec.DecodeError, ValueError, RecursionError) as error:
+        text = f"the answer of {address} cannot be read ({error}): compare the versions"
+        raise CommandRefused("FAILED", text) from error
+
+
+def _check_length(length: int, least: int) -> None:
+    if not least <= length <= OUTPUT_BYTES_MAX:
+        raise CommandRefused("BAD_ARGUMENTS", f"{length} bytes: say {least} to {OUTPUT_BYTES_MAX}")
+
+
+def _log_of(view: ClusterView, named: str, address: str, channel: str) -> tuple[str, str]:
+    """Return namespec and address of the log that a caller means."""
+    status = lookup.one_process(view, named)
+    name = lookup.name_of(status)
+    if channel not in CHANNELS:
+        raise CommandRefused(
+            "BAD_ARGUMENTS", f"no output is '{channel}': say {' or '.join(CHANNELS)}"
+        )
+    if address:
+        lookup.check_address(view, address)
+    return name, address or _where(view, name, status.addresses)
+
+
+def _where(view: ClusterView, name: str, addresses: tuple[str, ...]) -> str:
+    """Return where a process runs, or where it did last."""
+    if addresses:
+        return addresses[0]
+    last = max(
+        (each for each in view.infos if each.info.namespec == name),
+        key=lambda each: each.info.event_ns,
+        default=None,
+    )
+    if last is None:
+        raise CommandRefused("BAD_NAME", f"no address tells of {name}: name one")
+    return last.address

@@ -1,0 +1,91 @@
+"""The desk, over a real socket, with a door that misbehaves."""
+
+from __future__ import annotations
+
+import asyncio
+import json
+import os
+import socket
+import time
+from contextlib import suppress
+from typing import Any
+
+import pytest
+
+from supvisors.agent import desk as limits
+from supvisors.agent.command_runner import Invocation
+from supvisors.agent.desk import Desk, DeskServices
+from supvisors.api.desk import AgentMetrics, Board, BoardUpdate, DeskCall, encode_line
+from tests.intruder import NOBODY, common_directory, needs_root
+
+
+def answers(data: bytes, count: int, cost_s: float = 0.0, uid: int | None = None) -> list[Any]:
+    """Return so many answers, or fewer when the desk cuts the connection."""
+
+    def run(call: Invocation) -> None:
+        end_s = time.thread_time() + cost_s
+        while time.thread_time() < end_s:
+            pass
+        call.reply(result=call.method)
+
+    async def talk(path: str) -> list[Any]:
+        errors: list[object] = []
+        asyncio.get_running_loop().set_exception_handler(lambda _, error: errors.append(error))
+        board, metrics = BoardUpdate(Board(), 1), AgentMetrics([], None)
+        desk = Desk(DeskServices(lambda: "alpha", run, lambda: board, lambda: metrics, print))
+        await desk.open(path)
+        assert os.stat(path).st_mode & 0o777 == 0o600
+        reader, writer = await asyncio.open_unix_connection(sock=connected(path, uid))
+        writer.write(data)
+        found: list[Any] = []
+        with suppress(ConnectionError):
+            while len(found) < count and (line := await reader.readline()):
+                found += [json.loads(line)] if b'"answer"' in line else []
+        writer.transport.abort()
+        desk.close()
+        await asyncio.sleep(0)
+        assert errors == [], "each would end an agent"
+        return found
+
+    with common_directory() as directory:
+        return asyncio.run(talk(str(directory / "desk")))
+
+
+def connected(path: str, uid: int | None) -> socket.socket:
+    sock, own = socket.socket(socket.AF_UNIX), os.geteuid()
+    os.chmod(path, 0o666)
+    os.seteuid(own if uid is None else uid)
+    try:
+        sock.connect(path)
+    finally:
+        os.seteuid(own)
+    return sock
+
+
+def call(method: str, until_s: float | None = None) -> bytes:
+    return encode_line(DeskCall(1, method, [], until_s=until_s))
+
+
+def test_questions_get_their_share_of_the_time_and_delay_no_order() -> None:
+    began_s = time.monotonic()
+    found = answers(call("get_status") * 9 + call("shutdown"), 10, cost_s=0.01)
+    assert time.monotonic() - began_s >= (0.08 - limits.BURST_S) / limits.TIME_SHARE
+    assert "shutdown" in [each["result"] for each in found[:2]]
+
+
+def test_too_many_late_and_unrouted_calls_are_refused() -> None:
+    assert answers(call("get_status") * 600, 1)[0]["fault"] == "UNAVAILABLE"
+    assert answers(call("shutdown", until_s=0.0), 1)[0]["fault"] == "UNAVAILABLE"
+    assert answers(call("open_session"), 1)[0]["fault"] == "UNKNOWN_METHOD"
+
+
+@pytest.mark.parametrize(
+    "line", [b"\xff", b"{}", b'{"x":' + b"[" * 99_999, b"x" * 5_000_000], ids=len
+)
+def test_a_bad_line_costs_the_connection_alone(line: bytes) -> None:
+    assert answers(line + b"\n" + call("get_status"), 1) == []
+
+
+@needs_root
+def test_another_user_is_not_heard_even_through_an_open_socket() -> None:
+    assert answers(call("shutdown"), 1, uid=NOBODY.pw_uid) == []

@@ -1,0 +1,41 @@
+"""A computation in a fork harms no agent."""
+
+from __future__ import annotations
+
+import asyncio
+import os
+import signal
+from collections.abc import Callable
+
+import pytest
+
+from supvisors.agent.forked import WAITING_MAX, ForkedWorker
+from supvisors.commands import CommandRefused
+
+pytestmark = pytest.mark.filterwarnings("ignore:.*multi-threaded:DeprecationWarning")
+
+
+def refuse() -> None:
+    raise CommandRefused("BAD_NAME", "no such name")
+
+
+def test_a_fork_has_none_of_our_files() -> None:
+    count = asyncio.run(ForkedWorker().compute(lambda: len(os.listdir("/proc/self/fd"))))
+    assert count == len(["stdin", "stdout", "stderr", "its answer", "this listing"])
+
+
+@pytest.mark.parametrize(("work", "words"), [(refuse, "no such name"), (lambda: 1 / 0, "failed")])
+def test_a_failure_is_a_refusal(work: Callable[[], object], words: str) -> None:
+    with pytest.raises(CommandRefused, match=words):
+        asyncio.run(ForkedWorker().compute(work))
+
+
+def test_endless_work_and_too_much_work_are_refused() -> None:
+    async def flood() -> list[str]:
+        worker = ForkedWorker(timeout_s=0.1)
+        works = (worker.compute(signal.pause) for _ in range(WAITING_MAX + 1))
+        return list(map(str, await asyncio.gather(*works, return_exceptions=True)))
+
+    *endless, last = asyncio.run(flood())
+    assert all("no result within 0.1 s" in text for text in endless)
+    assert "try again later" in last
