@@ -19,6 +19,7 @@ from supvisors.commands import (
     COMMANDS,
     CommandContext,
     CommandRefused,
+    Computation,
     Deferred,
     Immediate,
     perform,
@@ -44,6 +45,10 @@ FITTING: Final[dict[str, tuple[object, ...]]] = {
     "address": ("", "beta"),
     "channel": ("stdout", "stderr"),
     "length": (1600,),
+    "offset": (0, -1600, "4294967296"),
+    "file": ("", "12@beta"),
+    "role": ("admin",),
+    "user": ("alice",),
     "at_a_time": (1, 2),
     "seconds": (60,),
     "wait": (True, False),
@@ -113,7 +118,7 @@ class XmlRpc(Door):
         self._site.obey()
         self._connection = Supervisord()
         calls = PendingCalls(lambda: "nobody answers", lambda: self._connection)
-        self._interface = SupvisorsRPCInterface(calls, HttpDoor())
+        self._interface = SupvisorsRPCInterface(calls, HttpDoor(is_unix=True))
 
     def _called(self, call: CallFrame) -> str:
         """Do what the agent does."""
@@ -122,6 +127,7 @@ class XmlRpc(Door):
         sight = CommandContext(core.view(), core.why, BOOK, lambda _: (), STRATEGIES)
         try:
             result = perform(sight, call.method, params)
+            result = result.work() if isinstance(result, Computation) else result
         except CommandRefused as refused:
             frame({"text": refused.text})
             return f"fault {getattr(Faults, refused.fault)}"

@@ -273,7 +273,7 @@ METHODS = [
 @pytest.mark.parametrize("name", METHODS)
 def test_a_method_forwards_its_name_and_parameters(name: str) -> None:
     agent = Agent()
-    method = getattr(SupvisorsRPCInterface(calls_to(agent), RpcAccess()), name)
+    method = getattr(SupvisorsRPCInterface(calls_to(agent), RpcAccess(is_unix=True)), name)
     params = [f"value of {parameter}" for parameter in inspect.signature(method).parameters]
     ask = method(*params)
     assert ask.delay == DEFERRED_DELAY_S
@@ -312,7 +312,7 @@ def test_who_waits_for_processes_may_wait_long(name: str, wait: bool) -> None:
 
 
 #: What a server where strangers may call lets through.
-INFORMS = [name for name in METHODS if name.startswith("get_")] + ["why"]
+INFORMS = {name for name in METHODS if name.startswith(("get_", "plan_", "why"))} - {"get_hooks"}
 
 
 @pytest.mark.parametrize("name", METHODS)
@@ -320,7 +320,9 @@ def test_a_door_lets_through_what_it_allows(name: str) -> None:
     agent = Agent()
 
     def call(allows: str) -> None:
-        interface = SupvisorsRPCInterface(calls_to(agent), RpcAccess(allows, "a reason"))
+        interface = SupvisorsRPCInterface(
+            calls_to(agent), RpcAccess(allows, "a reason", is_unix=True)
+        )
         getattr(interface, name)(*parameters_of(name))
 
     for allows in [OFF] if name in INFORMS else [OFF, LOCAL]:

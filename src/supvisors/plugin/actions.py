@@ -7,6 +7,7 @@ Tests: tests/live/test_verbs.py.
 
 from __future__ import annotations
 
+import json
 from collections.abc import Callable
 from typing import Any
 
@@ -17,6 +18,7 @@ from supervisor.xmlrpc import Faults, RPCError, getFaultDescription
 
 from supvisors.plugin.tap.process_hooks import ProcessHooks, hooks_of, monotonic_ns
 from supvisors.shared.files import read_end
+from supvisors.shared.log_reading import end_of, read_piece
 
 #: Most that is read of a log.
 TAIL_BYTES_MAX = 64 * 1024
@@ -42,6 +44,8 @@ class SupervisorActions:
         self._rpc = SupervisorNamespaceRPCInterface(supervisord)
         self._soon = soon
         self._take_witness = take_witness
+        #: by namespec and channel, the end of the log before our last start
+        self._run_began: dict[tuple[str, str], tuple[int, int]] = {}
         self._table: dict[str, Callable[..., str | None]] = {
             "start": self._start,
             "stop": self._stop,
@@ -80,6 +84,9 @@ class SupervisorActions:
 
     def _start(self, namespec: str, extra_args: str = "", cause: str = "") -> None:
         hooks = self._hooks(namespec)
+        for channel in CHANNELS:
+            if isinstance(path := getattr(hooks.process.config, f"{channel}_logfile"), str):
+                self._run_began[namespec, channel] = end_of(path)
         with hooks.causes.given(cause):
             hooks.start_with_args(extra_args, lambda: self._rpc.startProcess(namespec, False))
 
@@ -88,16 +95,25 @@ class SupervisorActions:
             self._rpc.stopProcess(namespec, False)
 
     def _tail(self, namespec: str, argument: str) -> str:
-        """Return the end of a log; `argument` is the channel and a number of bytes."""
+        """Return the end of a log; `argument` is the channel and a number of bytes.
+
+        With an offset and an inode after these, return that `LogPiece` as JSON. The word `run`
+        stands for the place of the last start that an agent ordered, else for the end.
+        """
         process = self._process(namespec)
-        channel, length = argument.split()
+        channel, length, *place = argument.split()
         if channel not in CHANNELS or int(length) < 0:
             raise ValueError(f"'{argument}' is not such as 'stdout 4000' or 'stderr 4000'")
         path = getattr(process.config, f"{channel}_logfile")
         if not isinstance(path, str):
             raise RPCError(Faults.NO_FILE, f"{namespec} has no file of its {channel}")
+        count = min(int(length), TAIL_BYTES_MAX)
         try:
-            return read_end(path, min(int(length), TAIL_BYTES_MAX)).decode("utf-8", "replace")
+            if place:
+                began = self._run_began.get((namespec, channel)) or end_of(path)
+                offset, inode = began if place == ["run"] else map(int, place)
+                return json.dumps(read_piece(path, count, offset, inode), ensure_ascii=False)
+            return read_end(path, count).decode("utf-8", "replace")
         except OSError as error:
             raise RPCError(Faults.NO_FILE, f"{path}: {error.strerror}") from error
 

@@ -9,6 +9,7 @@ from __future__ import annotations
 
 import os
 import socket
+from dataclasses import replace
 from typing import Any
 
 from supervisor import events
@@ -16,6 +17,7 @@ from supervisor import events
 from supvisors.plugin import config_hook
 from supvisors.plugin.actions import SupervisorActions, failed
 from supvisors.plugin.agent_program import AgentProgram
+from supvisors.plugin.door_program import DoorProgram
 from supvisors.plugin.guard import Guard
 from supvisors.plugin.rpc.access import INET, UNIX, RpcAccess, read_access
 from supvisors.plugin.rpc.callers import note_server
@@ -38,6 +40,7 @@ class Assembly:
     def __init__(self, guard: Guard) -> None:
         self._guard = guard
         self._program = AgentProgram(guard)
+        self._door = DoorProgram(guard)
         self._orphans = Takeover(guard)
         self._tap = Tap(guard, self._admit_spawn, self._orphans.changed)
         why_absent = guard.wrap(self._program.why_absent, "an error of ours: see supervisord's log")
@@ -70,6 +73,7 @@ class Assembly:
         events.subscribe(events.SupervisorRunningEvent, self._guard.wrap(self._on_running, None))
         events.subscribe(events.Tick5Event, self._guard.wrap(self._on_tick, None))
         self._program.subscribe(supervisord)
+        self._door.subscribe(supervisord)
         self._tap.subscribe(supervisord)
 
     def next_access(self, xmlrpc_commands: str) -> RpcAccess:
@@ -82,6 +86,7 @@ class Assembly:
         config = configs[len(self._accesses) % len(configs)]
         family = UNIX if config["family"] == socket.AF_UNIX else INET
         access = read_access(xmlrpc_commands, family, bool(config["username"]))
+        access = replace(access, is_unix=family == UNIX)
         self._accesses.append(access)
         if access.is_mistake:
             self._guard.say("error", access.why)
@@ -140,7 +145,7 @@ class Assembly:
         self._guard.log_to_nobody()  # it is closed now; after a reload there is another
 
     def _admit_spawn(self, process: Any) -> bool:
-        return self._orphans.admit_spawn(process) and self._program.admit_spawn(process)
+        return all(part.admit_spawn(process) for part in (self._orphans, self._program, self._door))
 
     def _hello(self) -> dict[str, Any]:
         supervisor_options = self._supervisord.options

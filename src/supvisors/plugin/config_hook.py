@@ -1,4 +1,4 @@
-"""The hook in supervisord's configuration: reads `[supvisors]`, and adds the agent's program.
+"""The hook in supervisord's configuration: reads `[supvisors]`, and adds our programs.
 
 Must not touch: the meaning of an option (the agent validates them), the running system.
 Invariants: reading never fails because of `[supvisors]`; the program section is the same
@@ -9,24 +9,30 @@ Tests: tests/plugin/test_config_hook.py, tests/live/test_mistakes.py.
 from __future__ import annotations
 
 import functools
+import json
 import os
 import platform
 import secrets
 import shlex
 import sys
 import tempfile
+import zlib
 from collections.abc import Callable, Mapping
-from dataclasses import dataclass, field
+from dataclasses import asdict, dataclass, field
 from typing import Any
 
 from supervisor.datatypes import name_to_uid
 from supervisor.options import ServerOptions
 
 from supvisors.plugin.guard import Guard
-from supvisors.shared.run_directory import SOCKET_NAME
+from supvisors.shared.run_directory import DESK_NAME, DESK_VARIABLE, DOOR_VARIABLE, SOCKET_NAME
 
 SECTION = "supvisors"
 PROGRAM_SECTION = "program:supvisors"
+DOOR_SECTION = "program:supvisors_http"
+#: The door needs the ports of the agent only to keep off them.
+DOOR_OPTIONS = ("http_", "state_dir", "event_port", "internal_port", "address_list")
+HOOK_PREFIX = "supvisors_hook:"
 FACTORY = "supvisors.plugin:make_supvisors_rpcinterface"
 TAP_VARIABLE = "SUPVISORS_TAP"
 
@@ -48,11 +54,12 @@ BOOT = secrets.token_hex(8)
 #: Directory of the tap's socket, made when supervisord runs. Nobody can guess it before.
 RUN_DIRECTORY = os.path.join(temporary_directory(), "supvisors-" + secrets.token_hex(8))
 TAP_PATH = os.path.join(RUN_DIRECTORY, SOCKET_NAME)
+DESK_PATH = os.path.join(RUN_DIRECTORY, DESK_NAME)
 
 
 @dataclass(frozen=True)
 class ExpandedOptions:
-    """The options of `[supvisors]` with their expansions done.
+    """The options of a section with their expansions done.
 
     Attributes:
         file: configuration file in which the section begins.
@@ -66,9 +73,13 @@ class ExpandedOptions:
 
 
 def collect(
-    parser: Any, configfile: str | None, here: str | None, environ_expansions: Mapping[str, str]
+    parser: Any,
+    configfile: str | None,
+    here: str | None,
+    environ_expansions: Mapping[str, str],
+    section: str = SECTION,
 ) -> ExpandedOptions:
-    """Return what `[supvisors]` says.
+    """Return what a section says.
 
     Args:
         parser: Supervisor's parser (`UnhosedConfigParser`) after it read all files.
@@ -76,20 +87,31 @@ def collect(
         here: its directory, for `%(here)s`.
         environ_expansions: `ENV_NAME` -> value, for `%(ENV_NAME)s`.
     """
-    file = parser.section_to_file.get(SECTION, configfile) or ""
-    if not parser.has_section(SECTION):
+    file = parser.section_to_file.get(section, configfile) or ""
+    if not parser.has_section(section):
         return ExpandedOptions(file=file)
     expansions = {"host_node_name": platform.node(), **environ_expansions, "here": here}
     options: dict[str, str] = {}
     problems: dict[str, str] = {}
-    for option in parser.options(SECTION):
+    for option in parser.options(section):
         try:
-            value = parser.saneget(SECTION, option, expansions=expansions)
+            value = parser.saneget(section, option, expansions=expansions)
         except Exception as error:  # Supervisor raises what its formatting raises
-            value = parser.saneget(SECTION, option, do_expand=False)
+            value = parser.saneget(section, option, do_expand=False)
             problems[option] = str(error)
         options[option] = str(value)
     return ExpandedOptions(file, options, problems)
+
+
+def collect_for_door(
+    parser: Any, configfile: str | None, here: str | None, environ_expansions: Mapping[str, str]
+) -> dict[str, dict[str, Any]]:
+    """Return by section the options that the door reads, as `ExpandedOptions` in JSON's types."""
+    names = [SECTION, *(name for name in parser.sections() if name.startswith(HOOK_PREFIX))]
+    found = {n: asdict(collect(parser, configfile, here, environ_expansions, n)) for n in names}
+    ours = found[SECTION]["options"]
+    found[SECTION]["options"] = {k: ours[k] for k in ours if k.startswith(DOOR_OPTIONS)}
+    return found
 
 
 def is_wanted(parser: Any) -> bool:
@@ -109,31 +131,46 @@ def has_http_server(parser: Any) -> bool:
     )
 
 
-def add_agent_program(parser: Any, user: str = "") -> None:
+def add_agent_program(parser: Any, user: str = "", *, has_door: bool = False) -> None:
     """Add `[program:supvisors]`, or the tap's address to the one that the user wrote."""
-    tap = f'{TAP_VARIABLE}="{_escape(TAP_PATH)}"'
-    if parser.has_section(PROGRAM_SECTION):
-        written = parser.saneget(PROGRAM_SECTION, "environment", "", do_expand=False).strip()
-        environment = f"{written.rstrip(',')},{tap}" if written else tap
-        parser.set(PROGRAM_SECTION, "environment", environment)
-        if not parser.has_option(PROGRAM_SECTION, "autorestart"):
-            # Supervisor's default leaves an agent down that somebody ended with SIGTERM
-            parser.set(PROGRAM_SECTION, "autorestart", "true")
+    variables = {TAP_VARIABLE: TAP_PATH} | ({DESK_VARIABLE: DESK_PATH} if has_door else {})
+    # started first, stopped last: it hears every other STOPPED
+    _add_program(parser, PROGRAM_SECTION, "agent", variables, priority="-1", user=user)
+
+
+def add_door_program(parser: Any, sections: Mapping[str, object], user: str) -> None:
+    """Add `[program:supvisors_http]`, or our variables to the one that the user wrote.
+
+    The options are a part of the program, so `supervisorctl update` puts a change in force.
+    """
+    # a variable holds 128 KB, and Supervisor cannot quote every character in it
+    packed = zlib.compress(json.dumps(sections).encode()).hex()
+    variables = {DESK_VARIABLE: DESK_PATH, DOOR_VARIABLE: packed}
+    _add_program(parser, DOOR_SECTION, "web", variables, priority="0", user=user, stopwaitsecs="3")
+
+
+def _add_program(
+    parser: Any, section: str, module: str, variables: Mapping[str, str], **options: str
+) -> None:
+    ours = ",".join(f'{name}="{_escape(value)}"' for name, value in variables.items())
+    if parser.has_section(section):
+        written = parser.saneget(section, "environment", "", do_expand=False).strip()
+        parser.set(section, "environment", f"{written.rstrip(',')},{ours}" if written else ours)
+        if not parser.has_option(section, "autorestart"):
+            # Supervisor's default leaves a program down that somebody ended with SIGTERM
+            parser.set(section, "autorestart", "true")
         return
-    parser.add_section(PROGRAM_SECTION)
-    section = {
+    parser.add_section(section)
+    lines = {
         # -P: a file of the working directory must not stand in for a module of ours
-        "command": _escape(f"{shlex.quote(sys.executable)} -P -m supvisors.agent"),
-        "environment": tap,
-        # started first, stopped last: it hears every other STOPPED
-        "priority": "-1",
+        "command": _escape(f"{shlex.quote(sys.executable)} -P -m supvisors.{module}"),
+        "environment": ours,
         "autorestart": "true",
         "redirect_stderr": "true",
+        **{option: _escape(value) for option, value in options.items() if value},
     }
-    if user:
-        section["user"] = _escape(user)
-    for option, value in section.items():
-        parser.set(PROGRAM_SECTION, option, value)
+    for option, value in lines.items():
+        parser.set(section, option, value)
 
 
 def user_problem(user: str, supervisord_user: str | None) -> str:
@@ -175,13 +212,17 @@ def install(guard: Guard) -> None:
                 "add [unix_http_server]"
             )
             return
-        collected = collect(parser, options.configfile, options.here, options.environ_expansions)
+        source = (parser, options.configfile, options.here, options.environ_expansions)
+        collected = collect(*source)
         options.supvisors = collected
         user = collected.options.get("user", "").strip()
         problem = user_problem(user, options.configroot.supervisord.user)
         if problem:
             collected.problems["user"] = problem
-        add_agent_program(parser, "" if problem else user)
+        has_door = "http_port" in collected.options and not problem  # never as root by mistake
+        add_agent_program(parser, "" if problem else user, has_door=has_door)
+        if has_door:
+            add_door_program(parser, collect_for_door(*source), user)
 
     guarded = guard.wrap(prepare, None)
 

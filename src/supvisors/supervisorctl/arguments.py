@@ -40,6 +40,11 @@ FLAGS = {
     "at_a_time": Flag("--at-a-time=NUMBER", 1, int),
     "where": Flag("--address=ADDRESS", "", str),
     "bytes": Flag("--bytes=NUMBER", 1600, int),
+    "offset": Flag("--offset=NUMBER", -1600, str),
+    "file": Flag("--file=FILE", "", str),
+    "process": Flag("--process=NAMESPEC", "", str),
+    "role": Flag("--role=ROLE", "operate", str),
+    "user": Flag("--user=NAME", "local", str),
     "seconds": Flag("--seconds=NUMBER", 8 * 3600, int),
 }
 READ = {"conciliation_strategy": _strategy}

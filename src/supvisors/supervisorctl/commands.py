@@ -80,6 +80,25 @@ COMMANDS = {
         "namespec where channel bytes",
         lines=rendering.text,
     ),
+    "soutput": Command(
+        "read_output",
+        "Show what a process wrote from an offset on.",
+        "namespec where channel offset bytes file",
+    ),
+    "swarnings": Command("get_warnings", "Show what an operator should look at."),
+    "splan_start": Command("plan_start", "Show what a start would do.", "name strategy"),
+    "splan_drain": Command("plan_drain", "Show what a drain would do.", "address"),
+    "splan_loss": Command("plan_loss", "Show what would follow the loss of a host.", "address"),
+    "shost_stats": Command("get_host_statistics", "Show the use of a host.", "address"),
+    "sprocess_stats": Command(
+        "get_process_statistics", "Show CPU and memory of the processes of a host.", "address"
+    ),
+    "sstats_history": Command(
+        "get_statistics_history", "Show ten minutes of statistics.", "address process"
+    ),
+    "shooks": Command("get_hooks", "Show the hooks of this host."),
+    "stest_hook": Command("test_hook", "Send a test message through a hook.", "hook", "delivered"),
+    "spage": Command("open_session", "Show a link that signs a browser in.", "role user"),
     "sstart_application": Command(
         "start_application", "Start an application.", "strategy application wait", "started"
     ),

@@ -36,11 +36,13 @@ class RpcAccess:
             nothing.
         why: why not everything, and what to do.
         is_mistake: the option cannot be understood.
+        is_unix: its callers come through a unix socket.
     """
 
     allows: str = CLUSTER
     why: str = ""
     is_mistake: bool = False
+    is_unix: bool = False
 
     def refusal(self, *, controls: bool) -> str:
         """Return why a method is refused, '' when it is not.

@@ -3,6 +3,7 @@
 Must not touch: what a command means: the agent's table of commands knows that.
 Invariants: every method is listed on every server, and refused where the access policy forbids it.
 Tests: tests/plugin/test_interface.py, tests/live/test_rpc.py.
+Longer than 400 lines because Supervisor lists only the methods of one class.
 """
 
 from __future__ import annotations
@@ -182,6 +183,63 @@ class SupvisorsRPCInterface:
         @return array result  The facts; those that there are none of are empty.
         """
         return self._inform("get_process_facts", (namespec,))
+
+    def get_warnings(self) -> Any:
+        """Return what an operator should look at.
+
+        @return array result  Sentences.
+        """
+        return self._inform("get_warnings", ())
+
+    def plan_start(self, name: Any, strategy: Any = "") -> Any:
+        """Return the orders that a start would give; nothing is done.
+
+        @param string name  An application, `group:name` or `group:*`.
+        @param string strategy  A starting strategy, by name or number; empty for the rules'.
+        @return struct result  The orders, what would be down, problems and notes.
+        """
+        return self._inform("plan_start", (name, strategy))
+
+    def plan_drain(self, address_name: Any) -> Any:
+        """Return the orders that a drain would give; nothing is done.
+
+        @param string address_name  The name of the address.
+        @return struct result  The orders, what would be down, problems and notes.
+        """
+        return self._inform("plan_drain", (address_name,))
+
+    def plan_loss(self, address_name: Any) -> Any:
+        """Return the orders that would follow the loss of a host; nothing is done.
+
+        @param string address_name  The name of the address.
+        @return struct result  The orders, what would be down, problems and notes.
+        """
+        return self._inform("plan_loss", (address_name,))
+
+    def get_host_statistics(self, address_name: Any) -> Any:
+        """Return CPU, memory, load, disks and network of a host.
+
+        @param string address_name  The name of the address.
+        @return struct result  The numbers.
+        """
+        return self._inform("get_host_statistics", (address_name,))
+
+    def get_process_statistics(self, address_name: Any) -> Any:
+        """Return CPU and memory of the processes of a host, children included.
+
+        @param string address_name  The name of the address.
+        @return array result  The numbers of each process that runs.
+        """
+        return self._inform("get_process_statistics", (address_name,))
+
+    def get_statistics_history(self, address_name: Any, namespec: Any = "") -> Any:
+        """Return ten minutes of statistics, which the HTTP door keeps.
+
+        @param string address_name  The name of the address.
+        @param string namespec  A process there; empty for none.
+        @return struct result  The samples of the host and of the process.
+        """
+        return self._inform("get_statistics_history", (address_name, namespec))
 
     # --- what controls ---------------------------------------------------------------------
 
@@ -367,3 +425,50 @@ class SupvisorsRPCInterface:
         @return string result  What became of it, a line for each address.
         """
         return self._control("reload_rules", ())
+
+    def read_output(
+        self,
+        namespec: Any,
+        address_name: Any = "",
+        channel: Any = "stdout",
+        offset: Any = -1600,
+        length: Any = 65536,
+        file: Any = "",
+    ) -> Any:
+        """Return what a process wrote from an offset on, on whatever address.
+
+        @param string namespec  The name of the process.
+        @param string address_name  Where; empty for where it runs.
+        @param string channel  What it wrote to: `stdout` or `stderr`.
+        @param int offset  The first byte, from the end if negative; a string beyond 32 bits.
+        @param int length  Most bytes to read.
+        @param string file  The `file` of the answer before; empty at first.
+        @return struct result  The text, and the `offset` and `file` to go on with.
+        """
+        return self._control("read_output", (namespec, address_name, channel, offset, length, file))
+
+    def get_hooks(self) -> Any:
+        """Return the hooks of this host.
+
+        @return array result  Each hook with its counts and its problem.
+        """
+        return self._control("get_hooks", ())
+
+    def test_hook(self, name: Any) -> Any:
+        """Send a test message through a hook of this host.
+
+        @param string name  The name of the hook.
+        @return boolean result  Always true unless there is a fault.
+        """
+        return self._control("test_hook", (name,), wait=True)
+
+    def open_session(self, role: Any = "operate", user: Any = "local") -> Any:
+        """Return a link that signs a browser in at the HTTP door, once and within a minute.
+
+        @param string role  `watch`, `view`, `operate` or `admin`.
+        @param string user  The name that causes and logs show.
+        @return string result  The link.
+        """
+        elsewhere = "" if self._access.is_unix else "call it through [unix_http_server]"
+        refusal = self._access.refusal(controls=True) or elsewhere
+        return self._forward("open_session", (role, user), refusal)

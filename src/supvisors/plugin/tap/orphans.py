@@ -22,7 +22,7 @@ from supervisor import events
 from supervisor.options import EventListenerConfig, ProcessGroupConfig
 from supervisor.process import ProcessStates
 
-from supvisors.plugin.agent_program import is_agent
+from supvisors.plugin.agent_program import is_agent, is_ours
 from supvisors.plugin.causes import BY_RELOAD, BY_SHUTDOWN
 from supvisors.plugin.guard import Guard
 from supvisors.plugin.tap.autostart_hold import is_stopped
@@ -272,7 +272,7 @@ def _entry(hooks: ProcessHooks, started: int, stopping: str) -> RollEntry:
         int(config.stopwaitsecs),
         bool(config.stopasgroup),
         bool(config.killasgroup),
-        is_agent(hooks.process) or isinstance(config, EventListenerConfig),
+        is_ours(hooks.process) or isinstance(config, EventListenerConfig),
         stopping,
     )
 

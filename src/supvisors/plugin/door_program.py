@@ -1,0 +1,41 @@
+"""The HTTP door as a program of supervisord.
+
+Must not touch: HTTP; the meaning of its options.
+Invariants: supervisord never waits for the door; a refusal comes in a file, after its exit.
+Tests: tests/web/test_process.py.
+"""
+
+from __future__ import annotations
+
+import contextlib
+import os
+from typing import Any
+
+from supvisors.plugin.config_hook import DESK_PATH, RUN_DIRECTORY
+from supvisors.plugin.guard import Guard
+from supvisors.plugin.own_program import OwnProgram
+from supvisors.shared.files import read_whole
+from supvisors.shared.run_directory import DESK_VARIABLE, DOOR_VARIABLE, REFUSAL_NAME
+
+REFUSAL_BYTES_MAX = 64 * 1024
+
+
+class DoorProgram(OwnProgram):
+    """The door's process in one supervisord."""
+
+    def __init__(self, guard: Guard) -> None:
+        super().__init__(guard, "the HTTP door", is_door)
+
+    def _died(self) -> None:
+        super()._died()
+        with contextlib.suppress(FileNotFoundError):  # no door has refused
+            left = read_whole(os.path.join(RUN_DIRECTORY, REFUSAL_NAME), REFUSAL_BYTES_MAX)
+            pid, _, text = left.decode(errors="replace").partition(" ")
+            if pid == str(self.process().pid):
+                self.refuse(text)
+
+
+def is_door(process: Any) -> bool:
+    """Tell whether a process was given the options of this supervisord's door."""
+    environment = process.config.environment or {}
+    return DOOR_VARIABLE in environment and environment.get(DESK_VARIABLE) == DESK_PATH
