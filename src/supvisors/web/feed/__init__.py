@@ -1,0 +1,5 @@
+"""The door's knowledge of the site, and the streams that readers get of it.
+
+Must not touch: HTTP.
+Tests: tests/web/.
+"""

@@ -1,0 +1,114 @@
+"""A synchroniser on the agent's event port, read one message at a time.
+
+Must not touch: what a notification means.
+Invariants: nothing is read before somebody asks, so a slow reader fills no memory. The
+synchroniser outlives the socket, and repairs what it missed in between.
+Tests: tests/web/test_feed.py, tests/web/test_streams.py.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import time
+from collections.abc import Iterable
+from typing import Any, Final
+
+import zmq
+
+from supvisors.client.eventsocket import LOCALHOST, connected, endpoint_of, set_topic
+from supvisors.system.log import Log
+from supvisors.wire import WireError
+from supvisors.wire.sync.outputs import Notification, Output, Subscribe, Unsubscribe
+from supvisors.wire.sync.synchroniser import Synchroniser
+
+#: How long messages are read in a row before the loop may do something else.
+TURN_S: Final = 0.005
+
+
+class EventLink:
+    """One client of the event port.
+
+    Attributes:
+        heard_s: when the last message came, on `time.monotonic`.
+    """
+
+    def __init__(self, context: zmq.Context[Any], machine: Synchroniser, log: Log) -> None:
+        self._context, self._machine, self._log = context, machine, log
+        self._socket: zmq.Socket[bytes] | None = None
+        self._fd = -1
+        self._topics: list[bytes] = []
+        self._news = asyncio.Event()
+        self._turn_s = self.heard_s = 0.0
+        self._is_started = False
+
+    def connect(self, port: int) -> None:
+        """Connect, with all subscriptions of before."""
+        self._socket = connected(self._context, endpoint_of(LOCALHOST, port), kind=zmq.XSUB)
+        self._fd = int(self._socket.getsockopt(zmq.FD))
+        for topic in self._topics:
+            set_topic(self._socket, zmq.SUBSCRIBE, topic)
+        if not self._is_started:
+            self._is_started = True
+            self._perform(self._machine.start(time.monotonic()))
+        self._news.set()
+
+    def close(self) -> None:
+        """Close the socket."""
+        if self._socket is not None:
+            asyncio.get_running_loop().remove_reader(self._fd)
+            self._socket.close()
+            self._socket = None
+
+    async def read(self) -> list[Notification]:
+        """Wait for the next message; return what it tells, which may be nothing."""
+        if time.monotonic() > self._turn_s + TURN_S:
+            await asyncio.sleep(0)
+            self._turn_s = time.monotonic()
+        while (news := self.read_now()) is None:
+            await self._wait()
+            self._turn_s = time.monotonic()
+        return news
+
+    def read_now(self) -> list[Notification] | None:
+        """Return what the next message tells, None when none is there."""
+        if self._socket is None or not int(self._socket.getsockopt(zmq.EVENTS)) & zmq.POLLIN.value:
+            return None
+        frames, self.heard_s = self._socket.recv_multipart(zmq.NOBLOCK), time.monotonic()
+        try:
+            return self._perform(self._machine.receive(self.heard_s, frames))
+        except WireError as error:
+            self._log.write("warn", "a message of the event port is dropped", [("why", error)])
+            return []
+
+    async def _wait(self) -> None:
+        self._news.clear()
+        loop, socket, due_s = asyncio.get_running_loop(), self._socket, self._machine.deadline
+        if socket is None:
+            await self._news.wait()
+            return
+        timer = loop.call_at(due_s, self._news.set) if due_s is not None else None
+        loop.add_reader(self._fd, self._news.set)
+        try:
+            await self._news.wait()
+        finally:
+            if timer is not None:
+                timer.cancel()
+            if socket is self._socket:
+                loop.remove_reader(self._fd)
+        if self._socket is not None:
+            self._perform(self._machine.wake(time.monotonic()))
+
+    def _perform(self, outputs: Iterable[Output]) -> list[Notification]:
+        assert self._socket is not None, "the synchroniser rests without a socket"
+        news = []
+        for output in outputs:
+            match output:
+                case Subscribe(topic):
+                    self._topics.append(topic)
+                    set_topic(self._socket, zmq.SUBSCRIBE, topic)
+                case Unsubscribe(topic):
+                    self._topics = [each for each in self._topics if each != topic]
+                    set_topic(self._socket, zmq.UNSUBSCRIBE, topic)
+                case _:
+                    news.append(output)
+        return news

@@ -1,0 +1,127 @@
+"""The messages of a stream, and the ids by which a reader resumes.
+
+Must not touch: the framing of SSE, NDJSON or WebSocket.
+Invariants: a body is that of the event interface, and is encoded once for all readers.
+Tests: tests/web/test_feed.py.
+"""
+
+from __future__ import annotations
+
+import re
+from typing import Final, NamedTuple
+
+import msgspec
+
+from supvisors.api.desk import as_json
+from supvisors.model import (
+    AddressStatus,
+    ApplicationStatus,
+    Body,
+    ProcessEvent,
+    ProcessStatus,
+    namespec,
+)
+from supvisors.web.problems import HttpProblem
+from supvisors.wire import dialect1
+from supvisors.wire.sync.outputs import Event, Gap, Missed, Status, Vanished
+
+#: Stands for the stream in an id that only the journal can resume, and for a missing journal.
+NOWHERE: Final = "0"
+_ID: Final = re.compile(r"([\w-]{1,32})-([0-9]{1,15})~([\w-]{1,32})-([0-9]{1,15})", re.ASCII)
+
+
+class StreamId(NamedTuple):
+    """The place after a message: in the ring of one life of a door, and in a journal."""
+
+    stream: str
+    number: int
+    journal: str
+    record: int
+
+    def __str__(self) -> str:
+        return f"{self.stream}-{self.number}~{self.journal}-{self.record}"
+
+
+def parse_id(text: str) -> StreamId:
+    """Return the id of a text.
+
+    Raises:
+        HttpProblem: it is none.
+    """
+    match = _ID.fullmatch(text)
+    if match is None:
+        form = "STREAM-NUMBER~JOURNAL-RECORD"
+        raise HttpProblem("BAD_REQUEST", f"'{text}' is no id: pass that of a message, {form}")
+    return StreamId(match[1], int(match[2]), match[3], int(match[4]))
+
+
+class Subject(NamedTuple):
+    """The part of a message that filters look at; a field is empty where it does not apply."""
+
+    header: str
+    state: str = ""
+    application: str = ""
+    process: str = ""
+    addresses: tuple[str, ...] = ()
+
+
+class StreamMessage(NamedTuple):
+    """One message.
+
+    Attributes:
+        data: one line of JSON.
+        subject: None for a message that passes every filter.
+        id: None where a reader keeps the id that it has.
+    """
+
+    event: str
+    data: bytes
+    subject: Subject | None = None
+    id: StreamId | None = None
+
+    def at(self, place: StreamId | None) -> StreamMessage:
+        return StreamMessage(self.event, self.data, self.subject, place)
+
+
+def subject_of(body: Body) -> Subject:
+    """Return what a body is about."""
+    header, state = dialect1.header_of(body), body.state.name
+    match body:
+        case ProcessEvent(group, name, address=address):
+            return Subject(header, state, group, namespec(group, name), (address,))
+        case ProcessStatus(group, name, addresses=addresses):
+            return Subject(header, state, group, namespec(group, name), addresses)
+        case ApplicationStatus(name):
+            return Subject(header, state, name)
+        case AddressStatus(name):
+            return Subject(header, state, addresses=(name,))
+    return Subject(header, state)
+
+
+def raw_body(body: Body) -> msgspec.Raw:
+    """Return the JSON of a body."""
+    return msgspec.Raw(dialect1.encode(body)[1])
+
+
+def message_of(news: Status | Event | Vanished | Gap | Missed) -> StreamMessage:
+    """Return the message that tells a notification of the event port."""
+    match news:
+        case Event(body, source, facts, t):
+            data = {"t": t, "source": source, "body": raw_body(body), "facts": facts}
+            return StreamMessage("event", as_json(data), subject_of(body))
+        case Status(status, facts, t):
+            data = {"t": t, "body": raw_body(status)}
+            data |= {"facts": facts} if isinstance(status, ProcessStatus) else {}
+            return StreamMessage(news.header, as_json(data), subject_of(status))
+        case Vanished(group, name):
+            header = "process" if name else "application"
+            subject = Subject(header, "", group, name and namespec(group, name))
+            return StreamMessage(
+                "removed", as_json({"application": group, "process": name}), subject
+            )
+        case Gap(header, first, last):
+            data = {"header": header, "from": first or None, "to": last or None}
+            return StreamMessage("gap", as_json(data), Subject(header))
+        case Missed(address, boot, first, last):
+            data = {"header": "event", "from": first, "to": last, "source": (address, boot)}
+            return StreamMessage("gap", as_json(data), Subject("event", addresses=(address,)))

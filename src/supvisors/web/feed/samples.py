@@ -1,0 +1,93 @@
+"""Ten minutes of statistics.
+
+Must not touch: how a number is measured.
+Invariants: this host is always sampled. Another host, and a process, are sampled for ten minutes
+after somebody asked for their history, so that doors cost a large site nothing.
+Tests: tests/web/test_cluster.py.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import time
+from collections import deque
+from collections.abc import Callable
+from dataclasses import dataclass, field
+from typing import Any, Final
+
+from supvisors.api.results import StatisticsHistoryBody
+from supvisors.web.agent_link import AgentLink
+from supvisors.web.problems import HttpProblem
+
+PERIOD_S: Final = 5
+KEPT_S: Final = 600
+#: Hosts and processes that are sampled at a time; the least recently wanted one makes room.
+SERIES_MAX: Final = 64
+
+
+@dataclass
+class _Series:
+    asked_s: float = 0.0
+    #: each with its time on `time.monotonic`
+    samples: deque[tuple[float, Any]] = field(
+        default_factory=lambda: deque(maxlen=KEPT_S // PERIOD_S)
+    )
+
+    def recent(self) -> list[Any]:
+        return [sample for at_s, sample in self.samples if time.monotonic() < at_s + KEPT_S]
+
+
+class StatisticsHistory:
+    """The series by address and namespec, which is '' for the host itself.
+
+    Args:
+        local: returns the name of this host, '' while it is not known.
+    """
+
+    def __init__(self, agent: AgentLink, local: Callable[[], str]) -> None:
+        self._agent, self._local = agent, local
+        self._series: dict[tuple[str, str], _Series] = {}
+
+    async def run(self) -> None:
+        """Sample, for ever."""
+        while True:
+            if self._local():
+                self._want(self._local(), "")
+            oldest_s = time.monotonic() - KEPT_S
+            self._series = {k: each for k, each in self._series.items() if each.asked_s > oldest_s}
+            questions = {(address, bool(name)) for address, name in self._series}
+            await asyncio.gather(asyncio.sleep(PERIOD_S), *(self._sample(*q) for q in questions))
+
+    async def history(self, address: str, namespec: str) -> StatisticsHistoryBody:
+        """Return the samples; raise `HttpProblem` when there are none and none can be had."""
+        series = {name: self._want(address, name) for name in ("", namespec)}
+        empty = (name for name, each in series.items() if not each.recent())
+        for problem in await asyncio.gather(*(self._sample(address, bool(n)) for n in empty)):
+            if problem is not None:
+                for name in (name for name, each in series.items() if not each.samples):
+                    self._series.pop((address, name), None)  # else it is asked in vain for minutes
+                raise problem
+        return StatisticsHistoryBody(
+            host=series[""].recent(), process=series[namespec].recent() if namespec else []
+        )
+
+    def _want(self, address: str, namespec: str) -> _Series:
+        series = self._series.pop((address, namespec), None) or _Series()
+        series.asked_s = time.monotonic()
+        if len(self._series) >= SERIES_MAX:
+            del self._series[next(key for key in self._series if key != (self._local(), ""))]
+        self._series[address, namespec] = series
+        return series
+
+    async def _sample(self, address: str, of_processes: bool) -> HttpProblem | None:
+        method = "get_process_statistics" if of_processes else "get_host_statistics"
+        try:
+            found = await self._agent.ask(method, address)
+        except HttpProblem as problem:
+            return problem  # the dates of the samples show the hole
+        now = time.monotonic()
+        for sample in found if of_processes else [found]:
+            series = self._series.get((address, sample.get("namespec", "")))
+            if series is not None and (not series.samples or now > series.samples[-1][0] + 1):
+                series.samples.append((now, sample))
+        return None

@@ -1,0 +1,155 @@
+"""The filters of a reader, and its starting point.
+
+Must not touch: HTTP; the ring.
+Invariants: a gap or a removal passes wherever a message that it stands for could have passed.
+Tests: tests/web/test_feed.py.
+"""
+
+from __future__ import annotations
+
+import re
+import time
+from collections.abc import Collection, Mapping, Sequence
+from dataclasses import dataclass
+from datetime import datetime
+from typing import Final
+
+from supvisors.model import AddressState, ApplicationState, ProcessState, SupvisorsState
+from supvisors.web.feed.messages import StreamId, StreamMessage, Subject, parse_id
+from supvisors.web.problems import HttpProblem
+from supvisors.wire import HEADERS
+
+#: The keys of a query, each with its help.
+FILTER_KEYS: Final = {
+    "header": "Only these headers.",
+    "application": "Only these applications.",
+    "process": "Only these processes, `group:name` or `group:*`.",
+    "address": "Only these addresses.",
+    "state": "Only these states, by name.",
+}
+START_KEYS: Final = {
+    "since": "Begin with the process events since then: 90s, 30m, 2h, 7d, ISO 8601 or POSIX ms.",
+    "after": "Go on after the message of this id.",
+}
+_KINDS: Final = (ProcessState, ApplicationState, AddressState, SupvisorsState)
+STATES: Final = sorted({name for kind in _KINDS for name in kind.__members__})
+_UNITS_MS: Final = {"s": 1000, "m": 60_000, "h": 3_600_000, "d": 86_400_000}
+
+Query = Mapping[str, Sequence[str]]
+
+
+@dataclass(frozen=True, slots=True)
+class StreamFilter:
+    """The wanted messages. An empty set lets everything pass."""
+
+    headers: frozenset[str] = frozenset()
+    applications: frozenset[str] = frozenset()
+    processes: frozenset[str] = frozenset()
+    addresses: frozenset[str] = frozenset()
+    states: frozenset[str] = frozenset()
+
+    def passes(self, message: StreamMessage) -> bool:
+        subject = message.subject
+        if subject is None:
+            return True
+        if message.event == "gap":
+            return self.wants(subject.header) and (not subject.addresses or self._is_there(subject))
+        if message.event == "removed":
+            return self.wants(subject.header) and self._is_named(subject)
+        return self.takes(subject)
+
+    def takes(self, subject: Subject) -> bool:
+        return (
+            self.wants(subject.header)
+            and (not self.states or subject.state in self.states)
+            and self._is_named(subject)
+            and self._is_there(subject)
+        )
+
+    def wants(self, header: str) -> bool:
+        return not self.headers or header in self.headers
+
+    def _is_named(self, subject: Subject) -> bool:
+        if self.applications and subject.application not in self.applications:
+            return False
+        names = (subject.process, f"{subject.application}:*") if subject.process else ()
+        return not self.processes or not self.processes.isdisjoint(names)
+
+    def _is_there(self, subject: Subject) -> bool:
+        return not self.addresses or not self.addresses.isdisjoint(subject.addresses)
+
+
+@dataclass(frozen=True, slots=True)
+class ReaderRequest:
+    """The wishes of one reader. An id that can be resumed wins over `since_ms`."""
+
+    filter: StreamFilter = StreamFilter()
+    after: StreamId | None = None
+    since_ms: int | None = None
+    snapshot: bool = True
+
+
+def parse_request(
+    query: Query, own_keys: Collection[str], own_header: str = "board"
+) -> ReaderRequest:
+    """Return the wishes in a query.
+
+    Args:
+        own_keys, own_header: those that the route has beside the usual ones.
+
+    Raises:
+        HttpProblem: a key or a value is not known; it lists what there is.
+    """
+    check_known("filter", query, [*FILTER_KEYS, *START_KEYS, *own_keys])
+    headers = [word for text in query.get("header", ()) for word in text.split(",")]
+    states = [word.upper() for text in query.get("state", ()) for word in text.split(",")]
+    check_known("header", headers, [*HEADERS, own_header])
+    check_known("state", states, STATES)
+    chosen = StreamFilter(
+        frozenset(headers),
+        frozenset(query.get("application", ())),
+        frozenset(name if ":" in name else f"{name}:{name}" for name in query.get("process", ())),
+        frozenset(query.get("address", ())),
+        frozenset(states),
+    )
+    after = parse_id(text) if (text := single(query, "after")) else None
+    return ReaderRequest(chosen, after, time_ms(query, "since"), flag(query, "snapshot", "yes"))
+
+
+def check_known(what: str, given: Collection[str], known: Collection[str]) -> None:
+    """Raise `HttpProblem` for a word that is not known."""
+    for word in given:
+        if word not in known:
+            raise HttpProblem("BAD_REQUEST", f"no {what} is '{word}'; known: {', '.join(known)}")
+
+
+def single(query: Query, key: str) -> str:
+    """Return the one value of a key, '' without one; raise `HttpProblem` for several."""
+    values = query.get(key) or [""]
+    if len(values) > 1:
+        raise HttpProblem("BAD_REQUEST", f"'{key}' is given {len(values)} times: give it once")
+    return values[0]
+
+
+def flag(query: Query, key: str, default: str = "no") -> bool:
+    """Return yes or no; raise `HttpProblem` for another word."""
+    word = single(query, key).lower() or default
+    check_known(f"value of {key}", [word], ["yes", "no", "true", "false", "1", "0"])
+    return word in ("yes", "true", "1")
+
+
+def now_ms() -> int:
+    """Return the POSIX time in ms."""
+    return time.time_ns() // 1_000_000
+
+
+def time_ms(query: Query, key: str) -> int | None:
+    """Return a time in POSIX ms, None without one; raise `HttpProblem` for another text."""
+    text = single(query, key)
+    if match := re.fullmatch(r"([0-9]{1,15})([smhd]?)", text):
+        return max(0, now_ms() - int(match[1]) * _UNITS_MS[match[2]]) if match[2] else int(text)
+    try:
+        return max(0, int(datetime.fromisoformat(text).timestamp() * 1000)) if text else None
+    except (ValueError, OverflowError):
+        cure = "write 90s, 30m, 2h, 7d, a date as 2026-01-31T12:00Z, or POSIX ms"
+        raise HttpProblem("BAD_REQUEST", f"{key} '{text}' is no time: {cure}") from None

@@ -1,0 +1,151 @@
+"""The door's options and the files that they name, judged alike by the door and by `check`.
+
+Must not touch: the libraries of the extra, which may be missing.
+Invariants: a mistake in a hook costs that hook alone.
+Tests: tests/config/test_http.py, tests/web/test_process.py.
+"""
+
+from __future__ import annotations
+
+import errno
+import importlib.util
+import os
+import shutil
+import socket
+import ssl
+import stat
+from collections.abc import Mapping
+from dataclasses import dataclass, field
+from typing import Any, Final
+
+from supvisors.config import ConfigError, Mistake, Where, locate_in_files
+from supvisors.config.hooks import HookSettings, parse_hook
+from supvisors.config.http import HttpSettings, parse_http
+from supvisors.config.mistake import SECTION
+from supvisors.shared.files import opened
+
+LIBRARIES: Final = ("starlette", "uvicorn", "h11", "wsproto", "prometheus_client")
+BACKLOG: Final = 1024
+SECRET_BYTES_MAX: Final = 4096
+
+
+@dataclass(frozen=True)
+class ConfSection:
+    """One section, as the plugin collects it."""
+
+    name: str
+    file: str
+    options: Mapping[str, str]
+    problems: Mapping[str, str]
+
+    @property
+    def where(self) -> Where:
+        return locate_in_files(self.file, section=self.name)
+
+    def error(self, option: str, problem: str, cure: str) -> ConfigError:
+        value = self.options.get(option, "")
+        return ConfigError((Mistake(*self.where(option), option, value, problem, cure, self.name),))
+
+
+@dataclass(frozen=True)
+class HookReading:
+    """The hooks that work, each with its secret, and the mistakes of the others by name."""
+
+    sound: list[tuple[HookSettings, bytes]] = field(default_factory=list)
+    broken: dict[str, tuple[Mistake, ...]] = field(default_factory=dict)
+
+
+def read_sections(collected: Mapping[str, Mapping[str, Any]]) -> tuple[ConfSection, HookReading]:
+    """Return `[supvisors]` and the hooks, of the result of the plugin's `collect_for_door`."""
+    sections = {name: ConfSection(name, **fields) for name, fields in collected.items()}
+    main, hooks = sections.pop(SECTION), HookReading()
+    for name, section in sections.items():
+        try:
+            hooks.sound.append(_read_hook(section))
+        except ConfigError as error:
+            hooks.broken[name.partition(":")[2]] = error.mistakes
+    return main, hooks
+
+
+def read_http(section: ConfSection) -> HttpSettings:
+    """Return the settings of the door.
+
+    Raises:
+        ConfigError: an option is wrong, or the extra is not installed.
+    """
+    settings = parse_http(section.options, section.problems, section.where)
+    missing = [name for name in LIBRARIES if importlib.util.find_spec(name) is None]
+    if missing and settings.port is not None:
+        problem = f"the door needs {', '.join(missing)}"
+        cure = "Run \"pip install 'supvisors[http]'\", then 'supervisorctl start supvisors_http'"
+        raise section.error("http_port", problem, cure)
+    return settings
+
+
+def load_tls(section: ConfSection, settings: HttpSettings) -> ssl.SSLContext | None:
+    """Return the context of TLS 1.2 and later, None without a certificate.
+
+    Raises:
+        ConfigError: a file cannot be read, others can read the key, or the two do not fit.
+    """
+    if settings.certificate is None:
+        return None
+    _read_file(section, "http_certificate", is_secret=False)
+    _read_file(section, "http_key", is_secret=True)
+    context = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
+    context.minimum_version = ssl.TLSVersion.TLSv1_2
+    try:
+        context.load_cert_chain(settings.certificate, settings.key, password=b"")
+    except OSError as error:
+        why = getattr(error, "reason", None) or "no PEM"
+        problem = f"it does not fit http_key = {settings.key} ({why})"
+        cure = "Name a certificate and its own key, both as PEM and without a password"
+        raise section.error("http_certificate", problem, cure) from error
+    return context
+
+
+def open_port(section: ConfSection, settings: HttpSettings) -> socket.socket:
+    """Return the listening socket.
+
+    Raises:
+        ConfigError: it cannot be opened; its cause is the `OSError`.
+    """
+    host, port = settings.host, settings.port
+    family = socket.AF_INET6 if ":" in host else socket.AF_INET
+    try:
+        return socket.create_server(
+            (host, port), family=family, backlog=BACKLOG, dualstack_ipv6=host == "::"
+        )
+    except (OSError, ValueError) as error:
+        number = getattr(error, "errno", errno.EAFNOSUPPORT)
+        problem = f"the door cannot listen on {host}:{port} ({os.strerror(number)})"
+        option, cure = "http_host", "Write an address that this host has: 'ip address' shows them"
+        if number == errno.EADDRINUSE:
+            option = "http_port"
+            cure = f"Choose another port, or end that process: 'ss -ltnp sport = :{port}'"
+        elif number == errno.EACCES:
+            option, cure = "http_port", "Choose a port that the agent's user may use"
+        raise section.error(option, problem, cure) from error
+
+
+def _read_hook(section: ConfSection) -> tuple[HookSettings, bytes]:
+    hook = parse_hook(section.name, section.options, section.problems, section.where)
+    if hook.command and shutil.which(hook.command[0]) is None:
+        problem = f"there is no program {hook.command[0]}"
+        raise section.error("command", problem, "Install it, or write its whole path")
+    return hook, _read_file(section, "secret_file", is_secret=True) if hook.secret_file else b""
+
+
+def _read_file(section: ConfSection, option: str, *, is_secret: bool) -> bytes:
+    path = section.options[option].strip()
+    try:
+        with opened(path) as stream:
+            mode, data = os.fstat(stream.fileno()).st_mode, stream.read(SECRET_BYTES_MAX).strip()
+    except OSError as error:
+        cure = "Name a file that the agent's user may read"
+        raise section.error(option, f"it cannot be read ({error.strerror})", cure) from error
+    if is_secret and mode & (stat.S_IRWXG | stat.S_IRWXO):
+        raise section.error(option, "other users can read it", f"Run 'chmod 600 {path}'")
+    if not data:
+        raise section.error(option, "the file is empty", "Fill it, or remove the option")
+    return data
