@@ -1,0 +1,117 @@
+"""The tokens of HTTP callers: one file each in `state_dir/tokens`, with a hash and no secret.
+
+Must not touch: HTTP.
+Invariants: every check reads the file, so a change is in force at once. A file that others may
+have written opens nothing.
+Tests: tests/cli/test_tokens.py, tests/web/test_access.py.
+
+A token has 256 random bits, so a plain SHA-256 is enough: there is no dictionary to try.
+"""
+
+from __future__ import annotations
+
+import hashlib
+import hmac
+import os
+import re
+import secrets
+import time
+from dataclasses import dataclass
+from typing import Final
+
+from supvisors.api.roles import CALLER_NAME, Role
+from supvisors.shared.files import read_whole
+from supvisors.system.atomic_file import make_directory, sync_directory, write_file
+
+_TOKEN: Final = re.compile(rf"sv1_({CALLER_NAME.pattern})_[A-Za-z0-9_-]{{43}}")
+_LINE: Final = re.compile(rf"sha256:([0-9a-f]{{64}}):({'|'.join(Role)}):([0-9]{{1,11}})")
+FILE_BYTES_MAX: Final = 256
+
+
+@dataclass(frozen=True, slots=True)
+class TokenRecord:
+    """The stored part of a token.
+
+    Attributes:
+        expires_s: POSIX time, 0 for never.
+    """
+
+    name: str
+    digest: str
+    role: Role
+    expires_s: int = 0
+
+    @property
+    def line(self) -> str:
+        """The content of its file, which other hosts can take."""
+        return f"sha256:{self.digest}:{self.role}:{self.expires_s}"
+
+    @property
+    def is_expired(self) -> bool:
+        return 0 < self.expires_s <= time.time()
+
+
+def new_token(name: str, role: Role, expires_s: int = 0) -> tuple[str, TokenRecord]:
+    """Return a token for its owner, and its record for the store."""
+    token = f"sv1_{name}_{secrets.token_urlsafe(32)}"
+    return token, TokenRecord(name, digest_of(token), role, expires_s)
+
+
+def digest_of(secret: str) -> str:
+    """Return the SHA-256 of a secret, in hex."""
+    return hashlib.sha256(secret.encode(errors="replace")).hexdigest()
+
+
+def record_of(name: str, line: str) -> TokenRecord:
+    """Return the record of a line.
+
+    Raises:
+        ValueError: it is no such line.
+    """
+    match = _LINE.fullmatch(line.strip())
+    if match is None:
+        raise ValueError("it is no line of 'supvisors tokens show'")
+    return TokenRecord(name, match[1], Role(match[2]), int(match[3]))
+
+
+class TokenStore:
+    """The tokens of one host. Methods raise `OSError`, or `ValueError` for a bad name or file."""
+
+    def __init__(self, state_dir: str) -> None:
+        self.directory = os.path.join(state_dir, "tokens")
+
+    def names(self) -> list[str]:
+        try:
+            return sorted(filter(CALLER_NAME.fullmatch, os.listdir(self.directory)))
+        except FileNotFoundError:
+            return []
+
+    def read(self, name: str) -> TokenRecord:
+        data = read_whole(self._path(name), FILE_BYTES_MAX, writers=[os.geteuid()])
+        return record_of(name, data.decode())
+
+    def add(self, record: TokenRecord) -> None:
+        path = self._path(record.name)
+        make_directory(self.directory)
+        write_file(path, f"{record.line}\n".encode(), replace=False)
+
+    def remove(self, name: str) -> None:
+        os.unlink(self._path(name))
+        sync_directory(self.directory)
+
+    def verify(self, token: str) -> TokenRecord | None:
+        """Return the record of a token that is valid now, else None. It raises nothing."""
+        match = _TOKEN.fullmatch(token)
+        if match is None:
+            return None
+        try:
+            record = self.read(match[1])
+        except (OSError, ValueError):  # 'supvisors tokens list' tells why
+            return None
+        fits = hmac.compare_digest(record.digest, digest_of(token))
+        return record if fits and not record.is_expired else None
+
+    def _path(self, name: str) -> str:
+        if not CALLER_NAME.fullmatch(name):
+            raise ValueError("a name has up to 64 letters, digits and _.@-")
+        return os.path.join(self.directory, name)

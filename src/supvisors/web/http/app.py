@@ -1,0 +1,150 @@
+"""The way of every request: origin, route, caller and role, then its handler.
+
+Must not touch: what a handler does.
+Invariants: no route is without its role, or without the word that it needs none. Routes match the
+path as it was sent, so that a name may hold any character. No CORS header and no cookie is sent.
+Tests: tests/web/test_access.py, tests/web/test_roles.py, tests/web/test_hostile.py.
+"""
+
+from __future__ import annotations
+
+import asyncio
+from collections import defaultdict
+from collections.abc import Awaitable, Callable, Iterable, Mapping
+from dataclasses import dataclass
+from typing import Final
+
+from starlette.requests import ClientDisconnect, HTTPConnection, Request
+from starlette.responses import Response
+from starlette.routing import BaseRoute, Route, Router
+from starlette.types import ASGIApp, Message, Receive, Scope, Send
+
+from supvisors.api.desk import as_json
+from supvisors.api.roles import Role
+from supvisors.api.table import PREFIX
+from supvisors.config.http import HttpSettings
+from supvisors.system.log import Log
+from supvisors.web.http.access import AccessControl, HttpCaller
+from supvisors.web.http.origins import check_origin
+from supvisors.web.problems import MEDIA_TYPE, HttpProblem
+
+SECURITY_HEADERS: Final = (
+    (
+        b"content-security-policy",
+        b"default-src 'none'; script-src 'self'; style-src 'self'; connect-src 'self'; "
+        b"img-src 'self' data:; base-uri 'none'; form-action 'none'; frame-ancestors 'none'; "
+        b"require-trusted-types-for 'script'",
+    ),
+    (b"x-content-type-options", b"nosniff"),
+    (b"referrer-policy", b"no-referrer"),
+    (b"cross-origin-resource-policy", b"same-origin"),
+    (b"cache-control", b"no-store"),
+)
+
+
+Handler = Callable[[Request], Awaitable[ASGIApp]]
+
+
+@dataclass(frozen=True, slots=True)
+class HttpRoute:
+    """One method on one path.
+
+    Attributes:
+        role: None for a route that tells nothing of the site; its request has no caller.
+    """
+
+    method: str
+    path: str
+    role: Role | None
+    handle: Handler
+
+
+def caller_of(request: Request) -> HttpCaller:
+    """Return the caller of a route that has a role."""
+    caller: HttpCaller = request.scope["user"]
+    return caller
+
+
+class _Path:
+    """The routes of one path."""
+
+    def __init__(self, routes: Mapping[str, HttpRoute], access: AccessControl) -> None:
+        self._routes, self._access = routes, access
+
+    async def __call__(self, scope: Scope, receive: Receive, send: Send) -> None:
+        request = Request(scope, receive)
+        route = self._routes.get("GET" if request.method == "HEAD" else request.method)
+        if route is None:
+            allowed = ", ".join([*self._routes, *(["HEAD"] if "GET" in self._routes else [])])
+            text = f"{scope['path']} takes {allowed}, not {request.method}"
+            raise HttpProblem("METHOD_NOT_ALLOWED", text, {"Allow": allowed})
+        if route.role is None:
+            await (await route.handle(request))(scope, receive, send)
+            return
+        caller = scope["user"] = await self._access.identify(request, _bearer(request))
+        caller.require(route.role)
+        with self._access.serving(caller):
+            request.state.caller.append(caller)
+            try:
+                await (await route.handle(request))(scope, receive, send)
+            finally:
+                request.state.caller.pop()
+
+
+class HttpApp:
+    """The ASGI application of the door."""
+
+    def __init__(
+        self,
+        routes: Iterable[HttpRoute],
+        socket: BaseRoute,
+        settings: HttpSettings,
+        access: AccessControl,
+        log: Log,
+    ) -> None:
+        by_path: dict[str, dict[str, HttpRoute]] = defaultdict(dict)
+        for route in routes:
+            by_path[route.path][route.method] = route
+        paths = [Route(path, _Path(methods, access)) for path, methods in by_path.items()]
+        self._router = Router([socket, *paths], redirect_slashes=False, default=_not_found)
+        self._settings, self._log = settings, log
+
+    async def __call__(self, scope: Scope, receive: Receive, send: Send) -> None:
+        scope["path"] = scope["raw_path"].decode("latin-1")
+        has_begun = False
+
+        async def send_safely(message: Message) -> None:
+            nonlocal has_begun
+            if not has_begun:
+                message = {**message, "headers": [*message.get("headers", ()), *SECURITY_HEADERS]}
+            has_begun = True
+            await send(message)
+
+        try:
+            check_origin(HTTPConnection(scope), self._settings)
+            await self._router(scope, receive, send_safely)
+            return
+        except (ClientDisconnect, asyncio.CancelledError):  # the caller has left, or the door ends
+            return
+        except HttpProblem as refused:
+            problem = refused
+        except Exception:  # noqa: BLE001 - no request ends the door
+            self._log.exception("an error of ours", [("path", scope["path"])])
+            text = "an error of ours: please report 'supervisorctl tail supvisors_http'"
+            problem = HttpProblem("INTERNAL_ERROR", text)
+        if not has_begun:
+            body = as_json(problem.body()) + b"\n"
+            await Response(body, problem.status, problem.headers, MEDIA_TYPE)(
+                scope, receive, send_safely
+            )
+
+
+def _bearer(request: Request) -> str | None:
+    if "authorization" not in request.headers:
+        return None
+    scheme, _, secret = request.headers["authorization"].partition(" ")
+    return secret.strip() if scheme.lower() == "bearer" else ""
+
+
+async def _not_found(scope: Scope, _receive: Receive, _send: Send) -> None:
+    raise HttpProblem("NOT_FOUND", f"no route is {scope['path']}: see {PREFIX}/openapi.json")

@@ -1,0 +1,108 @@
+"""The values in a request, read strictly, and JSON as a response.
+
+Must not touch: the meaning of a value.
+Invariants: a key that is unknown, doubled or of a wrong type is refused by its name.
+Tests: tests/web/test_hostile.py.
+"""
+
+from __future__ import annotations
+
+import json
+import re
+from collections.abc import Iterable, Mapping, Sequence
+from typing import Any, Final
+from urllib.parse import parse_qs
+
+from starlette.requests import Request
+from starlette.responses import Response
+
+from supvisors.api.desk import as_json
+from supvisors.api.table import Parameter
+from supvisors.web import limits
+from supvisors.web.problems import HttpProblem
+
+JSON: Final = "application/json"
+#: Above it, readers of JSON round.
+INTEGER_MAX: Final = 2**53 - 1
+_KINDS: Final = {str: "a string", int: "an integer", bool: "true or false"}
+_NO_TEXT: Final = re.compile("[\ud800-\udfff]")
+
+
+def json_response(value: object, status: int = 200) -> Response:
+    """Return a value as a response."""
+    return Response(as_json(value) + b"\n", status, media_type=JSON)
+
+
+def query_of(request: Request) -> dict[str, list[str]]:
+    """Return the values of each key of the query."""
+    return parse_qs(request.scope["query_string"].decode("latin-1"), keep_blank_values=True)
+
+
+async def read_object(request: Request) -> dict[str, Any]:
+    """Return the JSON object of a request, an empty one for no body; raise `HttpProblem`."""
+    if request.headers.get("content-type", "").partition(";")[0].strip().lower() != JSON:
+        text = f"a POST takes JSON: send 'Content-Type: {JSON}', as curl --json '{{}}' does"
+        raise HttpProblem("UNSUPPORTED_MEDIA_TYPE", text)
+    _check_size(int(request.headers.get("content-length", 0)))
+    body = bytearray()
+    async for chunk in request.stream():
+        body += chunk
+        _check_size(len(body))
+    return parse_object(body.decode(errors="surrogateescape") or "{}")
+
+
+def parse_object(text: str) -> dict[str, Any]:
+    """Return the JSON object of a text; raise `HttpProblem` for anything else."""
+    try:
+        found = json.loads(text, object_pairs_hook=_without_doubles)
+    except (ValueError, RecursionError) as error:
+        raise incorrect(f"this is no JSON ({error})") from None
+    if not isinstance(found, dict):
+        raise incorrect("this is no JSON object: send {} with the parameters in it")
+    return found
+
+
+def typed(parameters: Sequence[Parameter], query: Mapping[str, Sequence[str]]) -> dict[str, Any]:
+    """Return the values of a query, as integers where they shall be; raise `HttpProblem`."""
+    given = _without_doubles((key, value) for key, values in query.items() for value in values)
+    for each in parameters:
+        if each.kind is int and re.fullmatch(r"-?[0-9]{1,18}", given.get(each.name, "")):
+            given[each.name] = int(given[each.name])
+    return given
+
+
+def bind(parameters: Sequence[Parameter], given: Mapping[str, Any]) -> dict[str, Any]:
+    """Return the value of each parameter, in their order; raise `HttpProblem`."""
+    names = [each.name for each in parameters]
+    for key in given:
+        if key not in names:
+            raise incorrect(f"no key is '{key}' here; known: {', '.join(names) or 'none'}")
+    values = {each.name: given.get(each.name, each.default) for each in parameters}
+    for each, value in zip(parameters, values.values(), strict=True):
+        if type(value) is not each.kind or (isinstance(value, int) and abs(value) > INTEGER_MAX):
+            raise incorrect(f"'{each.name}' has to be {_KINDS[each.kind]}")
+        if isinstance(value, str) and _NO_TEXT.search(value):
+            raise incorrect(f"'{each.name}' has half a character, or is not UTF-8")
+        if each.name == "args" and "\0" in str(value):
+            raise incorrect("'args' has a NUL, which no command line can hold")
+    return values
+
+
+def incorrect(text: str) -> HttpProblem:
+    """Return the refusal of a value."""
+    return HttpProblem("INCORRECT_PARAMETERS", text)
+
+
+def _check_size(size: int) -> None:
+    if size > limits.BODY_BYTES_MAX:
+        text = f"the body has more than {limits.BODY_BYTES_MAX} bytes: send a shorter one"
+        raise HttpProblem("CONTENT_TOO_LARGE", text)
+
+
+def _without_doubles(pairs: Iterable[tuple[str, Any]]) -> dict[str, Any]:
+    found: dict[str, Any] = {}
+    for key, value in pairs:
+        if key in found:
+            raise incorrect(f"'{key}' is given twice: give it once")
+        found[key] = value
+    return found

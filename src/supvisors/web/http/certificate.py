@@ -1,0 +1,55 @@
+"""The TLS certificate in force, read anew when its files change.
+
+Must not touch: connections.
+Invariants: a renewal that is wrong, or half done, leaves the certificate before in force.
+Tests: tests/web/test_tls.py.
+"""
+
+from __future__ import annotations
+
+import os
+import ssl
+
+from supvisors.config import ConfigError
+from supvisors.config.http import HttpSettings
+from supvisors.system.log import Log
+from supvisors.web.startup import ConfSection, load_tls
+
+
+class Certificate:
+    """The context for new connections.
+
+    Attributes:
+        context: None for plain HTTP.
+        warnings: why the files are not in force.
+    """
+
+    def __init__(
+        self, section: ConfSection, settings: HttpSettings, context: ssl.SSLContext | None, log: Log
+    ) -> None:
+        self._section, self._settings, self._log = section, settings, log
+        self.context = context
+        self.warnings: tuple[str, ...] = ()
+        self._stamps: list[tuple[int, int] | None] = []
+
+    def refresh(self) -> None:
+        """Read the files if they have changed."""
+        stamps = [_stamp(path) for path in (self._settings.certificate, self._settings.key) if path]
+        if stamps == self._stamps:
+            return
+        self._stamps = stamps
+        try:
+            self.context, self.warnings = load_tls(self._section, self._settings), ()
+        except ConfigError as error:
+            self.warnings = (f"the HTTP door keeps its old certificate: {error}",)
+            self._log.write("warn", "the old certificate stays", [("why", error)])
+        else:
+            self._log.write("info", "certificate read", [("file", self._settings.certificate)])
+
+
+def _stamp(path: str) -> tuple[int, int] | None:
+    try:
+        info = os.stat(path)
+    except OSError:  # reading it tells why
+        return None
+    return info.st_ino, info.st_ctime_ns

@@ -1,0 +1,61 @@
+"""Keeps the pages of other sites out: DNS rebinding, cross-site requests and WebSockets.
+
+Must not touch: tokens.
+Invariants: a refusal names what came, what is ours, and the option that would allow it.
+Tests: tests/web/test_access.py.
+"""
+
+from __future__ import annotations
+
+import ipaddress
+import re
+from typing import Final
+
+from starlette.requests import HTTPConnection
+
+from supvisors.config.http import HttpSettings
+from supvisors.web.problems import HttpProblem
+
+_AUTHORITY: Final = re.compile(r"(?:\[([0-9a-f:.]+)\]|([^:/\[\]]+))(?::[0-9]{1,5})?")
+_MAPPED: Final = "::ffff:"
+
+
+def is_loopback(address: str) -> bool:
+    """Tell whether the IP address of a socket is one of loopback."""
+    return bool(address) and ipaddress.ip_address(address.removeprefix(_MAPPED)).is_loopback
+
+
+def check_origin(request: HTTPConnection, settings: HttpSettings) -> None:
+    """Raise `HttpProblem` for a request that a page of another site may have made.
+
+    The port in `Host` does not count: a tunnel changes it, and rebinding needs a foreign name.
+    """
+    headers, scope = request.headers, request.scope
+    host = headers.get("host", "").lower()
+    reached = (scope.get("server") or (settings.host,))[0].removeprefix(_MAPPED)
+    names = dict.fromkeys([*settings.names, reached, "127.0.0.1", "localhost", "::1"])
+    if _name_in(host) not in names:
+        problem = f"this door is called {', '.join(names)}, not '{host}'"
+        raise HttpProblem("MISDIRECTED_REQUEST", f"{problem}: add a name of yours to http_names")
+    ours = f"{'https' if settings.proxy or settings.certificate else 'http'}://{host}"
+    allowed = {
+        ours,
+        settings.url,
+        *(f"https://{name}" for name in settings.names if settings.proxy),
+    }
+    origin = headers.get("origin")
+    if origin is not None and origin.lower() not in allowed:
+        cure = "open the door's own page; behind a proxy, set http_proxy and http_names"
+        raise HttpProblem("FORBIDDEN", f"a page of '{origin}' may not call {ours}: {cure}")
+    opens_page = (scope.get("method"), scope["path"]) == ("GET", "/")
+    opens_page &= headers.get("sec-fetch-mode", "navigate") == "navigate"
+    site = headers.get("sec-fetch-site")
+    if site in ("cross-site", "same-site") and not opens_page:
+        page = origin or headers.get("referer", "another site")
+        problem = f"a page of '{page}' (Sec-Fetch-Site: {site}) may not call {ours}"
+        raise HttpProblem("FORBIDDEN", f"{problem}: type the URL, or open the door's own page")
+
+
+def _name_in(authority: str) -> str:
+    match = _AUTHORITY.fullmatch(authority)
+    return (match[1] or match[2]) if match else ""

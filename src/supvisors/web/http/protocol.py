@@ -1,0 +1,185 @@
+"""The protocols of uvicorn, with deadlines and without the leniency that helps request smuggling.
+
+Must not touch: routes.
+Invariants: a connection always has a deadline, unless its request is being answered.
+Tests: tests/web/test_hostile.py.
+
+Source: RFC 9112, sections 2.2 (bare LF), 5.2 (folding) and 6.1 (two lengths).
+"""
+
+from __future__ import annotations
+
+import asyncio
+import contextlib
+import re
+from http import HTTPStatus
+from typing import Any, Final
+
+import h11
+from uvicorn.config import Config
+from uvicorn.protocols.http.h11_impl import H11Protocol
+from uvicorn.protocols.websockets.wsproto_impl import WSProtocol
+from uvicorn.server import ServerState
+from wsproto.connection import ConnectionState
+from wsproto.events import CloseConnection
+
+from supvisors.api.desk import as_json
+from supvisors.web import limits
+from supvisors.web.problems import MEDIA_TYPE, HttpProblem
+
+#: How long a refused caller may go on sending; a close at once could destroy the answer.
+LINGER_S: Final = 1.0
+#: wsproto parses all that it is given at once, so it gets slices, and frames are counted between.
+SLICE_BYTES: Final = 256
+POLICY_VIOLATION: Final = 1008
+_REQUEST_LINE: Final = re.compile(rb"[^ ]+ ([^ ]+) HTTP/1\.[01]")
+_SMUGGLING: Final = re.compile(rb"(?<!\r)\n|\n[ \t]")
+
+
+def check_header(received: bytes) -> None:
+    """Raise `HttpProblem` for a header, whole or not, that h11 would wrongly take or wait for."""
+    header = received.partition(b"\r\n\r\n")[0]
+    if len(header) > limits.HEADER_BYTES_MAX:
+        text = f"the header has more than {limits.HEADER_BYTES_MAX} bytes: send a shorter one"
+        raise HttpProblem("HEADER_TOO_LARGE", text)
+    if _SMUGGLING.search(header):
+        raise HttpProblem("BAD_REQUEST", "a line is folded, or ends without CR: send plain lines")
+    line, is_whole, _ = received.partition(b"\r\n")
+    match = _REQUEST_LINE.fullmatch(line)
+    if is_whole and match is None:
+        raise HttpProblem("BAD_REQUEST", "this is no request of HTTP/1.1 or HTTP/1.0")
+    if match is not None and len(match[1]) > limits.URL_BYTES_MAX:
+        raise HttpProblem("URI_TOO_LONG", f"the URL has more than {limits.URL_BYTES_MAX} bytes")
+    if b"\ncontent-length:" in header.lower() and b"\ntransfer-encoding:" in header.lower():
+        raise HttpProblem("BAD_REQUEST", "both Content-Length and Transfer-Encoding: send one")
+
+
+class _StrictConnection(h11.Connection):
+    def next_event(self) -> Any:
+        if self.their_state is h11.IDLE:
+            check_header(self.trailing_data[0])
+        try:
+            return super().next_event()
+        except h11.RemoteProtocolError as error:
+            # what follows its colon may quote a token
+            why = str(error).partition(": bytearray")[0]
+            raise HttpProblem("BAD_REQUEST", f"this is no valid HTTP ({why})") from error
+
+
+class StrictHttp(H11Protocol):
+    """One HTTP connection.
+
+    Attributes:
+        is_busy: a known caller is being served; else it may make room for another connection.
+    """
+
+    def __init__(self, config: Config, state: ServerState) -> None:
+        super().__init__(config, state, {"caller": []})  # a route puts its caller into the list
+        self.conn = _StrictConnection(h11.SERVER, 2 * limits.HEADER_BYTES_MAX)
+        self._timer: asyncio.TimerHandle | None = None
+        self._phase: tuple[object, float | None] | None = None
+        self._is_refused = self._is_upgraded = False
+
+    @property
+    def is_busy(self) -> bool:
+        return bool(self.app_state["caller"])
+
+    def connection_made(self, transport: asyncio.Transport) -> None:  # type: ignore[override]
+        super().connection_made(transport)
+        self._allow(limits.HEADER_TIMEOUT_S)
+
+    def connection_lost(self, exc: Exception | None) -> None:
+        self._allow(None)
+        self._unset_keepalive_if_required()
+        super().connection_lost(exc)
+
+    def data_received(self, data: bytes) -> None:
+        if not self._is_refused:
+            super().data_received(data)
+
+    def handle_events(self) -> None:
+        try:
+            super().handle_events()
+        except HttpProblem as problem:
+            self._refuse(problem)
+            return
+        if self.conn.their_state is h11.IDLE:
+            has_begun = bool(self.conn.trailing_data[0])
+            self._allow(limits.HEADER_TIMEOUT_S if has_begun else limits.IDLE_TIMEOUT_S)
+        elif self.conn.their_state is h11.SEND_BODY and not self._is_upgraded:
+            self._allow(limits.BODY_TIMEOUT_S)
+        else:
+            self._allow(None)
+
+    def handle_websocket_upgrade(self, event: h11.Request) -> None:
+        self._is_upgraded = True
+        super().handle_websocket_upgrade(event)
+
+    def _allow(self, timeout_s: float | None) -> None:
+        """Set the deadline of a phase when it begins; further bytes do not move it."""
+        if self._phase == (self.cycle, timeout_s):
+            return
+        self._phase = self.cycle, timeout_s
+        if self._timer is not None:
+            self._timer.cancel()
+        self._timer = self.loop.call_later(timeout_s, self.transport.close) if timeout_s else None
+
+    def _refuse(self, problem: HttpProblem) -> None:
+        self._is_refused = True
+        self._allow(LINGER_S)
+        if (
+            self.conn.our_state in (h11.SEND_RESPONSE, h11.SEND_BODY)
+            and self.conn.their_http_version
+        ):
+            self.cycle.disconnected = True
+            self.cycle.message_event.set()
+        if self.conn.our_state in (h11.IDLE, h11.SEND_RESPONSE):
+            body = as_json(problem.body())
+            head = (
+                f"HTTP/1.1 {problem.status} {HTTPStatus(problem.status).phrase}\r\n"
+                f"content-type: {MEDIA_TYPE}\r\ncontent-length: {len(body)}\r\n"
+                "connection: close\r\n\r\n"
+            )
+            self.transport.write(head.encode() + body)
+        if self.transport.can_write_eof():
+            with contextlib.suppress(OSError):  # the caller has left
+                self.transport.write_eof()
+
+
+class BoundedWebSocket(WSProtocol):
+    """One WebSocket. Neither a flood of frames nor pings that are never read pile up."""
+
+    _second = _frame_count = 0
+
+    def data_received(self, data: bytes) -> None:
+        if self._second != int(self.loop.time()):
+            self._second, self._frame_count = int(self.loop.time()), 0
+        most = limits.FRAMES_PER_S_MAX if self.app_state["caller"] else limits.FIRST_FRAMES_MAX
+        for first in range(0, len(data), SLICE_BYTES):
+            if self.transport.is_closing():
+                return
+            try:
+                super().data_received(data[first : first + SLICE_BYTES])
+            except UnicodeError:  # wsproto takes the headers of a handshake for ASCII
+                self.transport.close()
+            self._frame_count += self.close_sent  # uvicorn parses on, and handles nothing
+            if self._frame_count > most:
+                self.handle_close(CloseConnection(POLICY_VIOLATION, "too many frames"))
+
+    def handle_message(self, event: Any) -> None:
+        self._frame_count += event.frame_finished
+        super().handle_message(event)
+
+    def handle_ping(self, event: Any) -> None:
+        self._frame_count += 1
+        if self.writable.is_set():
+            super().handle_ping(event)
+
+    def handle_pong(self, event: Any) -> None:
+        self._frame_count += 1
+        super().handle_pong(event)
+
+    def handle_close(self, event: Any) -> None:
+        if self.conn.state is ConnectionState.OPEN:  # a bad frame: uvicorn would not say so
+            self.transport.write(self.conn.send(event))
+        super().handle_close(event)
