@@ -1,0 +1,88 @@
+"""One try to deliver one message, to a URL or to a command.
+
+Must not touch: queues and retries.
+Invariants: a try is over by its timeout, and leaves no process then. No shell sees a name.
+Tests: tests/web/test_hooks.py.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import contextlib
+import hmac
+import json
+import os
+import signal
+import subprocess
+import sys
+from collections.abc import Mapping, Sequence
+from typing import Final
+
+from supvisors import __version__
+from supvisors.config.hooks import HookSettings
+from supvisors.shared.plain_text import printable
+from supvisors.web.hooks.happening import Happening, render
+
+_POST: Final = (sys.executable, "-P", "-m", "supvisors.web.hooks.post")
+#: The end of standard error that a failure quotes.
+QUOTED_BYTES_MAX: Final = 200
+
+
+async def deliver(hook: HookSettings, secret: bytes, happening: Happening, dropped: int) -> str:
+    """Try once; return why it failed, '' when it did not."""
+    body, variables = render(hook, happening, dropped)
+    signed = {"Signature": f"sha256={hmac.digest(secret, body, 'sha256').hex()}"} if secret else {}
+    if hook.command:
+        facts = {f"SUPVISORS_{name.upper()}": value for name, value in (variables | signed).items()}
+        return await _run(hook.command, body, facts, hook.timeout_s)
+    headers = {f"Supvisors-{name}": value for name, value in {"Id": happening.id, **signed}.items()}
+    headers |= {"Content-Type": hook.content_type, "User-Agent": f"supvisors/{__version__}"}
+    order = json.dumps([hook.url, headers, body.decode(), hook.timeout_s])
+    return await _run(_POST, order.encode(), {}, hook.timeout_s)
+
+
+class _Child(asyncio.SubprocessProtocol):
+    """Waits for the exit, and not for the pipes: a mailer leaves a child behind that holds them."""
+
+    def __init__(self) -> None:
+        self.said = b""
+        self.exited = asyncio.Event()
+
+    def pipe_data_received(self, _fd: int, data: bytes) -> None:
+        self.said = (self.said + data)[-QUOTED_BYTES_MAX:]
+
+    def process_exited(self) -> None:
+        self.exited.set()
+
+
+async def _run(
+    command: Sequence[str], data: bytes, facts: Mapping[str, str], timeout_s: int
+) -> str:
+    try:
+        with open(os.memfd_create("hook"), "w+b") as stdin:
+            stdin.write(data)
+            stdin.seek(0)
+            transport, child = await asyncio.get_running_loop().subprocess_exec(
+                _Child,
+                *command,
+                stdin=stdin,
+                stdout=subprocess.DEVNULL,
+                env={**os.environ, **facts},
+                process_group=0,
+            )
+    except (OSError, ValueError) as error:
+        return f"it cannot be started ({error})"
+    try:
+        async with asyncio.timeout(timeout_s):
+            await child.exited.wait()
+    except TimeoutError:
+        return f"no answer within {timeout_s} s"
+    finally:
+        if not child.exited.is_set():
+            with contextlib.suppress(OSError):  # it has ended, or is another user's by now
+                os.killpg(transport.get_pid(), signal.SIGKILL)
+                await child.exited.wait()
+        transport.close()
+    status = transport.get_returncode()
+    said = printable(" ".join(child.said.decode(errors="replace").split()))
+    return (said or f"exit status {status}") if status else ""

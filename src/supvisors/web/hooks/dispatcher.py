@@ -1,0 +1,184 @@
+"""All hooks of one door: gives each happening to the queues that it concerns.
+
+Must not touch: how a happening is found or delivered.
+Invariants: a host tells the process events of its own supervisord, so one crash is one message.
+No receiver delays another one, or a stream.
+Tests: tests/web/test_hooks.py, tests/web/test_cluster.py.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import os
+from collections.abc import Iterable, Iterator
+from contextlib import aclosing
+from dataclasses import replace
+from functools import partial
+from typing import Final
+
+from supvisors.api.desk import Board
+from supvisors.api.results import HookBody
+from supvisors.config.hooks import HOOK_OPTIONS
+from supvisors.model import Body
+from supvisors.system.log import Log
+from supvisors.web.feed.feed import Feed
+from supvisors.web.feed.messages import NOWHERE, StreamMessage, Subject
+from supvisors.web.feed.reader import FeedReader, StreamEnd
+from supvisors.web.feed.selection import ReaderRequest, StreamFilter, now_ms
+from supvisors.web.hooks.delivery import deliver
+from supvisors.web.hooks.happening import Happening, concerns, id_of, of_event
+from supvisors.web.hooks.queue import HookBacklog, HookQueue
+from supvisors.web.hooks.site_watch import SiteWatch
+from supvisors.web.hooks.store import HookStore
+from supvisors.web.problems import HttpProblem
+from supvisors.web.startup import HookReading
+
+#: The first door of a host looks back so far: programs begin, and fail, while it starts.
+FIRST_LOOK_BACK_MS: Final = 10_000
+#: Gaps that follow each other so closely are one loss, seen in several ways.
+SAME_GAP_MS: Final = 5_000
+_PLAIN_OPTIONS: Final = {option.name for option in HOOK_OPTIONS} - {"url", "command", "template"}
+
+
+class HookDispatcher:
+    """The hooks of one door."""
+
+    def __init__(self, hooks: HookReading, feed: Feed, state_dir: str | None, log: Log) -> None:
+        self._feed, self._log = feed, log
+        self._store = store = HookStore(state_dir, log)
+        self._since_ms = now_ms() - FIRST_LOOK_BACK_MS
+        self._queues: dict[str, HookQueue] = {}
+        for hook, secret in hooks.sound:
+            backlog = store.state.backlogs.setdefault(hook.name, HookBacklog())
+            send = partial(deliver, hook, secret)
+            self._queues[hook.name] = HookQueue(hook, backlog, send, store.changed, log)
+        # only `check` shows a receiver: it may hold a secret, and the role `view` reads the log
+        self._broken = {
+            name: " ".join(f"{each.option}: {each.problem}. {each.cure}." for each in mistakes)
+            for name, mistakes in hooks.broken.items()
+        }
+        for mistake in (each for mistakes in hooks.broken.values() for each in mistakes):
+            is_plain = mistake.option in _PLAIN_OPTIONS
+            shown = mistake if is_plain else replace(mistake, value="")
+            log.write("error", "a hook is refused", [("why", shown)])
+        headers = {header for hook, _ in hooks.sound for header in hook.on}
+        self._forget_removed(headers)
+        was_speaker = store.state.speaker_pid == os.getppid()  # else the host was down as well
+        self._site = SiteWatch(feed.cluster, headers, store.state.known, was_speaker=was_speaker)
+        self._gap_ms = 0
+
+    async def run(self) -> None:
+        """Deliver, for ever."""
+        async with asyncio.TaskGroup() as tasks:
+            tasks.create_task(self._store.run())
+            for queue in self._queues.values():
+                tasks.create_task(queue.run())
+            while self._queues:
+                try:
+                    await self._follow()
+                except (StreamEnd, HttpProblem) as error:
+                    self._log.write("warn", "hooks resume from the journal", [("why", error)])
+
+    def observe(self, news: Body | Board) -> None:
+        """Take a status or a board."""
+        if not self._queues:
+            return
+        state = self._store.state
+        before = len(state.known), state.speaker_pid
+        if isinstance(news, Board):
+            self._offer(self._site.take_board(now_ms(), news))
+        else:
+            self._offer(self._site.take_status(now_ms(), news))
+        state.speaker_pid = os.getppid() if self._site.was_speaker else 0
+        if (len(state.known), state.speaker_pid) != before:
+            self._store.changed()
+
+    def describe(self) -> list[HookBody]:
+        """Return all hooks, the refused ones too."""
+        sound = (
+            HookBody(
+                name=name,
+                on=list(queue.hook.on),
+                target=queue.hook.target,
+                waiting=len(queue.backlog.waiting),
+                sent=queue.counts["sent"],
+                failed=queue.counts["failed"],
+                dropped=queue.counts["dropped"],
+                problem=queue.problem,
+            )
+            for name, queue in self._queues.items()
+        )
+        refused = (
+            HookBody(
+                name=name, on=[], target="", waiting=0, sent=0, failed=0, dropped=0, problem=why
+            )
+            for name, why in self._broken.items()
+        )
+        return sorted([*sound, *refused], key=lambda each: each["name"])
+
+    def counts(self, what: str) -> dict[str, int]:
+        """Return `sent`, `failed` or `dropped` of each hook."""
+        return {name: queue.counts[what] for name, queue in self._queues.items()}
+
+    def warnings(self) -> Iterator[str]:
+        """Yield what an operator should look at."""
+        yield from self._store.warnings
+        yield from (f"the hook {name} is refused: see 'supvisors check'" for name in self._broken)
+        for name, queue in self._queues.items():
+            if queue.problem and (queue.backlog.waiting or queue.backlog.dropped):
+                yield f"the hook {name} cannot deliver: see 'supvisors hooks list'"
+
+    async def test(self, name: str) -> None:
+        """Send a test message, past filters and queue; raise `HttpProblem` when that fails."""
+        if name in self._broken:
+            raise HttpProblem("FAILED", f"the hook {name} is refused; {self._broken[name]}")
+        if name not in self._queues:
+            known = ", ".join(self._queues) or "none"
+            raise HttpProblem("BAD_NAME", f"no hook is named '{name}'; known: {known}")
+        queue, local = self._queues[name], self._feed.board.address
+        subject, text = Subject("test", addresses=(local,)), f"a test of the hook {name} on {local}"
+        if problem := await queue.try_once(
+            Happening(id_of("test", now_ms()), now_ms(), subject, text)
+        ):
+            raise HttpProblem("FAILED", f"{queue.hook.target} did not take it: {problem}")
+
+    def _forget_removed(self, headers: set[str]) -> None:
+        """A hook that is added again one day shall not tell the days in between."""
+        state = self._store.state
+        state.known = {k: text for k, text in state.known.items() if k.partition(" ")[0] in headers}
+        for name in state.backlogs.keys() - self._queues.keys() - self._broken.keys():
+            facts = [("hook", name), ("waiting", len(state.backlogs.pop(name).waiting))]
+            self._log.write("info", "a hook was removed", facts)
+        if not state.backlogs:
+            state.after = None
+        self._store.changed()
+
+    async def _follow(self) -> None:
+        feed, after = self._feed, self._store.state.after
+        while not feed.is_joined:
+            await feed.ring.wait()
+        ours = StreamFilter(frozenset({"event"}), addresses=frozenset({feed.board.address}))
+        since_ms = self._since_ms if feed.ring.head.journal != NOWHERE else None
+        reader = FeedReader(feed, "the hooks", ReaderRequest(ours, after, since_ms, snapshot=False))
+        async with aclosing(reader.batches()) as batches:
+            async for batch in batches:
+                for message in batch:
+                    self._take(message)
+
+    def _take(self, message: StreamMessage) -> None:
+        is_new_gap = message.event == "gap" and abs(now_ms() - self._gap_ms) > SAME_GAP_MS
+        if message.event == "event" or is_new_gap:
+            self._gap_ms = now_ms() if is_new_gap else 0
+            self._offer([of_event(message, self._feed.board.address)])
+        if message.id is not None:  # without the ring's number, a quiet site writes nothing
+            self._store.state.after = message.id._replace(stream=NOWHERE, number=0)
+        if message.event == "beat":
+            self._store.changed()
+
+    def _offer(self, happenings: Iterable[Happening]) -> None:
+        for happening in happenings:
+            if happening.subject.header != "event":
+                self._store.changed()
+            for queue in self._queues.values():
+                if concerns(queue.hook, happening):
+                    queue.add(happening)

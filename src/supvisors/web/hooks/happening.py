@@ -1,0 +1,122 @@
+"""A happening as a hook tells it: its id, its sentence, and the body of its message.
+
+Must not touch: which host tells it; delivery.
+Invariants: no value breaks out of a template: it has no control character, and is escaped in JSON.
+Tests: tests/web/test_hook_rules.py, tests/web/test_hooks.py.
+"""
+
+from __future__ import annotations
+
+import hashlib
+import json
+from collections.abc import Sequence
+from datetime import UTC, datetime
+from string import Template
+from typing import Annotated, Any, Final
+
+import msgspec
+
+from supvisors.api.desk import as_json
+from supvisors.config.hooks import HookSettings
+from supvisors.shared.plain_text import printable
+from supvisors.web.feed.messages import StreamMessage, Subject
+from supvisors.web.feed.selection import StreamFilter, now_ms
+
+#: Happenings that a summary quotes.
+QUOTED_MAX: Final = 10
+
+
+class Happening(msgspec.Struct, frozen=True):
+    """One message for a hook.
+
+    Attributes:
+        id: the same whenever and wherever this happening is told.
+        t: POSIX ms.
+        data: as the stream of events has it.
+        count: of the happenings that it stands for.
+    """
+
+    id: str
+    t: Annotated[int, msgspec.Meta(ge=0, le=2**47)]
+    subject: Subject
+    text: str
+    data: dict[str, Any] = {}
+    count: int = 1
+
+
+def id_of(header: str, *parts: object) -> str:
+    """Return an id that fits a header line, whatever the names in it are."""
+    return f"{header}-{hashlib.sha256(as_json(parts)).hexdigest()[:20]}"
+
+
+def of_event(message: StreamMessage, local: str) -> Happening:
+    """Return the happening of a process event, or of a gap in those of this host."""
+    data, subject = msgspec.json.decode(message.data), message.subject
+    if message.event == "gap" or subject is None:
+        text = f"process events of {local} may be missing"
+        gap = Subject("gap", addresses=(local,))
+        return Happening(id_of("gap", local, data, now_ms()), now_ms(), gap, text, data)
+    facts = data["facts"] or {}
+    text = f"{subject.process} is {subject.state} on {local}"
+    if subject.state in ("EXITED", "FATAL", "BACKOFF"):
+        ends = [
+            f"{key.replace('_', ' ')} {facts[key]}"
+            for key in ("exit_code", "signal")
+            if facts.get(key) is not None
+        ]
+        how = ", ".join(filter(None, [*ends, facts.get("spawn_error")]))
+    else:
+        how = facts.get("reason", "")
+    text += f" ({how})" if how else ""
+    return Happening(id_of("event", *data["source"]), data["t"], subject, text, data)
+
+
+def summary_of(happenings: Sequence[Happening]) -> Happening:
+    """Return one happening that stands for those above the rate."""
+    ids, count = [each.id for each in happenings], sum(each.count for each in happenings)
+    quoted = "; ".join(each.text for each in happenings[-QUOTED_MAX:])
+    text = f"{count} happenings above the rate, the last of them: {quoted}"
+    subject, t_ms = Subject("summary"), happenings[-1].t
+    return Happening(id_of("summary", ids), t_ms, subject, text, {"ids": ids}, count)
+
+
+def concerns(hook: HookSettings, happening: Happening) -> bool:
+    """Tell whether a happening passes the filters of a hook."""
+    subject = happening.subject
+    if subject.header == "gap":
+        return "event" in hook.on and (not hook.address or subject.addresses[0] in hook.address)
+    if hook.expected is not None and subject.state == "EXITED":
+        body = happening.data["body"]
+        if body.get("expected", body.get("expected_exit")) != hook.expected:
+            return False
+    names = (hook.on, hook.application, hook.process, hook.address, hook.state)
+    return StreamFilter(*map(frozenset, names)).takes(subject)
+
+
+def render(hook: HookSettings, happening: Happening, dropped: int) -> tuple[bytes, dict[str, str]]:
+    """Return the body of a message, and its variables.
+
+    Args:
+        dropped: how many happenings before it were given up.
+    """
+    subject = happening.subject
+    values = {
+        "id": happening.id,
+        "hook": hook.name,
+        "on": subject.header,
+        "text": happening.text + (f" [{dropped} earlier ones were dropped]" if dropped else ""),
+        "state": subject.state,
+        "application": subject.application,
+        "process": subject.process,
+        "address": ", ".join(subject.addresses),
+        "time": datetime.fromtimestamp(happening.t // 1000, UTC).isoformat(),
+    }
+    variables = {name: printable(value) for name, value in values.items()}
+    if not hook.template:
+        counts = {"count": happening.count, "dropped": dropped}
+        return as_json({**variables, **counts, "data": happening.data}) + b"\n", variables
+    escaped = {
+        name: json.dumps(value, ensure_ascii=False)[1:-1] for name, value in variables.items()
+    }
+    text = Template(hook.template).substitute(escaped if "json" in hook.content_type else variables)
+    return f"{text}\n".encode(errors="replace"), variables

@@ -1,0 +1,48 @@
+"""The program that posts one message: URL, headers and body come as JSON on standard input.
+
+Must not touch: anything but the standard library, so that it starts quickly.
+Invariants: no redirect is followed; a failure is one line on standard error, without the URL.
+Tests: tests/web/test_hooks.py.
+
+It is a process of its own, since only a process can be ended whatever a server or a resolver does.
+"""
+
+from __future__ import annotations
+
+import base64
+import json
+import signal
+import sys
+from http.client import HTTPException
+from urllib.error import HTTPError
+from urllib.parse import unquote_to_bytes, urlsplit
+from urllib.request import HTTPRedirectHandler, Request, build_opener
+
+
+class _NoRedirect(HTTPRedirectHandler):
+    def redirect_request(self, *_arguments: object, **_options: object) -> None:
+        return None
+
+
+def main() -> str | None:
+    """Post the message; return why that failed."""
+    url, headers, body, timeout_s = json.load(sys.stdin)
+    signal.alarm(timeout_s + 1)  # the door may be killed meanwhile
+    parts = urlsplit(url)
+    credentials, _, host = parts.netloc.rpartition("@")
+    if credentials:
+        headers["Authorization"] = (
+            f"Basic {base64.b64encode(unquote_to_bytes(credentials)).decode()}"
+        )
+    request = Request(parts._replace(netloc=host).geturl(), body.encode(), headers)
+    try:
+        build_opener(_NoRedirect).open(request).close()
+    except HTTPError as error:
+        return f"HTTP status {error.code}"
+    except (OSError, HTTPException) as error:
+        return str(getattr(error, "reason", error)) or type(error).__name__
+    return None
+
+
+if __name__ == "__main__":
+    sys.exit(main())

@@ -1,0 +1,101 @@
+"""The state of the hooks on disk, in `state_dir/hooks.json`.
+
+Must not touch: what is delivered.
+Invariants: the place in the journal and the queues are saved together, so that a kill repeats
+messages and loses none. A bad disk costs only that promise, and is told.
+Tests: tests/web/test_hooks.py, tests/web/test_hook_rules.py.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import os
+import threading
+from typing import Final
+
+import msgspec
+
+from supvisors.api.desk import as_json
+from supvisors.shared.files import read_whole
+from supvisors.system.atomic_file import write_file
+from supvisors.system.log import Log
+from supvisors.web.feed.messages import StreamId, parse_id
+from supvisors.web.hooks.queue import HookBacklog
+from supvisors.web.problems import HttpProblem
+
+FILE_BYTES_MAX: Final = 64 * 1024 * 1024
+SAVE_PERIOD_S: Final = 0.5
+
+
+class HookState(msgspec.Struct):
+    """All that outlives the door.
+
+    Attributes:
+        after: the last process event that the queues were offered.
+        known: see `SiteWatch`.
+        speaker_pid: of supervisord, while this host is the speaker; else 0.
+    """
+
+    after: StreamId | None = None
+    known: dict[str, str] = {}
+    backlogs: dict[str, HookBacklog] = {}
+    speaker_pid: int = 0
+
+
+class HookStore:
+    """Loads the state, and saves it in the background.
+
+    Args:
+        state_dir: None to keep nothing.
+
+    Attributes:
+        warnings: why the state is not saved.
+    """
+
+    def __init__(self, state_dir: str | None, log: Log) -> None:
+        self._path = os.path.join(state_dir, "hooks.json") if state_dir else None
+        self._log = log
+        self._is_changed = asyncio.Event()
+        self._writing = threading.Lock()
+        self.state = self._load()
+        self._saved = as_json(self.state)
+        self.warnings: tuple[str, ...] = ()
+
+    def changed(self) -> None:
+        """Have the state saved soon."""
+        self._is_changed.set()
+
+    async def run(self) -> None:
+        """Save each change, and once more at the end."""
+        try:
+            while True:
+                await self._is_changed.wait()
+                self._is_changed.clear()
+                await asyncio.to_thread(self._save, as_json(self.state))
+                await asyncio.sleep(SAVE_PERIOD_S)
+        finally:
+            self._save(as_json(self.state))
+
+    def _load(self) -> HookState:
+        if self._path is None or not os.path.lexists(self._path):
+            return HookState()
+        try:
+            data = read_whole(self._path, FILE_BYTES_MAX, writers=[os.geteuid()])
+            state = msgspec.json.decode(data, type=HookState)
+            state.after = parse_id(str(state.after)) if state.after is not None else None
+        except (OSError, ValueError, RecursionError, HttpProblem) as error:
+            self._log.write("error", "hooks begin anew", [("file", self._path), ("why", error)])
+            return HookState(StreamId("lost", 0, "lost", 0))  # the hooks are told a gap
+        return state
+
+    def _save(self, data: bytes) -> None:
+        with self._writing:
+            if self._path is None or data == self._saved:
+                return
+            try:
+                write_file(self._path, data)
+            except OSError as error:
+                cost = "a restart of the door repeats or loses messages of hooks"
+                self.warnings = (f"{self._path} cannot be written ({error.strerror}): {cost}",)
+            else:
+                self._saved, self.warnings = data, ()
