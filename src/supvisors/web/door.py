@@ -1,0 +1,182 @@
+"""The door put together.
+
+Must not touch: rules of any kind; it only connects.
+Invariants: an error in one of its own tasks ends the door, and supervisord starts it again. The
+door ends when its supervisord is gone.
+Tests: tests/web/.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import gc
+import os
+import signal
+import socket
+import ssl
+from collections import Counter
+from collections.abc import Mapping
+from typing import Final
+
+from starlette.routing import WebSocketRoute
+
+from supvisors import __version__
+from supvisors.api.desk import Board, DeskCall
+from supvisors.api.roles import Role
+from supvisors.config.http import HttpSettings
+from supvisors.model import Body
+from supvisors.state.tokens import TokenStore
+from supvisors.system.log import Log
+from supvisors.web.agent_link import AgentLink
+from supvisors.web.feed.feed import Feed
+from supvisors.web.feed.samples import StatisticsHistory
+from supvisors.web.hooks.dispatcher import HookDispatcher
+from supvisors.web.http.access import AccessControl
+from supvisors.web.http.app import Handler, HttpApp, HttpRoute
+from supvisors.web.http.certificate import Certificate
+from supvisors.web.http.listener import HttpListener
+from supvisors.web.problems import HttpProblem
+from supvisors.web.routes.events import EventRoutes
+from supvisors.web.routes.gateway import CommandGateway
+from supvisors.web.routes.live import LiveRoute
+from supvisors.web.routes.metrics import MetricsRoute
+from supvisors.web.routes.rest import RestRoutes
+from supvisors.web.routes.service import ServiceRoutes, asset_routes
+from supvisors.web.routes.streaming import StreamCarrier, race
+from supvisors.web.routes.table import LIVE_PATH, OTHER_ROUTES
+from supvisors.web.startup import ConfSection, HookReading
+
+TICK_S: Final = 1.0
+#: At the end, the time for the last events to come in, and again for `end` to go out.
+FAREWELL_S: Final = 0.1
+FAREWELL_TURNS: Final = 20
+
+
+class Door:
+    """The parts of one door.
+
+    Args:
+        desk: path of the agent's socket.
+    """
+
+    def __init__(
+        self,
+        section: ConfSection,
+        settings: HttpSettings,
+        hooks: HookReading,
+        tls: ssl.SSLContext | None,
+        desk: str,
+        log: Log,
+    ) -> None:
+        written = section.options.get("state_dir", "").strip()
+        state_dir = written if os.path.isabs(written) else None  # else the agent refuses it
+        self._settings, self._log = settings, log
+        self._certificate = Certificate(section, settings, tls, log)
+        self._feed = feed = Feed(log, self._observe)
+        self._agent = AgentLink(desk, feed.hear, self._answer, log)
+        self._hooks = HookDispatcher(hooks, feed, state_dir, log)
+        self._statistics = StatisticsHistory(self._agent, lambda: feed.board.address)
+        self._access = AccessControl(settings, TokenStore(state_dir) if state_dir else None, log)
+        self._carrier = StreamCarrier(self._access, log)
+        self._cuts: Counter[str] = Counter()
+        self._is_told_to_end = asyncio.Event()
+
+    async def serve(self, port: socket.socket, supervisord_pid: int) -> None:
+        """Serve until the door is told to end, or its supervisord is gone."""
+        for number in (signal.SIGTERM, signal.SIGINT):
+            asyncio.get_running_loop().add_signal_handler(number, self._is_told_to_end.set)
+        listener = HttpListener(
+            self._app(), lambda: self._certificate.context, self._settings.proxy, self._cuts
+        )
+        self._log.write(
+            "info", "door ready", [("version", __version__), ("url", self._settings.url)]
+        )
+        gc.freeze()  # else each full collection stops the streams to look at all modules
+        await race(
+            listener.run(port),
+            self._agent.run(),
+            self._feed.run(),
+            self._hooks.run(),
+            self._statistics.run(),
+            self._tick(supervisord_pid),
+            self._await_end(),
+        )
+        self._feed.close()
+
+    def _app(self) -> HttpApp:
+        feed, agent, access, carrier = self._feed, self._agent, self._access, self._carrier
+        gateway = CommandGateway(agent, access, self._log)
+        events, service = EventRoutes(feed, agent, carrier), ServiceRoutes(feed, access)
+        handlers: dict[str, Handler] = {
+            "stream_events": events.stream,
+            "read_history": events.history,
+            "get_caller": service.caller,
+            "sign_in": service.sign_in,
+            "sign_out": service.sign_out,
+            "get_openapi": service.openapi,
+            "get_metrics": MetricsRoute(feed, agent, self._counts).scrape,
+            "get_health": service.health,
+            "get_readiness": service.readiness,
+        }
+        routes = [
+            *(HttpRoute(r.method, r.path, r.role, handlers[r.name]) for r in OTHER_ROUTES),
+            *RestRoutes(gateway, agent, feed.ring, carrier).routes(),
+            *asset_routes(),
+        ]
+        live = WebSocketRoute(LIVE_PATH, LiveRoute(feed, agent, gateway, access, carrier).serve)
+        return HttpApp(routes, live, self._settings, access, self._log)
+
+    def _observe(self, news: Body | Board) -> None:
+        self._hooks.observe(news)
+
+    def _counts(self) -> dict[str, Mapping[str, int]]:
+        return {
+            "readers": self._carrier.readers,
+            "readers_ended_total": self._carrier.ended,
+            "http_refusals_total": self._access.refusals,
+            "http_connections_cut_total": self._cuts,
+            **{
+                f"hook_{what}_total": self._hooks.counts(what)
+                for what in ("sent", "failed", "dropped")
+            },
+        }
+
+    async def _answer(self, call: DeskCall) -> object:
+        match call.method, call.params:
+            case "open_session", [str(role), str(user)]:
+                return self._access.make_link(user, Role(role))
+            case "get_hooks", []:
+                return self._hooks.describe()
+            case "test_hook", [str(name)]:
+                await self._hooks.test(name)
+                return True
+            case "get_statistics_history", [str(address), str(namespec)]:
+                return await self._statistics.history(address, namespec)
+        cure = "run 'supervisorctl restart supvisors_http'"
+        raise HttpProblem(
+            "FAILED", f"the door is older than the agent, and lacks {call.method}: {cure}"
+        )
+
+    async def _tick(self, supervisord_pid: int) -> None:
+        while True:
+            await asyncio.sleep(TICK_S)
+            if os.getppid() != supervisord_pid:
+                self._log.write("critical", "supervisord is dead")
+                self._is_told_to_end.set()
+            self._feed.tick()
+            self._hooks.observe(self._feed.board)
+            self._certificate.refresh()
+            self._agent.warn((*self._certificate.warnings, *self._hooks.warnings()))
+
+    async def _await_end(self) -> None:
+        await self._is_told_to_end.wait()
+        await _farewell()
+        self._carrier.stop()
+        self._agent.abandon()
+        await _farewell()
+
+
+async def _farewell() -> None:
+    """Wait in steps: on a busy host one sleep could be over before the loop has turned."""
+    for _ in range(FAREWELL_TURNS):
+        await asyncio.sleep(FAREWELL_S / FAREWELL_TURNS)

@@ -1,0 +1,136 @@
+"""The routes of events: the stream, and pages of the past.
+
+Must not touch: how a stream resumes (`web/feed/reader.py`).
+Tests: tests/web/test_streams.py.
+"""
+
+from __future__ import annotations
+
+import re
+from contextlib import aclosing
+from typing import Any, Final
+from urllib.parse import urlencode
+
+import msgspec
+from starlette.requests import Request
+from starlette.types import ASGIApp
+
+from supvisors.api.desk import as_json
+from supvisors.api.table import PREFIX
+from supvisors.web.agent_link import AgentLink
+from supvisors.web.feed import selection
+from supvisors.web.feed.feed import Feed
+from supvisors.web.feed.messages import StreamId, StreamMessage
+from supvisors.web.feed.reader import FeedReader
+from supvisors.web.feed.replay import JournalReplay
+from supvisors.web.feed.selection import ReaderRequest, StreamFilter
+from supvisors.web.http.app import caller_of
+from supvisors.web.http.bodies import query_of
+from supvisors.web.problems import HttpProblem
+from supvisors.web.routes.rest import compressed
+from supvisors.web.routes.streaming import OpenStream, StreamCarrier, format_of
+
+STREAM_KEYS: Final = {
+    "snapshot": "`no` leaves the first snapshot out.",
+    "format": "`sse` or `ndjson`; without it, `Accept` decides.",
+}
+HISTORY_KEYS: Final = {
+    "until": "The end, in the forms of `since`; now by default.",
+    "limit": "Most process events in one answer, up to 10000; 1000 by default.",
+}
+HISTORY_SINCE_MS: Final = 8 * 3_600_000
+#: Records that one answer looks at, however few pass its filter.
+SCANNED_MAX: Final = 50_000
+
+#: An entry of the history, with its date in POSIX ms.
+_Entry = tuple[int, dict[str, Any]]
+
+
+class EventRoutes:
+    """The handlers."""
+
+    def __init__(self, feed: Feed, agent: AgentLink, carrier: StreamCarrier) -> None:
+        self._feed, self._agent, self._carrier = feed, agent, carrier
+
+    async def stream(self, request: Request) -> ASGIApp:
+        query = query_of(request)
+        if last := request.headers.get("last-event-id"):  # a browser repeats its first URL
+            query["after"] = [last]
+        reader = FeedReader(
+            self._feed, caller_of(request).name, selection.parse_request(query, STREAM_KEYS)
+        )
+        kind = format_of(request, query)
+        self._feed.check_joined()
+        stream = OpenStream(caller_of(request), kind, reader.batches(), reader.check_pace)
+        return self._carrier.response(stream)
+
+    async def history(self, request: Request) -> ASGIApp:
+        query, now_ms = query_of(request), selection.now_ms()
+        wanted = selection.parse_request(query, HISTORY_KEYS, "happening")
+        since_ms = now_ms - HISTORY_SINCE_MS if wanted.since_ms is None else wanted.since_ms
+        until_ms = selection.time_ms(query, "until")
+        until_ms = now_ms if until_ms is None else until_ms
+        replay = JournalReplay(self._feed, caller_of(request).name, wanted.after, since_ms)
+        entries, rest = await self._events(replay, wanted, since_ms, until_ms, _limit(query))
+        link = None
+        if rest is not None:
+            further = {**query, "after": str(rest[0]), "since": rest[1] + 1, "until": until_ms}
+            link, until_ms = f"{PREFIX}/history?{urlencode(further, doseq=True)}", rest[1]
+        entries += await self._happenings(wanted.filter, since_ms, until_ms)
+        items = [item for _, item in sorted(entries, key=lambda entry: entry[0])]
+        return compressed(request, as_json({"items": items, "next": link}) + b"\n")
+
+    async def _events(
+        self, replay: JournalReplay, wanted: ReaderRequest, since_ms: int, until_ms: int, limit: int
+    ) -> tuple[list[_Entry], tuple[StreamId, int] | None]:
+        """Return events and gaps; with place and date of the last one, if more may follow."""
+        entries: list[_Entry] = []
+        if not wanted.filter.wants("event"):
+            return entries, None
+        t_ms = scanned = 0
+        async with aclosing(replay.pages()) as pages:
+            async for page in pages:
+                for message in page:
+                    t_ms = max(t_ms, msgspec.json.decode(message.data).get("t", 0))
+                    if t_ms > until_ms:
+                        return entries, None
+                    scanned += 1
+                    entries += [(t_ms, _item(message))] if wanted.filter.passes(message) else []
+                    if message.id is not None and (len(entries) >= limit or scanned >= SCANNED_MAX):
+                        return entries, (message.id, max(t_ms, since_ms - 1))
+        return entries, None
+
+    async def _happenings(self, wanted: StreamFilter, since_ms: int, until_ms: int) -> list[_Entry]:
+        if not wanted.wants("happening") or wanted.states:
+            return []
+        margin_s = 60  # the agent counts back from the moment at which it reads the call
+        found = await self._agent.ask(
+            "get_history", (selection.now_ms() - since_ms) // 1000 + margin_s
+        )
+        return [
+            (t_ms, {"event": "happening", "data": {"t": t_ms, **each}})
+            for each in found
+            if since_ms <= (t_ms := each.pop("date_ms")) <= until_ms and _names(each, wanted)
+        ]
+
+
+def _item(message: StreamMessage) -> dict[str, Any]:
+    place = {"id": str(message.id)} if message.id is not None else {}
+    return {"event": message.event, **place, "data": msgspec.Raw(message.data)}
+
+
+def _names(happening: dict[str, Any], wanted: StreamFilter) -> bool:
+    """Tell whether the words of a happening name something of each filter."""
+    text = "{who} {what} {why}".format_map(happening)
+    words = {word.rstrip(":") for word in re.split(r"[\s,;()#]+", text)}
+    groups = {word.partition(":")[0] for word in words}
+    words |= groups | {f"{group}:*" for group in groups}
+    filters = (wanted.applications, wanted.processes, wanted.addresses)
+    return all(not names or not names.isdisjoint(words) for names in filters)
+
+
+def _limit(query: selection.Query) -> int:
+    text = selection.single(query, "limit") or "1000"
+    if not re.fullmatch(r"[1-9][0-9]{0,3}|10000", text):
+        raise HttpProblem("BAD_REQUEST", f"limit is '{text}': write a number from 1 to 10000")
+    return int(text)

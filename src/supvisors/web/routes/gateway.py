@@ -1,0 +1,92 @@
+"""The commands of HTTP and WebSocket callers on their way to the agent.
+
+Must not touch: requests and frames.
+Invariants: an order goes on when its caller leaves, and has one line in the log. An order with a
+known `Idempotency-Key` gets the first outcome again.
+Tests: tests/web/test_rest.py, tests/web/test_roles.py.
+"""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Mapping
+from typing import Any
+
+import msgspec
+
+from supvisors.api.desk import UNAVAILABLE, DeskAnswer
+from supvisors.api.results import OutcomeBody
+from supvisors.api.roles import Role
+from supvisors.api.table import CommandSpec
+from supvisors.state.tokens import digest_of
+from supvisors.system.log import Log
+from supvisors.web import limits
+from supvisors.web.agent_link import CALL_TIMEOUT_S, WAIT_TIMEOUT_S, AgentLink
+from supvisors.web.http.access import AccessControl, Expiring, HttpCaller
+from supvisors.web.http.bodies import incorrect
+from supvisors.web.problems import HttpProblem
+
+
+class CommandGateway:
+    """Its methods take the parameters in their order, and raise `HttpProblem`."""
+
+    def __init__(self, agent: AgentLink, access: AccessControl, log: Log) -> None:
+        self._agent, self._access, self._log = agent, access, log
+        self._orders: set[asyncio.Task[DeskAnswer]] = set()
+        self._by_key = Expiring[tuple[str, asyncio.Task[DeskAnswer]]](
+            limits.IDEMPOTENCY_LIFE_S, limits.IDEMPOTENCY_KEYS_MAX
+        )
+
+    async def ask(self, caller: HttpCaller, spec: CommandSpec, values: Mapping[str, Any]) -> Any:
+        """Return the result of a question, as a value for `as_json`."""
+        if spec.name == "why" and not caller.role.includes(Role.VIEW):
+            return {**await self._agent.ask(spec.name, *values.values()), "arguments": ""}
+        return await self._agent.ask(spec.name, *values.values(), shape=msgspec.Raw)
+
+    async def order(
+        self, caller: HttpCaller, spec: CommandSpec, values: Mapping[str, Any], key: str = ""
+    ) -> OutcomeBody:
+        """Return the outcome of an order; it has no `done` when the work has only begun."""
+        self._access.confirm(caller)  # its body may have taken seconds
+        own_key, content = digest_of(f"{caller.name} {key}"), digest_of(repr((spec.name, values)))
+        first_content, task = self._by_key.get(own_key) or (content, None)
+        if first_content != content:
+            raise incorrect("this Idempotency-Key was used for another order: send a new one")
+        if task is None or (task.done() and task.result().fault == UNAVAILABLE):
+            task = asyncio.create_task(self._send(caller, spec, values))
+            self._orders.add(task)
+            task.add_done_callback(self._orders.discard)
+            if key:
+                self._by_key.put(own_key, (content, task))
+        answer = await asyncio.shield(task)
+        if answer.fault == "ABNORMAL_TERMINATION":
+            return OutcomeBody(
+                request=answer.request, done=False, fault=answer.fault, detail=answer.text
+            )
+        if answer.fault:
+            raise HttpProblem(answer.fault, answer.text)
+        outcome = OutcomeBody(request=answer.request)
+        if values.get("wait", not spec.only_begins):
+            outcome["done"] = True
+        if spec.result is str:
+            outcome["detail"] = msgspec.json.decode(answer.result)
+        return outcome
+
+    async def _send(
+        self, caller: HttpCaller, spec: CommandSpec, values: Mapping[str, Any]
+    ) -> DeskAnswer:
+        timeout_s = WAIT_TIMEOUT_S if values.get("wait", True) else CALL_TIMEOUT_S
+        answer = await self._agent.call(
+            spec.name, list(values.values()), f"{caller.name} by http", timeout_s
+        )
+        facts = {
+            "by": caller.name,
+            "role": caller.role,
+            "from": caller.address,
+            "command": spec.name,
+            **{name: value for name, value in values.items() if name != "args"},
+            "outcome": answer.fault or "OK",
+            "request": answer.request,
+        }
+        self._log.write("info", "order", facts.items())
+        return answer

@@ -1,0 +1,247 @@
+"""The WebSocket of a page: watches, tails and commands on one connection.
+
+Must not touch: what a stream tells; what a command means.
+Invariants: nothing is served before the first message has named the caller. Every answer has the id
+of its request. Conflation drops old statuses, and never an event.
+Tests: tests/web/test_live.py.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import contextlib
+from collections.abc import Mapping
+from dataclasses import dataclass
+from typing import Any, Final
+
+import msgspec
+from starlette.websockets import WebSocket, WebSocketDisconnect
+
+from supvisors.api.desk import as_json
+from supvisors.api.table import ROUTED, CommandSpec
+from supvisors.web import limits
+from supvisors.web.agent_link import AgentLink
+from supvisors.web.feed import selection
+from supvisors.web.feed.feed import Feed
+from supvisors.web.feed.messages import StreamMessage
+from supvisors.web.feed.reader import FeedReader, StreamEnd
+from supvisors.web.feed.tails import follow_output
+from supvisors.web.http import bodies
+from supvisors.web.http.access import AccessControl, HttpCaller
+from supvisors.web.problems import HttpProblem
+from supvisors.web.routes.gateway import CommandGateway
+from supvisors.web.routes.streaming import CHECK_PERIOD_S, OpenStream, StreamCarrier, race
+
+SUBPROTOCOL: Final = "supvisors.v1"
+FRAME_PERIOD_S: Final = 1 / 60
+#: Close codes: that of RFC 6455 for a binary frame; ours are 4000 plus a status of HTTP.
+UNSUPPORTED_DATA, OWN_CODES = 1003, 4000
+#: The verbs, each with the other keys that it takes. `by` is ignored: the token names the caller.
+_VERBS: Final = {"watch": (), "tail": (), "do": ("params", "key", "by"), "end": ()}
+_STATUSES: Final = frozenset({"supvisors", "address", "application", "process", "board"})
+
+
+class _BinaryFrame(Exception):
+    """The caller sent something else than text."""
+
+
+@dataclass(frozen=True)
+class LiveRoute:
+    """The route, with the parts that its connections use."""
+
+    feed: Feed
+    agent: AgentLink
+    gateway: CommandGateway
+    access: AccessControl
+    carrier: StreamCarrier
+
+    async def serve(self, socket: WebSocket) -> None:
+        """Serve one connection to its end."""
+        with contextlib.suppress(WebSocketDisconnect, OSError):  # the caller has left
+            await socket.accept(
+                SUBPROTOCOL if SUBPROTOCOL in socket.scope["subprotocols"] else None
+            )
+            try:
+                caller = await self._sign_in(socket)
+                with self.access.serving(caller):
+                    socket.state.caller.append(caller)
+                    await _Connection(self, socket, caller).serve()
+            except _BinaryFrame:
+                await _close(socket, UNSUPPORTED_DATA, "send JSON in text frames")
+            except HttpProblem as problem:
+                await _close(socket, OWN_CODES + problem.status, problem.detail)
+
+    async def _sign_in(self, socket: WebSocket) -> HttpCaller:
+        first: dict[str, Any] = {}
+        with contextlib.suppress(TimeoutError, HttpProblem):
+            async with asyncio.timeout(limits.HEADER_TIMEOUT_S):
+                first = bodies.parse_object(await _receive(socket))
+        match first:
+            case {"auth": str(secret)}:
+                return await self.access.identify(socket, secret)
+            case {"anonymous": True}:
+                return await self.access.identify(socket, None)
+        text = f'send {{"auth":"TOKEN"}} or {{"anonymous":true}} within {limits.HEADER_TIMEOUT_S} s'
+        raise HttpProblem("UNAUTHORIZED", text)
+
+
+class _Connection:
+    def __init__(self, parts: LiveRoute, socket: WebSocket, caller: HttpCaller) -> None:
+        self._parts, self._socket, self._caller = parts, socket, caller
+        self._requests: dict[int, asyncio.Task[None]] = {}
+
+    async def serve(self) -> None:
+        await self._tell(None, "hello", {"name": self._caller.name, "role": self._caller.role})
+        try:
+            await race(self._hear(), self._check())
+        finally:
+            for task in filter(_is_stream, self._requests.values()):
+                task.cancel()
+
+    async def _check(self) -> None:
+        while True:
+            await asyncio.sleep(CHECK_PERIOD_S)
+            self._parts.access.confirm(self._caller)
+
+    async def _hear(self) -> None:
+        while True:
+            text, number = await _receive(self._socket), None
+            self._parts.access.confirm(self._caller)
+            try:
+                request = bodies.parse_object(text)
+                number = _id_of(request)
+                await self._take(number, request)
+            except HttpProblem as problem:
+                await self._tell(number, "error", problem.body())
+            await asyncio.sleep(0)  # a caller that never pauses leaves time for the others
+
+    async def _take(self, number: int, request: Mapping[str, Any]) -> None:
+        verb = next((verb for verb in _VERBS if verb in request), None)
+        if verb is None:
+            raise bodies.incorrect(f"the request has no verb; known: {', '.join(_VERBS)}")
+        selection.check_known("key", request, ["id", verb, *_VERBS[verb]])
+        self._requests = {n: task for n, task in self._requests.items() if not task.done()}
+        if verb == "end":
+            if (task := self._requests.get(number)) is not None:
+                if not _is_stream(task):
+                    raise bodies.incorrect("a command cannot be ended: wait for its answer")
+                task.cancel()
+                await asyncio.wait([task])
+            await self._send(number, [StreamEnd("asked").message])
+        elif number in self._requests:
+            raise bodies.incorrect(f"the id {number} is in use: take another one")
+        elif len(self._requests) >= limits.SOCKET_REQUESTS_MAX:
+            text = (
+                f"{limits.SOCKET_REQUESTS_MAX} requests are under way on this connection: end one"
+            )
+            raise HttpProblem("TOO_MANY_REQUESTS", text)
+        else:
+            self._requests[number] = asyncio.create_task(
+                self._perform(number, verb, request), name=verb
+            )
+
+    async def _perform(self, number: int, verb: str, request: Mapping[str, Any]) -> None:
+        perform = {"watch": self._watch, "tail": self._tail, "do": self._do}[verb]
+        try:
+            with self._parts.access.serving(self._caller):
+                await perform(number, request)
+        except HttpProblem as problem:
+            await self._tell(number, "error", problem.body())
+
+    async def _watch(self, number: int, request: Mapping[str, Any]) -> None:
+        query = {
+            key: [str(each) for each in (value if isinstance(value, list) else [value])]
+            for key, value in _object(request, "watch").items()
+            if value is not None
+        }
+        wanted = selection.parse_request(query, ["snapshot", "conflate"])
+        conflates = selection.flag(query, "conflate")
+        reader = FeedReader(self._parts.feed, self._caller.name, wanted)
+        self._parts.feed.check_joined()
+
+        async def write(batch: list[StreamMessage]) -> None:
+            await self._send(number, conflated(batch) if conflates else batch)
+            await asyncio.sleep(FRAME_PERIOD_S)
+
+        stream = OpenStream(self._caller, "websocket", reader.batches(), reader.check_pace)
+        await self._parts.carrier.carry(stream, write)
+
+    async def _tail(self, number: int, request: Mapping[str, Any]) -> None:
+        spec, agent = self._allowed("read_output"), self._parts.agent
+        values = bodies.bind(spec.parameters, _object(request, "tail"))
+        batches = follow_output(agent, values, await agent.ask(spec.name, *values.values()))
+        stream = OpenStream(self._caller, "websocket", batches)
+        await self._parts.carrier.carry(stream, lambda batch: self._send(number, batch))
+
+    async def _do(self, number: int, request: Mapping[str, Any]) -> None:
+        spec, gateway = self._allowed(str(request["do"])), self._parts.gateway
+        values = bodies.bind(spec.parameters, _object(request, "params"))
+        if spec.acts:
+            result = await gateway.order(self._caller, spec, values, str(request.get("key") or ""))
+        else:
+            result = await gateway.ask(self._caller, spec, values)
+        await self._tell(number, "result", result)
+
+    def _allowed(self, name: str) -> CommandSpec:
+        selection.check_known("command", [name], ROUTED)
+        self._caller.require(ROUTED[name].role)
+        return ROUTED[name]
+
+    async def _tell(self, number: int | None, event: str, data: object) -> None:
+        await self._send(number, [StreamMessage(event, as_json(data))])
+
+    async def _send(self, number: int | None, batch: list[StreamMessage]) -> None:
+        items = (
+            {"id": number, "event": each.event, "data": msgspec.Raw(each.data)}
+            | ({"after": str(each.id)} if each.id is not None else {})
+            for each in batch
+        )
+        # `_hear` notices a caller that has left, or that uvicorn has closed, and ends all
+        with contextlib.suppress(WebSocketDisconnect, RuntimeError):
+            await self._socket.send_text(as_json(list(items)).decode())
+
+
+def conflated(batch: list[StreamMessage]) -> list[StreamMessage]:
+    """Return a batch with only the newest status of each object."""
+    kept: dict[object, StreamMessage] = {}
+    for number, message in enumerate(batch):
+        key: object = number
+        if message.event in _STATUSES and (subject := message.subject) is not None:
+            key = message.event, subject.process or subject.application or subject.addresses
+        kept.pop(key, None)
+        kept[key] = message
+    return list(kept.values())
+
+
+def _is_stream(task: asyncio.Task[None]) -> bool:
+    """A command is none: it counts towards the limits until the agent has answered."""
+    return task.get_name() != "do"
+
+
+async def _receive(socket: WebSocket) -> str:
+    message = await socket.receive()
+    if message["type"] == "websocket.disconnect":
+        raise WebSocketDisconnect(message["code"])
+    if message.get("text") is None:
+        raise _BinaryFrame
+    return str(message["text"])
+
+
+async def _close(socket: WebSocket, code: int, reason: str) -> None:
+    socket.state.caller.clear()
+    with contextlib.suppress(RuntimeError):  # it is closed already
+        await socket.close(code, reason)
+
+
+def _id_of(request: Mapping[str, Any]) -> int:
+    number = request.get("id")
+    if type(number) is not int or abs(number) > bodies.INTEGER_MAX:
+        raise bodies.incorrect("'id' has to be an integer")
+    return number
+
+
+def _object(request: Mapping[str, Any], key: str) -> dict[str, Any]:
+    found = request.get(key, {})
+    if not isinstance(found, dict):
+        raise bodies.incorrect(f"'{key}' has to be an object")
+    return found

@@ -1,0 +1,162 @@
+"""The metrics for Prometheus.
+
+Must not touch: the state that it reads.
+Invariants: a series of one process exists only on its own host. Without the agent, only the
+series of the door are told: a stale state is no state.
+Tests: tests/web/test_metrics.py.
+"""
+
+from __future__ import annotations
+
+import asyncio
+from collections import Counter
+from collections.abc import Callable, Iterable, Iterator, Mapping
+from typing import Any, Final
+
+import msgspec
+from prometheus_client import ProcessCollector, generate_latest
+from prometheus_client.core import CounterMetricFamily, GaugeMetricFamily, Metric
+from prometheus_client.registry import Collector
+from starlette.requests import Request
+from starlette.types import ASGIApp
+
+from supvisors import __version__
+from supvisors.api.desk import GET_METRICS, AgentMetrics, Board
+from supvisors.model import AddressState, ApplicationState, SupvisorsState
+from supvisors.web.agent_link import AgentLink
+from supvisors.web.feed.feed import Feed
+from supvisors.web.feed.selection import now_ms
+from supvisors.web.routes.rest import compressed
+from supvisors.wire import HEADERS
+from supvisors.wire.sync.cluster import Cluster
+
+MEDIA_TYPE: Final = "text/plain; version=0.0.4; charset=utf-8"
+#: Below the 10 s that Prometheus gives a scrape.
+AGENT_TIMEOUT_S: Final = 8.0
+
+#: Each metric without the prefix `supvisors_`: its labels, and its help.
+METRICS: Final = {
+    "info": ("address version", "The host of this door, and the version of Supvisors."),
+    "agent_up": ("", "Whether the door hears its agent."),
+    "state": ("state", "The state of Supvisors."),
+    "is_master": ("", "Whether this host is the master."),
+    "warnings": ("", "The number of warnings in the status."),
+    "conflicts": ("", "Processes that run more often than their rules want."),
+    "address_state": ("address state", "The state of each address."),
+    "address_loading_ratio": ("address", "The expected loading of each address."),
+    "tick_age_seconds": ("address", "Age of the last published beat; up to 6 is normal."),
+    "application_state": ("application state", "The state of each application."),
+    "application_failure": ("application kind", "Whether it has a major or a minor failure."),
+    "processes": ("application state", "The number of processes in each state."),
+    "process_up": ("application process", "Whether a process is RUNNING on this host."),
+    "process_restarts_total": ("application process", "Restarts by supervisord since a start."),
+    "process_last_exit_code": ("application process", "The exit code of its last run here."),
+    "journal_bytes": ("", "The size of the journal."),
+    "journal_records": ("", "The number of the last record in the journal."),
+    "journal_lost_total": ("", "Events that the journal could not keep."),
+    "events_total": ("header", "Messages that the door has heard."),
+    "gaps_total": ("", "Gaps that the door has heard."),
+    "readers": ("kind", "Streams that are open."),
+    "readers_ended_total": ("why", "Streams that the door has ended."),
+    "http_refusals_total": ("fault", "Tokens and links that were refused."),
+    "http_connections_cut_total": ("why", "Connections that were cut before a request."),
+    "hook_sent_total": ("hook", "Messages that were delivered."),
+    "hook_failed_total": ("hook", "Tries that failed."),
+    "hook_dropped_total": ("hook", "Messages that were given up."),
+}
+
+#: The name of a metric, a value, and the values of its labels.
+Sample = tuple[str, float, *tuple[str, ...]]
+
+
+class _Scrape(Collector):
+    def __init__(self, samples: Iterable[Sample]) -> None:
+        self._samples = samples
+
+    def collect(self) -> Iterator[Metric]:
+        families: dict[str, Any] = {}
+        for name, (labels, text) in METRICS.items():
+            kind = CounterMetricFamily if name.endswith("_total") else GaugeMetricFamily
+            families[name] = kind(f"supvisors_{name}", text, labels=labels.split())
+        for name, value, *values in self._samples:
+            families[name].add_metric(values, value)
+        yield from families.values()
+        yield from ProcessCollector(registry=None).collect()
+
+
+def exposition(samples: Iterable[Sample]) -> bytes:
+    """Return samples in the text format, with CPU and memory of the door itself."""
+    return generate_latest(_Scrape(samples))
+
+
+def site_samples(cluster: Cluster, board: Board) -> Iterator[Sample]:
+    """Yield the series of the whole site."""
+    yield "is_master", board.master == board.address
+    yield "warnings", len(board.warnings)
+    yield "conflicts", len(board.conflicts)
+    if cluster.supvisors is not None:
+        yield from (("state", s is cluster.supvisors.state, s.name) for s in SupvisorsState)
+    for name, address in cluster.addresses.items():
+        yield from (("address_state", s is address.state, name, s.name) for s in AddressState)
+        yield "address_loading_ratio", address.loading / 100, name
+        if address.local_time_ms:
+            yield "tick_age_seconds", max(0, now_ms() - address.local_time_ms) / 1000, name
+    for name, status in cluster.applications.items():
+        yield from (
+            ("application_state", s is status.state, name, s.name) for s in ApplicationState
+        )
+        yield "application_failure", status.major_failure, name, "major"
+        yield "application_failure", status.minor_failure, name, "minor"
+    counts = Counter({(name, s): 0 for name in cluster.applications for s in ("RUNNING", "FATAL")})
+    counts.update((each.application_name, each.state.name) for each in cluster.processes.values())
+    yield from (("processes", count, *labels) for labels, count in counts.items())
+
+
+def host_samples(measured: AgentMetrics) -> Iterator[Sample]:
+    """Yield the series of this host."""
+    for application, name, is_up, restarts, exit_code in measured.processes:
+        yield "process_up", is_up, application, name
+        yield "process_restarts_total", restarts, application, name
+        if exit_code is not None:
+            yield "process_last_exit_code", exit_code, application, name
+    if measured.journal is not None:
+        names = ("journal_bytes", "journal_records", "journal_lost_total")
+        yield from zip(names, measured.journal, strict=True)
+
+
+class MetricsRoute:
+    """The handler.
+
+    Args:
+        counts: returns the door's own metrics by name, each by the value of its one label.
+    """
+
+    def __init__(
+        self, feed: Feed, agent: AgentLink, counts: Callable[[], Mapping[str, Mapping[str, int]]]
+    ) -> None:
+        self._feed, self._agent, self._counts = feed, agent, counts
+        self._one_at_a_time = asyncio.Lock()
+
+    async def scrape(self, request: Request) -> ASGIApp:
+        async with self._one_at_a_time:
+            samples = list(self._samples(await self._measure()))
+            # 10,000 processes take a while, in which the streams go on
+            return compressed(request, await asyncio.to_thread(exposition, samples), MEDIA_TYPE)
+
+    async def _measure(self) -> AgentMetrics | None:
+        if not self._feed.board.agent:
+            return None
+        answer = await self._agent.call(GET_METRICS, timeout_s=AGENT_TIMEOUT_S)
+        return None if answer.fault else msgspec.json.decode(answer.result, type=AgentMetrics)
+
+    def _samples(self, measured: AgentMetrics | None) -> Iterator[Sample]:
+        feed = self._feed
+        yield "info", 1, feed.board.address, __version__
+        yield "agent_up", measured is not None
+        yield "gaps_total", feed.counts["gap"]
+        yield from (("events_total", feed.counts[header], header) for header in HEADERS)
+        for name, counts in self._counts().items():
+            yield from ((name, count, label) for label, count in counts.items())
+        if measured is not None:
+            yield from site_samples(feed.cluster, feed.board)
+            yield from host_samples(measured)

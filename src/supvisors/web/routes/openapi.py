@@ -1,0 +1,134 @@
+"""The OpenAPI 3.1 document, read off the tables of commands and of other routes.
+
+Must not touch: handlers.
+Tests: tests/web/test_roles.py, tests/web/test_openapi.py.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Mapping, Sequence
+from typing import Any, Final
+
+import msgspec
+
+from supvisors.api.results import OutcomeBody
+from supvisors.api.roles import Role
+from supvisors.api.table import API_VERSION, PREFIX, ROUTED, CommandSpec, Parameter
+from supvisors.web.feed.selection import FILTER_KEYS
+from supvisors.web.http.bodies import JSON
+from supvisors.web.problems import MEDIA_TYPE, ProblemBody
+from supvisors.web.routes.events import STREAM_KEYS
+from supvisors.web.routes.table import LIVE_PATH, OTHER_ROUTES, STREAMED, RouteSpec
+
+_KEY: Final = Parameter("Idempotency-Key", str, "A repeated key gets the first answer again.", "")
+_FOLLOW: Final = (
+    Parameter("follow", bool, "Stream all further output.", default=False),
+    Parameter("format", str, STREAM_KEYS["format"], ""),
+)
+_DESCRIPTION: Final = (
+    f"`x-role` is the smallest role for an operation: {', '.join(Role)}. "
+    f"Names are percent-encoded. {LIVE_PATH} is a WebSocket with the same commands and streams."
+)
+
+_Json = dict[str, Any]
+
+
+def document() -> _Json:
+    """Return the whole document."""
+    schemas: _Json = {}
+    paths: dict[str, _Json] = {}
+    specs: list[CommandSpec | RouteSpec] = [*ROUTED.values(), *OTHER_ROUTES]
+    for spec in specs:
+        own = _command(spec, schemas) if isinstance(spec, CommandSpec) else _other(spec, schemas)
+        own["responses"]["default"] = _response("A refusal.", {MEDIA_TYPE: ProblemBody}, schemas)
+        subject = spec.path.removeprefix(PREFIX).split("/")[1]
+        paths.setdefault(spec.path, {})[spec.method.lower()] = {
+            "operationId": spec.name,
+            "summary": spec.summary,
+            "tags": [subject if subject in ("addresses", "applications", "processes") else "site"],
+            "x-role": spec.role or "none",
+            "security": _security(spec.role),
+            **own,
+        }
+    bearer = {"type": "http", "scheme": "bearer"}
+    return {
+        "openapi": "3.1.0",
+        "info": {"title": "Supvisors", "version": API_VERSION, "description": _DESCRIPTION},
+        "paths": paths,
+        "components": {"schemas": schemas, "securitySchemes": {"token": bearer}},
+    }
+
+
+def _security(role: Role | None) -> list[_Json]:
+    if role is None:
+        return []
+    return [{"token": []}, {}] if role is Role.WATCH else [{"token": []}]
+
+
+def _command(spec: CommandSpec, schemas: _Json) -> _Json:
+    in_path = [_parameter(each, "path") for each in spec.parameters if spec.is_in_path(each)]
+    others = [each for each in spec.parameters if not spec.is_in_path(each)]
+    if not spec.acts:
+        results = {JSON: spec.result}
+        if spec.name == "read_output":
+            others, results = [*others, *_FOLLOW], {"text/plain": str, **results, **STREAMED}
+        return {
+            "parameters": [*in_path, *(_parameter(each, "query") for each in others)],
+            "responses": {"200": _response("The answer.", results, schemas)},
+        }
+    statuses = {} if spec.only_begins else {"200": "The work is over; `done` tells how."}
+    if spec.only_begins or any(each.name == "wait" for each in others):
+        statuses["202"] = "The work has begun."
+    return {
+        "parameters": [*in_path, _parameter(_KEY, "header")],
+        "requestBody": _body(others),
+        "responses": {
+            s: _response(text, {JSON: OutcomeBody}, schemas) for s, text in statuses.items()
+        },
+    }
+
+
+def _other(spec: RouteSpec, schemas: _Json) -> _Json:
+    several = {"schema": msgspec.json.schema(list[str])}
+    parameters = [
+        _parameter(Parameter(key, str, text, ""), "query") | (several if key in FILTER_KEYS else {})
+        for key, text in spec.keys.items()
+    ]
+    responses = {"200" if spec.results else "204": _response("The answer.", spec.results, schemas)}
+    body = {"requestBody": _body(spec.body)} if spec.body else {}
+    return {"parameters": parameters, **body, "responses": responses}
+
+
+def _schema(parameter: Parameter) -> _Json:
+    default = {} if parameter.default in (None, "") else {"default": parameter.default}
+    return {**msgspec.json.schema(parameter.kind), **default}
+
+
+def _parameter(parameter: Parameter, place: str) -> _Json:
+    return {
+        "name": parameter.name,
+        "in": place,
+        "description": parameter.help,
+        "required": parameter.default is None,
+        "schema": _schema(parameter),
+    }
+
+
+def _body(parameters: Sequence[Parameter]) -> _Json:
+    schema = {
+        "type": "object",
+        "properties": {p.name: {**_schema(p), "description": p.help} for p in parameters},
+        "required": [each.name for each in parameters if each.default is None],
+        "additionalProperties": False,
+    }
+    return {"required": True, "content": {JSON: {"schema": schema}}}
+
+
+def _response(description: str, results: Mapping[str, Any], schemas: _Json) -> _Json:
+    """Return a response, and add the named shapes in it to `schemas`."""
+    shapes, named = msgspec.json.schema_components(
+        results.values(), ref_template="#/components/schemas/{name}"
+    )
+    schemas.update(named)
+    content = {kind: {"schema": shape} for kind, shape in zip(results, shapes, strict=True)}
+    return {"description": description, **({"content": content} if content else {})}

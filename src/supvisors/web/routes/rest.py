@@ -1,0 +1,106 @@
+"""The routes of the commands, read off their table.
+
+Must not touch: what a command means.
+Tests: tests/web/test_rest.py, tests/web/test_roles.py.
+"""
+
+from __future__ import annotations
+
+import gzip
+import zlib
+from collections.abc import Mapping
+from functools import partial
+from typing import Any, Final
+from urllib.parse import quote, unquote
+
+from starlette.requests import Request
+from starlette.responses import PlainTextResponse, Response
+from starlette.types import ASGIApp
+
+from supvisors.api.desk import as_json
+from supvisors.api.table import ROUTED, CommandSpec
+from supvisors.web.agent_link import AgentLink
+from supvisors.web.feed.ring import MessageRing
+from supvisors.web.feed.selection import Query, flag
+from supvisors.web.feed.tails import follow_output
+from supvisors.web.http import bodies
+from supvisors.web.http.app import HttpRoute, caller_of
+from supvisors.web.routes.gateway import CommandGateway
+from supvisors.web.routes.streaming import OpenStream, StreamCarrier, format_of
+
+GZIP_BYTES_MIN: Final = 512
+
+
+def compressed(request: Request, body: bytes, media_type: str = bodies.JSON) -> Response:
+    """Return a response, in gzip where the caller takes that and it pays."""
+    headers = {"Vary": "Accept-Encoding"}
+    if len(body) >= GZIP_BYTES_MIN and "gzip" in request.headers.get("accept-encoding", ""):
+        body, headers["Content-Encoding"] = gzip.compress(body, 1), "gzip"
+    return Response(body, headers=headers, media_type=media_type)
+
+
+class RestRoutes:
+    """`GET` to know, `POST` to act."""
+
+    def __init__(
+        self, gateway: CommandGateway, agent: AgentLink, ring: MessageRing, carrier: StreamCarrier
+    ) -> None:
+        self._gateway, self._agent, self._ring, self._carrier = gateway, agent, ring, carrier
+
+    def routes(self) -> list[HttpRoute]:
+        special = {"get_status": self._status, "read_output": self._output}
+        found = []
+        for spec in ROUTED.values():
+            handle = special.get(spec.name, self._post if spec.acts else self._get)
+            found.append(HttpRoute(spec.method, spec.path, spec.role, partial(handle, spec)))
+        return found
+
+    async def _post(self, spec: CommandSpec, request: Request) -> ASGIApp:
+        values = _values(spec, request, await bodies.read_object(request))
+        if query := bodies.query_of(request):
+            raise bodies.incorrect(
+                f"'{next(iter(query))}' is in the URL: put it into the JSON body"
+            )
+        key = request.headers.get("idempotency-key", "")
+        outcome = await self._gateway.order(caller_of(request), spec, values, key)
+        return bodies.json_response(outcome, 200 if "done" in outcome else 202)
+
+    async def _get(self, spec: CommandSpec, request: Request) -> ASGIApp:
+        return compressed(request, await self._result(spec, request))
+
+    async def _status(self, spec: CommandSpec, request: Request) -> ASGIApp:
+        place = self._ring.head
+        body = await self._result(spec, request)
+        # the agent may be ahead of the stream, so the place alone would hide a new status
+        tag = f'W/"{place}.{zlib.crc32(body):x}"'
+        is_known = tag in request.headers.get("if-none-match", "")
+        response = Response(status_code=304) if is_known else compressed(request, body)
+        response.headers["ETag"] = tag
+        return response
+
+    async def _output(self, spec: CommandSpec, request: Request) -> ASGIApp:
+        query = bodies.query_of(request)
+        own: Query = {key: query.pop(key) for key in ("follow", "format") if key in query}
+        values = _values(spec, request, bodies.typed(spec.parameters, query))
+        piece = await self._agent.ask(spec.name, *values.values())
+        if flag(own, "follow"):
+            kind, batches = format_of(request, own), follow_output(self._agent, values, piece)
+            return self._carrier.response(OpenStream(caller_of(request), kind, batches))
+        if bodies.JSON in request.headers.get("accept", ""):
+            return bodies.json_response(piece)
+        text = piece.pop("text")
+        facts = {
+            k: quote(v, "@") if isinstance(v, str) else as_json(v).decode()
+            for k, v in piece.items()
+        }
+        return PlainTextResponse(text, headers={f"Supvisors-{k}": v for k, v in facts.items()})
+
+    async def _result(self, spec: CommandSpec, request: Request) -> bytes:
+        values = _values(spec, request, bodies.typed(spec.parameters, bodies.query_of(request)))
+        return as_json(await self._gateway.ask(caller_of(request), spec, values)) + b"\n"
+
+
+def _values(spec: CommandSpec, request: Request, given: Mapping[str, Any]) -> dict[str, Any]:
+    values = bodies.bind([each for each in spec.parameters if not spec.is_in_path(each)], given)
+    values |= {name: unquote(text) for name, text in request.path_params.items()}
+    return {each.name: values[each.name] for each in spec.parameters}

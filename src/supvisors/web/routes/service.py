@@ -1,0 +1,91 @@
+"""The routes of the door itself: sessions, health, the OpenAPI document, the files of its page.
+
+Must not touch: commands.
+Invariants: only the files of `ASSETS` are ever opened, and none through a link.
+Tests: tests/web/test_access.py, tests/web/test_process.py, tests/web/test_hostile.py.
+"""
+
+from __future__ import annotations
+
+import functools
+import os
+from typing import Final
+
+from starlette.requests import Request
+from starlette.responses import PlainTextResponse, Response
+from starlette.types import ASGIApp
+
+from supvisors.api.desk import UNAVAILABLE, as_json
+from supvisors.shared.files import read_whole
+from supvisors.web.feed.feed import SILENCE_S, Feed
+from supvisors.web.http import bodies
+from supvisors.web.http.access import AccessControl
+from supvisors.web.http.app import HttpRoute, caller_of
+from supvisors.web.problems import HttpProblem
+from supvisors.web.routes.openapi import document
+from supvisors.web.routes.rest import compressed
+from supvisors.web.routes.table import TICKET, CallerBody, SessionBody
+
+STATIC: Final = os.path.join(os.path.dirname(os.path.dirname(__file__)), "static")
+ASSETS: Final = {
+    "/": ("index.html", "text/html"),
+    "/assets/door.js": ("door.js", "text/javascript"),
+    "/assets/door.css": ("door.css", "text/css"),
+}
+ASSET_BYTES_MAX: Final = 1024 * 1024
+
+
+def asset_routes(directory: str = STATIC) -> list[HttpRoute]:
+    """Return a route for each file of the page."""
+    return [
+        HttpRoute("GET", path, None, functools.partial(_asset, os.path.join(directory, name), kind))
+        for path, (name, kind) in ASSETS.items()
+    ]
+
+
+async def _asset(path: str, media_type: str, request: Request) -> ASGIApp:
+    try:
+        return compressed(request, read_whole(path, ASSET_BYTES_MAX), media_type)
+    except OSError as error:
+        text = (
+            f"{os.path.basename(path)} cannot be read ({error.strerror}): install Supvisors again"
+        )
+        raise HttpProblem("NOT_FOUND", text) from None
+
+
+class ServiceRoutes:
+    """The handlers."""
+
+    def __init__(self, feed: Feed, access: AccessControl) -> None:
+        self._feed, self._access = feed, access
+        self._document = functools.cache(lambda: as_json(document()))
+
+    async def caller(self, request: Request) -> ASGIApp:
+        caller = caller_of(request)
+        return bodies.json_response(CallerBody(name=caller.name, role=caller.role))
+
+    async def sign_in(self, request: Request) -> ASGIApp:
+        (ticket,) = bodies.bind([TICKET], await bodies.read_object(request)).values()
+        caller = self._access.open_session(request, ticket)
+        return bodies.json_response(
+            SessionBody(name=caller.name, role=caller.role, token=caller.secret)
+        )
+
+    async def sign_out(self, request: Request) -> ASGIApp:
+        self._access.close_session(caller_of(request))
+        return Response(status_code=204)
+
+    async def openapi(self, request: Request) -> ASGIApp:
+        return compressed(request, self._document())
+
+    async def health(self, _request: Request) -> ASGIApp:
+        return PlainTextResponse("ok\n")
+
+    async def readiness(self, _request: Request) -> ASGIApp:
+        self._feed.check_joined()
+        if not self._feed.board.agent:
+            text = f"the agent is silent for {SILENCE_S:g} s: see 'supervisorctl status supvisors'"
+            raise HttpProblem(UNAVAILABLE, text)
+        if not self._feed.board.master:
+            raise HttpProblem(UNAVAILABLE, "no master is known: 'supvisors status' tells why")
+        return PlainTextResponse("ok\n")

@@ -1,0 +1,162 @@
+"""Carries streams to their readers, and ends them in words.
+
+Must not touch: what a stream tells.
+Invariants: a stream is checked twice a second, also while its reader takes nothing. Every stream
+that the door ends is counted, and gets `end` if its reader still reads.
+Tests: tests/web/test_streams.py, tests/web/test_feed.py.
+"""
+
+from __future__ import annotations
+
+import asyncio
+from collections import Counter
+from collections.abc import Awaitable, Callable, Coroutine
+from contextlib import aclosing
+from dataclasses import dataclass
+from typing import Any, Final
+
+from starlette.requests import Request
+from starlette.types import ASGIApp, Receive, Scope, Send
+
+from supvisors.system.log import Log
+from supvisors.web.feed.messages import StreamMessage
+from supvisors.web.feed.reader import Batches, StreamEnd
+from supvisors.web.feed.selection import Query, check_known, single
+from supvisors.web.http.access import AccessControl, HttpCaller
+from supvisors.web.problems import HttpProblem
+
+CHECK_PERIOD_S: Final = 0.5
+MEDIA_TYPES: Final = {"sse": "text/event-stream", "ndjson": "application/x-ndjson"}
+
+Write = Callable[[list[StreamMessage]], Awaitable[None]]
+
+
+@dataclass(frozen=True, slots=True)
+class OpenStream:
+    """A stream with its reader.
+
+    Attributes:
+        kind: `sse`, `ndjson` or `websocket`.
+        check_pace: raises `StreamEnd` when the reader has fallen behind.
+    """
+
+    caller: HttpCaller
+    kind: str
+    batches: Batches
+    check_pace: Callable[[], None] = lambda: None
+
+
+async def race(*works: Coroutine[Any, Any, None]) -> None:
+    """Run all until the first one ends, and end as that one does."""
+    tasks = [asyncio.create_task(work) for work in works]
+    try:
+        done, _ = await asyncio.wait(tasks, return_when=asyncio.FIRST_COMPLETED)
+    finally:
+        for task in tasks:
+            task.cancel()
+        await asyncio.gather(*tasks, return_exceptions=True)
+    for task in done:
+        task.result()
+
+
+def format_of(request: Request, query: Query) -> str:
+    """Return `sse` or `ndjson`, by the key `format`, else by `Accept`; raise `HttpProblem`."""
+    accepted = "ndjson" if MEDIA_TYPES["ndjson"] in request.headers.get("accept", "") else "sse"
+    chosen = single(query, "format") or accepted
+    check_known("format", [chosen], MEDIA_TYPES)
+    return chosen
+
+
+def as_sse(message: StreamMessage) -> bytes:
+    """Return a message as a server-sent event."""
+    place = f"id: {message.id}\n" if message.id is not None else ""
+    return b"%bdata: %b\n\n" % (f"event: {message.event}\n{place}".encode(), message.data)
+
+
+def as_ndjson(message: StreamMessage) -> bytes:
+    """Return a message as a line of JSON."""
+    place = f'"id":"{message.id}",' if message.id is not None else ""
+    return b'{%b"data":%b}\n' % (f'"event":"{message.event}",{place}'.encode(), message.data)
+
+
+class StreamCarrier:
+    """All streams of the door.
+
+    Attributes:
+        readers: at this moment, by kind.
+        ended: so far, by reason.
+    """
+
+    def __init__(self, access: AccessControl, log: Log) -> None:
+        self._access, self._log = access, log
+        self._stopping = asyncio.Event()
+        self.readers = Counter(dict.fromkeys([*MEDIA_TYPES, "websocket"], 0))
+        self.ended = Counter(dict.fromkeys(["slow", "token", "agent"], 0))
+
+    def stop(self) -> None:
+        """End all streams: the door ends."""
+        self._stopping.set()
+
+    async def carry(self, stream: OpenStream, write: Write) -> None:
+        """Write a stream until the door ends it."""
+        self.readers[stream.kind] += 1
+        try:
+            await race(_pump(stream, write), self._check(stream), self._await_stop())
+        except StreamEnd as end:
+            last = end.message
+            self.ended[end.why] += 1
+            facts = [("why", end.why), ("by", stream.caller.name), ("from", stream.caller.address)]
+            self._log.write("info", "a stream is ended", facts)
+        finally:
+            self.readers[stream.kind] -= 1
+        await write([last])
+
+    def response(self, stream: OpenStream) -> ASGIApp:
+        """Return a stream as an HTTP response."""
+        frame = as_sse if stream.kind == "sse" else as_ndjson
+        headers = [
+            (b"content-type", MEDIA_TYPES[stream.kind].encode()),
+            (b"x-accel-buffering", b"no"),  # else nginx holds messages back
+            (b"connection", b"close"),
+        ]
+
+        async def respond(scope: Scope, receive: Receive, send: Send) -> None:
+            async def write(data: bytes, *, more: bool = True) -> None:
+                await send({"type": "http.response.body", "body": data, "more_body": more})
+
+            await send({"type": "http.response.start", "status": 200, "headers": headers})
+            if scope["method"] == "GET":
+                if stream.kind == "sse":
+                    await write(b"retry: 1000\n\n")
+                carrying = self.carry(stream, lambda batch: write(b"".join(map(frame, batch))))
+                await race(carrying, _until_caller_leaves(receive))
+            await write(b"", more=False)
+
+        return respond
+
+    async def _check(self, stream: OpenStream) -> None:
+        while True:
+            await asyncio.sleep(CHECK_PERIOD_S)
+            stream.check_pace()
+            try:
+                self._access.confirm(stream.caller)
+            except HttpProblem as problem:
+                raise StreamEnd("token", detail=problem.detail) from None
+
+    async def _await_stop(self) -> None:
+        await self._stopping.wait()
+        raise StreamEnd("shutdown")
+
+
+async def _pump(stream: OpenStream, write: Write) -> None:
+    try:
+        async with aclosing(stream.batches) as batches:
+            async for batch in batches:
+                await write(batch)
+    except HttpProblem as problem:
+        raise StreamEnd("agent", detail=problem.detail) from None
+
+
+async def _until_caller_leaves(receive: Receive) -> None:
+    while (await receive())["type"] != "http.disconnect":
+        pass
