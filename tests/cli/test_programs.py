@@ -8,7 +8,8 @@ from pathlib import Path
 
 import pytest
 
-from supvisors.cli.commands.programs import disable, enable, tail
+from supvisors.cli.commands.programs import disable, enable
+from supvisors.cli.commands.tail import tail
 from supvisors.cli.errors import CommandError
 from tests.cli.harness import check_one_line, run
 from tests.cli.stub import Stub, refused, serving
@@ -52,9 +53,9 @@ def test_the_end_of_an_output(
 ) -> None:
     stub = Stub(tail_process=text)
     with serving(stub, tmp_path) as conf:
-        tail("web:db", conf=conf)
+        tail(["web:db"], conf=conf)
         assert capsys.readouterr().out == shown
-        tail("web:db", of_stderr=True, address="beta", length=7, conf=conf, as_json=True)
+        tail(["web:db"], of_stderr=True, address="beta", length=7, conf=conf, as_json=True)
     assert json.loads(capsys.readouterr().out) == {"command": "tail_process", "result": text}
     assert stub.asked == [
         ("tail_process", "web:db", "", "stdout", 1600),

@@ -50,6 +50,17 @@ INFORMS: Final = [
     (Call("get_process_facts", ("app:base",), "facts app:base"), "automatic start of app"),
     (Call("why", ("app:base",), "why app:base"), "automatic start of app"),
     (Call("tail_process", ("app:base", "", "stdout", 100), "tail app:base"), "written"),
+    (
+        Call(
+            "read_output", ("app:base", "", "stdout", 0, 100, ""), "supervisorctl soutput app:base"
+        ),
+        "written",
+    ),
+    (Call("plan_start", (IDLE, "CONFIG"), f"what-if start {IDLE}"), "alpha"),
+    (Call("plan_drain", ("alpha",), "what-if drain alpha"), "app:base"),
+    (Call("plan_loss", ("alpha",), "what-if loss alpha"), "is the master"),
+    (Call("get_host_statistics", ("alpha",), "stats alpha --json"), "memory_total_bytes"),
+    (Call("get_process_statistics", ("alpha",), "stats alpha"), "app:base"),
 ]
 
 
@@ -255,4 +266,7 @@ def test_every_method_is_tried(hosts: Cluster) -> None:
     methods = {name.removeprefix("supvisors.") for name in offered if name.startswith("supvisors.")}
     tried_here = {call.method for call, _ in INFORMS} | {case.call.method for case in CONTROLS}
     # the end of everything has a test of its own: tests/live/test_control_end.py
-    assert methods - tried_here == {"restart", "shutdown"}
+    in_tests_of_http = set(
+        "get_hooks test_hook open_session get_statistics_history get_warnings".split()
+    )
+    assert methods - tried_here == {"restart", "shutdown"} | in_tests_of_http

@@ -25,8 +25,10 @@ COMMANDS: Final = {
     "why": "Show why a program is as it is.",
     "facts": "Show exit code, signal, run time and restarts of a program.",
     "tail": "Show the end of what a program wrote.",
+    "stats": "Show CPU, memory, disks and network of hosts and programs.",
     "history": "Show what happened to the system, and why.",
     "plans": "Show what is being started and stopped, and how far it is.",
+    "what-if": "Show what a start, a drain or the loss of a host would do.",
     "enable": "Let a program be started again.",
     "disable": "Let nobody start a program until it is enabled.",
     "conflicts": "Show the programs that run more often than their rules want.",
@@ -39,6 +41,9 @@ COMMANDS: Final = {
     "absent": "Say that a host is switched off, so that nobody waits for it.",
     "site": "Restart or shut down the supervisord of every host.",
     "keys": "Say by their keys who may join the system.",
+    "page": "Open the HTTP door in a browser, signed in.",
+    "tokens": "Say by tokens who may call the HTTP door.",
+    "hooks": "List or test the hooks of this host.",
     "record": "Record what clients are told.",
     "replay": "Publish a recording, to test a client with.",
 }
@@ -96,10 +101,39 @@ def _why() -> Mapping[str, Command]:
 
 
 def _programs() -> Mapping[str, Command]:
-    from supvisors.cli.commands.programs import disable, enable, tail
-    from supvisors.cli.remote.several import several
+    from supvisors.cli.commands.programs import disable, enable
 
-    return {"tail": several(tail, is_headed=True), **_several(enable=enable, disable=disable)}
+    return _several(enable=enable, disable=disable)
+
+
+def _tail() -> Mapping[str, Command]:
+    from supvisors.cli.commands.tail import tail
+
+    return {"tail": tail}
+
+
+def _stats() -> Mapping[str, Command]:
+    from supvisors.cli.commands.stats import stats
+
+    return {"stats": stats}
+
+
+def _what_if() -> Mapping[str, Command]:
+    from supvisors.cli.commands.what_if import what_if
+
+    return {"what-if": what_if}
+
+
+def _door() -> Mapping[str, Command]:
+    from supvisors.cli.commands.door import hooks, page
+
+    return {"page": page, "hooks": hooks}
+
+
+def _tokens() -> Mapping[str, Command]:
+    from supvisors.cli.commands.tokens import tokens
+
+    return {"tokens": tokens}
 
 
 def _history() -> Mapping[str, Command]:
@@ -163,7 +197,12 @@ _FILES: Final[Mapping[str, Callable[[], Mapping[str, Command]]]] = {
     "status": _status,
     **dict.fromkeys(("start", "stop", "restart"), _control),
     **dict.fromkeys(("why", "facts"), _why),
-    **dict.fromkeys(("enable", "disable", "tail"), _programs),
+    **dict.fromkeys(("enable", "disable"), _programs),
+    "tail": _tail,
+    "stats": _stats,
+    "what-if": _what_if,
+    **dict.fromkeys(("page", "hooks"), _door),
+    "tokens": _tokens,
     "history": _history,
     "plans": _plans,
     **dict.fromkeys(("conflicts", "conciliate"), _conflicts),

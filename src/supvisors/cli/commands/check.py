@@ -22,6 +22,7 @@ from supvisors.cli.conf.supervisor_conf import ConfOption, ConfReading
 from supvisors.cli.errors import FAILURE, SUCCESS
 from supvisors.cli.show.show import EventConsole
 from supvisors.config import EVENT_HOST, OPTIONS
+from supvisors.config.http import HTTP_OPTIONS
 
 STYLES = {Severity.FAULT: "bold red", Severity.WARNING: "yellow", Severity.INFO: "cyan"}
 
@@ -57,8 +58,9 @@ def check(
 
 def _option_lines() -> str:
     """Return the table of options as a paragraph that help does not wrap."""
-    width = max(len(option.name) for option in OPTIONS)
-    lines = [f"  {option.name:{width}}  {option.help}" for option in OPTIONS]
+    options = (*OPTIONS, *HTTP_OPTIONS)
+    width = max(len(option.name) for option in options)
+    lines = [f"  {option.name:{width}}  {option.help}" for option in options]
     return "\n".join(["\b", "The options of [supvisors], all of which may be left out:", *lines])
 
 

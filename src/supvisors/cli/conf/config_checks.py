@@ -14,12 +14,14 @@ from dataclasses import dataclass
 from enum import StrEnum
 from typing import Final
 
+from supvisors.cli.conf.door import examine_door
 from supvisors.cli.conf.places import mistake_at, value_of
 from supvisors.cli.conf.ports import examine_ports
 from supvisors.cli.conf.section import examine_section
 from supvisors.cli.conf.supervisor_conf import ConfReading
 from supvisors.cli.conf.supervisor_errors import FACTORY_OPTION, as_mistakes
 from supvisors.config import OPTIONS, Mistake, Settings
+from supvisors.config.http import HTTP_OPTIONS
 from supvisors.plugin.config_hook import FACTORY, PROGRAM_SECTION, SECTION
 from supvisors.plugin.rpc import access
 
@@ -91,8 +93,9 @@ def examine(reading: ConfReading) -> ConfFindings:
         port_faults, port_warnings = examine_ports(
             reading, section.event_port, settings.local if settings and has_peers else None
         )
-        faults += [*section.faults, *port_faults]
-        warnings += [*section.warnings, *port_warnings]
+        door_faults, door_warnings = examine_door(reading, settings)
+        faults += [*section.faults, *port_faults, *door_faults]
+        warnings += [*section.warnings, *port_warnings, *door_warnings]
     return ConfFindings(
         (
             *(Finding(Severity.FAULT, mistake) for mistake in faults),
@@ -166,7 +169,7 @@ def _plugin_faults(reading: ConfReading) -> Iterator[Mistake]:
 
 
 def _plugin_warnings(reading: ConfReading) -> Iterator[Mistake]:
-    known = {option.name for option in OPTIONS}
+    known = {option.name for option in (*OPTIONS, *HTTP_OPTIONS)}
     for section in reading.parser.sections():
         if section.startswith("rpcinterface:") and section != RPC_SECTION:
             problem = "Supvisors is loaded under another name than supvisors"

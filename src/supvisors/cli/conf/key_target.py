@@ -51,8 +51,11 @@ class KeyTarget:
             yield self.store
 
 
-def site_of(conf: str | None) -> KeyTarget:
+def site_of(conf: str | None, kept: str = "keys") -> KeyTarget:
     """Return the settings and the store of the configuration that the user means.
+
+    Args:
+        kept: the things in `state_dir` that the command is about.
 
     Raises:
         CommandError: it has a mistake, or no `state_dir`.
@@ -64,7 +67,7 @@ def site_of(conf: str | None) -> KeyTarget:
         raise CommandError(" ".join(map(str, error.mistakes))) from error
     if settings.state_dir is None:
         raise CommandError(
-            f"{reading.file}: [supvisors] state_dir is not set, and keys lie there",
+            f"{reading.file}: [supvisors] state_dir is not set, and {kept} lie there",
             "write an absolute path, for example: state_dir = %(here)s/state",
         )
     return KeyTarget(settings, KeyStore(settings.state_dir))

@@ -51,7 +51,7 @@ def examine_ports(
         if error is None or error.errno == errno.EACCES:
             continue  # supervisord may be run by another user
         if error.errno == errno.EADDRINUSE:
-            warnings += _taken(reading, section, "port", server["host"], server["port"])
+            warnings += port_taken(reading, section, "port", server["host"], server["port"])
         else:
             problem = f"supervisord cannot open it, and does not start ({error.strerror})"
             cure = "Write an IPv4 address of this host, for example: port = 127.0.0.1:9001"
@@ -59,7 +59,7 @@ def examine_ports(
     if event_port is not None:
         error = _error_of(EVENT_HOST, event_port)
         if error is not None and error.errno == errno.EADDRINUSE:
-            warnings += _taken(reading, "supvisors", "event_port", EVENT_HOST, event_port)
+            warnings += port_taken(reading, "supvisors", "event_port", EVENT_HOST, event_port)
     return faults, [*warnings, *(_peers_ports(reading, local) if local is not None else ())]
 
 
@@ -76,7 +76,7 @@ def _peers_ports(reading: ConfReading, local: AddressEntry) -> Iterator[Mistake]
             listening(host, port).close()
         except OSError as error:
             if error.errno == errno.EADDRINUSE:
-                yield from _taken(reading, "supvisors", "internal_port", host, port)
+                yield from port_taken(reading, "supvisors", "internal_port", host, port)
 
 
 def _error_of(host: str, port: int) -> OSError | None:
@@ -108,7 +108,7 @@ def _socket_file(reading: ConfReading, server: Mapping[str, Any]) -> Iterator[Mi
     yield mistake_at(reading, server["section"], "file", problem, cure, file)
 
 
-def _taken(
+def port_taken(
     reading: ConfReading, section: str, option: str, host: str, port: int
 ) -> Iterator[Mistake]:
     """Yield a warning about a port that is in use, unless it is as it should be."""

@@ -28,9 +28,11 @@ from supervisor.options import (
 
 from supvisors.cli.errors import CommandError
 from supvisors.plugin.config_hook import (
+    DOOR_SECTION,
     PROGRAM_SECTION,
     ExpandedOptions,
     collect,
+    collect_for_door,
     temporary_directory,
 )
 
@@ -66,7 +68,8 @@ class ConfReading:
         files: the main file and those it includes, in the order of reading.
         parser: Supervisor's, None when a line of the files cannot be read at all.
         collected: the options of `[supvisors]`.
-        processes: names of the processes by the name of their group, the agent left out.
+        door: the options that the HTTP door reads, by section.
+        processes: names of the processes by the name of their group, ours left out.
         autostarted: section and group of the programs that supervisord starts by itself.
         restarted: names of the processes that supervisord starts again when they crash, by
             section and group.
@@ -80,6 +83,7 @@ class ConfReading:
     files: tuple[str, ...]
     parser: Any
     collected: ExpandedOptions
+    door: dict[str, dict[str, Any]]
     identifier: str
     processes: dict[str, tuple[str, ...]]
     autostarted: tuple[tuple[str, str], ...]
@@ -139,6 +143,7 @@ def read(file: str) -> ConfReading:
         files=reader.files(),
         parser=reader.parser,
         collected=reader.collected(),
+        door=reader.door(),
         identifier=reader.option("identifier", "supervisor"),
         processes=reader.processes(),
         autostarted=tuple(reader.autostarted),
@@ -205,12 +210,17 @@ class _Reader(ServerOptions):  # type: ignore[misc]
             return ExpandedOptions(file=self.configfile)
         return collect(self.parser, self.configfile, self.here, self.environ_expansions)
 
+    def door(self) -> dict[str, dict[str, Any]]:
+        if self.parser is None:
+            return {}
+        return collect_for_door(self.parser, self.configfile, self.here, self.environ_expansions)
+
     def processes(self) -> dict[str, tuple[str, ...]]:
         groups = getattr(self.configroot.supervisord, "process_group_configs", ())
         return {
             group.name: tuple(process.name for process in group.process_configs)
             for group in groups
-            if f"program:{group.name}" != PROGRAM_SECTION
+            if f"program:{group.name}" not in (PROGRAM_SECTION, DOOR_SECTION)
         }
 
     def _go_on(self) -> None:

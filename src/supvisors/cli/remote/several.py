@@ -19,12 +19,11 @@ from supvisors.cli.errors import FAILURE, SUCCESS, CommandError, complain, until
 from supvisors.shared.plain_text import printable
 
 
-def several(command: Callable[..., None], *, is_headed: bool = False) -> Callable[..., int]:
+def several(command: Callable[..., None]) -> Callable[..., int]:
     """Return a command that does for each of its names what `command` does for one.
 
     Args:
         command: its first parameter is the name, an argument on the command line.
-        is_headed: its output does not show the name, so a line before it does.
     """
     hints = typing.get_type_hints(command, include_extras=True)
     first, *others = (
@@ -37,24 +36,34 @@ def several(command: Callable[..., None], *, is_headed: bool = False) -> Callabl
 
     @wraps(command)
     def each(**options: Any) -> int:
-        names = list(dict.fromkeys(options.pop(first.name)))
-        if len(names) == 1:  # it fails as it always did
-            command(*names, **options)
-            return SUCCESS
-        status = SUCCESS
-        for name in names:
-            if is_headed and not options.get("as_json"):
-                with until_reader_leaves():
-                    print(f"==> {printable(name)} <==")
-            try:
-                command(name, **options)
-            except CommandError as error:
-                if isinstance(error.__context__, KeyboardInterrupt):
-                    raise  # the user wants no more of it, nor of the others
-                complain(str(error))
-                status = FAILURE
-        return status
+        names = options.pop(first.name)
+        return for_each(names, lambda name: command(name, **options))
 
     each.__signature__ = inspect.Signature([named, *others])  # type: ignore[attr-defined]
     each.__annotations__ = {p.name: p.annotation for p in (named, *others)}
     return each
+
+
+def for_each(given: list[str], command: Callable[[str], None], *, is_headed: bool = False) -> int:
+    """Do a command for each name; return the exit status.
+
+    Args:
+        is_headed: its output does not show the name, so a line before it does.
+    """
+    names = list(dict.fromkeys(given))
+    if len(names) == 1:  # it fails as it always did
+        command(*names)
+        return SUCCESS
+    status = SUCCESS
+    for name in names:
+        if is_headed:
+            with until_reader_leaves():
+                print(f"==> {printable(name)} <==")
+        try:
+            command(name)
+        except CommandError as error:
+            if isinstance(error.__context__, KeyboardInterrupt):
+                raise  # the user wants no more of it, nor of the others
+            complain(str(error))
+            status = FAILURE
+    return status

@@ -23,7 +23,9 @@ from supvisors.shared.plain_text import printable
 UNBOUNDED_WIDTH: Final = 10_000
 MS_PER_S: Final = 1000
 #: Columns of numbers.
-_RIGHT: Final = frozenset({"LOADING", "PID", "RESTARTS", "START", "STOP"})
+_RIGHT: Final = frozenset(
+    {"LOADING", "PID", "RESTARTS", "START", "STOP", "CPU", "MEMORY", "CHILDREN"}
+)
 
 Body = Mapping[str, Any]
 

@@ -1,0 +1,102 @@
+"""`supvisors page` and `hooks`: the HTTP door of this host.
+
+Must not touch: HTTP; both ask through supervisord.
+Invariants: a ticket never stands on a command line, where other users could read it.
+Tests: tests/web/test_access.py, tests/web/test_hooks.py.
+"""
+
+from __future__ import annotations
+
+import html
+import os
+import pwd
+import webbrowser
+from pathlib import Path
+from typing import Annotated
+
+import typer
+
+from supvisors.api.roles import CALLER_NAME, Role
+from supvisors.cli.conf.supervisor_conf import ConfOption
+from supvisors.cli.errors import complain, until_reader_leaves
+from supvisors.cli.remote import server
+from supvisors.cli.remote.invoke import confirm
+from supvisors.cli.remote.names import JsonOption
+from supvisors.cli.show.tables import open_console, print_table
+from supvisors.shared.plain_text import json_text
+from supvisors.system.atomic_file import make_directory, write_file
+
+hooks = typer.Typer(add_completion=False, rich_markup_mode=None, invoke_without_command=True)
+
+
+def page(
+    role: Annotated[Role, typer.Option(help="The rights of the session.")] = Role.OPERATE,
+    no_browser: Annotated[bool, typer.Option("--no-browser", help="Only print the link.")] = False,
+    as_json: JsonOption = False,
+    conf: ConfOption = None,
+) -> None:
+    """Open the HTTP door in a browser, signed in.
+
+    The link works once, within a minute. It needs no password: a user that may open supervisord's
+    unix socket may give any order anyway.
+    """
+    link = server.call(conf, "open_session", role.value, _user())
+    confirm("open_session", link, link, as_json)
+    has_screen = any(os.environ.get(name) for name in ("DISPLAY", "WAYLAND_DISPLAY", "BROWSER"))
+    if has_screen and not no_browser and not as_json:
+        _open(link)
+
+
+def _user() -> str:
+    try:
+        name = os.environ.get("SUDO_USER") or pwd.getpwuid(os.getuid()).pw_name
+    except KeyError:
+        name = ""
+    return name if CALLER_NAME.fullmatch(name) else f"uid-{os.getuid()}"
+
+
+def _open(link: str) -> None:
+    cache = os.environ.get("XDG_CACHE_HOME") or os.path.expanduser("~/.cache")
+    file = Path(cache, "supvisors", "page.html").absolute()
+    redirect = f'<meta http-equiv="refresh" content="0;url={html.escape(link)}">\n'
+    try:
+        make_directory(str(file.parent))
+        write_file(str(file), redirect.encode())
+    except OSError as error:
+        complain(f"{file} cannot be written ({error.strerror}): open the link yourself")
+        return
+    if not webbrowser.open(file.as_uri()):
+        complain("no browser was found: open the link yourself")
+
+
+@hooks.callback()
+def _hooks(ctx: typer.Context) -> None:
+    """List or test the hooks of this host."""
+    if ctx.invoked_subcommand is None:
+        print(ctx.get_help())
+
+
+@hooks.command("list")
+def list_hooks(as_json: JsonOption = False, conf: ConfOption = None) -> None:
+    """Show each hook with its counts, and why it fails."""
+    found = server.call(conf, "get_hooks")
+    keys = ("target", "waiting", "sent", "failed", "dropped", "problem")
+    rows = ((h["name"], ", ".join(h["on"]), *(str(h[key]) for key in keys)) for h in found)
+    with until_reader_leaves():
+        if as_json:
+            print(json_text(found, indent=2))
+        elif found:
+            print_table(open_console(), ("HOOK", "ON", *map(str.upper, keys)), rows, is_first=True)
+        else:
+            print("no hooks: add a section [supvisors_hook:NAME], then run 'supervisorctl update'")
+
+
+@hooks.command("test")
+def try_hook(
+    name: Annotated[str, typer.Argument(metavar="NAME", help="The name of the hook.")],
+    as_json: JsonOption = False,
+    conf: ConfOption = None,
+) -> None:
+    """Have the door send a test message, and show whether it was taken."""
+    done = server.ask(server.find_server(conf), "test_hook", name, timeout_s=server.WAIT_TIMEOUT_S)
+    confirm("test_hook", done, f"the hook {name} has delivered a test message", as_json)

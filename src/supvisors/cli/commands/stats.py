@@ -1,0 +1,115 @@
+"""`supvisors stats`: the use of hosts and of their programs.
+
+Must not touch: how a number is measured.
+Invariants: a host without statistics is named, and the others are shown.
+Tests: tests/web/test_cluster.py.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Mapping
+from concurrent.futures import ThreadPoolExecutor
+from typing import Annotated, Any, Final
+
+import typer
+from rich.filesize import decimal
+
+from supvisors.api.results import HostStatistics
+from supvisors.cli.conf.supervisor_conf import ConfOption
+from supvisors.cli.errors import FAILURE, SUCCESS, CommandError, complain, until_reader_leaves
+from supvisors.cli.remote import server
+from supvisors.cli.remote.names import JsonOption, complete_address
+from supvisors.cli.show.tables import date_text, open_console, print_table
+from supvisors.shared.plain_text import json_text
+
+HOSTS_AT_A_TIME: Final = 16
+_HOST_TITLES: Final = ("CPU", "MEMORY", "LOAD", "FULLEST DISK", "READ, WRITTEN", "RECEIVED, SENT")
+
+
+def stats(
+    addresses: Annotated[
+        list[str] | None,
+        typer.Argument(
+            metavar="[ADDRESS]...",
+            show_default=False,
+            help="Without it, all that are RUNNING.",
+            autocompletion=complete_address,
+        ),
+    ] = None,
+    history: Annotated[
+        bool, typer.Option("--history", help="The last ten minutes, which the HTTP door keeps.")
+    ] = False,
+    as_json: JsonOption = False,
+    conf: ConfOption = None,
+) -> int:
+    """Show CPU, memory, disks and network of hosts and programs.
+
+    A program counts with all its children. Its CPU is in percent of one processor; that of a host
+    is in percent of all. The door of this host begins the history of another one when it is first
+    asked for it.
+    """
+    where = server.find_server(conf)
+    known = () if addresses else server.ask(where, "get_all_addresses_info")
+    names = addresses or [body["address_name"] for body in known if body["statename"] == "RUNNING"]
+
+    def measure(name: str) -> dict[str, Any]:
+        try:
+            if history:
+                return {"history": server.ask(where, "get_statistics_history", name)["host"]}
+            return {
+                "host": server.ask(where, "get_host_statistics", name),
+                "processes": server.ask(where, "get_process_statistics", name),
+            }
+        except CommandError as error:
+            return {"error": str(error)}
+
+    with ThreadPoolExecutor(HOSTS_AT_A_TIME) as pool:
+        found = dict(zip(names, pool.map(measure, names), strict=True))
+    with until_reader_leaves():
+        if as_json:
+            print(json_text(found, indent=2))
+        else:
+            _print_tables(found)
+    errors = dict.fromkeys(each["error"] for each in found.values() if "error" in each)
+    for text in errors:
+        complain(text)
+    return FAILURE if errors else SUCCESS
+
+
+def _print_tables(found: Mapping[str, Mapping[str, Any]]) -> None:
+    console = open_console()
+    past = (
+        (name, date_text(sample["date_ms"]), *_cells(sample))
+        for name, each in found.items()
+        for sample in each.get("history", ())
+    )
+    print_table(console, ("ADDRESS", "TIME", *_HOST_TITLES), past, is_first=True)
+    hosts = ((name, *_cells(each["host"])) for name, each in found.items() if "host" in each)
+    print_table(console, ("ADDRESS", *_HOST_TITLES), hosts, is_first=True)
+    processes = (
+        (
+            p["namespec"],
+            name,
+            str(p["pid"]),
+            f"{p['cpu_percent']:.1f} %",
+            decimal(p["memory_bytes"]),
+            str(p["children"]),
+        )
+        for name, each in found.items()
+        for p in each.get("processes", ())
+    )
+    print_table(console, ("PROCESS", "ADDRESS", "PID", "CPU", "MEMORY", "CHILDREN"), processes)
+
+
+def _cells(host: HostStatistics) -> Iterator[str]:
+    yield f"{host['cpu_percent']:.1f} %"
+    yield f"{decimal(host['memory_used_bytes'])} of {decimal(host['memory_total_bytes'])}"
+    yield " ".join(f"{load:.2f}" for load in host["load"])
+    disks = [(100 * d["used_bytes"] / (d["total_bytes"] or 1), d["path"]) for d in host["disks"]]
+    yield "{:.0f} % of {}".format(*max(disks)) if disks else ""
+    yield _rates(host["disk_read_bytes_per_s"], host["disk_written_bytes_per_s"])
+    yield _rates(host["network_received_bytes_per_s"], host["network_sent_bytes_per_s"])
+
+
+def _rates(*bytes_per_s: int) -> str:
+    return ", ".join(f"{decimal(each)}/s" for each in bytes_per_s)

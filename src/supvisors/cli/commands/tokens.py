@@ -1,0 +1,134 @@
+"""`supvisors tokens`: the callers of the HTTP door of this host.
+
+Must not touch: the running system; the door reads the files.
+Invariants: a token is printed once, alone on standard output.
+Tests: tests/cli/test_tokens.py.
+"""
+
+from __future__ import annotations
+
+import time
+from collections.abc import Iterator
+from contextlib import contextmanager
+from typing import Annotated, Any
+
+import typer
+
+from supvisors.api.roles import Role
+from supvisors.cli.conf.key_target import site_of, tell
+from supvisors.cli.conf.supervisor_conf import ConfOption
+from supvisors.cli.errors import CommandError
+from supvisors.cli.remote.names import JsonOption
+from supvisors.cli.show.tables import date_text, open_console, print_table
+from supvisors.shared.plain_text import json_text
+from supvisors.state.tokens import TokenStore, new_token, record_of
+
+TokenName = Annotated[str, typer.Argument(metavar="NAME", help="The name in causes and logs.")]
+
+tokens = typer.Typer(add_completion=False, rich_markup_mode=None, invoke_without_command=True)
+
+
+@tokens.callback()
+def _tokens(ctx: typer.Context) -> None:
+    """Say by tokens who may call the HTTP door.
+
+    A change is in force within a second. The roles are watch (state, events, metrics), view (and
+    output), operate (and starts, stops, drains) and admin (and fences, rules, the whole site).
+    """
+    if ctx.invoked_subcommand is None:
+        print(ctx.get_help())
+
+
+@tokens.command()
+def add(
+    name: TokenName,
+    role: Annotated[Role | None, typer.Option(help="Its rights; watch by default.")] = None,
+    days: Annotated[
+        int | None, typer.Option(metavar="N", min=1, max=36_500, help="Let it expire then.")
+    ] = None,
+    line: Annotated[
+        str | None,
+        typer.Option("--hash", metavar="LINE", help="Take the token that 'show' tells elsewhere."),
+    ] = None,
+    conf: ConfOption = None,
+) -> None:
+    """Make a token and print it, once."""
+    if line is not None and (role or days):
+        raise typer.BadParameter("the line of --hash has the role and the end: leave these out")
+    token, record = new_token(
+        name, role or Role.WATCH, int(time.time()) + days * 86_400 if days else 0
+    )
+    with _store(conf, name, makes=True) as store:
+        record = record if line is None else record_of(name, line)
+        store.add(record)
+    if line is None:
+        print(token, flush=True)
+    tell(f"{name} has the role {record.role} on this host; only the hash of the token is kept")
+
+
+@tokens.command("list")
+def list_tokens(as_json: JsonOption = False, conf: ConfOption = None) -> None:
+    """Show the names, their roles and their ends."""
+    with _store(conf, "") as store:
+        found = [_entry(store, name) for name in store.names()]
+    rows = [
+        (e["name"], e["role"], date_text(e["expires_ms"]) or "never", e["problem"]) for e in found
+    ]
+    if as_json:
+        print(json_text(found, indent=2))
+    elif rows:
+        print_table(open_console(), ("NAME", "ROLE", "EXPIRES", "PROBLEM"), rows, is_first=True)
+    else:
+        print("no tokens: 'supvisors tokens add NAME' makes one")
+
+
+@tokens.command()
+def show(name: TokenName, conf: ConfOption = None) -> None:
+    """Print the hash line, for 'add NAME --hash LINE' on other hosts."""
+    with _store(conf, name) as store:
+        line = store.read(name).line
+    print(line)
+
+
+@tokens.command()
+def remove(name: TokenName, conf: ConfOption = None) -> None:
+    """End a token on this host, and its open streams."""
+    with _store(conf, name) as store:
+        store.remove(name)
+    print(f"the token {name} is removed from this host")
+
+
+def _entry(store: TokenStore, name: str) -> dict[str, Any]:
+    try:
+        record = store.read(name)
+    except (OSError, ValueError) as error:
+        return {"name": name, "role": "", "expires_ms": 0, "problem": f"{error}: remove it"}
+    problem = "expired" if record.is_expired else ""
+    return {
+        "name": name,
+        "role": record.role,
+        "expires_ms": record.expires_s * 1000,
+        "problem": problem,
+    }
+
+
+@contextmanager
+def _store(conf: str | None, name: str, *, makes: bool = False) -> Iterator[TokenStore]:
+    target = site_of(conf, "tokens")
+    store = TokenStore(str(target.settings.state_dir))
+    with target.open(makes=makes):
+        try:
+            yield store
+        except FileExistsError as error:
+            cure = f"choose another name, or run 'supvisors tokens remove {name}'"
+            raise CommandError(f"there is a token {name} already", cure) from error
+        except FileNotFoundError as error:
+            known = ", ".join(store.names()) or "none"
+            raise CommandError(f"no token is named '{name}'; known: {known}") from error
+        except OSError as error:
+            cure = "run as root or as the agent's user, and look at that disk"
+            raise CommandError(
+                f"{store.directory} cannot be used ({error.strerror})", cure
+            ) from error
+        except ValueError as error:
+            raise CommandError(f"the token '{name}' is refused", str(error)) from error

@@ -1,0 +1,70 @@
+"""What is wrong with the options of the HTTP door and with the hooks.
+
+Must not touch: the rules, which are the door's own (`web/startup.py`).
+Invariants: root reads the files with the rights of the agent's user, as the door will.
+Tests: tests/config/test_http.py, tests/web/test_process.py.
+"""
+
+from __future__ import annotations
+
+import errno
+from collections.abc import Iterator
+
+from supvisors.cli.conf.owner import acting_as, owner_of
+from supvisors.cli.conf.places import mistake_at, value_of
+from supvisors.cli.conf.ports import port_taken
+from supvisors.cli.conf.supervisor_conf import ConfReading
+from supvisors.config import ConfigError, Mistake, Settings
+from supvisors.config.table import HTTP_PREFIX
+from supvisors.plugin.config_hook import HOOK_PREFIX, SECTION
+from supvisors.web import startup
+
+
+def examine_door(
+    reading: ConfReading, settings: Settings | None
+) -> tuple[list[Mistake], list[Mistake]]:
+    """Return faults and warnings.
+
+    Args:
+        settings: those of the agent, None when they have a mistake.
+    """
+    owner = owner_of(settings) if settings is not None and settings.user else None
+    with acting_as(owner):
+        section, hooks = startup.read_sections(reading.door)
+    faults = [mistake for mistakes in hooks.broken.values() for mistake in mistakes]
+    warnings = list(_without_effect(reading, settings))
+    try:
+        http = startup.read_http(section)
+        with acting_as(owner):
+            startup.load_tls(section, http)
+        if http.port is not None:
+            startup.open_port(section, http).close()
+    except ConfigError as error:
+        is_of_port = error.mistakes[0].option == "http_port"
+        number = getattr(error.__cause__, "errno", None) if is_of_port else None
+        if number == errno.EADDRINUSE:
+            warnings += port_taken(reading, SECTION, "http_port", http.host, http.port or 0)
+        elif number != errno.EACCES:  # supervisord may be run by another user
+            faults += error.mistakes
+    return faults, warnings
+
+
+def _without_effect(reading: ConfReading, settings: Settings | None) -> Iterator[Mistake]:
+    options = [name for name in reading.collected.options if name.startswith(HTTP_PREFIX)]
+    hooks = [name for name in reading.door if name != SECTION]
+    if "http_port" not in options:
+        problem, cure = "it has no effect without the HTTP door", f"Set http_port in [{SECTION}]"
+        for section, option in [*((SECTION, o) for o in options), *((h, "") for h in hooks)]:
+            yield mistake_at(
+                reading, section, option, problem, cure, value_of(reading, section, option)
+            )
+    elif hooks and settings is not None and not (settings.state_dir and settings.journal_max_mb):
+        problem = "without a journal, hooks miss what happens while the door is down"
+        yield mistake_at(
+            reading, hooks[0], "", problem, "Set state_dir, and journal_max_mb above 0"
+        )
+    for section in reading.parser.sections():
+        kind = section.partition(":")[0].lower()
+        if kind.startswith("sup") and "hook" in kind and section not in hooks:
+            cure = f"Write [{HOOK_PREFIX}NAME], if you meant a hook"
+            yield mistake_at(reading, section, "", "nobody reads this section", cure)
