@@ -50,6 +50,7 @@ test: $(DEV)  ## all tests, those with real supervisords and the examples includ
 	@sh $(SETUP) java
 	@sh $(SETUP) net
 	@sh $(SETUP) go
+	@sh $(SETUP) http
 	$(MVN) verify -DskipTests
 	@$(MAKE) --no-print-directory --jobs=3 --keep-going --output-sync=target \
 	  test-java test-pure test-real
@@ -78,8 +79,9 @@ events-long: $(DEV)  ## floods of 200,000 updates at readers that sleep; restart
 soak: $(DEV)  ## readers that sleep in floods of 200,000 updates, all killed and restarted 100 times: 20 minutes
 	@sh $(SETUP) go
 	@sh $(SETUP) zmq41
+	@sh $(SETUP) http
 	SUPVISORS_SOAK=1 $(BIN)/pytest -rP tests/soak tests/live/test_synchronised.py \
-	  tests/clients/test_five_hosts.py $(ARGS)
+	  tests/clients/test_five_hosts.py tests/web/test_readers.py $(ARGS)
 
 fuzz: $(DEV)  ## let any input come through every door: SECONDS=600, ARGS="--doors rules"
 	$(BIN)/python -m tests.fuzz --seconds $(or $(SECONDS),60) $(ARGS)
@@ -135,7 +137,7 @@ bench: $(DEV)  ## measure the numbers that the documentation quotes
 
 lock: $(DEV)  ## write requirements.lock: exact versions with hashes; newer ones with ARGS="--upgrade"
 	$(BIN)/uv pip compile --quiet --universal --python-version 3.11 --generate-hashes \
-	  --custom-compile-command "make lock" --output-file requirements.lock pyproject.toml $(ARGS)
+	  --custom-compile-command "make lock" --extra http --output-file requirements.lock pyproject.toml $(ARGS)
 
 lock-java:  ## write clients/java/checksums.txt: of all that Maven fetches for a build, which takes minutes
 	@sh $(SETUP) java
@@ -144,6 +146,7 @@ lock-java:  ## write clients/java/checksums.txt: of all that Maven fetches for a
 	cd build/m2 && find * -name '*.jar' -o -name '*.pom' | LC_ALL=C sort | xargs sha256sum > $(CHECKSUMS)
 
 fmt: $(DEV)  ## put the sources into the form that `make check` asks for
+	$(BIN)/python tools/command_methods.py
 	$(BIN)/ruff format .
 	$(BIN)/ruff check --fix .
 

@@ -45,6 +45,8 @@ _GROUND = (
     "model core.messages core.inputs core.outputs core.clock core.outbox core.state core.shared "
     "core.refusals"
 )
+#: What every part of the door knows.
+_DOOR = "api system web.limits web.problems"
 
 
 def _decides(ours: str) -> Room:
@@ -57,7 +59,7 @@ ROOMS = {
     "utils": _room(standard=frozenset({"typing"})),
     "model": _room(standard=frozenset({"__future__", "dataclasses", "enum", "typing"})),
     "shared": _room(),
-    "config": _room("model shared", standard=PURE | {"hashlib"}),
+    "config": _room("model shared", standard=PURE | {"hashlib", "shlex", "urllib"}),
     "rules": _room("model config", "lxml", PURE | {"hashlib", "importlib"}),
     # every decision: the contract, what is known, and what follows from it
     "core.messages": _decides("model"),
@@ -81,11 +83,13 @@ ROOMS = {
     "core": _decides("utils model"),
     # the public protocol
     "wire": _room("utils model", "msgspec", PURE),
+    "api": _room("wire", "msgspec", PURE),
     # this host
+    "system.statistics": _room("api", "psutil"),
     "system": _room("config shared"),
     "keys": _room("shared system", "zmq"),
     "state": _room(
-        "config core.messages core.inputs core.outputs core.plausibility keys shared system",
+        "api config core.messages core.inputs core.outputs core.plausibility keys shared system",
         "msgspec",
     ),
     # between agents
@@ -96,7 +100,7 @@ ROOMS = {
     "publisher": _room(
         "utils model core.messages core.outputs wire bus.zmq.curve journal keys state system", "zmq"
     ),
-    "commands": _room("model core journal wire"),
+    "commands": _room("api model core journal wire", "msgspec"),
     # inside supervisord, and inside supervisorctl
     "plugin": _room("shared", "supervisor"),
     "supervisorctl": _room("shared", "supervisor"),
@@ -121,17 +125,35 @@ ROOMS = {
         "core.cluster.peer_rpc core.inputs core.outputs rules agent.tap_frames agent.tap_link "
         "agent.startup"
     ),
+    "agent.forked": _room("api commands"),
+    "agent.command_runner": _room("commands core.inputs core.outputs agent.forked"),
+    "agent.desk": _room("api core.outputs agent.command_runner", "msgspec"),
     "agent": _room(
-        "model core config rules shared system state bus publisher commands", "msgspec zmq"
+        "api model core config rules shared system state bus publisher commands", "msgspec zmq"
     ),
     # what runs at its clients
     "client": _room("utils model shared wire", "zmq"),
+    # the HTTP door, which is one of those clients
+    "web.limits": _room(),
+    "web.problems": _room("api"),
+    "web.startup": _room("config shared"),
+    "web.agent_link": _room("api system web.problems", "msgspec"),
+    "web.feed": _room(f"{_DOOR} model wire client web.agent_link", "msgspec zmq"),
+    "web.hooks": _room(f"{_DOOR} model config shared wire web.startup web.feed", "msgspec"),
+    "web.http": _room(f"{_DOOR} config state.tokens web.startup", "h11 starlette uvicorn wsproto"),
+    "web.routes": _room(
+        f"{_DOOR} model shared state.tokens wire web.agent_link web.feed web.http",
+        "msgspec prometheus_client starlette",
+    ),
+    "web": _room("api model config shared system state.tokens", "starlette"),
     "recording": _room("model core.outputs journal publisher system wire", "msgspec zmq"),
     "cli": _room(
         "utils model shared config rules system keys state wire client publisher recording "
-        "plugin.config_hook plugin.witness plugin.rpc",
+        "plugin.config_hook plugin.witness plugin.rpc api web.startup",
         "rich supervisor typer zmq",
     ),
+    # it finds a supervisord as the command line does
+    "client.commands": _room("api cli.errors cli.remote.server", "supervisor"),
 }
 
 

@@ -15,6 +15,8 @@ ENTRIES = {
     "supvisors.bus.memory": "the tests and the simulation, as a second engine of the bus",
     "supvisors.cli": "the console command",
     "supvisors.cli.__main__": "python -m supvisors.cli",
+    "supvisors.web.__main__": "the plugin, as the program of the door",
+    "supvisors.web.hooks.post": "the door, for each message to a URL",
     "supvisors.client.subscriber": "the clients of the event interface",
     "supvisors.plugin": "supervisord, by its option supervisor.rpcinterface_factory",
     "supvisors.supervisorctl": "supervisorctl, by its option supervisor.ctl_factory",
