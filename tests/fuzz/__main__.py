@@ -21,6 +21,7 @@ from tests.fuzz.envelopes import Envelopes
 from tests.fuzz.journals import Journals
 from tests.fuzz.members import Members
 from tests.fuzz.options import Options
+from tests.fuzz.requests import Requests
 from tests.fuzz.rules import Rules
 from tests.fuzz.statefiles import StateFiles
 from tests.fuzz.taps import Taps
@@ -32,6 +33,7 @@ DOORS: Final[dict[str, tuple[type[Door], int]]] = {
     "tap": (Taps, 100),
     "clients": (Clients, 30),
     "calls": (XmlRpc, 400),
+    "http": (Requests, 300),
     "rules": (Rules, 300),
     "options": (Options, 1000),
     "state-files": (StateFiles, 30),

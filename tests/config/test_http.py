@@ -1,0 +1,81 @@
+"""Mistakes in the options of the door and of hooks, as `check` tells them."""
+
+from __future__ import annotations
+
+from pathlib import Path
+
+import pytest
+
+from supvisors.cli.conf import supervisor_conf
+from supvisors.cli.conf.config_checks import examine
+from tests.cli.harness import BASE, write
+from tests.intruder import common_directory, needs_root
+from tests.ports import free_port
+from tests.web.harness import make_certificate
+
+TLS = "http_certificate = %(here)s/door.crt\nhttp_key = %(here)s/"
+HOOK = "[supvisors_hook:h]\nurl = http://a/\n"
+
+
+def found(directory: Path, text: str, severity: str = "fault") -> list[str]:
+    findings = examine(supervisor_conf.read(str(write(directory, f"{BASE}[supvisors]\n{text}"))))
+    assert findings.settings is not None, "the agent goes on"
+    return [str(each.mistake) for each in findings.findings if each.severity == severity]
+
+
+@pytest.mark.parametrize(
+    ("text", "words"),
+    [
+        ("http_host = 192.0.2.1", "http_host = '192.0.2.1': tokens would cross"),
+        ("http_host = ::", "or http_proxy = true"),
+        ("http_host = 203.0.113.77\nhttp_proxy = true", "an address that this host has"),
+        ("http_port = 65002", "agents use this port"),
+        ("address_list = <alpha>localhost:7000\nhttp_port = 7004", "agents use this port"),
+        ("http_prot = 1", "Write http_port"),
+        ("http_anonymous = admin", "watch, none"),
+        ("http_names = https://a", "without scheme and port"),
+        ("http_key = /k", "Add http_certificate"),
+        (f"{TLS}none.key", "cannot be read"),
+        (f"{TLS}open.key", "chmod 600"),
+        (f"{TLS}other.key", "does not fit http_key"),
+        (f"{HOOK}command = true", "either url or command"),
+        (f"{HOOK}url = file:///etc/passwd", "http or https"),
+        (f"{HOOK}on = crash", "event, process"),
+        (f"{HOOK}on = address\nstate = FATAL", "SILENT"),
+        (f"{HOOK}on = warnings\nprocess = a:b", "does not apply"),
+        (f"{HOOK}template = $colour", "there is no $colour"),
+        (f"{HOOK}template = 5 %", "%% for a percent sign"),
+        (f"{HOOK}rate = 0/s", "10/min"),
+        (f"{HOOK}secret_file = %(here)s/open.key", "chmod 600"),
+        ("[supvisors_hook:h]\ncommand = no-such-program", "whole path"),
+        ("[supvisors_hook:h]\ncommand = cat >> out", "no shell reads >>"),
+    ],
+)
+def test_a_mistake_has_its_line_and_its_cure(tmp_path: Path, text: str, words: str) -> None:
+    for name in ("door", "other") if TLS in text else ():
+        make_certificate(tmp_path, name)
+    write(tmp_path, "secret", "open.key").chmod(0o644)
+    (fault,) = found(tmp_path, f"http_port = {free_port()}\n{text}")
+    assert words in fault
+    assert fault.split(":")[1].isdigit()
+
+
+@pytest.mark.parametrize(
+    ("text", "words"),
+    [
+        (HOOK, "Set http_port"),
+        ("http_proxy = true", "Set http_port"),
+        ("http_port = {port}\n" + HOOK, "Set state_dir"),
+        ("[supvisors_hooks:h]", "[supvisors_hook:NAME]"),
+    ],
+)
+def test_what_has_no_effect_is_a_warning(tmp_path: Path, text: str, words: str) -> None:
+    assert words in str(found(tmp_path, text.format(port=free_port()), "warning"))
+
+
+@needs_root
+def test_root_is_told_of_a_key_that_the_door_cannot_read() -> None:
+    with common_directory() as directory:
+        make_certificate(directory)
+        (fault,) = found(directory, f"user = nobody\nhttp_port = {free_port()}\n{TLS}door.key")
+    assert "the agent's user may read" in fault

@@ -1,0 +1,29 @@
+"""Fixtures of the tests of the door."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from pathlib import Path
+
+import pytest
+
+from tests.web.harness import PROGRAMS, Host, hosted
+
+
+@pytest.fixture(scope="module")
+def host(
+    tmp_path_factory: pytest.TempPathFactory, request: pytest.FixtureRequest
+) -> Iterator[Host]:
+    """A host that serves all tests of a file, with the file's `SECTIONS` added."""
+    with hosted(tmp_path_factory.mktemp("door")) as host:
+        host.write(PROGRAMS + getattr(request.module, "SECTIONS", ""))
+        host.start()
+        host.site.wait_output("camera", "hello")
+        yield host
+
+
+@pytest.fixture
+def fresh(tmp_path: Path) -> Iterator[Host]:
+    """A host that the test writes and starts."""
+    with hosted(tmp_path) as host:
+        yield host

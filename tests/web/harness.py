@@ -1,0 +1,317 @@
+"""A real host with a door, and callers that know nothing of our code."""
+
+from __future__ import annotations
+
+import http.client
+import json
+import os
+import shutil
+import socket
+import ssl
+import subprocess
+import threading
+import time
+from collections.abc import Iterator, Mapping, Sequence
+from contextlib import closing, contextmanager, suppress
+from dataclasses import dataclass, replace
+from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
+from pathlib import Path
+from typing import Any
+from xmlrpc.client import Fault
+
+import pytest
+from prometheus_client.parser import text_string_to_metric_families
+
+from supvisors.api.roles import Role
+from supvisors.state.tokens import TokenStore, new_token
+from tests.live.harness import TIMEOUT_S, Site, wait_for
+from tests.ports import free_port
+
+ROOT = Path(__file__).parents[2]
+PEERS = ROOT / "build" / "peers"
+DOOR = "supvisors_http"
+#: `stopsignal`: a SIGTERM that comes before a program is executed would be lost.
+PROGRAMS = """
+[program:camera]
+command = sh -c 'echo hello; exec sleep 1000'
+startsecs = 0
+stopsignal = KILL
+
+[program:radio]
+command = sleep 1000
+startsecs = 0
+autostart = false
+stopsignal = KILL
+
+[program:crash]
+command = sh -c 'exit 3'
+startsecs = 1000
+startretries = 0
+autostart = false
+"""
+
+
+@dataclass(frozen=True)
+class Answer:
+    status: int
+    headers: http.client.HTTPMessage
+    body: bytes
+
+    @property
+    def json(self) -> Any:
+        return json.loads(self.body)
+
+    def refuses(self, status: int, *words: str) -> None:
+        """Check that it is a problem of RFC 9457 with these words."""
+        assert self.status == status, self.body
+        assert self.headers["content-type"] == "application/problem+json"
+        assert self.json["status"] == status
+        assert self.json["type"] == f"/errors/{self.json['fault']}"
+        for word in words:
+            assert word in self.json["detail"], self.body
+
+
+@dataclass(frozen=True)
+class Caller:
+    """A path without a slash at its beginning is below /api/v1/."""
+
+    port: int
+    token: str | None = None
+    tls: ssl.SSLContext | None = None
+    source: str = "127.0.0.1"
+
+    @property
+    def url(self) -> str:
+        return f"http{'s' if self.tls else ''}://127.0.0.1:{self.port}"
+
+    @contextmanager
+    def open(
+        self, method: str, path: str, body: bytes | None, headers: Mapping[str, str]
+    ) -> Iterator[http.client.HTTPResponse]:
+        options: dict[str, Any] = {"timeout": TIMEOUT_S, "source_address": (self.source, 0)}
+        connection = http.client.HTTPConnection("127.0.0.1", self.port, **options)
+        if self.tls is not None:
+            connection = http.client.HTTPSConnection(
+                "127.0.0.1", self.port, context=self.tls, **options
+            )
+        sent = {name.replace("_", "-"): value for name, value in headers.items()}
+        sent |= {"Authorization": f"Bearer {self.token}"} if self.token is not None else {}
+        with closing(connection):
+            connection.request(method, path if path[0] == "/" else f"/api/v1/{path}", body, sent)
+            with connection.getresponse() as response:
+                yield response
+
+    def call(self, method: str, path: str, body: bytes | None = None, /, **headers: str) -> Answer:
+        with self.open(method, path, body, headers) as response:
+            is_endless = response.headers["x-accel-buffering"] is not None
+            data = response.readline() if is_endless else response.read()
+            return Answer(response.status, response.headers, data)
+
+    def get(self, path: str, /, **headers: str) -> Answer:
+        return self.call("GET", path, **headers)
+
+    def post(self, path: str, body: object = None, /, **headers: str) -> Answer:
+        data = body if isinstance(body, bytes) else json.dumps(body or {}).encode()
+        return self.call("POST", path, data, Content_Type="application/json", **headers)
+
+    @contextmanager
+    def stream(self, path: str = "events", /, **headers: str) -> Iterator[Iterator[Any]]:
+        with self.open(
+            "GET", path, None, {"Accept": "application/x-ndjson", **headers}
+        ) as response:
+            assert response.status == 200, response.read()
+            yield map(json.loads, response)
+
+    def status_of(self, path: str) -> int:
+        """Return the status of a GET, 0 when nobody answers."""
+        with suppress(OSError, http.client.HTTPException):
+            return self.get(path).status
+        return 0
+
+    def wait_ready(self) -> None:
+        wait_for(lambda: self.status_of("/readyz") == 200, "the door is ready", every_s=0.05)
+
+    def metric(self, name: str, **labels: str) -> float | None:
+        families = text_string_to_metric_families(self.get("/metrics").body.decode())
+        samples = (sample for family in families for sample in family.samples)
+        wanted = (f"supvisors_{name}", labels)
+        return next((s.value for s in samples if (s.name, s.labels) == wanted), None)
+
+    def connect(self) -> socket.socket:
+        return socket.create_connection(("127.0.0.1", self.port), TIMEOUT_S)
+
+
+class Host:
+    """A site with a door."""
+
+    def __init__(self, site: Site) -> None:
+        self.site, self.port = site, free_port()
+        self.anonymous = Caller(self.port)
+        self.tokens = TokenStore(str(site.directory / "state"))
+        self.alice = self.caller("alice", Role.OPERATE)
+
+    def caller(self, name: str, role: Role, expires_s: int = 0) -> Caller:
+        token, record = new_token(name, role, expires_s)
+        self.tokens.add(record)
+        return replace(self.anonymous, token=token)
+
+    def write(self, sections: str = PROGRAMS, options: str = "") -> None:
+        self.site.write(
+            sections,
+            f"address_list = alpha\nevent_port = {self.site.event_port}\n"
+            f"state_dir = %(here)s/state\nhttp_port = {self.port}\n{options}",
+        )
+
+    def start(self) -> None:
+        self.site.start()
+        self.anonymous.wait_ready()
+
+    def pid(self, program: str = DOOR) -> int:
+        return int(wait_for(lambda: self.site.info(program)["pid"], f"{program} runs"))
+
+    def kill(self, program: str = DOOR) -> None:
+        """Kill one of our programs, and wait until all serve again."""
+        pid = self.pid(program)
+        os.kill(pid, 9)
+        wait_for(lambda: self.pid(program) != pid)
+        self.site.wait_ready()
+        self.anonymous.wait_ready()
+
+    def spawn(self, program: str) -> None:
+        """Have supervisord start a program, which may end before the call does."""
+        try:
+            self.site.rpc().supervisor.startProcess(program, False)
+        except Fault as fault:
+            if "SPAWN_ERROR" not in fault.faultString:
+                raise
+
+    def poke(self) -> None:
+        """Cause four events: STARTING, RUNNING, STOPPING, STOPPED."""
+        self.site.rpc().supvisors.start_process("", "radio")
+        self.site.rpc().supvisors.stop_process("radio")
+
+    def log(self) -> str:
+        return "".join(path.read_text() for path in self.site.directory.glob(f"{DOOR}-stdout*"))
+
+
+@contextmanager
+def hosted(directory: Path) -> Iterator[Host]:
+    """Give a host to write and start. It may leave nothing, and its door may log no traceback."""
+    host = Host(Site(directory))
+    try:
+        yield host
+    finally:
+        left = host.site.clean()
+    assert not left
+    for log in (host.log(), host.site.agent_log()):
+        assert "Traceback" not in log, log
+
+
+def until(messages: Iterator[Any], event: str, **keys: object) -> list[Any]:
+    """Read up to a message that has these values in its data or its body."""
+    found, end_s = [], time.monotonic() + TIMEOUT_S
+    for message in messages:
+        found.append(message)
+        data = message["data"]
+        if message["event"] == event and (
+            not keys or keys.items() <= data.get("body", data).items()
+        ):
+            return found
+        if time.monotonic() > end_s:
+            break
+    raise AssertionError(f"no {event} {keys}: {found[-10:]}")
+
+
+def tool(name: str) -> str:
+    """Return the path of a foreign program; the test is skipped without it."""
+    places = [PEERS / each for each in ("debian/usr/bin", "debian/usr/sbin", "openapi/bin")]
+    found = shutil.which(name, path=os.pathsep.join([*map(str, places), os.environ["PATH"]]))
+    return found or pytest.skip(f"{name} is not here: run 'sh tools/setup.sh http'")
+
+
+def succeed(*words: str | Path, **options: Any) -> str:
+    """Run a program that has to succeed; return its output."""
+    done = subprocess.run(
+        words, capture_output=True, text=True, timeout=2 * TIMEOUT_S, check=False, **options
+    )
+    assert done.returncode == 0, done.stdout + done.stderr
+    return str(done.stdout)
+
+
+@contextmanager
+def running(words: Sequence[str | Path], output: Path, **variables: str) -> Iterator[int]:
+    """Run a program with its children for a while; give its pid."""
+    with output.open("ab") as out, output.with_suffix(".err").open("ab") as err:
+        process = subprocess.Popen(
+            words, stdout=out, stderr=err, env=os.environ | variables, process_group=0
+        )
+    try:
+        yield process.pid
+    finally:
+        os.killpg(process.pid, 9)
+        process.wait()
+
+
+def make_certificate(directory: Path, name: str = "door") -> ssl.SSLContext:
+    """Write NAME.crt and NAME.key; return the context of a client that trusts them."""
+    words = (
+        "req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -subj /CN=door "
+        f"-addext subjectAltName=IP:127.0.0.1,DNS:ops.example.org "
+        f"-keyout {name}.key -out {name}.crt"
+    )
+    succeed(tool("openssl"), *words.split(), cwd=directory)
+    return ssl.create_default_context(cafile=directory / f"{name}.crt")
+
+
+class Receiver(ThreadingHTTPServer):
+    """The server behind hooks.
+
+    Attributes:
+        script: by path, the statuses of its next answers; 0 hangs, and 1 trickles.
+        posts: path, headers and body of each request.
+    """
+
+    def __init__(self, port: int) -> None:
+        super().__init__(("127.0.0.1", port), _Handler)
+        self.url = f"http://127.0.0.1:{port}"
+        self.script: dict[str, list[int]] = {}
+        self.posts: list[tuple[str, Any, bytes]] = []
+        self.is_over = threading.Event()
+
+    def told(self, path: str) -> list[Any]:
+        return [json.loads(body) for each, _, body in list(self.posts) if each == path]
+
+    def wait(self, path: str, count: int = 1) -> list[Any]:
+        wait_for(lambda: len(self.told(path)) >= count, lambda: f"{count} at {path}: {self.posts}")
+        return self.told(path)
+
+
+class _Handler(BaseHTTPRequestHandler):
+    server: Receiver
+
+    def do_POST(self) -> None:
+        body = self.rfile.read(int(self.headers["content-length"]))
+        if not body:  # its sender was killed
+            return
+        status = (self.server.script.get(self.path) or [200]).pop(0)
+        self.server.posts.append((self.path, self.headers, body))
+        with suppress(OSError):
+            while status <= 1 and not self.server.is_over.wait(0.2):
+                self.wfile.write(b"H" * status)
+            self.send_response(status)
+            self.send_header("Location", "/elsewhere")
+            self.end_headers()
+
+    def log_message(self, *_: Any) -> None:
+        pass
+
+
+@contextmanager
+def receiving(port: int | None = None) -> Iterator[Receiver]:
+    with Receiver(port or free_port()) as server:
+        threading.Thread(target=server.serve_forever, args=[0.1]).start()
+        try:
+            yield server
+        finally:
+            server.is_over.set()
+            server.shutdown()

@@ -1,0 +1,127 @@
+"""A real door behind a real publisher, journal and desk, with events that no supervisord made.
+
+It is for sizes and holes that a supervisord cannot give in the time of a test.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import json
+import sys
+import tempfile
+import threading
+import zlib
+from collections.abc import Iterator
+from contextlib import ExitStack, contextmanager
+from pathlib import Path
+
+import zmq
+
+from supvisors.agent.desk import Desk, DeskServices
+from supvisors.api.desk import AgentMetrics, Board, BoardUpdate
+from supvisors.core.outputs import EventGap, EventOutput, ProcessFacts, Publish
+from supvisors.journal import Journal, JournalLimits
+from supvisors.model import ProcessEvent, ProcessState, ProcessStatus
+from supvisors.publisher import HOST, Port
+from supvisors.publisher.service import EventService
+from supvisors.system.log import Log
+from tests.live.harness import TIMEOUT_S
+from tests.ports import free_port
+from tests.web.harness import Caller, running
+
+
+class SyntheticAgent:
+    """The agent's side runs in a thread. The pid in an event is its number."""
+
+    def __init__(self, directory: Path, journal_bytes: int) -> None:
+        self.directory, self._journal_bytes = directory, journal_bytes
+        self.event_port, self.caller = free_port(), Caller(free_port())
+        self.number = self.door_pid = 0
+        self._processes: list[tuple[str, str, bool, int, int | None]] = []
+        self._door = ExitStack()
+        self._loop = asyncio.new_event_loop()
+        self._is_over = asyncio.Event()
+        self._thread = threading.Thread(target=self._run)
+        self._thread.start()
+
+    def _run(self) -> None:
+        with asyncio.Runner(loop_factory=lambda: self._loop) as runner:
+            runner.run(self._serve())
+
+    async def _serve(self) -> None:
+        log, limits = Log(), JournalLimits(self._journal_bytes, 7)
+        journal = None
+        if self._journal_bytes:
+            journal = Journal(str(self.directory), limits, log, self._loop.call_soon_threadsafe)
+        with zmq.Context() as context:
+            self._events = EventService([Port(context, HOST, self.event_port)], journal, None, log)
+            services = DeskServices(
+                lambda: "alpha",
+                lambda call: call.reply(fault="FAILED", text="there is no core"),
+                lambda: BoardUpdate(Board("alpha", master="alpha"), self.event_port),
+                lambda: AgentMetrics(self._processes, self._events.journal_counts()),
+                lambda _note: None,
+            )
+            desk = Desk(services)
+            await desk.open(str(self.directory / "desk"))
+            await self._is_over.wait()
+            desk.close()
+            self._events.close()
+
+    def start_door(self) -> None:
+        """Start a door, in the place of the one before."""
+        self._door.close()
+        options = {"http_port": str(self.caller.port), "state_dir": str(self.directory)}
+        section = {"file": "", "options": options, "problems": {}}
+        door = running(
+            [sys.executable, "-m", "supvisors.web"],
+            self.directory / "door.log",
+            SUPVISORS_DESK=str(self.directory / "desk"),
+            SUPVISORS_DOOR=zlib.compress(json.dumps({"supvisors": section}).encode()).hex(),
+        )
+        self.door_pid = self._door.enter_context(door)
+        self.caller.wait_ready()
+
+    def publish(self, *outputs: EventOutput) -> None:
+        async def publish() -> None:
+            for output in outputs:
+                self._events.publish(output)
+
+        asyncio.run_coroutine_threadsafe(publish(), self._loop).result(TIMEOUT_S)
+
+    def events(self, count: int, reason: str = "") -> None:
+        numbers, self.number = range(self.number + 1, self.number + count + 1), self.number + count
+        bodies = (
+            ProcessEvent("g", "n", ProcessState.RUNNING, True, 1, n, "alpha") for n in numbers
+        )
+        facts = ProcessFacts(reason=reason)
+        self.publish(*(Publish(body, ("alpha", "boot", body.pid), facts) for body in bodies))
+
+    def lose(self, count: int) -> None:
+        """Let events happen that nobody has."""
+        self.publish(EventGap("alpha", "boot", self.number + 1, self.number + count))
+        self.number += count
+
+    def fill(self, count: int) -> None:
+        """Let so many processes run, with names that need escapes."""
+        self._processes = [(f'g"\\{n // 100}', f"p{n}", True, 1, 0) for n in range(count)]
+        state = (ProcessState.RUNNING, True, 1, ("alpha",))
+        self.publish(*(Publish(ProcessStatus(g, p, *state)) for g, p, *_ in self._processes))
+
+    def close(self) -> None:
+        self._door.close()
+        self._loop.call_soon_threadsafe(self._is_over.set)
+        self._thread.join()
+
+
+@contextmanager
+def synthetic(journal_bytes: int = 100_000_000) -> Iterator[SyntheticAgent]:
+    with tempfile.TemporaryDirectory(prefix="sv-") as directory:
+        agent = SyntheticAgent(Path(directory), journal_bytes)
+        try:
+            agent.start_door()
+            yield agent
+        finally:
+            agent.close()
+        for log in agent.directory.glob("door.*"):
+            assert "Traceback" not in log.read_text(), log.read_text()

@@ -1,0 +1,130 @@
+"""Tokens, links, and the pages of other sites."""
+
+from __future__ import annotations
+
+import time
+from dataclasses import replace
+from pathlib import Path
+from xmlrpc.client import Fault, ServerProxy
+
+import pytest
+
+from supvisors.api.roles import Role
+from supvisors.web.http.access import REFUSAL_S
+from tests.cli.harness import run
+from tests.ports import free_port
+from tests.web.harness import Host, until
+
+
+def test_loopback_may_watch_unless_it_is_a_proxy(host: Host) -> None:
+    assert host.anonymous.get("me").json == {"name": "anonymous", "role": "watch"}
+    host.anonymous.post("processes/camera/stop").refuses(403, "operate", "tokens add")
+    host.anonymous.get("me", X_Forwarded_For="192.0.2.1").refuses(401)
+
+
+def test_bad_tokens_are_refused_alike_and_then_slowed(host: Host) -> None:
+    removed, exposed = host.caller("removed", Role.ADMIN), host.caller("exposed", Role.ADMIN)
+    host.tokens.remove("removed")
+    Path(host.tokens.directory, "exposed").chmod(0o666)
+    tokens = [removed.token, exposed.token, host.caller("old", Role.ADMIN, expires_s=1).token]
+    tokens += [
+        "",
+        "é",
+        *(f"sv1_{name}_{'x' * 43}" for name in ("alice", "nobody", "../keys", "..")),
+    ]
+    stranger = replace(host.anonymous, source="127.0.0.2")
+    missing = stranger.get("me", Via="proxy")
+    assert (missing.status, missing.headers["www-authenticate"]) == (401, "Bearer")
+    for token in tokens:
+        began_s = time.monotonic()
+        assert replace(stranger, token=token).get("me").body == missing.body
+        assert time.monotonic() - began_s >= REFUSAL_S
+    eleventh = replace(stranger, token="x").get("me")
+    eleventh.refuses(429)
+    assert 0 < int(eleventh.headers["retry-after"]) <= 60
+    assert replace(stranger, token=host.alice.token).get("me").status == 200
+    replace(stranger, token="x", source="127.0.0.3").get("me").refuses(401)
+    assert str(removed.token) not in host.log()
+
+
+def test_a_token_counts_at_once_and_its_removal_ends_its_streams(host: Host) -> None:
+    token = run("tokens", "add", "bot", "--role", "view", "-c", host.site.conf).stdout.strip()
+    bot = replace(host.anonymous, token=token)
+    with bot.stream() as events, bot.stream("processes/camera/output?follow=1") as output:
+        host.tokens.remove("bot")
+        for messages in (events, output):
+            until(messages, "end", why="token")
+            assert list(messages) == []
+
+
+def test_a_token_that_is_removed_before_the_body_gives_no_order(host: Host) -> None:
+    late = host.caller("late", Role.OPERATE)
+    with late.connect() as sock:
+        sock.sendall(
+            "POST /api/v1/processes/radio/start HTTP/1.1\r\nHost: localhost\r\n"
+            "Content-Length: 2\r\nContent-Type: application/json\r\nExpect: 100-continue\r\n"
+            f"Authorization: Bearer {late.token}\r\n\r\n".encode()
+        )
+        assert sock.recv(1000).startswith(b"HTTP/1.1 100")
+        host.tokens.remove("late")
+        sock.sendall(b"{}")
+        assert sock.recv(1000).startswith(b"HTTP/1.1 401")
+
+
+def test_a_link_signs_in_once_and_is_on_no_command_line(host: Host, tmp_path: Path) -> None:
+    variables = {"BROWSER": "echo", "XDG_CACHE_HOME": str(tmp_path), "SUDO_USER": "carol"}
+    link, opened = run("page", "-c", host.site.conf, cwd=None, **variables).stdout.split()
+    file = Path(opened.removeprefix("file://"))
+    assert link in file.read_text()
+    assert file.stat().st_mode & 0o777 == 0o600
+    url, _, ticket = link.partition("/#t=")
+    assert url == host.anonymous.url
+    session = host.anonymous.post("session", {"ticket": ticket})
+    assert "set-cookie" not in session.headers
+    carol = replace(host.anonymous, token=session.json["token"])
+    assert carol.get("me").json == {"name": "carol", "role": "operate"}
+    host.anonymous.post("session", {"ticket": ticket}).refuses(401, "run `supvisors page` again")
+    assert carol.call("DELETE", "session").status == 204
+    carol.get("me").refuses(401)
+
+
+def test_only_the_unix_socket_gives_links(fresh: Host) -> None:
+    port = free_port()
+    fresh.write(f"[inet_http_server]\nport = 127.0.0.1:{port}\nusername = a\npassword = b")
+    fresh.site.start(ready=False)
+    with (
+        ServerProxy(f"http://a:b@127.0.0.1:{port}") as inet,
+        pytest.raises(Fault, match="unix_http"),
+    ):
+        inet.supvisors.open_session("admin")
+
+
+@pytest.mark.parametrize(
+    "name", ["evil.example", "127.0.0.1.evil.example:80", "localhost@evil", ""]
+)
+def test_a_foreign_host_is_misdirected(host: Host, name: str) -> None:
+    host.alice.get("status", Host=name).refuses(421, f"'{name}'", "127.0.0.1", "http_names")
+
+
+@pytest.mark.parametrize("origin", ["https://evil.example", "null", "http://127.0.0.1:1"])
+def test_a_foreign_origin_gives_no_order(host: Host, origin: str) -> None:
+    host.alice.post("processes/camera/stop", Origin=origin).refuses(403, origin, host.alice.url)
+    assert host.site.info("camera")["statename"] == "RUNNING"
+
+
+def test_a_tunnel_may_change_the_port(host: Host) -> None:
+    assert host.alice.get("me", Host="localhost:9", Origin="http://localhost:9").status == 200
+
+
+def test_another_site_may_only_link_to_the_page(host: Host) -> None:
+    cross = {"Sec_Fetch_Site": "cross-site", "Sec_Fetch_Mode": "navigate"}
+    page = host.anonymous.get("/", **cross)
+    assert page.status == 200
+    assert "require-trusted-types-for 'script'" in page.headers["content-security-policy"]
+    host.anonymous.get("status", **cross).refuses(403, "cross-site", host.alice.url)
+    host.anonymous.get("/", **cross | {"Sec_Fetch_Mode": "no-cors"}).refuses(403)
+
+
+@pytest.mark.parametrize("verb", ["disable", "stop", "restart", "rolling-restart"])
+def test_no_caller_shuts_the_doors_of_all_hosts(host: Host, verb: str) -> None:
+    host.alice.post(f"processes/supvisors_http:*/{verb}").refuses(409, "supervisorctl")

@@ -1,0 +1,143 @@
+"""Three hosts with doors. The tests share them, and the last one kills the master."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from dataclasses import dataclass
+from pathlib import Path
+
+import pytest
+
+from tests.cli.harness import COMMAND, run
+from tests.live.cluster import Cluster, now
+from tests.live.harness import wait_for
+from tests.live.managed import changes, crash, managed, programs, wait_copies
+from tests.web.harness import Host, Receiver, receiving, running, until
+from tests.web.test_hooks import hook
+
+RULES = """<root><application name="shop">
+<running_failure_strategy>RESTART_PROCESS</running_failure_strategy>
+<program name="db"><start_sequence>1</start_sequence>
+<expected_loading>60</expected_loading></program>
+<program name="web"><start_sequence>2</start_sequence>
+<expected_loading>60</expected_loading></program>
+</application></root>"""
+COUNT = "sh -c 'for i in $(seq 12); do seq ${i}00 ${i}99; sleep 0.1; done; exec sleep 1000'"
+WRITTEN = programs(
+    {"shop": ("db", "web"), "tool": ("count", "zeros", "crash")},
+    {
+        "count": COUNT,
+        "zeros": "sh -c 'head -c 70000 /dev/zero; exec sleep 1000'",
+        "web": "sh -c 'echo open; sleep 1000 & wait'",
+    },
+    {
+        "count": "stdout_logfile_maxbytes = 1000",
+        "crash": "autorestart = false",
+        "web": "stopasgroup = true",
+    },
+)
+
+
+@dataclass
+class Doors:
+    cluster: Cluster
+    hosts: dict[str, Host]
+    server: Receiver
+
+
+@pytest.fixture(scope="module")
+def doors(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Doors]:
+    with receiving() as server:
+        lines = {
+            "exits": "state = EXITED\nexpected = false",
+            "hosts": "on = address\nstate = SILENT",
+        }
+        hooks = "".join(
+            hook(name, server.url, text, "timeout = 100") for name, text in lines.items()
+        )
+        directory = tmp_path_factory.mktemp("doors")
+        with managed(directory, RULES, "synchro_timeout = 100", f"{WRITTEN}\n{hooks}") as cluster:
+            hosts = {name: Host(site) for name, site in cluster.sites.items()}
+            for name, host in hosts.items():
+                own = f"http_port = {host.port}\nstatistics = {name != 'gamma'}"
+                cluster.write(name, cluster.names, f"{cluster.options}\n{own}")
+            cluster.start()
+            for host in hosts.values():
+                host.anonymous.wait_ready()
+            yield Doors(cluster, hosts, server)
+
+
+def test_a_start_goes_as_its_dry_run_said_and_names_its_caller_everywhere(doors: Doors) -> None:
+    gamma, since = doors.hosts["gamma"], now()
+    shown = run("what-if", "start", "shop", "-c", gamma.site.conf).stdout
+    planned = [line.split() for line in shown.splitlines()[1:]]
+    assert planned == [["1", "start", "shop:db", "alpha"], ["2", "start", "shop:web", "beta"]]
+    assert not [each for each in changes(doors.cluster, "gamma", since) if "shop" in each[0]]
+    assert gamma.alice.post("applications/shop/start").json["done"]
+    for _, _, name, address in planned:
+        wait_copies(doors.cluster, name, [address])
+    assert b"(alice by http)" in doors.hosts["beta"].alice.get("processes/shop:web/facts").body
+    gamma.alice.get("plans/start/shop").refuses(409, "runs already")
+    assert gamma.alice.get("plans/drain/beta").json["orders"][-1]["address"] == "gamma"
+
+
+def test_tails_follow_several_programs_of_other_hosts(doors: Doors, tmp_path: Path) -> None:
+    gamma, beta, out = doors.hosts["gamma"], doors.hosts["beta"], tmp_path / "out"
+    words = [
+        "tail",
+        "-f",
+        "tool:count",
+        "shop:web",
+        "--address",
+        "beta",
+        "-c",
+        str(gamma.site.conf),
+    ]
+    Path(beta.site.info("tool:count")["stdout_logfile"]).write_text("99\n")
+    with running([*COMMAND, *words], out):
+        wait_for(lambda: "shop:web   | open\n" in out.read_text() and "| 99\n" in out.read_text())
+        beta.spawn("tool:count")
+        wait_for(lambda: "| 1299\n" in out.read_text(), out.read_text)
+    counted = [line for line in out.read_text().splitlines() if line.startswith("tool")]
+    assert counted == [f"tool:count | {number}" for number in range(99, 1300)]
+    beta.spawn("tool:zeros")
+    wait_for(lambda: Path(beta.site.info("tool:zeros")["stdout_logfile"]).stat().st_size == 70_000)
+    assert gamma.alice.get("processes/tool:zeros/output?offset=0&address=beta").body == bytes(65536)
+    assert "verb=tail" not in doors.cluster.logs()
+
+
+def test_statistics_come_from_any_host_unless_they_are_off(doors: Doors) -> None:
+    gamma = doors.hosts["gamma"]
+    path = "addresses/beta/statistics/history?namespec=shop:web"
+    wait_for(lambda: len(gamma.alice.get(path).json.get("process", ())) >= 2, every_s=0.5)
+    web = gamma.alice.get(path).json["process"][-1]
+    assert (web["pid"], web["children"]) == (doors.hosts["beta"].pid("shop:web"), 1)
+    done = run("stats", "-c", gamma.site.conf)
+    assert done.returncode == 1
+    assert "gamma has no statistics: write statistics = true" in done.stderr
+    assert ["shop:web", "beta", str(web["pid"])] in [
+        row.split()[:3] for row in done.stdout.splitlines()
+    ]
+
+
+def test_a_crash_and_a_lost_master_are_told_once_and_the_dry_run_was_right(doors: Doors) -> None:
+    doors.hosts["beta"].spawn("tool:crash")
+    crash(doors.cluster, "tool:crash", "beta")
+    doors.server.wait("/exits")
+    master = doors.cluster.wait_alike()["master"]
+    others = doors.cluster.others(master)
+    caller = doors.hosts[others[-1]].alice
+    planned = caller.get(f"addresses/{master}/loss").json
+    assert "is the master" in planned["notes"][0]
+    with caller.stream(f"processes/shop:db/output?follow=1&address={master}") as tail:
+        doors.cluster.kill_host(master)
+        assert master in until(tail, "problem")[-1]["data"]["detail"]
+    assert len(planned["orders"]) == (master != "gamma")
+    for order in planned["orders"]:
+        wait_copies(doors.cluster, order["namespec"], [order["address"]], *others)
+    doors.server.wait("/hosts")
+    for name in others:
+        wait_for(lambda: not any(h["waiting"] for h in doors.hosts[name].alice.get("hooks").json))  # noqa: B023
+    ((_, text),) = {(each["id"], each["text"]) for each in doors.server.told("/hosts")}
+    assert text == f"{master} is SILENT"
+    assert [each["process"] for each in doors.server.told("/exits")] == ["tool:crash"]

@@ -1,0 +1,163 @@
+"""Resuming at the edges: slow readers, holes, a journal that forgets, no journal."""
+
+from __future__ import annotations
+
+from contextlib import ExitStack
+from dataclasses import replace
+from typing import Any
+
+import pytest
+
+from supvisors.api.roles import Role
+from supvisors.model import ProcessEvent, ProcessState, ProcessStatus
+from supvisors.state.tokens import TokenStore, new_token
+from supvisors.web import limits
+from supvisors.web.feed.messages import StreamMessage, message_of
+from supvisors.web.feed.ring import MessageRing
+from supvisors.web.feed.selection import parse_request
+from supvisors.web.routes.live import conflated
+from supvisors.wire.sync.outputs import Event, Gap, Missed, Status, Vanished
+from tests.live.harness import wait_for
+from tests.web.harness import until
+from tests.web.synthetic import SyntheticAgent, synthetic
+
+
+def numbers(messages: list[Any]) -> list[int]:
+    return [each["data"]["source"][2] for each in messages if each["event"] == "event"]
+
+
+def first_id(agent: SyntheticAgent) -> str:
+    with agent.caller.stream() as messages:
+        next(messages)
+        agent.events(1)
+        return str(until(messages, "event")[-1]["id"])
+
+
+def resumed(agent: SyntheticAgent, last: str) -> list[Any]:
+    with agent.caller.stream(f"events?after={last}") as messages:
+        agent.events(1)
+        return until(messages, "event", pid=agent.number)
+
+
+def test_a_reader_that_stops_is_ended_counted_and_resumes() -> None:
+    with synthetic() as agent:
+        with agent.caller.stream() as messages:
+            next(messages)
+            agent.events(1)
+            heard = until(messages, "event")
+            while not agent.caller.metric("readers_ended_total", why="slow"):
+                assert agent.number < 10_000
+                agent.events(100, "x" * 8000)
+                wait_for(
+                    lambda: agent.caller.metric("events_total", header="event") == agent.number
+                )
+            *rest, end = messages
+        heard += rest
+        assert (end["event"], end["data"]["why"]) == ("end", "slow")
+        assert end["data"]["behind"] > 0
+        heard += resumed(agent, heard[-1]["id"])
+        assert numbers(heard) == list(range(1, agent.number + 1))
+
+
+def test_slow_strangers_do_not_keep_the_journal_from_others() -> None:
+    with synthetic() as agent, ExitStack() as stack:
+        token, record = new_token("alice", Role.WATCH)
+        TokenStore(str(agent.directory)).add(record)
+        agent.events(2100, "x" * 500)
+        for _ in range(limits.REPLAYS_MAX):
+            until(stack.enter_context(agent.caller.stream("events?since=1h")), "event")
+        page = replace(agent.caller, token=token).get("history?header=event&limit=1").json
+        assert numbers(page["items"]) == [1]
+        assert agent.caller.metric("readers", kind="ndjson") == limits.REPLAYS_MAX
+
+
+def test_an_event_in_both_journal_and_ring_comes_once() -> None:
+    with synthetic() as agent:
+        agent.events(3100, "x" * 500)
+        wait_for(lambda: agent.caller.metric("events_total", header="event") == agent.number)
+        with agent.caller.stream("events?since=1h") as messages:
+            heard = until(messages, "event")  # the last page is not asked for yet
+            for _ in range(2):
+                agent.events(5)
+                heard += until(messages, "event", pid=agent.number)
+        assert numbers(heard) == list(range(1, agent.number + 1))
+
+
+def test_every_id_of_a_replay_resumes_and_a_hole_at_the_seam_is_told() -> None:
+    with synthetic() as agent:
+        last = first_id(agent)
+        agent.lose(2)
+        agent.events(3)
+        agent.start_door()
+        heard = resumed(agent, last)
+        assert heard[0]["data"] == {
+            "header": "event",
+            "from": 2,
+            "to": 3,
+            "source": ["alpha", "boot"],
+        }
+        assert numbers(heard) == [4, 5, 6, 7]
+        for cut, message in enumerate(heard[1:], 2):
+            whole = heard[:cut] + resumed(agent, message["id"])
+            assert numbers(whole) == list(range(4, agent.number + 1))
+        with agent.caller.stream(f"events?after={last}000") as messages:
+            until(messages, "gap")
+            agent.events(1)
+            until(messages, "event", pid=agent.number)
+
+
+def test_what_the_journal_has_forgotten_is_a_gap_with_its_numbers() -> None:
+    with synthetic(journal_bytes=1_000_000) as agent:
+        last = first_id(agent)
+        agent.events(3000, "x" * 2000)
+        oldest = "history?header=event&limit=1"
+        wait_for(lambda: numbers(agent.caller.get(oldest).json["items"]) != [1], every_s=0.5)
+        agent.start_door()
+        heard = resumed(agent, last)
+        assert [each["event"] for each in heard[:2]] == ["gap", "snapshot"]
+        gaps = [each["data"] for each in heard if each["event"] == "gap"]
+        missed = {number for gap in gaps for number in range(gap["from"], gap["to"] + 1)}
+        assert sorted([*missed, *numbers(heard)]) == list(range(2, agent.number + 1))
+
+
+def test_without_a_journal_only_the_ring_resumes() -> None:
+    with synthetic(journal_bytes=0) as agent:
+        last = first_id(agent)
+        agent.events(2)
+        assert numbers(resumed(agent, last)) == [2, 3, 4]
+        agent.start_door()
+        for query in (f"after={last}", "since=1h"):
+            with agent.caller.stream(f"events?{query}") as messages:
+                assert [next(messages)["event"] for _ in range(2)] == ["gap", "snapshot"]
+                agent.events(1)
+                assert numbers(until(messages, "event")) == [agent.number]
+
+
+@pytest.mark.parametrize(("size", "held"), [(1, limits.RING_MESSAGES_MAX), (1_000_000, 16)])
+def test_the_ring_is_bounded(size: int, held: int) -> None:
+    ring, message = MessageRing(), StreamMessage("event", bytes(size))
+    first = ring.head
+    for _ in range(held):
+        ring.append(message)
+    assert ring.holds(first)
+    ring.append(message)
+    assert not ring.holds(first)
+
+
+def test_gaps_and_removals_pass_where_they_may_matter() -> None:
+    query = {"application": ["shop"], "state": ["FATAL"], "address": ["beta"]}
+    passes = parse_request(query, ()).filter.passes
+    for news in (Gap("event", 1, 2), Missed("beta", "b", 1, 2), Vanished("shop", "web")):
+        assert passes(message_of(news))
+    for news in (Missed("alpha", "b", 1, 2), Vanished("mill", "web")):
+        assert not passes(message_of(news))
+
+
+def test_conflation_keeps_every_event_and_the_last_status() -> None:
+    def status(name: str, state: ProcessState) -> StreamMessage:
+        return message_of(Status(ProcessStatus("g", name, state, True, 1), None, 1))
+
+    body = ProcessEvent("g", "a", ProcessState.FATAL, True, 1, 0, "alpha")
+    event = message_of(Event(body, ("alpha", "b", 1), None, 1))
+    rest = [event, status("b", ProcessState.FATAL), event, status("a", ProcessState.FATAL)]
+    assert conflated([status("a", ProcessState.STOPPED), *rest]) == rest

@@ -1,0 +1,159 @@
+"""The rules of hooks without a host: the speaker, the queue, the template, the file."""
+
+from __future__ import annotations
+
+import asyncio
+import json
+from pathlib import Path
+
+import pytest
+
+from supvisors.api.desk import Board
+from supvisors.config.hooks import HookSettings, parse_hook
+from supvisors.model import AddressState, AddressStatus, ProcessState, ProcessStatus
+from supvisors.system.log import Log
+from supvisors.web.feed.messages import Subject
+from supvisors.web.hooks.happening import Happening, render
+from supvisors.web.hooks.queue import HookBacklog, HookQueue
+from supvisors.web.hooks.site_watch import SiteWatch
+from supvisors.web.hooks.store import HookStore
+from supvisors.web.routes.streaming import race
+from supvisors.wire.sync.cluster import Cluster
+
+
+class Watcher:
+    """The door of one of four hosts; `a` leads at first. Times are in s."""
+
+    def __init__(self, name: str) -> None:
+        self.name, self.cluster = name, Cluster()
+        self.watch = SiteWatch(self.cluster, ["address", "process", "warnings"], {})
+        self.told: list[Happening] = []
+        for each in "abcd":
+            self.address(5, each, "RUNNING")
+        self.board(5, "a")
+
+    def address(self, now: int, name: str, state: str) -> None:
+        beat_ms = (now - 5) * 1000
+        status = AddressStatus(name, AddressState[state], beat_ms, beat_ms)
+        self.cluster.apply(status)
+        self.told += self.watch.take_status(now * 1000, status)
+
+    def board(self, now: int, master: str, *warnings: str, agent: bool = True) -> None:
+        board = Board(self.name, agent, master, warnings=warnings)
+        self.told += self.watch.take_board(now * 1000, board)
+
+    @property
+    def texts(self) -> list[str]:
+        return [each.text for each in self.told]
+
+
+def test_a_new_master_tells_what_the_old_one_may_have_missed_with_the_same_id() -> None:
+    a, b, c = watchers = [Watcher(name) for name in "abc"]
+    for watcher in watchers:
+        for now, state in ((20, "SILENT"), (29, "CHECKING"), (30, "RUNNING"), (99, "SILENT")):
+            watcher.address(now, "d", state)
+    for watcher in (b, c):
+        watcher.address(105, "a", "SILENT")
+        watcher.board(105, "")
+        watcher.board(106, "b")
+    assert a.texts == ["d is SILENT", "d is RUNNING", "d is SILENT"]
+    assert (b.texts, c.texts) == (["d is SILENT", "a is SILENT"], [])
+    assert b.told[0].id == a.told[2].id != a.told[0].id
+
+
+def test_a_site_without_a_quorum_still_has_one_speaker() -> None:
+    for name, expected in (("c", ["a is SILENT", "b is SILENT"]), ("d", [])):
+        watcher = Watcher(name)
+        watcher.board(49, "a")
+        watcher.address(50, "a", "SILENT")
+        watcher.address(50, "b", "SILENT")
+        watcher.board(51, "")
+        assert watcher.texts == []
+        watcher.board(60, "")
+        assert watcher.texts == expected
+
+
+def test_the_start_of_an_agent_tells_only_the_difference() -> None:
+    watcher = Watcher("a")
+    watcher.board(10, "a", agent=False)
+    watcher.board(11, "", "no master")
+    for name, state in (("b", "SILENT"), ("b", "RUNNING"), ("c", "SILENT")):
+        watcher.address(12, name, state)
+    watcher.board(13, "a")
+    assert watcher.texts == ["c is SILENT"]
+
+
+def test_a_warning_is_the_same_while_its_numbers_change_and_over_a_short_pause() -> None:
+    watcher = Watcher("a")
+    watcher.board(5, "a", "web-1 is 2 s late", "an agent is just back")
+    watcher.board(10, "a", "web-1 is 3 s late")
+    watcher.board(11, "a")
+    watcher.board(14, "a", "web-1 is 4 s late")
+    for now in (30, 35, 40):
+        watcher.board(now, "a", "web-2 is 4 s late")
+    assert watcher.texts == ["web-1 is 3 s late", "web-2 is 4 s late", "over: web-1 is 4 s late"]
+
+
+def test_changes_within_one_second_have_their_own_ids() -> None:
+    watch = Watcher("a").watch
+    bodies = [ProcessStatus("g", "p", ProcessState(code), True, 7) for code in (20, 0, 20)]
+    assert len({told.id for body in bodies for told in watch.take_status(7000, body)}) == 3
+
+
+@pytest.mark.parametrize("was_speaker", [True, False])
+def test_a_door_that_was_down_as_the_speaker_tells_the_difference(was_speaker: bool) -> None:
+    door = Watcher("a")
+    door.watch = SiteWatch(door.cluster, ["address"], door.watch.known, was_speaker=was_speaker)
+    door.address(20, "d", "SILENT")
+    door.board(60, "b")
+    door.address(70, "c", "SILENT")
+    assert door.texts == ["d is SILENT"] * was_speaker
+
+
+def settings(**options: str) -> HookSettings:
+    return parse_hook("supvisors_hook:h", {"command": "true", **options}, {}, lambda _: ("", None))
+
+
+def tried(hook: HookSettings, count: int, fails: str = "") -> list[tuple[str, int, int]]:
+    """Return text, count and dropped of each try, until so many happenings are through."""
+    tries: list[tuple[str, int, int]] = []
+
+    async def deliver(happening: Happening, dropped: int) -> str:
+        tries.append((happening.text, happening.count, dropped))
+        return "no" if happening.text == fails else ""
+
+    async def until_empty() -> None:
+        while queue.backlog.waiting:
+            await asyncio.sleep(0.01)
+
+    queue = HookQueue(hook, HookBacklog(), deliver, lambda: None, Log())
+    for number in range(count):
+        queue.add(Happening(str(number), 0, Subject("event"), str(number)))
+    asyncio.run(race(queue.run(), until_empty()))
+    return tries
+
+
+def test_what_is_above_the_rate_is_one_summary() -> None:
+    assert [count for _, count, _ in tried(settings(rate="2/s"), 30)] == [1, 1, 28]
+
+
+def test_what_is_given_up_or_pushed_out_is_told_by_the_next_message() -> None:
+    assert tried(settings(retries="1"), 3, "0") == [("0", 1, 0)] * 2 + [("1", 1, 1), ("2", 1, 0)]
+    assert tried(settings(rate="9999/s"), 1005)[:2] == [("0", 1, 5), ("6", 1, 0)]
+
+
+def test_a_name_does_not_break_out_of_a_template() -> None:
+    happening = Happening("1", 0, Subject("event"), '","to":"$id\\\nBcc: x')
+    body, _ = render(settings(template='{"text":"$text"}'), happening, 2)
+    assert list(json.loads(body)) == ["text"]
+    assert b"2 earlier ones were dropped" in body
+    assert (
+        b"\nBcc"
+        not in render(settings(template="$text", content_type="text/plain"), happening, 0)[0]
+    )
+
+
+@pytest.mark.parametrize("text", ["", '{"after":["0",0,"a|b",-1]}', '{"backlogs":7}'])
+def test_a_damaged_file_leads_to_a_gap(tmp_path: Path, text: str) -> None:
+    (tmp_path / "hooks.json").write_text(text)
+    assert str(HookStore(str(tmp_path), Log()).state.after) == "lost-0~lost-0"

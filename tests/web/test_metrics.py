@@ -1,0 +1,41 @@
+"""The metrics are true, and Prometheus' own tools accept them."""
+
+from __future__ import annotations
+
+import os
+
+from prometheus_client.parser import text_string_to_metric_families
+
+from tests.live.harness import wait_for
+from tests.web.harness import Host, succeed, tool
+from tests.web.synthetic import synthetic
+
+
+def test_metrics_follow_the_processes(host: Host) -> None:
+    metric = host.anonymous.metric
+    host.alice.post("processes/crash/start")
+    os.kill(host.pid("camera"), 9)
+    wait_for(lambda: metric("process_restarts_total", application="camera", process="camera") == 1)
+    wait_for(lambda: metric("processes", application="crash", state="FATAL") == 1)
+    assert metric("process_last_exit_code", application="crash", process="crash") == 3
+    assert metric("process_up", application="crash", process="crash") == 0
+    assert metric("address_state", address="alpha", state="RUNNING") == metric("is_master") == 1
+    assert metric("journal_bytes")
+    succeed(
+        tool("promtool"), "check", "metrics", input=host.anonymous.get("/metrics").body.decode()
+    )
+
+
+def test_ten_thousand_processes() -> None:
+    with synthetic() as agent:
+        agent.fill(10_000)
+        agent.start_door()
+        text = wait_for(
+            lambda: (t := agent.caller.get("/metrics").body.decode()) * ("agent_up 1" in t)
+        )
+        with agent.caller.stream() as messages:
+            assert len(next(messages)["data"]["process"]) == 10_000
+    families = {each.name: each.samples for each in text_string_to_metric_families(text)}
+    for name in ("supvisors_process_up", "supvisors_processes"):
+        assert sum(sample.value for sample in families[name]) == 10_000
+    succeed(tool("promtool"), "check", "metrics", input=text)

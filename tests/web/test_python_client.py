@@ -1,0 +1,44 @@
+"""`Commands` gives the same through supervisord and through the door."""
+
+from __future__ import annotations
+
+import asyncio
+
+import pytest
+
+from supvisors.client.commands import CommandFailed, Commands
+from tests.ports import free_port
+from tests.web.harness import Host
+
+
+@pytest.mark.parametrize("way", ["conf", "url"])
+def test_orders_results_and_faults(host: Host, way: str) -> None:
+    async def use(client: Commands) -> None:
+        async with client as site:
+            await site.start_process("radio:*", args="5")
+            assert (await site.why("radio"))["arguments"] == "5"
+            assert host.site.info("radio")["statename"] == "RUNNING"
+            await site.stop_process("radio")
+            assert (await site.get_process_facts("camera"))[0]["exit_code"] is None
+            piece = await site.read_output("camera", offset=2**33)
+            assert (piece["text"], piece["gap"]) == ("hello\n", True)
+            for name, fault in (("a/b", "BAD_NAME"), ("crash", "ABNORMAL_TERMINATION")):
+                with pytest.raises(CommandFailed, match=name) as failed:
+                    await site.start_process(name)
+                assert failed.value.fault == fault
+
+    alice = host.alice
+    asyncio.run(
+        use(Commands(host.site.conf) if way == "conf" else Commands(alice.url, token=alice.token))
+    )
+
+
+def test_a_small_role_and_a_closed_port_have_their_faults(host: Host) -> None:
+    async def stop(url: str) -> None:
+        async with Commands(url) as site:
+            await site.stop_process("camera")
+
+    for port, fault in ((host.port, "FORBIDDEN"), (free_port(), "UNAVAILABLE")):
+        with pytest.raises(CommandFailed) as failed:
+            asyncio.run(stop(f"http://127.0.0.1:{port}"))
+        assert failed.value.fault == fault

@@ -1,0 +1,126 @@
+"""Commands over HTTP, judged by supervisord itself."""
+
+from __future__ import annotations
+
+import gzip
+import json
+from concurrent.futures import ThreadPoolExecutor
+from urllib.parse import quote
+
+import pytest
+
+from supvisors.api.roles import Role
+from supvisors.shared.plain_text import printable
+from tests.cli.harness import run
+from tests.live.harness import wait_for
+from tests.web.harness import Host, until
+
+ODD = "a?b#c'\"<script>\N{RIGHT-TO-LEFT MARK}\N{ROCKET}%2F"
+SECTIONS = f"""
+[program:odd]
+process_name = {ODD.replace("%", "%%")}
+command = sleep 1000
+startsecs = 0
+autostart = false
+stdout_logfile = NONE
+stderr_logfile = NONE
+"""
+
+
+def test_an_order_is_done_and_names_its_caller(host: Host) -> None:
+    for verb, state in (("start", "RUNNING"), ("stop", "STOPPED")):
+        answer = host.alice.post(f"processes/radio:radio/{verb}")
+        assert (answer.status, answer.json["done"]) == (200, True)
+        assert host.site.info("radio")["statename"] == state
+        request = answer.json["request"]
+        (facts,) = host.alice.get("processes/radio:radio/facts").json
+        assert facts["cause"].startswith(f"operator {request} (alice by http): {verb}")
+        wait_for(lambda: f"outcome=OK request={request}" in host.log())  # noqa: B023
+    assert "by=alice role=operate from=127.0.0.1 command=stop_process" in host.log()
+    told = [(each["who"], each["what"]) for each in host.site.rpc().supvisors.get_history(600)]
+    assert ("alice by http", "asks for stop_process radio:radio") in told
+
+
+def test_a_wish_names_its_caller(host: Host) -> None:
+    host.alice.post("processes/radio/disable")
+    assert "(alice by http): disable" in host.alice.get("processes/radio/why").json["wanted_why"]
+    host.alice.post("processes/radio/start").refuses(409, "disabled")
+    assert host.alice.post("processes/radio/enable").json["done"]
+
+
+def test_without_wait_it_is_accepted_and_only_view_sees_the_arguments(host: Host) -> None:
+    answer = host.alice.post("processes/radio/start", {"wait": False, "args": "77s"})
+    assert (answer.status, list(answer.json)) == (202, ["request"])
+    wait_for(lambda: host.alice.get("processes/radio").json[0]["statename"] == "RUNNING")
+    assert host.alice.get("processes/radio/why").json["arguments"] == "77s"
+    for path in ("processes/radio/why", "processes/radio/facts", "status", "history"):
+        assert b"77s" not in host.anonymous.get(path).body
+    host.alice.post("processes/radio/stop")
+
+
+def test_a_start_that_fails_is_no_error_of_http(host: Host) -> None:
+    answer = host.alice.post("processes/crash/start")
+    assert (answer.status, answer.json["done"]) == (200, False)
+    assert "crash:crash" in answer.json["detail"]
+
+
+def test_a_refusal_is_the_sentence_of_the_command_line(host: Host) -> None:
+    answer = host.alice.post("processes/no:such/stop")
+    answer.refuses(404)
+    said = run("stop", "no:such", "-c", host.site.conf).stderr
+    assert said == f"supvisors: {printable(answer.json['detail'])}\n"
+    host.alice.post("processes/camera/start").refuses(409, "already")
+    host.alice.post("processes/radio/start", {"strategy": "BEST"}).refuses(422, "LESS_LOADED")
+
+
+def test_a_repeated_key_is_one_order_and_a_second_person_is_refused(host: Host) -> None:
+    path = "processes/radio/start"
+    with ThreadPoolExecutor(4) as pool:
+        answers = list(pool.map(lambda _: host.alice.post(path, Idempotency_Key="k"), range(4)))
+    assert {(each.status, each.body) for each in answers} == {(200, answers[0].body)}
+    host.caller("bob", Role.OPERATE).post(path, Idempotency_Key="k").refuses(409, "already")
+    host.alice.post("processes/radio/stop", Idempotency_Key="k").refuses(422, "Idempotency-Key")
+    host.alice.post("processes/radio/stop")
+    assert host.alice.post(path, Idempotency_Key="k").body == answers[0].body
+    assert host.site.info("radio")["statename"] == "STOPPED"
+
+
+def test_any_name_is_reached_and_given_back(host: Host) -> None:
+    path = f"processes/{quote(f'odd:{ODD}', '')}"
+    assert host.alice.post(f"{path}/start").json["done"]
+    assert host.alice.get(path).json[0]["process_name"] == ODD
+    assert host.site.info(f"odd:{ODD}")["statename"] == "RUNNING"
+
+
+@pytest.mark.parametrize("name", ["a/why", "a b", "%41"])
+def test_a_name_that_supervisor_cannot_have_reaches_the_agent_whole(host: Host, name: str) -> None:
+    host.alice.get(f"processes/{quote(name, '')}").refuses(404, f"no process is named '{name}'")
+
+
+def test_the_status_is_compressed_and_tagged(host: Host) -> None:
+    get = host.anonymous.get
+    assert (
+        json.loads(gzip.decompress(get("status", Accept_Encoding="gzip").body))["master"] == "alpha"
+    )
+    wait_for(lambda: get("status", If_None_Match=get("status").headers["etag"]).status == 304)
+    tag = get("status").headers["etag"]
+    host.alice.post("processes/crash/disable")
+    assert get("status", If_None_Match=tag).status == 200
+    host.alice.post("processes/crash/enable")
+
+
+def test_output_is_text_or_json_or_a_stream(host: Host) -> None:
+    path = "processes/camera/output?offset=1"
+    answer = host.alice.get(path)
+    assert (answer.body, answer.headers["supvisors-offset"]) == (b"ello\n", "6")
+    assert host.alice.get(path, Accept="application/json").json["offset"] == 6
+    with host.alice.stream(f"{path}&follow=1") as messages:
+        assert next(messages)["data"]["text"] == "ello\n"
+        host.alice.post("processes/camera/restart")
+        until(messages, "output", text="hello\n", offset=12)
+
+
+def test_a_follower_from_another_host_gets_the_last_run_alone(host: Host) -> None:
+    host.alice.post("processes/camera/restart")
+    path = "processes/camera/output?offset=0&file=1@beta"
+    assert wait_for(lambda: host.alice.get(path).body) == b"hello\n"

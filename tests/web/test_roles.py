@@ -1,0 +1,77 @@
+"""Every route of the OpenAPI document, with every role; every answer fits its schema."""
+
+from __future__ import annotations
+
+from typing import Any
+
+import jsonschema
+
+from supvisors.api.roles import Role
+from tests.live.harness import alive, wait_for
+from tests.web.harness import PROGRAMS, Answer, Caller, Host
+
+#: Written out, and not read off the table: a wrong row there shall fail here.
+ADMIN = set("fence unfence absent restart shutdown reload_rules test_hook".split())
+VIEW = {"tail_process", "read_output", "get_hooks"}
+PUBLIC = {"sign_in", "get_openapi", "get_health", "get_readiness"}
+ORDER = ["none", "watch", "view", "operate", "admin"]
+RULES = """<root><application name="radio"><program name="radio">
+<start_sequence>1</start_sequence></program></application></root>"""
+
+
+def needed(method: str, name: str) -> str:
+    for role, names in (("admin", ADMIN), ("view", VIEW), ("none", PUBLIC)):
+        if name in names:
+            return role
+    return "operate" if method == "post" else "watch"
+
+
+def call(caller: Caller, method: str, path: str) -> Answer:
+    name = "radio" if "/applications/" in path or "/plans/start" in path else "alpha"
+    path = path.format(name=name, namespec="camera:camera")
+    if method == "post":
+        return caller.post(path)
+    query = "?seconds=600" if path.endswith("happenings") else ""
+    return caller.call(method.upper(), path + query, Accept="application/json")
+
+
+def check_shape(document: Any, operation: Any, answer: Answer) -> None:
+    response = operation["responses"][str(answer.status) if answer.status < 300 else "default"]
+    kind = answer.headers.get_content_type()
+    assert answer.status == 204 or kind in response["content"]
+    if kind.endswith("json"):
+        schema = {**response["content"][kind]["schema"], "components": document["components"]}
+        jsonschema.Draft202012Validator(schema).validate(answer.json)
+
+
+def test_every_route_with_every_role(fresh: Host) -> None:
+    (fresh.site.directory / "rules.xml").write_text(RULES)
+    hook = "[supvisors_hook:alpha]\ncommand = true\nstate = FATAL"
+    fresh.write(PROGRAMS + hook, "rules_file = %(here)s/rules.xml\nhttp_anonymous = none")
+    fresh.start()
+    callers = {"none": fresh.anonymous, **{r.value: fresh.caller(r.value, r) for r in Role}}
+    document = fresh.anonymous.get("openapi.json").json
+    for schema in document["components"]["schemas"].values():
+        schema["additionalProperties"] = False
+    routes = [(m, path, op) for path, ops in document["paths"].items() for m, op in ops.items()]
+    assert len(routes) > 50
+    routes.sort(key=lambda route: ("/site/" in route[1], route[0]))  # questions first, the end last
+    for method, path, operation in routes:
+        least, pid = needed(method, operation["operationId"]), fresh.pid()
+        assert operation["x-role"] == least, path
+        for role, caller in callers.items():
+            answer = call(caller, method, path)
+            check_shape(document, operation, answer)
+            if ORDER.index(role) >= ORDER.index(least):
+                allowed = (200, 202, 404, 409, 422) if method == "post" else (200, 204)
+                assert answer.status in allowed, (path, role, answer.body)
+                assert b"no route" not in answer.body
+            elif role == "none":
+                assert answer.status in (401, 429), path
+            else:
+                answer.refuses(403, f"needs the role {least}", f"has the role {role}")
+        if path.endswith("site/restart"):
+            wait_for(lambda: not alive(pid))  # noqa: B023
+            fresh.anonymous.wait_ready()
+            fresh.site.wait_ready()
+    assert fresh.site.wait_ended() == 0

@@ -1,0 +1,46 @@
+"""Tickets and sessions over time."""
+
+from __future__ import annotations
+
+import asyncio
+
+import pytest
+from starlette.requests import HTTPConnection
+
+from supvisors.api.roles import Role
+from supvisors.config.http import parse_http
+from supvisors.system.log import Log
+from supvisors.web.http.access import AccessControl, Expiring
+from supvisors.web.problems import HttpProblem
+
+REQUEST = HTTPConnection({"type": "http", "headers": [], "client": ("192.0.2.1", 1)})
+SETTINGS = parse_http({"http_port": "8080"}, {}, lambda _: ("", None))
+
+
+def test_a_link_lasts_a_minute_and_a_session_twelve_idle_hours() -> None:
+    now = 0
+    access = AccessControl(SETTINGS, None, Log(), lambda: now)
+    early, late = (access.make_link("ann", Role.VIEW).partition("#t=")[2] for _ in range(2))
+    now = 59
+    caller = access.open_session(REQUEST, early)
+    now = 60
+    with pytest.raises(HttpProblem, match="run `supvisors page` again"):
+        access.open_session(REQUEST, late)
+    for _ in range(3):
+        now += 11 * 3600
+        access.confirm(caller)
+    now += 12 * 3600
+    with pytest.raises(HttpProblem, match="valid token"):
+        access.confirm(caller)
+
+
+def test_nobody_is_anonymous_beyond_loopback() -> None:
+    with pytest.raises(HttpProblem, match="valid token"):
+        asyncio.run(AccessControl(SETTINGS, None, Log()).identify(REQUEST, None))
+
+
+def test_the_oldest_entry_makes_room() -> None:
+    entries = Expiring[str](1000, 2)
+    for key in "abac":
+        entries.put(key, key)
+    assert [entries.get(key) for key in "abc"] == ["a", None, "c"]

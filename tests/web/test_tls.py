@@ -1,0 +1,38 @@
+"""The door with its own certificate."""
+
+from __future__ import annotations
+
+import asyncio
+from dataclasses import replace
+
+from supvisors.client.commands import Commands
+from tests.live.harness import wait_for
+from tests.web.harness import Caller, Host, make_certificate
+from tests.web.test_hostile import is_closed
+
+OPTIONS = "http_certificate = %(here)s/door.crt\nhttp_key = %(here)s/door.key"
+
+
+async def master_by(caller: Caller) -> str:
+    async with Commands(caller.url, token=caller.token, tls=caller.tls) as site:
+        return await site.get_master_address()
+
+
+def test_tls_serves_and_a_renewal_needs_no_restart(fresh: Host) -> None:
+    directory = fresh.site.directory
+    old, new = (replace(fresh.alice, tls=make_certificate(directory, n)) for n in ("door", "new"))
+    fresh.write(options=OPTIONS)
+    fresh.site.start()
+    old.wait_ready()
+    pid, warnings = fresh.pid(), fresh.site.rpc().supvisors.get_warnings
+    assert asyncio.run(master_by(old)) == "alpha"
+    assert (fresh.alice.status_of("me"), new.status_of("me")) == (0, 0)
+    with old.connect() as silent:
+        (directory / "new.crt").replace(directory / "door.crt")
+        wait_for(lambda: "does not fit http_key" in str(warnings()))
+        assert old.status_of("me") == 200
+        (directory / "new.key").replace(directory / "door.key")
+        new.wait_ready()
+        wait_for(lambda: not warnings())
+        wait_for(lambda: is_closed(silent))
+    assert fresh.pid() == pid
