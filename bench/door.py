@@ -1,0 +1,200 @@
+"""The HTTP door: its cost, its latency, and what an attack on it does to an event client."""
+
+from __future__ import annotations
+
+import json
+import multiprocessing
+import os
+import socket
+import ssl
+import subprocess
+import threading
+import time
+from collections import deque
+from collections.abc import Callable, Iterator
+from contextlib import ExitStack, suppress
+from dataclasses import replace
+from pathlib import Path
+from typing import Any
+
+from bench.sites import pss_mib
+from bench.table import percentiles_ms, row
+from tests.live.harness import Heard, listen, wait_for
+from tests.web.harness import Caller, Host, hosted, make_certificate, running
+from tests.web.synthetic import synthetic
+
+PROGRAMS = """
+[program:victim]
+command = sleep 1000
+startsecs = 0
+autorestart = true
+
+[program:rest]
+command = sleep 1000
+numprocs = 200
+process_name = p%(process_num)d
+autostart = false
+"""
+TLS = "http_certificate = %(here)s/door.crt\nhttp_key = %(here)s/door.key"
+ROUNDS = 5
+RATE_PER_S = 500
+EXITED = 100
+
+
+def report(directory: Path, samples: int, seconds: int) -> None:
+    """Print the three tables."""
+    with hosted(directory) as host:
+        caller = replace(host.anonymous, tls=make_certificate(directory))
+        host.write(PROGRAMS, TLS)
+        host.site.conf.write_text(host.site.conf.read_text().replace("= debug", "= warn"))
+        host.site.start()
+        caller.wait_ready()
+        _head("cost", "% of a core", "PSS, MiB")
+        time.sleep(6)  # the first statistics
+        _cost(
+            {"door, idle": host.pid(), "its agent": host.pid("supvisors")},
+            lambda: time.sleep(seconds),
+        )
+        _floods(directory, seconds // 3)
+        with listen(host.site.event_port) as heard:
+            heard.wait("address")
+            _latency(host, caller, heard, samples)
+            _attacks(host, caller, heard, samples)
+
+
+def _head(*titles: str) -> None:
+    print()
+    row(*titles)
+    row(*["---"] * len(titles))
+
+
+def _cpu_ns(pid: int) -> int:
+    return sum(int(f.read_text().split()[0]) for f in Path(f"/proc/{pid}/task").glob("*/schedstat"))
+
+
+def _cost(pids: dict[str, int], work: Callable[[], None]) -> None:
+    began_ns, before = time.monotonic_ns(), {name: _cpu_ns(pid) for name, pid in pids.items()}
+    work()
+    for name, pid in pids.items():
+        share = (_cpu_ns(pid) - before[name]) / (time.monotonic_ns() - began_ns)
+        row(name, f"{100 * share:.2f}", f"{pss_mib(pid):.1f}")
+
+
+def _paced(count: int, per_s: float) -> Iterator[None]:
+    began_s = time.monotonic()
+    for number in range(count):
+        time.sleep(max(0.0, began_s + number / per_s - time.monotonic()))
+        yield
+
+
+def _floods(directory: Path, seconds: int) -> None:
+    def flood() -> None:
+        for _ in _paced(RATE_PER_S * seconds, RATE_PER_S):
+            agent.events(1)
+
+    with synthetic() as agent:
+        for _ in _paced(200, 40):  # the ring is full, as after some days
+            agent.events(100)
+        curl = ["curl", "-sN", "-o", os.devnull, f"{agent.caller.url}/api/v1/events"]
+        for count in (0, 1, 10):
+            with ExitStack() as stack:
+                for _ in range(count):
+                    stack.enter_context(running(curl, directory / "curl"))
+                time.sleep(1)
+                _cost({f"door, {RATE_PER_S} events/s, {count} readers": agent.door_pid}, flood)
+
+
+def _kill(host: Host, heard: Heard, count: int) -> dict[int, float]:
+    """Kill the victim again and again; return when, by its pid."""
+    killed_s: dict[int, float] = {}
+    for _ in range(count):
+        pid = host.site.wait_state("victim", "RUNNING")["pid"]
+        time.sleep(0.03)
+        killed_s[pid] = time.monotonic()
+        os.kill(pid, 9)
+        time.sleep(0.03)
+        heard.wait("event", pid=pid, state=EXITED)
+    return killed_s
+
+
+def _delays_ns(killed_s: dict[int, float], heard: Heard) -> list[int]:
+    return [
+        round((at_s - killed_s[body["pid"]]) * 1e9)
+        for at_s, (header, body) in zip(heard.times, heard.messages, strict=False)
+        if header == "event" and body["state"] == EXITED and body["pid"] in killed_s
+    ]
+
+
+def _latency(host: Host, caller: Caller, heard: Heard, samples: int) -> None:
+    lines = Heard()
+    words = ["curl", "-sN", "--cacert", "door.crt", f"{caller.url}/api/v1/events?format=ndjson"]
+
+    def read() -> None:
+        for line in curl.stdout or ():
+            lines.times.append(time.monotonic())
+            message = json.loads(line)
+            lines.messages.append((message["event"], message["data"].get("body")))
+
+    with subprocess.Popen(words, stdout=subprocess.PIPE, cwd=host.site.directory) as curl:
+        thread = threading.Thread(target=read)
+        thread.start()
+        wait_for(lambda: lines.messages)
+        killed_s = _kill(host, heard, samples)
+        curl.terminate()
+        thread.join()
+    _head("from the kill of a program to", "p50, ms", "p99", "most")
+    row("a client of the event port", *percentiles_ms(_delays_ns(killed_s, heard)))
+    row("a line of curl, with TLS", *percentiles_ms(_delays_ns(killed_s, lines)))
+
+
+def _attack(kind: str, port: int, cafile: Path, done: Any) -> None:
+    os.nice(19)  # a real attacker brings processors of its own
+    tls = ssl.create_default_context(cafile=cafile)
+    caller, standing = Caller(port, tls=tls), deque[socket.socket]()
+    rates = {"handshakes": RATE_PER_S / 4, "half-open": RATE_PER_S}
+    for _ in _paced(10**9, rates.get(kind, float("inf"))):
+        with suppress(OSError):
+            if kind == "joins":
+                with caller.stream() as messages:
+                    next(messages)
+            elif kind == "status":
+                caller.get("status")
+            elif kind == "handshakes":
+                tls.wrap_socket(caller.connect(), server_hostname="127.0.0.1").close()
+            else:
+                standing.append(caller.connect())
+                if len(standing) > RATE_PER_S:
+                    standing.popleft().close()
+            with done.get_lock():
+                done.value += 1
+
+
+def _attacks(host: Host, caller: Caller, heard: Heard, samples: int) -> None:
+    loads = {
+        "nothing": ("", 0),
+        "8 clients join without pause": ("joins", 8),
+        "8 clients ask for the status without pause": ("status", 8),
+        "TLS handshakes": ("handshakes", 4),
+        "500 half-open connections, renewed each second": ("half-open", 1),
+    }
+    delays: dict[str, list[int]] = {name: [] for name in loads}
+    rates = dict.fromkeys(loads, 0.0)
+    for _ in range(ROUNDS):
+        for name, (kind, count) in loads.items():
+            done = multiprocessing.Value("q")
+            given = (kind, caller.port, host.site.directory / "door.crt", done)
+            attackers = [multiprocessing.Process(target=_attack, args=given) for _ in range(count)]
+            began_s = time.monotonic()
+            for attacker in attackers:
+                attacker.start()
+            time.sleep(1)
+            heard.times.clear()
+            heard.messages.clear()
+            delays[name] += _delays_ns(_kill(host, heard, samples // ROUNDS), heard)
+            rates[name] += done.value / (time.monotonic() - began_s) / ROUNDS
+            for attacker in attackers:
+                attacker.kill()
+                attacker.join()
+    _head("a client of the event port, beside", "times a second", "p50, ms", "p99", "most")
+    for name in loads:
+        row(name, round(rates[name]), *percentiles_ms(delays[name]))
