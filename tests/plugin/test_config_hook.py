@@ -390,3 +390,17 @@ def test_the_directory_of_the_socket_cannot_be_guessed() -> None:
     assert os.path.dirname(TAP_PATH) == config_hook.RUN_DIRECTORY
     assert len(os.path.basename(config_hook.RUN_DIRECTORY)) == len("supvisors-") + 16
     assert not os.path.exists(config_hook.RUN_DIRECTORY), "made when supervisord runs"
+
+
+@pytest.mark.skipif(os.geteuid() != 0, reason="only root can name another user")
+@pytest.mark.parametrize(
+    "text",
+    [
+        "user = nobody",
+        "user = nobody\n[program:supvisors_http]\ncommand = sleep 1",
+        "[program:supvisors]\ncommand = sleep 1\nuser = nobody",
+    ],
+)
+def test_the_door_runs_as_the_agents_user(tmp_path: Path, text: str) -> None:
+    options = read(tmp_path, f"{PLUGIN}[supvisors]\nhttp_port = 8080\n{text}")
+    assert program(options, "supvisors_http").uid == name_to_uid("nobody")

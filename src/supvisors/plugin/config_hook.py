@@ -138,7 +138,7 @@ def add_agent_program(parser: Any, user: str = "", *, has_door: bool = False) ->
     _add_program(parser, PROGRAM_SECTION, "agent", variables, priority="-1", user=user)
 
 
-def add_door_program(parser: Any, sections: Mapping[str, object], user: str) -> None:
+def add_door_program(parser: Any, sections: Mapping[str, object]) -> None:
     """Add `[program:supvisors_http]`, or our variables to the one that the user wrote.
 
     The options are a part of the program, so `supervisorctl update` puts a change in force.
@@ -146,7 +146,10 @@ def add_door_program(parser: Any, sections: Mapping[str, object], user: str) -> 
     # a variable holds 128 KB, and Supervisor cannot quote every character in it
     packed = zlib.compress(json.dumps(sections).encode()).hex()
     variables = {DESK_VARIABLE: DESK_PATH, DOOR_VARIABLE: packed}
-    _add_program(parser, DOOR_SECTION, "web", variables, priority="0", user=user, stopwaitsecs="3")
+    _add_program(parser, DOOR_SECTION, "web", variables, priority="0", stopwaitsecs="3")
+    user = parser.saneget(PROGRAM_SECTION, "user", "", do_expand=False)
+    if user and not parser.has_option(DOOR_SECTION, "user"):
+        parser.set(DOOR_SECTION, "user", user)
 
 
 def _add_program(
@@ -222,7 +225,7 @@ def install(guard: Guard) -> None:
         has_door = "http_port" in collected.options and not problem  # never as root by mistake
         add_agent_program(parser, "" if problem else user, has_door=has_door)
         if has_door:
-            add_door_program(parser, collect_for_door(*source), user)
+            add_door_program(parser, collect_for_door(*source))
 
     guarded = guard.wrap(prepare, None)
 
