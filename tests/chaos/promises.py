@@ -208,10 +208,8 @@ def _arrivals(evidence: Evidence) -> Iterator[str]:
                     and life.began_s < span.ended_s
                     and life.ended_s > span.began_s + SEEN_LATE_S
                     and not by_hand(evidence.asked, life)
-                    and not any(
-                        _hides(away, drain, life) or _delays(away, drain, life)
-                        for away in evidence.away
-                    )
+                    and not any(_hides(away, drain, life) for away in evidence.away)
+                    and not any(_delays(s, drain, life) for s in (*evidence.away, *evidence.tacit))
                 ):
                     yield f"{life.program} runs on {host} since {life.began_s:.2f}, after {drain}"
 

@@ -254,6 +254,11 @@ EXCUSED: Final = {
         asked=[order(Verb.DRAIN, 40.0, subject="alpha")],
         away=[Span("alpha", 39.0, 45.0)],
     ),
+    "it was drained while its agent was down, and left soon after": lambda evidence: replace(
+        evidence,
+        asked=[order(Verb.DRAIN, 40.0, subject="alpha")],
+        tacit=[Span("alpha", 39.0, 45.0)],
+    ),
     "an operator started it on a drained host": _asked(
         order(Verb.DRAIN, 49.0, subject="beta"), order(Verb.START_HERE, 50.8, host="beta")
     ),
