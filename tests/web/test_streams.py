@@ -3,12 +3,15 @@
 from __future__ import annotations
 
 import json
+import os
 import re
+import signal
 import time
 from typing import Any
 
 import pytest
 
+from tests.live.harness import wait_for
 from tests.web.harness import DOOR, Host, until
 
 POKED = [10, 20, 40, 0]
@@ -116,3 +119,20 @@ def test_the_pages_of_the_history_add_up(host: Host) -> None:
     assert states(radio)[-4:] == POKED
     assert all("radio" in str(each) for each in radio)
     assert host.anonymous.get("history?until=1h").json["items"] == []
+
+
+def test_what_comes_with_the_stop_of_the_agent_is_told_by_the_next_one(host: Host) -> None:
+    rpc = host.site.rpc()
+    with host.anonymous.stream("events?header=event") as messages:
+        next(messages)
+        os.kill(host.pid("supvisors"), signal.SIGTERM)  # it now ends at the record of its own stop
+        host.anonymous.get("master")
+        calls = (("stopProcess", "supvisors"), ("startProcess", "radio"))
+        rpc.system.multicall(
+            [{"methodName": f"supervisor.{verb}", "params": [name, False]} for verb, name in calls]
+        )
+        wait_for(lambda: host.site.info("supvisors")["statename"] != "STOPPING")
+        host.site.ctl("start", "supvisors")
+        rpc.supervisor.stopProcess("radio")
+        heard = until(messages, "event", name="radio", state=0)
+    assert "gap" not in [each["event"] for each in heard]

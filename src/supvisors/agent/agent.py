@@ -91,7 +91,7 @@ class Agent:
     ) -> None:
         self._trace, self._log, self._end = trace, log, end
         self._loop = asyncio.get_running_loop()
-        self._link = TapLink(tap, position, log, self._called, self._gone)
+        self._link = TapLink(tap, position, log, self._called, self._gone, end.done)
         self._context = zmq.Context()
         self._timer: asyncio.TimerHandle | None = None
         self._due_s: float | None = None

@@ -80,6 +80,7 @@ class TapLink:
         position: where the last agent stood, and where this one stands.
         called: takes the calls of `supvisors.*`; answers go to `answer`.
         gone: called once when supervisord is gone for good.
+        is_over: tells that the agent ends; further records are left to its successor.
     """
 
     def __init__(
@@ -89,12 +90,14 @@ class TapLink:
         log: Log,
         called: Callable[[CallFrame], None],
         gone: Callable[[], None],
+        is_over: Callable[[], bool] = lambda: False,
     ) -> None:
         self._path = path
         self._position = position
         self._log = log
         self._called = called
         self._gone = gone
+        self._is_over = is_over
         self._take: Callable[[ProcessListLoaded | TapRecord], None] | None = None
         self._address = ""
         self._early: list[SnapshotFrame | Record] = []
@@ -266,6 +269,8 @@ class TapLink:
 
     def _hand_over(self, input_: ProcessListLoaded | TapRecord) -> None:
         assert self._take is not None
+        if self._is_over():
+            return
         self._take(input_)
         self._position.write(input_.boot, input_.seq)
 
