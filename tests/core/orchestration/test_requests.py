@@ -358,3 +358,22 @@ def test_a_drain_does_not_overlook_a_start_that_is_on_its_way() -> None:
     response = it.response(it.ask_master("drain", "alpha"))
     assert response is not None
     assert response.text.startswith("a conflicting request is under way")
+
+
+@pytest.mark.parametrize(
+    ("verb", "name"),
+    [
+        ("restart_process", "shop:db"),
+        ("rolling_restart", "shop:db"),
+        ("restart_application", "shop"),
+    ],
+)
+def test_a_restart_that_a_stop_crosses_is_no_success(
+    it: Managed, verb: RequestVerb, name: str
+) -> None:
+    """`make chaos` found it: the master heard of a stop 20 ms after the restart had begun."""
+    request = it.ask_master(verb, name)
+    it.wish("stopped", "shop:db")
+    it.live(2)
+    assert it.where("shop:db") == ()
+    assert "shop:db: an operator stopped it" in str(it.response(request))

@@ -148,6 +148,11 @@ class Plan:
     is_parked: bool = False
 
     @property
+    def is_requested(self) -> bool:
+        """Whether an operator asked for it, and takes its end without a fault for a success."""
+        return self.why.startswith("operator ")
+
+    @property
     def names(self) -> set[str]:
         """Namespecs of all that it still concerns."""
         names = {name for step in self.steps for name in step.names}

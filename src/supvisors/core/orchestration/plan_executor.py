@@ -217,6 +217,8 @@ class PlanExecutor:
                 plan.faults.append(disabled)
                 plan.nowhere.append(name)
                 self._heed_failure(plan, process)
+            elif plan.is_requested and not process.alive:
+                plan.faults.append(disabled or f"{name}: an operator stopped it")
         else:
             self._begin_start(plan, process, only)
 
