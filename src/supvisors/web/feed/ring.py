@@ -8,10 +8,17 @@ Tests: tests/web/test_feed.py.
 from __future__ import annotations
 
 import asyncio
+import functools
 import secrets
 
 from supvisors.web import limits
-from supvisors.web.feed.messages import NOWHERE, StreamId, StreamMessage
+from supvisors.web.feed.messages import NOWHERE, StreamId, StreamMessage, Subject
+
+
+@functools.lru_cache(maxsize=2048)
+def _shared(subject: Subject | None) -> Subject | None:
+    """Return one object for equal subjects, which take as much memory as their messages."""
+    return subject
 
 
 class MessageRing:
@@ -37,7 +44,9 @@ class MessageRing:
         """Number a message, and wake the readers."""
         stream, number, journal, record = self.head
         self.head = StreamId(stream, number + 1, journal, record)
-        self._held[number + 1] = message.at(self.head), self._bytes
+        data = bytes(memoryview(message.data))  # the encoder leaves room to grow behind its bytes
+        kept = StreamMessage(message.event, data, _shared(message.subject), self.head)
+        self._held[number + 1] = kept, self._bytes
         self._bytes += len(message.data)
         while (
             len(self._held) > limits.RING_MESSAGES_MAX
