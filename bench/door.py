@@ -19,6 +19,7 @@ from typing import Any
 
 from bench.sites import pss_mib
 from bench.table import percentiles_ms, row
+from supvisors.web.__main__ import NICENESS
 from tests.live.harness import Heard, listen, wait_for
 from tests.web.harness import Caller, Host, hosted, make_certificate, running
 from tests.web.synthetic import synthetic
@@ -104,25 +105,27 @@ def _floods(directory: Path, seconds: int) -> None:
                 _cost({f"door, {RATE_PER_S} events/s, {count} readers": agent.door_pid}, flood)
 
 
-def _kill(host: Host, heard: Heard, count: int) -> dict[int, float]:
-    """Kill the victim again and again; return when, by its pid."""
-    killed_s: dict[int, float] = {}
+def _kill(host: Host, count: int) -> list[float]:
+    """Kill the victim again and again; return when."""
+    killed_s, pid = [], 0
     for _ in range(count):
-        pid = host.site.wait_state("victim", "RUNNING")["pid"]
+        while (new := host.pid("victim")) == pid:
+            time.sleep(0.01)
+        time.sleep(0.02)
+        killed_s.append(time.monotonic())
+        os.kill(pid := new, 9)
         time.sleep(0.03)
-        killed_s[pid] = time.monotonic()
-        os.kill(pid, 9)
-        time.sleep(0.03)
-        heard.wait("event", pid=pid, state=EXITED)
+    time.sleep(0.5)
     return killed_s
 
 
-def _delays_ns(killed_s: dict[int, float], heard: Heard) -> list[int]:
-    return [
-        round((at_s - killed_s[body["pid"]]) * 1e9)
+def _delays_ns(killed_s: list[float], heard: Heard) -> list[int]:
+    heard_s = [
+        at_s
         for at_s, (header, body) in zip(heard.times, heard.messages, strict=False)
-        if header == "event" and body["state"] == EXITED and body["pid"] in killed_s
+        if header == "event" and body["state"] == EXITED and at_s > killed_s[0]
     ]
+    return [round((end - begin) * 1e9) for begin, end in zip(killed_s, heard_s, strict=True)]
 
 
 def _latency(host: Host, caller: Caller, heard: Heard, samples: int) -> None:
@@ -139,7 +142,7 @@ def _latency(host: Host, caller: Caller, heard: Heard, samples: int) -> None:
         thread = threading.Thread(target=read)
         thread.start()
         wait_for(lambda: lines.messages)
-        killed_s = _kill(host, heard, samples)
+        killed_s = _kill(host, samples)
         curl.terminate()
         thread.join()
     _head("from the kill of a program to", "p50, ms", "p99", "most")
@@ -147,9 +150,15 @@ def _latency(host: Host, caller: Caller, heard: Heard, samples: int) -> None:
     row("a line of curl, with TLS", *percentiles_ms(_delays_ns(killed_s, lines)))
 
 
-def _attack(kind: str, port: int, cafile: Path, done: Any) -> None:
-    os.nice(19)  # a real attacker brings processors of its own
-    tls = ssl.create_default_context(cafile=cafile)
+def _attack(kind: str, port: int, done: Any) -> None:
+    if kind == "busy":  # the reference: it takes a processor as the door does, and touches nothing
+        os.nice(NICENESS)
+        while True:
+            pass
+    # a real attacker brings processors of its own
+    os.sched_setscheduler(0, os.SCHED_IDLE, os.sched_param(0))
+    tls = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
+    tls.check_hostname, tls.verify_mode = False, ssl.CERT_NONE
     caller, standing = Caller(port, tls=tls), deque[socket.socket]()
     rates = {"handshakes": RATE_PER_S / 4, "half-open": RATE_PER_S}
     for _ in _paced(10**9, rates.get(kind, float("inf"))):
@@ -172,6 +181,7 @@ def _attack(kind: str, port: int, cafile: Path, done: Any) -> None:
 def _attacks(host: Host, caller: Caller, heard: Heard, samples: int) -> None:
     loads = {
         "nothing": ("", 0),
+        "a busy loop that has nothing to do with us": ("busy", 1),
         "8 clients join without pause": ("joins", 8),
         "8 clients ask for the status without pause": ("status", 8),
         "TLS handshakes": ("handshakes", 4),
@@ -182,15 +192,13 @@ def _attacks(host: Host, caller: Caller, heard: Heard, samples: int) -> None:
     for _ in range(ROUNDS):
         for name, (kind, count) in loads.items():
             done = multiprocessing.Value("q")
-            given = (kind, caller.port, host.site.directory / "door.crt", done)
+            given = (kind, caller.port, done)
             attackers = [multiprocessing.Process(target=_attack, args=given) for _ in range(count)]
             began_s = time.monotonic()
             for attacker in attackers:
                 attacker.start()
             time.sleep(1)
-            heard.times.clear()
-            heard.messages.clear()
-            delays[name] += _delays_ns(_kill(host, heard, samples // ROUNDS), heard)
+            delays[name] += _delays_ns(_kill(host, samples // ROUNDS), heard)
             rates[name] += done.value / (time.monotonic() - began_s) / ROUNDS
             for attacker in attackers:
                 attacker.kill()
