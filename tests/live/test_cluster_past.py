@@ -126,6 +126,11 @@ def test_several_lives_of_a_peers_supervisord_are_told_one_after_the_other(
     hosts: Cluster,
 ) -> None:
     alpha, beta = hosts.sites["alpha"], hosts.sites["beta"]
+    # a journal begins where its host first met beta: the comparison begins at an event of both
+    restart(hosts, "beta", 1)
+    assert_complete(hosts, "alpha", "beta", 1)
+    assert_complete(hosts, "gamma", "beta", 1)
+    common = [r["id"] for r in journal(hosts, "alpha", "beta") if r["body"]["name"] == "camera"][-1]
     alpha.ctl("stop", "supvisors:supvisors")
     for _ in range(3):
         restart(hosts, "beta", 2)
@@ -137,6 +142,7 @@ def test_several_lives_of_a_peers_supervisord_are_told_one_after_the_other(
 
     def differ() -> list[list[Any]]:
         told = [[r["id"] for r in journal(hosts, name, "beta")] for name in ("alpha", "gamma")]
+        told = [ids[ids.index(common) :] for ids in told]
         return [] if told[0] == told[1] else told
 
     wait_for(lambda: not differ(), lambda: f"{differ()}\n{hosts.logs()}")
