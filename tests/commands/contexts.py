@@ -59,6 +59,13 @@ def see(
     **changes: Any,
 ) -> CommandContext:
     """Return a sight of a view, with fields of the view changed."""
+    view = dataclasses.replace(view, **changes)
     return CommandContext(
-        dataclasses.replace(view, **changes), lambda _name: why, rules, lambda _t: (), strategies
+        lambda: view,
+        view.addresses,
+        lambda name: [each for each in view.infos if each.info.namespec == name],
+        lambda _name: why,
+        rules,
+        lambda _t: (),
+        strategies,
     )

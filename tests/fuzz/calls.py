@@ -124,7 +124,9 @@ class XmlRpc(Door):
         """Do what the agent does."""
         site, core = self._site, self._site.core
         params = [msgspec.json.decode(param) for param in call.params]
-        sight = CommandContext(core.view(), core.why, BOOK, lambda _: (), STRATEGIES)
+        sight = CommandContext(
+            core.view, core.addresses(), core.infos, core.why, BOOK, lambda _: (), STRATEGIES
+        )
         try:
             result = perform(sight, call.method, params)
             result = result.work() if isinstance(result, Computation) else result

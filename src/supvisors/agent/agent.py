@@ -266,7 +266,9 @@ class Agent:
     def _command_context(self) -> commands.CommandContext:
         settings = self._settings_in_use
         return commands.CommandContext(
-            self._view(),
+            self._view,
+            self._core.addresses(),
+            self._core.infos,
             self._core.why,
             self._actions.rules,
             self._events.history.since,

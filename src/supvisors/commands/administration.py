@@ -59,7 +59,7 @@ def reload_rules(context: CommandContext) -> Deferred:
 def drain(context: CommandContext, name: str, wait: bool) -> Deferred:
     """Move the managed programs of an address elsewhere, and start none there."""
     view = context.view
-    lookup.check_address(view, name)
+    lookup.check_address(view.addresses, name)
     if lookup.wanted(view, "address", name) == "drained":
         raise CommandRefused(
             "FAILED", f"{name} is drained already: 'supvisors undrain {name}' ends it"
@@ -71,7 +71,7 @@ def drain(context: CommandContext, name: str, wait: bool) -> Deferred:
 
 def undrain(context: CommandContext, name: str) -> Deferred:
     """Let programs be started on an address again."""
-    lookup.check_address(context.view, name)
+    lookup.check_address(context.addresses, name)
     if lookup.wanted(context.view, "address", name) != "drained":
         raise CommandRefused("FAILED", f"{name} is not drained: there is nothing to lift")
     return Deferred(lambda request: SetIntent(request, "address", (name,), "auto"))
@@ -100,7 +100,7 @@ def unfence(context: CommandContext, name: str) -> Immediate:
 def absent(context: CommandContext, name: str) -> Immediate:
     """Say that an address is switched off, so that nobody waits for it."""
     view = context.view
-    lookup.check_address(view, name)
+    lookup.check_address(view.addresses, name)
     (state,) = (each.state for each in view.addresses if each.address_name == name)
     if state in (AddressState.CHECKING, AddressState.RUNNING):
         raise CommandRefused(
@@ -132,7 +132,7 @@ def _check_other(order: str, view: ClusterView, name: str) -> AddressState:
             f"{name} is this address, and none is isolated by itself: "
             f"run 'supvisors {order} {name}' at another address",
         )
-    lookup.check_address(view, name)
+    lookup.check_address(view.addresses, name)
     return next(status.state for status in view.addresses if status.address_name == name)
 
 

@@ -8,6 +8,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass
+from functools import cached_property
 
 from supvisors.core import ClusterView
 from supvisors.core.inputs import (
@@ -19,9 +20,10 @@ from supvisors.core.inputs import (
     SetIntent,
 )
 from supvisors.core.rulebook import RuleBook
+from supvisors.core.state.process import ProcessOnAddress
 from supvisors.core.view import Why
 from supvisors.journal import HistoryEntry
-from supvisors.model import ConciliationStrategy, ExtraArgs, StartingStrategy
+from supvisors.model import AddressStatus, ConciliationStrategy, ExtraArgs, StartingStrategy
 
 
 class CommandRefused(Exception):
@@ -52,21 +54,29 @@ class Strategies:
     extra_args: ExtraArgs = ExtraArgs.ALL
 
 
-@dataclass(frozen=True, slots=True)
+@dataclass(frozen=True)
 class CommandContext:
     """All that a command sees, at one instant.
 
     Attributes:
+        make_view: its cost grows with the processes. Commands that a page polls do without it.
+        infos: namespec -> the reports of the addresses on that process.
         why: namespec -> all that is known of a process, None for one that is not known.
         rules: those in force.
         history: POSIX time in ms -> what happened since.
     """
 
-    view: ClusterView
+    make_view: Callable[[], ClusterView]
+    addresses: Sequence[AddressStatus]
+    infos: Callable[[str], Sequence[ProcessOnAddress]]
     why: Callable[[str], Why | None]
     rules: RuleBook
     history: Callable[[int], Sequence[HistoryEntry]]
     strategies: Strategies
+
+    @cached_property
+    def view(self) -> ClusterView:
+        return self.make_view()
 
 
 @dataclass(frozen=True, slots=True)

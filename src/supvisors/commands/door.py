@@ -32,5 +32,5 @@ def try_hook(_context: CommandContext, name: str) -> ForDoor:
 
 def statistics_history(context: CommandContext, name: str, named: str) -> ForDoor:
     """Return ten minutes of statistics of an address, and of one process if one is named."""
-    lookup.check_address(context.view, name)
-    return ForDoor((name, named and lookup.name_of(lookup.one_process(context.view, named))))
+    lookup.check_address(context.addresses, name)
+    return ForDoor((name, named and lookup.name_of(lookup.one_process(context, named))))

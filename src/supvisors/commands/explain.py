@@ -16,7 +16,7 @@ from supvisors.commands.context import CommandContext
 from supvisors.commands.queries import NS_PER_MS
 from supvisors.commands.rules_info import of_application, of_process
 from supvisors.core.state.process import ProcessOnAddress
-from supvisors.core.view import ClusterView, Why
+from supvisors.core.view import Why
 from supvisors.model import ExitFacts, Transition
 
 _NO_EXIT = ExitFacts()
@@ -26,7 +26,7 @@ CLOCKS_APART_MS: Final = 2_000
 
 def why(context: CommandContext, named: str) -> object:
     """Return all that is known of one process, and why it is as it is."""
-    name = lookup.name_of(lookup.one_process(context.view, named))
+    name = lookup.name_of(lookup.one_process(context, named))
     found = context.why(name)
     if found is None:  # removed since the view was made
         raise lookup.unknown("process", named, map(lookup.name_of, context.view.processes))
@@ -43,15 +43,15 @@ def why(context: CommandContext, named: str) -> object:
         "decided": found.decided,
         "places": [{"address": address, "refused": no} for address, no in found.places],
         "restarts": found.restarts,
-        "transitions": [_transition(each, _clocks(context.view)) for each in found.transitions],
+        "transitions": [_transition(each, _clocks(context)) for each in found.transitions],
     }
 
 
-def _clocks(view: ClusterView) -> dict[str, int]:
+def _clocks(context: CommandContext) -> dict[str, int]:
     """Return by how many ms the clock of an address is ahead of ours, where it is another one."""
     ahead_ms = {
         status.address_name: status.remote_time_ms - status.local_time_ms
-        for status in view.addresses
+        for status in context.addresses
     }
     return {name: ms for name, ms in ahead_ms.items() if abs(ms) >= CLOCKS_APART_MS}
 
@@ -87,7 +87,7 @@ def _transition(change: Transition, clocks: Mapping[str, int]) -> dict[str, obje
 def process_facts(context: CommandContext, named: str) -> object:
     """Return what each address says of the processes that are meant."""
     names = {lookup.name_of(status) for status in lookup.processes(context.view, named)}
-    clocks = _clocks(context.view)
+    clocks = _clocks(context)
     wanted = {i.name: i.wanted for i in context.view.intents if i.kind == "process"}
     return [
         {**_facts(each, clocks), "wanted": wanted.get(each.info.namespec, "auto")}

@@ -11,11 +11,17 @@ from collections.abc import Iterable
 from enum import StrEnum
 from typing import Final, TypeVar
 
-from supvisors.commands.context import CommandRefused
+from supvisors.commands.context import CommandContext, CommandRefused
 from supvisors.core import ClusterView
 from supvisors.core.cluster.system_state import ENDING
 from supvisors.core.messages import Intent, Wanted
-from supvisors.model import ApplicationStatus, ProcessStatus, SupvisorsState, namespec
+from supvisors.model import (
+    AddressStatus,
+    ApplicationStatus,
+    ProcessStatus,
+    SupvisorsState,
+    namespec,
+)
 
 #: Names that a refusal lists at most.
 KNOWN_MAX: Final = 8
@@ -66,12 +72,16 @@ def processes(view: ClusterView, named: str) -> list[ProcessStatus]:
     return found
 
 
-def one_process(view: ClusterView, named: str) -> ProcessStatus:
+def one_process(context: CommandContext, named: str) -> ProcessStatus:
     """Return the process that is meant.
 
     Raises:
         CommandRefused: there is none, or a whole group is meant.
     """
+    known = context.why(named)
+    if known is not None and name_of(known.status) == named:
+        return known.status
+    view = context.view
     found = processes(view, named)
     if is_group(named):
         names = ", ".join(map(name_of, found[:KNOWN_MAX]))
@@ -92,9 +102,9 @@ def _parts(named: str) -> tuple[str, str]:
     return group, name or ("*" if colon else group)
 
 
-def check_address(view: ClusterView, name: str) -> None:
+def check_address(addresses: Iterable[AddressStatus], name: str) -> None:
     """Refuse what is not listed."""
-    names = [status.address_name for status in view.addresses]
+    names = [status.address_name for status in addresses]
     if name not in names:
         raise unknown("address", name, names)
 

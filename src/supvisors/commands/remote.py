@@ -17,7 +17,6 @@ from supvisors.api.results import HostStatistics, OutputBody, ProcessStatistics
 from supvisors.api.table import OUTPUT_BYTES_MAX
 from supvisors.commands import lookup
 from supvisors.commands.context import CommandContext, CommandRefused, Deferred
-from supvisors.core import ClusterView
 from supvisors.core.inputs import RemoteQuery
 
 CHANNELS: Final = ("stdout", "stderr")
@@ -32,7 +31,7 @@ def tail_process(
     context: CommandContext, named: str, address: str, channel: str, length: int
 ) -> Deferred:
     """Return the end of what a process wrote, on the first address where it runs, or on one."""
-    name, address = _log_of(context.view, named, address, channel)
+    name, address = _log_of(context, named, address, channel)
     _check_length(length, 1)
     argument = f"{channel} {length}"
     return Deferred(lambda request: RemoteQuery(request, "tail", address, name, argument), str)
@@ -48,7 +47,7 @@ def read_output(
     file: str,
 ) -> Deferred:
     """Return what a process wrote from an offset on, and where to go on."""
-    name, address = _log_of(context.view, named, address, channel)
+    name, address = _log_of(context, named, address, channel)
     _check_length(length, PIECE_BYTES_MIN)
     before = _FILE.fullmatch(file)
     if before is None or not _OFFSET.fullmatch(str(offset)):
@@ -83,7 +82,7 @@ def process_statistics(context: CommandContext, name: str) -> Deferred:
 
 
 def _statistics(context: CommandContext, address: str, subject: str, shape: Any) -> Deferred:
-    lookup.check_address(context.view, address)
+    lookup.check_address(context.addresses, address)
     return Deferred(
         lambda request: RemoteQuery(request, "statistics", address, "", subject),
         partial(_checked, address, shape),
@@ -103,25 +102,25 @@ def _check_length(length: int, least: int) -> None:
         raise CommandRefused("BAD_ARGUMENTS", f"{length} bytes: say {least} to {OUTPUT_BYTES_MAX}")
 
 
-def _log_of(view: ClusterView, named: str, address: str, channel: str) -> tuple[str, str]:
+def _log_of(context: CommandContext, named: str, address: str, channel: str) -> tuple[str, str]:
     """Return namespec and address of the log that a caller means."""
-    status = lookup.one_process(view, named)
+    status = lookup.one_process(context, named)
     name = lookup.name_of(status)
     if channel not in CHANNELS:
         raise CommandRefused(
             "BAD_ARGUMENTS", f"no output is '{channel}': say {' or '.join(CHANNELS)}"
         )
     if address:
-        lookup.check_address(view, address)
-    return name, address or _where(view, name, status.addresses)
+        lookup.check_address(context.addresses, address)
+    return name, address or _where(context, name, status.addresses)
 
 
-def _where(view: ClusterView, name: str, addresses: tuple[str, ...]) -> str:
+def _where(context: CommandContext, name: str, addresses: tuple[str, ...]) -> str:
     """Return where a process runs, or where it did last."""
     if addresses:
         return addresses[0]
     last = max(
-        (each for each in view.infos if each.info.namespec == name),
+        context.infos(name),
         key=lambda each: each.info.event_ns,
         default=None,
     )

@@ -34,7 +34,7 @@ def plan_drain(context: CommandContext, name: str) -> Computation:
 def plan_loss(context: CommandContext, name: str) -> Computation:
     """Return the orders that would follow a power cut of an address."""
     view = context.view
-    lookup.check_address(view, name)
+    lookup.check_address(view.addresses, name)
     (state,) = (each.state for each in view.addresses if each.address_name == name)
     if state is not AddressState.RUNNING:
         raise CommandRefused("FAILED", f"{name} is {state.name} already: see 'supvisors status'")
@@ -45,6 +45,7 @@ def plan_loss(context: CommandContext, name: str) -> Computation:
 
 
 def _later(context: CommandContext, command: Callable[..., Deferred]) -> Computation:
+    _ = context.view  # of this instant: the work runs later, in another process
     return Computation(lambda: _tried(context, command(wait=False)))
 
 

@@ -63,10 +63,11 @@ from supvisors.core.rulebook import NO_RULES, RuleBook
 from supvisors.core.shared import Shared
 from supvisors.core.state.address import Address, AddressTrigger
 from supvisors.core.state.address_table import AddressTable
-from supvisors.core.state.process import Process
+from supvisors.core.state.process import Process, ProcessOnAddress
 from supvisors.core.state.process_table import ProcessTable
 from supvisors.core.turn import Turn
 from supvisors.core.view import ClusterView, Why
+from supvisors.model import AddressStatus
 
 #: Time between two publications of the unchanged status of an address.
 ADDRESS_REFRESH_S: Final = 5.0
@@ -236,6 +237,14 @@ class Core:
     def view(self) -> ClusterView:
         """Return all that is known now. The cost grows with the number of processes."""
         return self._report.view()
+
+    def addresses(self) -> tuple[AddressStatus, ...]:
+        """Return `view().addresses`, without the cost of a view."""
+        return self._report.addresses()
+
+    def infos(self, named: str) -> tuple[ProcessOnAddress, ...]:
+        """Return the part of `view().infos` that is about one process, without that cost."""
+        return self._report.infos(named)
 
     def why(self, named: str) -> Why | None:
         """Return all that is known of a process, by its namespec; None when nobody knows it."""

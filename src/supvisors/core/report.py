@@ -18,8 +18,10 @@ from supvisors.core.orchestrator import Orchestrator
 from supvisors.core.process_diagnosis import ProcessDiagnosis
 from supvisors.core.shared import Shared
 from supvisors.core.state.address import Address
+from supvisors.core.state.process import ProcessOnAddress
+from supvisors.core.state.process_table import reports_on
 from supvisors.core.view import ClusterView
-from supvisors.model import AddressState
+from supvisors.model import AddressState, AddressStatus
 
 
 class SelfReport:
@@ -148,7 +150,7 @@ class SelfReport:
         return ClusterView(
             self._system_state.status,
             master.name if master is not None else None,
-            tuple(a.status for a in self._addresses if a.status is not None),
+            self.addresses(),
             tuple(self._publisher.applications()),
             *self._processes.shown(),
             tuple(sorted(self._membership.dropped.items())),
@@ -168,6 +170,15 @@ class SelfReport:
             quorum=self._absences.quorum,
             directors=self._directors,
         )
+
+    def addresses(self) -> tuple[AddressStatus, ...]:
+        """Return the published statuses of the addresses, in list order."""
+        return tuple(a.status for a in self._addresses if a.status is not None)
+
+    def infos(self, named: str) -> tuple[ProcessOnAddress, ...]:
+        """Return what each address says of one process."""
+        process = self._processes.find(named)
+        return reports_on([process]) if process is not None else ()
 
     def _rules(self) -> Iterator[tuple[str, str]]:
         """Yield each address that is RUNNING with the digest of its rules."""

@@ -59,11 +59,7 @@ class ProcessTable:
         processes = list(self)
         return (
             tuple(p.status for p in processes if p.status is not None),
-            tuple(
-                ProcessOnAddress(address.name, info, process.forced.get(address), process.decision)
-                for process in processes
-                for address, info in sorted(process.infos.items())
-            ),
+            reports_on(processes),
             tuple(sorted(process.namespec for process in self.conflicts)),
         )
 
@@ -237,3 +233,12 @@ class ProcessTable:
             for process in members.values()
             if address in process.infos
         ]
+
+
+def reports_on(processes: Iterable[Process]) -> tuple[ProcessOnAddress, ...]:
+    """Return what each address says of these processes."""
+    return tuple(
+        ProcessOnAddress(address.name, info, process.forced.get(address), process.decision)
+        for process in processes
+        for address, info in sorted(process.infos.items())
+    )

@@ -1,0 +1,35 @@
+"""Commands that an open page repeats make no view, whose cost grows with the site."""
+
+from __future__ import annotations
+
+import pytest
+
+from supvisors.commands import CommandContext, perform
+from supvisors.core.rulebook import NO_RULES
+from supvisors.model import ApplicationRule, ProcessRule
+from tests.commands.contexts import STRATEGIES
+from tests.core.managed import Managed
+
+POLLED: dict[str, list[object]] = {
+    "why": ["shop:web"],
+    "read_output": ["shop:web", "", "stdout", 0, 100, ""],
+    "get_history": [60],
+    "get_host_statistics": ["alpha"],
+    "get_process_statistics": ["alpha"],
+    "get_statistics_history": ["alpha", "shop:web"],
+}
+
+
+@pytest.mark.parametrize("name", POLLED)
+def test_no_view_is_made(name: str) -> None:
+    core = Managed({"shop:web": ProcessRule()}, {"shop": ApplicationRule(0)}).core
+    context = CommandContext(
+        lambda: pytest.fail("a view was made"),
+        core.addresses(),
+        core.infos,
+        core.why,
+        NO_RULES,
+        lambda _: (),
+        STRATEGIES,
+    )
+    perform(context, name, POLLED[name])
