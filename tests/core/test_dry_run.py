@@ -32,7 +32,7 @@ def words(outcome: DryRunOutcome) -> list[str]:
 
 
 @pytest.mark.parametrize("seed", range(40))
-def test_start_drain_and_loss_go_as_predicted(seed: int) -> None:
+def test_orders_and_losses_go_as_predicted(seed: int) -> None:
     chance = random.Random(seed)
     rules = {
         f"shop:p{number}": ProcessRule(
@@ -50,9 +50,9 @@ def test_start_drain_and_loss_go_as_predicted(seed: int) -> None:
     site = Managed(rules, applications, peers=PEERS, policy=policy, quorum=chance.choice((1, 1, 3)))
     site.answers["shop:p0"] = (ProcessState.STARTING, ProcessState.RUNNING, ProcessState.EXITED)
 
-    def request(verb: RequestVerb, name: str) -> None:
-        outcome = try_request(site.core.view(), book, policy, Request(verb, (name,)))
-        number = site.ask_master(verb, name)
+    def request(verb: RequestVerb, *names: str) -> None:
+        outcome = try_request(site.core.view(), book, policy, Request(verb, names))
+        number = site.ask_master(verb, *names)
         assert site.live(2) == words(outcome)
         response = site.response(number)
         assert response is not None
@@ -67,7 +67,11 @@ def test_start_drain_and_loss_go_as_predicted(seed: int) -> None:
         assert outcome.down == tuple(each for each in running if set(site.where(each)) <= {name})
 
     request("start_application", "shop")
+    request("stop_application", "shop")
+    request("start_application", "shop")
     site.wish("disabled", chance.choice(list(rules)))
+    request("rolling_restart", *rules)
+    request("restart_application", "shop")
     request("drain", chance.choice(("alpha", *PEERS)))
     lose("beta")
     request("start_application", "shop")
@@ -95,9 +99,10 @@ def test_no_state_of_a_stormy_site_breaks_a_dry_run(seed: int) -> None:
                 outcomes.append(try_loss(*given, one.address))
                 outcomes.append(try_request(*given, Request("drain", (one.address,))))
                 outcomes.append(try_request(*given, Request("start_process", (one.info.namespec,))))
-                outcomes.append(
-                    try_request(*given, Request("start_application", (one.info.group,)))
-                )
+                for verb in ("start_application", "stop_application", "restart_application"):
+                    outcomes.append(try_request(*given, Request(verb, (one.info.group,))))
+                for strategy in ("SENICIDE", "RESTART", "RUNNING_FAILURE"):
+                    outcomes.append(try_request(*given, Request("conciliate", strategy=strategy)))
             return outputs
 
     World(seed * RULED_EVERY, make_core=Curious).run()

@@ -57,6 +57,9 @@ INFORMS: Final = [
         "written",
     ),
     (Call("plan_start", (IDLE, "CONFIG"), f"what-if start {IDLE}"), "alpha"),
+    (Call("plan_stop", ("app:base",), "what-if stop app:base"), "alpha"),
+    (Call("plan_restart", ("app", "CONFIG"), "what-if restart app"), "app:base"),
+    (Call("plan_rolling_restart", ("app:*", 1), "what-if restart app --rolling 1"), "app:base"),
     (Call("plan_drain", ("alpha",), "what-if drain alpha"), "app:base"),
     (Call("plan_loss", ("alpha",), "what-if loss alpha"), "is the master"),
     (Call("get_host_statistics", ("alpha",), "stats alpha --json"), "memory_total_bytes"),
@@ -220,6 +223,11 @@ CONTROLS: Final = [
         started,
         runs("alpha"),
         renews=True,
+    ),
+    Case(
+        Call("plan_conciliate", ("SENICIDE",), "what-if conciliate SENICIDE"),
+        doubled,
+        lambda hosts: wait_copies(hosts, IDLE, ["alpha", "gamma"]),
     ),
     Case(Call("conciliate", ("SENICIDE",), "conciliate SENICIDE"), doubled, conciliated),
     Case(

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 from typing import Any
 
 import jsonschema
@@ -27,7 +28,7 @@ def needed(method: str, name: str) -> str:
 
 
 def call(caller: Caller, method: str, path: str) -> Answer:
-    name = "radio" if "/applications/" in path or "/plans/start" in path else "alpha"
+    name = "radio" if re.search("/applications/|/plans/(start|stop|restart)", path) else "alpha"
     path = path.format(name=name, namespec="camera:camera")
     if method == "post":
         return caller.post(path)
@@ -63,7 +64,10 @@ def test_every_route_with_every_role(fresh: Host) -> None:
             answer = call(caller, method, path)
             check_shape(document, operation, answer)
             if ORDER.index(role) >= ORDER.index(least):
-                allowed = (200, 202, 404, 409, 422) if method == "post" else (200, 204)
+                may_refuse = method == "post" or path.endswith(
+                    "conciliate"
+                )  # one host has no conflict
+                allowed = (200, 202, 404, 409, 422) if may_refuse else (200, 204)
                 assert answer.status in allowed, (path, role, answer.body)
                 assert b"no route" not in answer.body
             elif role == "none":

@@ -14,7 +14,7 @@ from supvisors.api import results
 from supvisors.api.roles import Role
 
 #: Version of the commands: the first number changes when a command changes or goes.
-API_VERSION: Final = "1.3"
+API_VERSION: Final = "1.4"
 PREFIX: Final = "/api/v1"
 #: Most that one call reads of a log, in bytes.
 OUTPUT_BYTES_MAX: Final = 64 * 1024
@@ -197,6 +197,17 @@ _ROWS: Final = (
     CommandSpec("plan_start", _WATCH, "GET /plans/start/{name}",
                 "Return the orders that a start would give.",
                 (_EITHER, _STRATEGY), results.DryRunBody),
+    CommandSpec("plan_stop", _WATCH, "GET /plans/stop/{name}",
+                "Return the orders that a stop would give.", (_EITHER,), results.DryRunBody),
+    CommandSpec("plan_restart", _WATCH, "GET /plans/restart/{name}",
+                "Return the orders that a restart would give.",
+                (_EITHER, _STRATEGY), results.DryRunBody),
+    CommandSpec("plan_rolling_restart", _WATCH, "GET /plans/rolling-restart/{namespec}",
+                "Return the orders that a rolling restart would give.",
+                (_PROCESSES, _AT_A_TIME), results.DryRunBody),
+    CommandSpec("plan_conciliate", _WATCH, "GET /plans/conciliate",
+                "Return the orders that a conciliation would give.",
+                (_STRATEGY,), results.DryRunBody),
     CommandSpec("plan_drain", _WATCH, "GET /plans/drain/{name}",
                 "Return the orders that a drain would give.", (_ADDRESS,), results.DryRunBody),
     CommandSpec("plan_loss", _WATCH, "GET /addresses/{name}/loss",

@@ -28,7 +28,7 @@ COMMANDS: Final = {
     "stats": "Show CPU, memory, disks and network of hosts and programs.",
     "history": "Show what happened to the system, and why.",
     "plans": "Show what is being started and stopped, and how far it is.",
-    "what-if": "Show what a start, a drain or the loss of a host would do.",
+    "what-if": "Show what an order or the loss of a host would do.",
     "enable": "Let a program be started again.",
     "disable": "Let nobody start a program until it is enabled.",
     "conflicts": "Show the programs that run more often than their rules want.",

@@ -14,8 +14,8 @@ from functools import partial
 from supvisors.commands import administration, control, lookup
 from supvisors.commands.context import CommandContext, CommandRefused, Computation, Deferred
 from supvisors.core import Policy
-from supvisors.core.dry_run import DryRunOutcome, try_loss, try_request
-from supvisors.core.inputs import MasterRequest
+from supvisors.core.dry_run import DryRunOutcome, try_loss, try_request, try_stop
+from supvisors.core.inputs import DirectCommand, MasterRequest
 from supvisors.model import AddressState
 
 
@@ -24,6 +24,29 @@ def plan_start(context: CommandContext, name: str, strategy: str | int) -> Compu
     if ":" in name:
         return _later(context, partial(control.start_process, context, strategy, name, ""))
     return _later(context, partial(control.start_application, context, strategy, name))
+
+
+def plan_stop(context: CommandContext, name: str) -> Computation:
+    """Return the orders for the stop of an application, or of processes."""
+    command = control.stop_process if ":" in name else control.stop_application
+    return _later(context, partial(command, context, name))
+
+
+def plan_restart(context: CommandContext, name: str, strategy: str | int) -> Computation:
+    """Return the orders for the restart of an application, or of processes."""
+    if ":" in name:
+        return _later(context, partial(control.restart_process, context, strategy, name, ""))
+    return _later(context, partial(control.restart_application, context, strategy, name))
+
+
+def plan_rolling_restart(context: CommandContext, named: str, at_a_time: int) -> Computation:
+    """Return the orders for a rolling restart."""
+    return _later(context, partial(control.rolling_restart, context, named, at_a_time))
+
+
+def plan_conciliate(context: CommandContext, strategy: str | int) -> Computation:
+    """Return the orders that would resolve all conflicts."""
+    return Computation(partial(_tried, context, control.conciliate(context, strategy)))
 
 
 def plan_drain(context: CommandContext, name: str) -> Computation:
@@ -51,6 +74,8 @@ def _later(context: CommandContext, command: Callable[..., Deferred]) -> Computa
 
 def _tried(context: CommandContext, command: Deferred) -> object:
     order = command.order(0)
+    if isinstance(order, DirectCommand):
+        return _body(context, try_stop(context.view, order.namespecs))
     assert isinstance(order, MasterRequest), "only the master makes plans"
     outcome = try_request(context.view, context.rules, _policy(context), order.wanted)
     if outcome.fault:

@@ -72,6 +72,18 @@ def try_request(
     return _Copy(view, rules, policy, frozenset(request.names)).take(request)
 
 
+def try_stop(view: ClusterView, namespecs: Collection[str]) -> DryRunOutcome:
+    """Return the orders of a stop that needs no master: all copies end at once."""
+    meant = frozenset(namespecs)
+    orders = tuple(
+        PlannedOrder(1, "stop", name, address)
+        for status in view.processes
+        if (name := namespec(status.application_name, status.process_name)) in meant
+        for address in status.addresses
+    )
+    return DryRunOutcome(orders, tuple(sorted({order.namespec for order in orders})))
+
+
 def try_loss(view: ClusterView, rules: RuleBook, policy: Policy, name: str) -> DryRunOutcome:
     """Return what would follow if a RUNNING address lost its power."""
     there = {

@@ -87,6 +87,14 @@ COMMANDS = {
     ),
     "swarnings": Command("get_warnings", "Show what an operator should look at."),
     "splan_start": Command("plan_start", "Show what a start would do.", "name strategy"),
+    "splan_stop": Command("plan_stop", "Show what a stop would do.", "name"),
+    "splan_restart": Command("plan_restart", "Show what a restart would do.", "name strategy"),
+    "splan_rolling_restart": Command(
+        "plan_rolling_restart", "Show what a rolling restart would do.", "namespec at_a_time"
+    ),
+    "splan_conciliate": Command(
+        "plan_conciliate", "Show what a conciliation would do.", "conciliation_strategy"
+    ),
     "splan_drain": Command("plan_drain", "Show what a drain would do.", "address"),
     "splan_loss": Command("plan_loss", "Show what would follow the loss of a host.", "address"),
     "shost_stats": Command("get_host_statistics", "Show the use of a host.", "address"),

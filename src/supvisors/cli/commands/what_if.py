@@ -23,7 +23,7 @@ what_if = typer.Typer(add_completion=False, rich_markup_mode=None, invoke_withou
 
 @what_if.callback()
 def _what_if(ctx: typer.Context) -> None:
-    """Show what a start, a drain or the loss of a host would do.
+    """Show what an order or the loss of a host would do.
 
     It is a dry run: nothing is changed. It assumes that every start and stop succeeds.
     """
@@ -42,6 +42,48 @@ def start(
 ) -> None:
     """Show in which order and where it would start."""
     _show(server.call(conf, "plan_start", name, strategy), as_json)
+
+
+@what_if.command()
+def stop(name: NameArgument, as_json: JsonOption = False, conf: ConfOption = None) -> None:
+    """Show in which order it would stop."""
+    _show(server.call(conf, "plan_stop", name), as_json)
+
+
+@what_if.command()
+def restart(
+    name: NameArgument,
+    strategy: Annotated[
+        str, typer.Option(metavar="NAME", show_default=False, help="As with 'supvisors restart'.")
+    ] = "",
+    rolling: Annotated[
+        int | None, typer.Option(min=1, metavar="N", help="So many processes at a time.")
+    ] = None,
+    as_json: JsonOption = False,
+    conf: ConfOption = None,
+) -> None:
+    """Show the stops and starts of a restart."""
+    if rolling is None:
+        _show(server.call(conf, "plan_restart", name, strategy), as_json)
+    elif strategy:
+        raise typer.BadParameter(
+            "--rolling goes without --strategy: each process stays on its host"
+        )
+    else:
+        named = name if ":" in name else f"{name}:*"
+        _show(server.call(conf, "plan_rolling_restart", named, rolling), as_json)
+
+
+@what_if.command()
+def conciliate(
+    strategy: Annotated[
+        str, typer.Argument(metavar="STRATEGY", help="As with 'supvisors conciliate'.")
+    ],
+    as_json: JsonOption = False,
+    conf: ConfOption = None,
+) -> None:
+    """Show which copies a conciliation would stop."""
+    _show(server.call(conf, "plan_conciliate", strategy), as_json)
 
 
 @what_if.command()

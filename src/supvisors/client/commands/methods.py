@@ -222,6 +222,26 @@ class CommandMethods:
         """Return the orders that a start would give."""
         return cast(results.DryRunBody, await self._call("plan_start", name, strategy))
 
+    async def plan_stop(self, name: str) -> results.DryRunBody:
+        """Return the orders that a stop would give."""
+        return cast(results.DryRunBody, await self._call("plan_stop", name))
+
+    async def plan_restart(self, name: str, *, strategy: str = "") -> results.DryRunBody:
+        """Return the orders that a restart would give."""
+        return cast(results.DryRunBody, await self._call("plan_restart", name, strategy))
+
+    async def plan_rolling_restart(
+        self, namespec: str, *, at_a_time: int = 1
+    ) -> results.DryRunBody:
+        """Return the orders that a rolling restart would give."""
+        return cast(
+            results.DryRunBody, await self._call("plan_rolling_restart", namespec, at_a_time)
+        )
+
+    async def plan_conciliate(self, *, strategy: str = "") -> results.DryRunBody:
+        """Return the orders that a conciliation would give."""
+        return cast(results.DryRunBody, await self._call("plan_conciliate", strategy))
+
     async def plan_drain(self, name: str) -> results.DryRunBody:
         """Return the orders that a drain would give."""
         return cast(results.DryRunBody, await self._call("plan_drain", name))

@@ -200,6 +200,40 @@ class SupvisorsRPCInterface:
         """
         return self._inform("plan_start", (name, strategy))
 
+    def plan_stop(self, name: Any) -> Any:
+        """Return the orders that a stop would give; nothing is done.
+
+        @param string name  An application, `group:name` or `group:*`.
+        @return struct result  The orders, what would be down, problems and notes.
+        """
+        return self._inform("plan_stop", (name,))
+
+    def plan_restart(self, name: Any, strategy: Any = "") -> Any:
+        """Return the orders that a restart would give; nothing is done.
+
+        @param string name  An application, `group:name` or `group:*`.
+        @param string strategy  A starting strategy, by name or number; empty for the rules'.
+        @return struct result  The orders, what would be down, problems and notes.
+        """
+        return self._inform("plan_restart", (name, strategy))
+
+    def plan_rolling_restart(self, namespec: Any, at_a_time: Any = 1) -> Any:
+        """Return the orders that a rolling restart would give; nothing is done.
+
+        @param string namespec  The name of the process, or `group:*` for a whole group.
+        @param int at_a_time  How many are down at a time.
+        @return struct result  The orders, what would be down, problems and notes.
+        """
+        return self._inform("plan_rolling_restart", (namespec, at_a_time))
+
+    def plan_conciliate(self, strategy: Any) -> Any:
+        """Return the orders that a conciliation would give; nothing is done.
+
+        @param string strategy  A conciliation strategy, by name or number.
+        @return struct result  The orders, what would be down, problems and notes.
+        """
+        return self._inform("plan_conciliate", (strategy,))
+
     def plan_drain(self, address_name: Any) -> Any:
         """Return the orders that a drain would give; nothing is done.
 
