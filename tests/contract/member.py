@@ -45,6 +45,7 @@ from supvisors.core.outputs import (
     FetchPast,
     FetchStream,
     Publish,
+    PublishRemoval,
     SendCallResult,
     SendHeartbeat,
 )
@@ -88,7 +89,7 @@ def _read_as_a_client(output: EventOutput) -> None:
         decode(encode(output.body))
         meta = Meta(VERSION, "stream", 1, 0, output.source, _facts_of(output.facts))
         msgspec.json.decode(msgspec.json.encode(meta), type=Meta)
-    else:
+    elif not isinstance(output, PublishRemoval):
         msgspec.convert(output.last if isinstance(output, EventGap) else output.number, Number)
 
 

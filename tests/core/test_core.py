@@ -17,7 +17,7 @@ from supvisors.core.inputs import (
     Started,
     Wake,
 )
-from supvisors.core.outputs import LogEntry, Publish
+from supvisors.core.outputs import LogEntry, Publish, PublishRemoval
 from supvisors.core.state.process import ProcessOnAddress
 from supvisors.model import (
     AddressState,
@@ -499,3 +499,15 @@ def test_the_view_shows_conflicts_and_each_address_in_list_order() -> None:
         ProcessStatus("shop", "web", S.RUNNING, True, 0, ("alpha", "beta")),
     )
     assert [seen.address for seen in core.view().infos] == ["alpha", "beta"]
+
+
+@pytest.mark.parametrize("state", ["RUNNING", "STOPPED", "UNKNOWN"])
+def test_a_removal_is_told_also_when_the_last_status_stays_the_same(state: str) -> None:
+    source = tap(web=state)
+    outputs = started(source).handle(1.0, source.remove("shop"))
+    gone = [
+        o.body
+        for o in outputs
+        if isinstance(o, PublishRemoval) or (isinstance(o, Publish) and o.gone)
+    ]
+    assert [type(body) for body in gone] == [ProcessStatus, ApplicationStatus]

@@ -59,6 +59,13 @@ class Publish:
 
 
 @dataclass(frozen=True, slots=True)
+class PublishRemoval:
+    """A process or an application exists no longer, and its last status was published before."""
+
+    body: Body
+
+
+@dataclass(frozen=True, slots=True)
 class EventsBegin:
     """Process events of an address that was never met are told from after this number on."""
 
@@ -252,7 +259,7 @@ class CompleteRequest:
     result: str = ""
 
 
-EventOutput = Publish | EventsBegin | EventGap
+EventOutput = Publish | PublishRemoval | EventsBegin | EventGap
 Persist = PersistFences | PersistIntents | PersistAbsences
 BusOutput = (
     SendHeartbeat

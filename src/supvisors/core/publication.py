@@ -14,13 +14,19 @@ from dataclasses import replace
 
 from supvisors.core.messages import PlanStatus
 from supvisors.core.outbox import Outbox
-from supvisors.core.outputs import ProcessFacts, Publish
+from supvisors.core.outputs import ProcessFacts, Publish, PublishRemoval
 from supvisors.core.rulebook import RuleBook
 from supvisors.core.state.address import Address
 from supvisors.core.state.application_table import ApplicationTable
 from supvisors.core.state.process import Process
 from supvisors.core.state.process_table import ProcessTable
-from supvisors.model import ApplicationStatus, ProcessRule, ProcessState, ProcessStatus
+from supvisors.model import (
+    ApplicationState,
+    ApplicationStatus,
+    ProcessRule,
+    ProcessState,
+    ProcessStatus,
+)
 
 
 class StatusPublisher:
@@ -120,6 +126,8 @@ class StatusPublisher:
             self._outbox.emit(Publish(after, facts=_facts_of(process), gone=not process.infos))
         elif process.infos:
             return False
+        else:
+            self._outbox.emit(PublishRemoval(after))
         self._count(process)
         return True
 
@@ -148,6 +156,8 @@ class StatusPublisher:
         changed = self._applications.refresh(name)
         if changed is not None:
             self._outbox.emit(Publish(changed, gone=not self._applications.exists(name)))
+        elif not self._applications.exists(name):
+            self._outbox.emit(PublishRemoval(ApplicationStatus(name, ApplicationState.STOPPED)))
 
 
 def _facts_of(process: Process) -> ProcessFacts:

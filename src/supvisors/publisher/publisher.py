@@ -125,6 +125,12 @@ class Publisher:
         if gone:
             self._tell_gone(body, t_ms)
 
+    def remove(self, last: Body) -> None:
+        """Tell that a process or an application exists no longer, without repeating its status."""
+        header, data = wire.encode(last)
+        self._snapshots.keep(_TOPICS[header][0], last, data, None, gone=True)
+        self._tell_gone(last, wall_clock_ms())
+
     def pass_over(self, source: Source) -> None:
         """Let clients know that events up to this one were published, or never will be.
 

@@ -14,7 +14,14 @@ from collections.abc import Callable, Mapping, Sequence
 from typing import Final
 
 from supvisors.core.messages import Past, PastWanted
-from supvisors.core.outputs import EventGap, EventOutput, EventsBegin, ProcessFacts, Publish
+from supvisors.core.outputs import (
+    EventGap,
+    EventOutput,
+    EventsBegin,
+    ProcessFacts,
+    Publish,
+    PublishRemoval,
+)
 from supvisors.journal import Journal
 from supvisors.journal.directory import size_of
 from supvisors.journal.recall import EventRing, recall
@@ -68,6 +75,9 @@ class EventService:
                 self._pass_over((address, boot, number))
             case Publish():
                 self._publish(output)
+            case PublishRemoval(body):
+                self._publisher.remove(body)
+                self._drain_soon()
 
     def _pass_over(self, source: tuple[str, str, int]) -> None:
         """Take note that events up to this one were told, or never will be; clients hear of it."""
