@@ -275,6 +275,6 @@ def test_every_method_is_tried(hosts: Cluster) -> None:
     tried_here = {call.method for call, _ in INFORMS} | {case.call.method for case in CONTROLS}
     # the end of everything has a test of its own: tests/live/test_control_end.py
     in_tests_of_http = set(
-        "get_hooks test_hook open_session get_statistics_history get_warnings".split()
+        "get_hooks test_hook open_session get_statistics_history get_warnings get_board".split()
     )
     assert methods - tried_here == {"restart", "shutdown"} | in_tests_of_http

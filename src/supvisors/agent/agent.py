@@ -278,6 +278,7 @@ class Agent:
                 settings.conciliation_strategy,
                 settings.extra_args,
             ),
+            self._events.stream,
         )
 
     def _called(self, call: CallFrame) -> None:

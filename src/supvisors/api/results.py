@@ -92,6 +92,21 @@ class StatusBody(TypedDict):
     warnings: list[str]
 
 
+class BoardBody(TypedDict):
+    """The state that events do not tell. `stream` is the identity of this agent's publisher."""
+
+    address: str
+    stream: str
+    master: str
+    quorum: bool
+    plans: list[PlanBody]
+    intents: list[IntentBody]
+    conflicts: list[str]
+    fenced: list[str]
+    absent: list[str]
+    warnings: list[str]
+
+
 class HappeningBody(TypedDict):
     """One line of the history of hosts, masters, plans, conflicts and orders."""
 

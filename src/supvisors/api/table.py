@@ -111,6 +111,8 @@ _ROWS: Final = (
                 "Return the plans under way.", (), list[results.PlanBody]),
     CommandSpec("get_warnings", _WATCH, "GET /warnings",
                 "Return all that an operator should look at.", (), list[str]),
+    CommandSpec("get_board", _WATCH, "GET /board",
+                "Return all that the event port does not tell.", (), results.BoardBody),
     CommandSpec("get_history", _WATCH, "GET /happenings",
                 "Return the history of hosts, masters, plans and orders.",
                 (_SECONDS,), list[results.HappeningBody]),

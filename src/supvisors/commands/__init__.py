@@ -95,6 +95,7 @@ COMMANDS: dict[str, Callable[..., Any]] = {
     "get_conflicts": queries.conflicts,
     "get_plans": queries.plans,
     "get_warnings": queries.warnings,
+    "get_board": queries.board_info,
     "get_history": queries.history,
     "get_status": queries.status,
     "get_process_facts": explain.process_facts,

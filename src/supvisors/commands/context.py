@@ -64,6 +64,7 @@ class CommandContext:
         why: namespec -> all that is known of a process, None for one that is not known.
         rules: those in force.
         history: POSIX time in ms -> what happened since.
+        stream: the identity of this agent's publisher.
     """
 
     make_view: Callable[[], ClusterView]
@@ -73,6 +74,7 @@ class CommandContext:
     rules: RuleBook
     history: Callable[[int], Sequence[HistoryEntry]]
     strategies: Strategies
+    stream: str = ""
 
     @cached_property
     def view(self) -> ClusterView:

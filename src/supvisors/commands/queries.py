@@ -11,6 +11,8 @@ import time
 from collections.abc import Iterable
 from typing import Final
 
+import msgspec
+
 from supvisors.api.desk import AgentMetrics, Board
 from supvisors.api.table import API_VERSION
 from supvisors.commands import lookup
@@ -154,6 +156,13 @@ def board(view: ClusterView) -> Board:
         absent=tuple(each.address for each in view.absences if each.absent),
         warnings=view.warnings,
     )
+
+
+def board_info(context: CommandContext) -> object:
+    """Return the board, with the identity of the event stream that belongs to it."""
+    found = msgspec.to_builtins(board(context.view))
+    del found["agent"]
+    return {**found, "stream": context.stream}
 
 
 def metrics(infos: Iterable[ProcessInfo], journal: tuple[int, int, int] | None) -> AgentMetrics:

@@ -58,6 +58,7 @@ class EventService:
         self._ring = EventRing()
         self.history = SystemHistory(journal)
         self._publisher = Publisher(ports, journal)
+        self.stream = self._publisher.stream
         self._is_due = False
         self._serving: asyncio.TimerHandle | None = None
         self._reported_s = self._loop.time() - TELL_PERIOD_S

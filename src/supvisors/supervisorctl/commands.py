@@ -85,6 +85,7 @@ COMMANDS = {
         "Show what a process wrote from an offset on.",
         "namespec where channel offset bytes file",
     ),
+    "sboard": Command("get_board", "Show master, plans, conflicts and warnings."),
     "swarnings": Command("get_warnings", "Show what an operator should look at."),
     "splan_start": Command("plan_start", "Show what a start would do.", "name strategy"),
     "splan_stop": Command("plan_stop", "Show what a stop would do.", "name"),

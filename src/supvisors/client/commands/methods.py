@@ -49,6 +49,10 @@ class CommandMethods:
         """Return all that an operator should look at."""
         return cast(list[str], await self._call("get_warnings"))
 
+    async def get_board(self) -> results.BoardBody:
+        """Return all that the event port does not tell."""
+        return cast(results.BoardBody, await self._call("get_board"))
+
     async def get_history(self, seconds: int) -> list[results.HappeningBody]:
         """Return the history of hosts, masters, plans and orders."""
         return cast(list[results.HappeningBody], await self._call("get_history", seconds))

@@ -191,6 +191,13 @@ class SupvisorsRPCInterface:
         """
         return self._inform("get_warnings", ())
 
+    def get_board(self) -> Any:
+        """Return all that the event port does not tell.
+
+        @return struct result  Master, plans, intents, conflicts and warnings.
+        """
+        return self._inform("get_board", ())
+
     def plan_start(self, name: Any, strategy: Any = "") -> Any:
         """Return the orders that a start would give; nothing is done.
 
