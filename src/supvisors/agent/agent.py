@@ -42,6 +42,7 @@ from supvisors.agent.tap_frames import CallFrame, HelloFrame
 from supvisors.agent.tap_link import TapLink
 from supvisors.agent.witness_monitor import WitnessMonitor
 from supvisors.api.desk import AgentMetrics, BoardUpdate
+from supvisors.api.roles import CALLER_NAME
 from supvisors.bus import LocalAgent
 from supvisors.commands.queries import board, metrics
 from supvisors.config import Settings, digests, shared_options
@@ -283,7 +284,8 @@ class Agent:
 
     def _called(self, call: CallFrame) -> None:
         params = [msgspec.json.decode(param) for param in call.params]
-        self._run(Invocation(call.id, call.method, params, partial(self._link.answer, call.id)))
+        by = call.by if CALLER_NAME.fullmatch(call.by) else ""
+        self._run(Invocation(call.id, call.method, params, partial(self._link.answer, call.id), by))
 
     def _run(self, call: Invocation) -> None:
         self._commands.run(call)

@@ -161,11 +161,12 @@ StreamFrame = HelloFrame | SnapshotFrame | Record
 
 
 class CallFrame(msgspec.Struct, tag="call"):
-    """Somebody called `supvisors.<method>` at supervisord."""
+    """Somebody called `supvisors.<method>` at supervisord; `by` is the name that it gave."""
 
     id: int
     method: str
     params: list[msgspec.Raw]
+    by: str = ""
 
 
 class DoneFrame(msgspec.Struct, tag="done"):

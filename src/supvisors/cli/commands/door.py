@@ -40,14 +40,15 @@ def page(
     The link works once, within a minute. It needs no password: a user that may open supervisord's
     unix socket may give any order anyway.
     """
-    link = server.call(conf, "open_session", role.value, _user())
+    link = server.call(conf, "open_session", role.value, user_name())
     confirm("open_session", link, link, as_json)
     has_screen = any(os.environ.get(name) for name in ("DISPLAY", "WAYLAND_DISPLAY", "BROWSER"))
     if has_screen and not no_browser and not as_json:
         _open(link)
 
 
-def _user() -> str:
+def user_name() -> str:
+    """Return the name of the person who runs this command, as causes show it."""
     try:
         name = os.environ.get("SUDO_USER") or pwd.getpwuid(os.getuid()).pw_name
     except KeyError:

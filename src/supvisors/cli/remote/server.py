@@ -48,16 +48,25 @@ class Server:
     Attributes:
         url: `unix:///path` or `http://host:port`.
         file: the configuration that says so.
+        caller: the name that causes and history show, '' for none. Only a unix socket takes it.
     """
 
     url: str
     username: str | None
     password: str | None
     file: str
+    caller: str = ""
 
 
 class _UnixConnection(UnixStreamHTTPConnection):  # type: ignore[misc]
-    """Supervisor's connection, with a time limit."""
+    """Supervisor's connection, with a time limit and the name of the caller."""
+
+    caller = ""
+
+    def putrequest(self, *args: Any, **kwargs: Any) -> None:
+        super().putrequest(*args, **kwargs)
+        if self.caller:
+            self.putheader("From", self.caller)
 
     def connect(self) -> None:
         self.sock = socket.socket(socket.AF_UNIX, socket.SOCK_STREAM)
@@ -77,7 +86,7 @@ class _Transport(SupervisorTransport):  # type: ignore[misc]
             connection = original()
             if isinstance(connection, UnixStreamHTTPConnection):
                 connection, file = _UnixConnection("localhost"), connection.socketfile
-                connection.socketfile = file
+                connection.socketfile, connection.caller = file, server.caller
             connection.timeout = timeout_s
             connection.response_class = self._begin_response  # type: ignore[assignment]
             return connection

@@ -25,6 +25,7 @@ from supvisors.plugin.rpc.access import CLUSTER, SHUT, RpcAccess
 from supvisors.plugin.rpc.web_pages import why_foreign
 
 ATTRIBUTE = "supvisors"
+NAME_LENGTH_MAX = 64
 
 
 @dataclass(frozen=True)
@@ -49,6 +50,13 @@ def caller() -> int | None:
     """Return the number of the connection that asks right now, None for none."""
     # medusa numbers the connections of all servers in one row
     return _requests[-1].channel.channel_number if _requests else None
+
+
+def caller_name() -> str:
+    """Return the name that a caller at the unix socket gives in its header `From`, else ''."""
+    if not _requests or _entry().names is not None:
+        return ""
+    return str(_requests[-1].get_header("from") or "")[:NAME_LENGTH_MAX]
 
 
 def is_local() -> bool:

@@ -17,6 +17,7 @@ from supervisor.http import NOT_DONE_YET, deferring_http_channel
 from supervisor.xmlrpc import Faults
 
 from supvisors.plugin.rpc.answers import fault, in_xml
+from supvisors.plugin.rpc.callers import caller_name
 
 #: How long the agent may take to answer.
 CALL_TIMEOUT_S = 10.0
@@ -91,6 +92,8 @@ class PendingCalls:
         self._last_id += 1
         number = self._last_id
         content = {"type": "call", "id": number, "method": method, "params": params}
+        if by := caller_name():
+            content["by"] = by
         connection = self._send(content)
         call = self._calls[number] = PendingCall(
             time.monotonic() + (WAIT_TIMEOUT_S if wait else self._timeout_s)
