@@ -49,6 +49,7 @@ test: $(DEV)  ## all tests, those with real supervisords and the examples includ
 	@sh $(SETUP) cpp
 	@sh $(SETUP) java
 	@sh $(SETUP) net
+	@sh $(SETUP) top
 	@sh $(SETUP) go
 	@sh $(SETUP) http
 	$(MVN) verify -DskipTests
@@ -137,7 +138,7 @@ bench: $(DEV)  ## measure the numbers that the documentation quotes
 
 lock: $(DEV)  ## write requirements.lock: exact versions with hashes; newer ones with ARGS="--upgrade"
 	$(BIN)/uv pip compile --quiet --universal --python-version 3.11 --generate-hashes \
-	  --custom-compile-command "make lock" --extra http --output-file requirements.lock pyproject.toml $(ARGS)
+	  --custom-compile-command "make lock" --extra all --output-file requirements.lock pyproject.toml $(ARGS)
 
 lock-java:  ## write clients/java/checksums.txt: of all that Maven fetches for a build, which takes minutes
 	@sh $(SETUP) java

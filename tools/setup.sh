@@ -9,6 +9,7 @@
 #   setup.sh net   ip, for the tests in network namespaces, which are skipped without it
 #   setup.sh http  the foreign programs that judge the HTTP door: curl, Node, Prometheus, nginx,
 #                  caddy, and tools of OpenAPI; the tests with a missing one are skipped
+#   setup.sh top   tmux, for the tests of `supvisors top`, which are skipped without it
 #   setup.sh go    a subscriber of go-zeromq, which is left out of the tests without Go
 #   setup.sh zmq41 libzmq 4.1.6 as pyzmq 16.0.2 brought it, left out without a C++ compiler
 #
@@ -135,7 +136,7 @@ install_openapi_tools() {
 
 case ${1:-} in
 run) install '.[http]' ;;
-dev) install '.[http,dev]' ;;
+dev) install '.[http,top,dev]' ;;
 cpp)
     packages="g++ cmake make pkg-config libzmq3-dev cppzmq-dev nlohmann-json3-dev doctest-dev"
     # shellcheck disable=SC2086
@@ -162,11 +163,15 @@ http)
     unpack_servers || say "no Prometheus, nginx and caddy: the tests with them are skipped"
     install_openapi_tools || say "no tools of OpenAPI: the tests with them are skipped"
     ;;
+top)
+    command -v tmux >/dev/null || debian tmux ||
+        say "no tmux: the tests of 'supvisors top' are skipped; as root run 'apt-get install tmux'"
+    ;;
 go)
     make_gozeromq || say "no subscriber of go-zeromq: the tests go on without it"
     ;;
 zmq41)
     make_libzmq41 || say "no libzmq 4.1: the tests go on without it"
     ;;
-*) fail "usage: setup.sh run | dev | cpp | java | net | http | go | zmq41" ;;
+*) fail "usage: setup.sh run | dev | cpp | java | net | http | top | go | zmq41" ;;
 esac

@@ -20,7 +20,8 @@ CURE = "run 'make lock'"
 
 def needed() -> list[Requirement]:
     project = tomllib.loads((ROOT / "pyproject.toml").read_text())["project"]
-    texts = project["dependencies"] + project["optional-dependencies"]["http"]
+    extras = project["optional-dependencies"]
+    texts = project["dependencies"] + extras["http"] + extras["top"]
     return [Requirement(text) for text in texts]
 
 
