@@ -76,7 +76,9 @@ def test_so_does_one_within_another(words: str) -> None:
     assert "-c, --conf CONF" in run(*words.split(), "--help").stdout
 
 
-@pytest.mark.parametrize("name", sorted(set(COMMANDS) - {"demo", "record", "replay", *HOLDERS}))
+@pytest.mark.parametrize(
+    "name", sorted(set(COMMANDS) - {"demo", "record", "replay", "top", *HOLDERS})
+)
 def test_every_command_speaks_to_programs(name: str) -> None:
     assert "--json" in run(name, "--help").stdout
 

@@ -152,6 +152,14 @@ ROOMS = {
         "plugin.config_hook plugin.witness plugin.rpc api web.startup",
         "rich supervisor typer zmq",
     ),
+    # the screen in a terminal; one module knows Textual
+    "top": _room(
+        "utils model shared wire api client cli.errors cli.remote cli.show cli.commands.why "
+        "cli.commands.plans",
+        "rich zmq",
+    ),
+    "top.terminal": _room("top", "rich textual"),
+    "cli.commands.top": _room("config cli top", "typer"),
     # it finds a supervisord as the command line does
     "client.commands": _room("api cli.errors cli.remote.server", "supervisor"),
 }

@@ -19,6 +19,7 @@ COMMANDS: Final = {
     "check": "Find what is wrong with a supervisord.conf.",
     "events": "Show events as they are published.",
     "status": "Show what all hosts and their programs do, and what is wrong.",
+    "top": "Watch and control the whole site on one screen.",
     "start": "Start an application or processes.",
     "stop": "Stop an application or processes.",
     "restart": "Stop an application or processes, then start them again.",
@@ -86,6 +87,12 @@ def _status() -> Mapping[str, Command]:
     from supvisors.cli.commands.status import status
 
     return {"status": status}
+
+
+def _top() -> Mapping[str, Command]:
+    from supvisors.cli.commands.top import top
+
+    return {"top": top}
 
 
 def _control() -> Mapping[str, Command]:
@@ -195,6 +202,7 @@ _FILES: Final[Mapping[str, Callable[[], Mapping[str, Command]]]] = {
     "check": _check,
     "events": _events,
     "status": _status,
+    "top": _top,
     **dict.fromkeys(("start", "stop", "restart"), _control),
     **dict.fromkeys(("why", "facts"), _why),
     **dict.fromkeys(("enable", "disable"), _programs),

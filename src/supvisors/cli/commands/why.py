@@ -81,7 +81,7 @@ def show_why(console: Console, found: Body) -> None:
             f"  on {printable(places)}" if places else "",
         )
     )
-    for label, words in _lines(found):
+    for label, words in why_lines(found):
         console.print(Text.assemble((f"{label:{_LABEL_WIDTH}}  ", QUIET), printable(words)))
     may_start = "yes, once it is enabled" if found["wanted"] == "disabled" else "yes"
     print_table(
@@ -113,7 +113,8 @@ def show_why(console: Console, found: Body) -> None:
     )
 
 
-def _lines(found: Body) -> Iterator[tuple[str, str]]:
+def why_lines(found: Body) -> Iterator[tuple[str, str]]:
+    """Yield label and words of the intent, the decision and the rule of a process."""
     by = f" (by {found['wanted_by']}: {found['wanted_why']})" if found["wanted_by"] else ""
     if found["managed"] or found["wanted"] != "auto":
         yield "wanted", f"{_WANTED.get(found['wanted'], found['wanted'])}{by}"

@@ -120,6 +120,11 @@ class Synchroniser:
         return self._events.is_replaying
 
     @property
+    def stream(self) -> str:
+        """Identity of the publisher that was heard last, '' before the first."""
+        return self._stream
+
+    @property
     def is_current(self) -> bool:
         """Whether the mirror has the snapshot of the publisher that was heard last."""
         return self._statuses.has_snapshot

@@ -1,0 +1,78 @@
+"""`supvisors top`: its options, and which agent may be asked.
+
+Must not touch: the screen.
+Invariants: Textual is imported only when the screen opens.
+Tests: tests/top/test_command.py.
+"""
+
+from __future__ import annotations
+
+import os
+from contextlib import closing
+from dataclasses import replace
+from importlib.util import find_spec
+from typing import Annotated
+
+import typer
+
+from supvisors.cli.commands.door import user_name
+from supvisors.cli.conf.event_port import (
+    HostOption,
+    KeyOption,
+    PortOption,
+    ServerKeyOption,
+    curve_of,
+    port_of,
+)
+from supvisors.cli.conf.supervisor_conf import ConfOption
+from supvisors.cli.errors import CommandError
+from supvisors.cli.remote.server import Server, find_server
+from supvisors.config import EVENT_HOST
+from supvisors.top.agent_client import AgentClient
+from supvisors.top.controller import Controller
+from supvisors.top.port_reader import PortReader
+from supvisors.top.site import SiteModel
+
+
+def top(
+    watch: Annotated[
+        bool, typer.Option("--watch", help="Read-only: no key starts or stops anything.")
+    ] = False,
+    host: HostOption = EVENT_HOST,
+    port: PortOption = None,
+    server_key: ServerKeyOption = None,
+    key: KeyOption = None,
+    conf: ConfOption = None,
+) -> int:
+    """Watch and control the whole site on one screen.
+
+    It shows what is wrong, hosts, applications, processes, the timeline, plans and conflicts.
+    The key ? lists all keys, and q quits.
+
+    It reads the event port, and gives orders through supervisord. With --host it is read-only.
+    """
+    if find_spec("textual") is None:
+        raise CommandError("'supvisors top' needs Textual", "run \"pip install 'supvisors[top]'\"")
+    event_port, curve = port or port_of(conf), curve_of(server_key, key)
+    is_local = host in (EVENT_HOST, "localhost") and curve is None
+    server = _server(conf) if is_local else "--host and --server-key give events only"
+    try:
+        reader = PortReader(host, event_port, curve)
+    except ValueError as error:
+        raise CommandError(str(error), "correct --host, --key or --server-key") from error
+    with closing(reader), closing(AgentClient(server, reader, is_read_only=watch)) as agent:
+        if not all(map(os.isatty, range(3))):
+            raise CommandError("'supvisors top' needs a terminal", "use 'supvisors status' here")
+        from supvisors.top.terminal import TopApp
+
+        app = TopApp(Controller(SiteModel(reader, agent)))
+        app.run(mouse=False)
+    return app.return_code or 0
+
+
+def _server(conf: str | None) -> Server | str:
+    """Return the supervisord of this host, or why there is none."""
+    try:
+        return replace(find_server(conf), caller=user_name())
+    except CommandError as error:
+        return str(error) if conf else "no supervisord is found: give -c CONF"

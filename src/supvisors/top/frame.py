@@ -1,0 +1,185 @@
+"""One whole screen as lines: header, tabs, filter, view and panel, messages, keys.
+
+Must not touch: the terminal.
+Invariants: every line passes `fit`. Messages take room at the bottom, so they move no row.
+Tests: tests/top/test_screen.py, tests/top/test_cluster.py.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Sequence
+from typing import Final
+
+from supvisors.cli.commands.plans import plan_line
+from supvisors.cli.remote.names import plan_concerns
+from supvisors.cli.show.show import BAD, BUSY, GOOD, QUIET
+from supvisors.top.controller import Confirmation, Controller, GivenOrder
+from supvisors.top.panels import Panel, TailPanel
+from supvisors.top.site import SiteModel
+from supvisors.top.text import (
+    BOLD,
+    CHOSEN,
+    LAST_KNOWN,
+    Line,
+    Span,
+    ends,
+    fit,
+    plain,
+    state_span,
+    width_of,
+    wrap,
+)
+
+#: The lines of a table's screen that are no rows.
+MARGIN_LINES: Final = 5
+#: From this width on a panel stands beside its view.
+SPLIT_WIDTH: Final = 164
+ORDERS_SHOWN_MAX: Final = 3
+_DONE: Final = {"start": "started", "stop": "stopped", "restart": "restarted"}
+
+
+def frame(controller: Controller, width: int, height: int) -> list[Line]:
+    """Return exactly `height` lines of exactly `width` cells."""
+    site, asked = controller.site, controller.confirmation
+    messages = [*_question(site, asked, width)] if asked else [*_messages(controller, width)]
+    if messages:
+        messages = [plain("─" * width, QUIET), *messages[: max(3, height // 2)]]
+    bottom = [*messages, _keys(controller, width)]
+    room = max(0, height - 3 - len(bottom))
+    body = _body(controller, width, room)  # it counts what the filter line shows
+    top = [_header(site, width), _tabs(controller, width), _filter(controller, width)]
+    return [fit(line, width) for line in (*top, *body, *bottom)][-height:]
+
+
+def _header(site: SiteModel, width: int) -> Line:
+    hosts, status, board = len(site.cluster.addresses), site.cluster.supvisors, site.board
+    master = (f"★ {board['master']}", BOLD) if board["master"] else ("no master", BAD)
+    parts = [
+        state_span(status.state) if status is not None else ("? UNKNOWN", BUSY),
+        ("★ ?", QUIET) if site.board_problem else master,
+        (f"{hosts - len(site.silent)}/{hosts} hosts", BAD if site.silent else ""),
+    ]
+    left = tuple((f"{text}  ", style if site.is_live else QUIET) for text, style in parts)
+    alarm = f"{BAD if site.reader.is_cut else BUSY} {CHOSEN}"
+    eyes = plain(f"  seen by {board['address'] or site.reader.host}", QUIET)
+    eyes = fit(eyes, min(width_of(eyes), width // 3))
+    right = ((site.freshness, GOOD if site.is_live else alarm), *eyes)
+    named = (("Supvisors  ", BOLD), *(left if site.has_joined else ()))
+    return ends(named if width_of(named + right) < width else left, right, width)
+
+
+def _tabs(controller: Controller, width: int) -> Line:
+    board, tabs = controller.site.board, []
+    counts = {"l": len(board["plans"]), "c": len(board["conflicts"])}
+    for key, view in controller.views.items():
+        title = f"{view.title} {counts[key]}" if counts.get(key) else view.title
+        tabs.append((f"[{title}]", CHOSEN) if view is controller.view else (f" {title} ", ""))
+    return tuple(tab for tab in tabs if tab[1] or width_of(tuple(tabs)) <= width)
+
+
+def _filter(controller: Controller, width: int) -> Line:
+    view, cursor = controller.view, "▏" if controller.prefix == "/" else ""
+    shown, total = view.counts
+    typed = view.filter.text + cursor
+    left = (
+        (f"/ {typed}", BOLD) if typed else ("/ find", QUIET),
+        ("  · only what is wrong" if view.filter.only_wrong else "", BOLD),
+    )
+    right = (
+        (f"{view.position_text()}   ", QUIET),
+        (f"{shown:,} of {total:,}", ""),
+        (f" · {total - shown:,} hidden" if shown < total else "", BUSY),
+    )
+    return ends(left, right, width)
+
+
+def _body(controller: Controller, width: int, height: int) -> list[Line]:
+    view, panel = controller.view, controller.panel
+    is_split = panel is not None and width >= SPLIT_WIDTH
+    view_width = width // 2 - 1 if is_split else width
+    waiting = [(), plain("  Waiting for the agent")]
+    rows = _padded(
+        view.lines(view_width, height) if controller.site.has_joined else waiting, height
+    )
+    if panel is None:
+        return rows
+    if not is_split:
+        return _panel(panel, width, height)
+    pairs = zip(rows, _panel(panel, width - view_width - 3, height), strict=True)
+    return [(*fit(left, view_width), (" │ ", QUIET), *right) for left, right in pairs]
+
+
+def _panel(panel: Panel, width: int, height: int) -> list[Line]:
+    lines = panel.lines(width, max(0, height - 1))
+    title = ends(plain(f" {panel.title}"), plain(f"{panel.position_text()} "), width)
+    return _padded([tuple((text, CHOSEN) for text, _ in title), *lines], height)
+
+
+def _padded(lines: Sequence[Line], height: int) -> list[Line]:
+    return [*lines, *[()] * height][:height]
+
+
+def _messages(controller: Controller, width: int) -> Iterator[Line]:
+    site, orders = controller.site, controller.orders
+    spans = [(controller.hint, BUSY)]
+    if site.has_joined and not site.is_live:
+        spans.append((f"▲ {site.freshness}: all that is shown is {LAST_KNOWN}", BUSY))
+    spans += [_outcome(site, order) for order in reversed(orders[-ORDERS_SHOWN_MAX:])]
+    if len(orders) > ORDERS_SHOWN_MAX:
+        spans.append((f"and {len(orders) - ORDERS_SHOWN_MAX} earlier", QUIET))
+    if not site.is_live:
+        spans.append((site.reader.hint, ""))
+    elif site.board["address"] and site.board_problem:
+        spans.append((f"▲ master, plans and warnings are {LAST_KNOWN}: {site.board_problem}", BUSY))
+    spans.append((site.notice and f"▲ {site.notice}", BUSY))
+    for text, style in spans:
+        yield from wrap(text, width, style) if text else ()
+
+
+def _outcome(site: SiteModel, order: GivenOrder) -> Span:
+    if not order.outcome.done():
+        plans = [plan_line(plan) for plan in site.board["plans"] if plan_concerns(order.name, plan)]
+        return f"◐ {order.verb} of {order.name} · {'; '.join(plans) or 'under way'}", BUSY
+    if problem := order.outcome.result():
+        return f"✕ {order.verb} of {order.name} · {problem}", BAD
+    return f"✓ {order.name} was {_DONE[order.verb]}", GOOD
+
+
+def _question(site: SiteModel, asked: Confirmation, width: int) -> Iterator[Line]:
+    kind, name = asked.subject
+    then = "It stays down until an operator starts it." if asked.verb == "stop" else ""
+    if kind == "application" and name in site.cluster.applications:
+        now = f"Running processes: {site.index.running_in_group[name]:,}."
+    elif (status := site.cluster.processes.get(name)) is not None:
+        now = f"It runs on {', '.join(status.addresses) or 'no host'}."
+    else:
+        now, then = "It is gone.", ""
+    yield from wrap(f"{asked.verb.capitalize()} {name}?", width, BOLD)
+    yield from wrap(f"{now} {then}", width)
+
+
+def _keys(controller: Controller, width: int) -> Line:
+    if (asked := controller.confirmation) is not None:
+        buttons = {"Cancel": asked.is_on_cancel, asked.verb.capitalize(): not asked.is_on_cancel}
+        return (
+            *((f"[ {b} ]", CHOSEN) if has else (f"  {b}  ", "") for b, has in buttons.items()),
+            ("    ", ""),
+            *_legend("Tab choose", "Enter take", f"y {asked.verb}", "Esc cancel"),
+        )
+    if controller.prefix == "g":
+        return plain(" ".join(f"{key}:{view.title}" for key, view in controller.views.items()))
+    if controller.prefix == "/":
+        return _legend("Enter done", "Esc clear")
+    is_open = controller.panel or controller.orders or controller.site.notice
+    tail = "Tab channel" if isinstance(controller.panel, TailPanel) else "l tail"
+    keys = _legend("Esc close" if is_open else "g views", tail, "w why")
+    if refusal := controller.site.agent.refusal:
+        keys += plain(refusal, QUIET)
+    else:
+        keys += _legend("s start", "x stop", "r restart")
+    return ends(keys, _legend("? keys", "q quit"), width)
+
+
+def _legend(*entries: str) -> Line:
+    parts = (entry.partition(" ") for entry in entries)
+    return tuple(span for key, _, word in parts for span in ((key, BOLD), (f" {word}  ", QUIET)))

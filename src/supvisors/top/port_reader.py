@@ -1,0 +1,143 @@
+"""A synchroniser on the event port, read in batches, and how fresh its mirror is.
+
+Must not touch: what a notification means.
+Invariants: a message counts as heard when the queue was last empty, so a backlog is never live.
+Tests: tests/top/test_screen.py, tests/top/test_cluster.py.
+"""
+
+from __future__ import annotations
+
+import secrets
+import time
+from collections.abc import Iterable
+from typing import Final
+
+import zmq
+from zmq.utils.monitor import recv_monitor_message
+
+from supvisors.cli.remote.reachability import HINT_DELAY_S, why_unheard
+from supvisors.client.eventsocket import Curve, connected, endpoint_of, set_topic
+from supvisors.top.poller import Poller
+from supvisors.top.text import age_text
+from supvisors.utils import PROCESS_EVENT_HEADER
+from supvisors.wire import WireError
+from supvisors.wire.sync.outputs import Notification, Output, Subscribe, Unsubscribe
+from supvisors.wire.sync.synchroniser import Synchroniser
+from supvisors.wire.sync.watermarks import Cursor
+
+LIVE: Final = "live"
+#: A publisher beats once a second.
+STALE_S: Final = 3.0
+#: How long messages are read before keys have their turn.
+BATCH_S: Final = 0.1
+#: The events that are fetched from the journal at the start.
+PAST_EVENTS: Final = 500
+
+
+def now_s() -> float:
+    """Return a monotonic time that goes on while the machine sleeps."""
+    return time.clock_gettime(time.CLOCK_BOOTTIME)
+
+
+class PortReader:
+    """One client of the event port. It first learns where the journal ends, then joins before that.
+
+    Attributes:
+        is_behind: more messages wait.
+        hint: why nobody is heard, and the cure; '' when that is not known.
+
+    Raises:
+        ValueError: the host or the keys are none.
+    """
+
+    def __init__(self, host: str, port: int, curve: Curve | None) -> None:
+        self.host, self._port, self._curve = host, port, curve
+        self.is_behind = self.is_cut = self._knows_journal = False
+        self.hint, self.malformed_count = "", 0
+        self._heard_s = self._empty_s = now_s()
+        self._context = zmq.Context()
+        self._open(Synchroniser(secrets.token_hex(8), [PROCESS_EVENT_HEADER]))
+        self._prober = Poller(self._probe, HINT_DELAY_S)
+
+    @property
+    def stream(self) -> str:
+        """The identity of the publisher whose state the mirror has, '' while it has none."""
+        return self._machine.stream if self._knows_journal and self._machine.is_current else ""
+
+    def freshness(self) -> str:
+        """Return `LIVE`, or what is the matter."""
+        age_s = now_s() - self._heard_s
+        if self.is_cut:
+            return f"cut off for {age_text(age_s)}"
+        if not self.stream:
+            return "connecting"
+        if age_s <= STALE_S:
+            return LIVE
+        return f"{'behind by' if self.is_behind else 'no news for'} {age_text(age_s)}"
+
+    def read(self) -> list[Notification]:
+        """Take the messages that wait, for `BATCH_S` at most."""
+        while self._monitor.poll(0):
+            self.is_cut = recv_monitor_message(self._monitor)["event"] == zmq.EVENT_DISCONNECTED
+        news = self._read_batch()
+        if self._knows_journal:
+            return news
+        if self._machine.is_current:
+            end = self._machine.position
+            cursor = None if end is None else Cursor(end[0], max(0, end[1] - PAST_EVENTS), {})
+            self._close_socket()
+            self._open(Synchroniser(secrets.token_hex(8), cursor=cursor))
+            self._knows_journal = True
+        return []
+
+    def close(self) -> None:
+        self._prober.close()
+        self._close_socket()
+        self._context.term()
+
+    def _read_batch(self) -> list[Notification]:
+        news, ends_s = [], now_s() + BATCH_S
+        self.is_behind = True
+        while (read_s := now_s()) < ends_s:
+            try:
+                frames = self._socket.recv_multipart(zmq.NOBLOCK)
+                news += self._perform(self._machine.receive(read_s, frames))
+                self._heard_s = self._empty_s
+            except WireError:
+                self.malformed_count += 1
+            except zmq.Again:
+                self.is_behind, self._empty_s = False, read_s
+                return news + self._perform(self._machine.wake(read_s))
+        return news
+
+    def _open(self, machine: Synchroniser) -> None:
+        self._machine, self.cluster, self.is_cut = machine, machine.cluster, False
+        endpoint = endpoint_of(self.host, self._port)
+        self._socket = connected(self._context, endpoint, self._curve, zmq.XSUB)
+        self._monitor = self._socket.get_monitor_socket(
+            zmq.EVENT_HANDSHAKE_SUCCEEDED | zmq.EVENT_DISCONNECTED,
+            f"inproc://supvisors.top.{secrets.token_hex(8)}",
+        )
+        self._perform(machine.start(now_s()))
+
+    def _close_socket(self) -> None:
+        self._socket.disable_monitor()
+        self._monitor.close()
+        self._socket.close()
+
+    def _perform(self, outputs: Iterable[Output]) -> list[Notification]:
+        news = []
+        for output in outputs:
+            match output:
+                case Subscribe(topic):
+                    set_topic(self._socket, zmq.SUBSCRIBE, topic)
+                case Unsubscribe(topic):
+                    set_topic(self._socket, zmq.UNSUBSCRIBE, topic)
+                case _:
+                    news.append(output)
+        return news
+
+    def _probe(self) -> float:
+        is_heard = self.stream and not self.is_cut
+        self.hint = "" if is_heard else why_unheard(self.host, self._port, self._curve)
+        return HINT_DELAY_S
