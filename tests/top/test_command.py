@@ -1,0 +1,123 @@
+"""The options of the command, and one real host whose agent fails."""
+
+from __future__ import annotations
+
+import os
+import signal
+import subprocess
+import sys
+from collections.abc import Iterator
+from dataclasses import replace
+from pathlib import Path
+from xmlrpc.client import ServerProxy
+
+import pytest
+
+from supvisors.cli.remote.server import ask, find_server
+from supvisors.keys import KeyKind, KeyStore
+from tests.cli.harness import check_one_line, run
+from tests.live.harness import Site, free_port
+from tests.top.harness import NEEDS_TMUX, terminal
+
+pytestmark = pytest.mark.slow
+
+PROGRAMS = "[program:radio]\ncommand = sleep 1000\nstartsecs = 0\nautostart = false"
+ELSEWHERE = "127.0.0.9"
+
+
+@pytest.fixture(scope="module")
+def inet_port() -> int:
+    return free_port()
+
+
+@pytest.fixture(scope="module")
+def site(tmp_path_factory: pytest.TempPathFactory, inet_port: int) -> Iterator[Site]:
+    site = Site(tmp_path_factory.mktemp("top"))
+    options = f"event_port = {site.event_port}\nevent_host = {ELSEWHERE}"
+    inet = f"[inet_http_server]\nport = 127.0.0.1:{inet_port}\nusername = u\npassword = p\n"
+    site.write(inet + PROGRAMS, f"address_list = alpha\nstate_dir = %(here)s/state\n{options}")
+    (site.directory / "public").write_text(KeyStore(str(site.directory / "state")).init())
+    try:
+        site.start()
+        yield site
+    finally:
+        site.clean()
+
+
+def test_without_the_extra_it_names_the_cure() -> None:
+    """It also shows that the command is loaded without Textual."""
+    program = "import sys; sys.modules['textual'] = None; from supvisors.cli import main; main()"
+    done = subprocess.run([sys.executable, "-c", program, "top"], capture_output=True, text=True)
+    check_one_line(done, 1, "pip install 'supvisors[top]'")
+
+
+def test_without_a_terminal_it_names_the_cure() -> None:
+    check_one_line(run("top", "--port", str(free_port())), 1, "terminal", "supvisors status")
+
+
+def test_a_name_counts_only_at_the_unix_socket_and_in_form(site: Site, inet_port: int) -> None:
+    unix = find_server(str(site.conf))
+    ask(replace(unix, caller="bob"), "start_process", "", "radio:radio")
+    site.wait_executed()
+    ask(replace(unix, caller="mallory): x"), "restart_process", "", "radio:radio")
+    site.wait_executed()
+    with ServerProxy(f"http://u:p@127.0.0.1:{inet_port}", headers=[("From", "mallory")]) as inet:
+        inet.supvisors.stop_process("radio:radio")
+    history = str(ask(unix, "get_history", 3600))
+    assert ("(bob)" in history, "mallory" in history) == (True, False)
+
+
+@NEEDS_TMUX
+def test_another_host_is_watched_with_keys(site: Site, tmp_path: Path) -> None:
+    public = run("keys", "client", "make", tmp_path / "key").stdout.strip()
+    keys = (f"--server-key={(site.directory / 'public').read_text()}", "--key", tmp_path / "key")
+    with terminal() as top:
+        top.run_top("-c", site.conf, "--host", ELSEWHERE, *keys)
+        top.wait("Waiting for the agent", "does not know the key of this client")
+        KeyStore(str(site.directory / "state")).add("viewer", public, KeyKind.CLIENT)
+        top.wait(f"live  seen by {ELSEWHERE}")
+        top.select("radio:radio")
+        top.press("s")
+        top.wait("No start: --host and --server-key give events only")
+    assert site.info("radio")["statename"] == "STOPPED"
+
+
+@NEEDS_TMUX
+def test_watch_is_read_only(site: Site) -> None:
+    with terminal() as top:
+        top.run_top("-c", site.conf, "--watch")
+        top.wait("★ alpha.* live")
+        top.select("radio:radio")
+        for key, verb in (("s", "start"), ("x", "stop"), ("r", "restart")):
+            top.press(key)
+            top.wait(f"No {verb}: --watch is read-only")
+    assert site.info("radio")["statename"] == "STOPPED"
+
+
+@NEEDS_TMUX
+def test_an_agent_is_frozen_killed_stopped_and_started(site: Site) -> None:
+    supervisor = site.rpc().supervisor
+    with terminal() as top:
+        top.run_top("-c", site.conf)
+        top.wait("★ alpha.* live", "Nothing is wrong")
+        site.wait_state("supvisors", "RUNNING")
+        os.kill(pid := site.agent_pid(), signal.SIGSTOP)
+        try:
+            top.wait(r"no news for \d+ s  seen by alpha", without="Nothing is wrong")
+            top.select("radio:radio")
+            top.wait("▸ radio:radio .* last known")
+        finally:
+            os.kill(pid, signal.SIGKILL)
+        top.wait("★ alpha.* live", "the agent was restarted", "▸ radio", without="last known")
+        top.press("r")
+        top.wait(r"Restart radio:radio\?")
+        supervisor.stopProcess("supvisors")
+        top.wait(r"cut off for \d+ s  seen by alpha")
+        top.press("y")
+        top.wait("not sent: the agent is cut off")
+        supervisor.startProcess("radio")
+        supervisor.startProcess("supvisors", False)
+        top.wait("★ alpha.* live", r"▸ radio:radio +● RUNNING +alpha +\d")
+        top.press("xy")
+        top.wait("✓ radio:radio was stopped")
+    assert site.info("radio")["statename"] == "STOPPED"

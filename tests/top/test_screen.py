@@ -1,0 +1,181 @@
+"""The screen and the terminal, with 10,000 processes from the real publisher.
+
+The files in `screens/` are captures, with `#` for what the flood changes.
+"""
+
+from __future__ import annotations
+
+import os
+import re
+import signal
+from collections.abc import Iterator
+from pathlib import Path
+
+import pytest
+
+from supvisors.core.outputs import ProcessFacts
+from supvisors.model import ProcessState
+from tests.live.harness import alive, wait_for
+from tests.top.harness import NEEDS_TMUX, Terminal, terminal
+from tests.top.large_site import change, flood, large_site, process
+from tests.web.synthetic import SyntheticAgent
+
+pytestmark = [pytest.mark.slow, NEEDS_TMUX]
+
+SCREENS = Path(__file__).with_name("screens")
+COLOUR = re.compile(r"\x1b\[(?:\d+;)*(?:[349]|10)[0-8][;m]")
+WHOLE = (r"\ASupvisors .* live ", "Applications", "q quit")
+
+
+@pytest.fixture(scope="module")
+def agent() -> Iterator[SyntheticAgent]:
+    with large_site() as agent:
+        yield agent
+
+
+@pytest.fixture(scope="module")
+def top(agent: SyntheticAgent) -> Iterator[Terminal]:
+    """One screen for most tests, since a start costs more than a test."""
+    with terminal() as top:
+        top.run_top("--port", agent.event_port, "-c", "none.conf")
+        top.wait(*WHOLE)
+        yield top
+
+
+def masked(screen: str) -> str:
+    event = r"\d\d:\d\d:\d\d  app99:p[\d ]{2}( +)(?:◐ STARTING|● RUNNING )"
+    screen = re.sub(event, r"##:##:##  app99:p##\1##########", screen)
+    screen = re.sub(r"(Just now · \d+ of) [\d,]+ ─+", r"\1 #", screen)
+    return re.sub(r"/ find +([\d,]+) of \1", "/ find # of #", screen) if "#" in screen else screen
+
+
+def check_views(top: Terminal, size: str) -> None:
+    screens = (SCREENS / f"{size}.txt").read_text().split("=====\n")
+    for key, expected in zip("ohaptlc", screens, strict=True):
+        top.press(f"g{key}")
+        top.wait_until(lambda screen: masked(screen) == expected, expected)  # noqa: B023
+
+
+def test_every_view_in_a_flood_at_both_sizes(agent: SyntheticAgent, top: Terminal) -> None:
+    with flood(agent):
+        check_views(top, "80x24")
+        top.resize(200, 60)
+        check_views(top, "200x60")
+        top.resize(12, 3)
+        top.wait(r"\A.*\n.*\n.*\? keys")
+        top.resize(80, 24)
+        check_views(top, "80x24")
+    wait_for(lambda: COLOUR.search(top.tmux("capture-pane", "-pe")), "colours")
+
+
+def test_keys_move_find_and_open(top: Terminal) -> None:
+    top.find("p")
+    moves = {"j": 2, "Down": 3, "NPage": 22, "k": 21, "Up": 20, "PPage": 1, "End": 10_000}
+    for key, row in {**moves, "Home": 1}.items():
+        top.press(key)
+        top.wait(f"row {row:,} ", f"^▸ app{(row - 1) // 100}:p{(row - 1) % 100} ")
+    top.press("e")
+    top.wait("only what is wrong +3 of 10,000 · 9,997 hidden")
+    top.press("e")
+    top.find("p", "Running NODE9")
+    top.wait(" 1 of 10,000 · 9,999 hidden", "^▸ app0:p7 ")
+    top.press("Enter")
+    top.wait("Detail of app0:p7", "^On +alpha, node9")
+    top.press("?")
+    top.wait("^g l, g c +Plans, Conflicts")
+    for closed in ("Keys", "▸", "hidden"):
+        top.wait(closed)
+        top.press("Escape")
+        top.wait("app0:p7", without=closed)
+
+
+def test_updates_leave_selection_filter_and_scroll(agent: SyntheticAgent, top: Terminal) -> None:
+    place = r"\A(.*\n){2}/ app99 .*\n.*\n  app99:p20 .*\n(.*\n){5}▸ app99:p26 +"
+    with flood(agent):
+        top.find("p", "app99")
+        top.press("End", "PPage", "PPage", "PPage", "PPage", "kkk", "j" * 6)
+        top.wait(place)
+        agent.publish(process("app99:a"))
+        top.wait(place, "101 of 10,001")
+    agent.publish(process("app99:a", gone=True), process("app99:p26", gone=True))
+    top.wait(place + "— gone", "99 of 9,999")
+    agent.publish(process("app99:p26", ProcessState.STOPPING))
+    top.wait(place + "◐ STOPPING")
+
+
+def test_the_overview_keeps_a_selected_problem(agent: SyntheticAgent, top: Terminal) -> None:
+    agent.publish(process("app7:p70", ProcessState.FATAL))
+    top.press("go")
+    top.wait("What is wrong", "app7:p70")
+    top.find("o", "app7:")
+    top.wait("^▸ app7:p70 +✕ FATAL")
+    agent.publish(process("app7:p70"), *(process(f"app7:p{n}", ProcessState.FATAL) for n in (1, 2)))
+    top.wait(r"What is wrong.*\n▸ app7:p70 +● RUNNING.*\n  app7:p1 +✕ FATAL.*\n  app7:p2 ")
+    agent.publish(process("app7:p1"), process("app7:p2"))
+
+
+def test_a_gap_is_said_and_a_timeline_pauses(agent: SyntheticAgent, top: Terminal) -> None:
+    agent.publish(*change(agent, "app50:p1", ProcessState.RUNNING))
+    top.press("gt")
+    top.wait("app50:p1")
+    top.press("j")
+    top.wait("paused until Esc")
+    agent.lose(40)
+    agent.publish(*change(agent, "app50:p2", ProcessState.RUNNING))
+    top.wait("^▲ gap: 40 of the events on alpha got lost", "^▸.*app50:p1", without="app50:p2")
+    top.press("Escape")
+    top.wait(*WHOLE, without="gap")
+    top.press("Escape")
+    top.wait("app50:p2", r"^  \d.* gap: 40")
+
+
+def test_hostile_names_are_text(agent: SyntheticAgent, top: Terminal) -> None:
+    names = {
+        "evil:\x1b]2;owned\a\x1b[2J": "evil:␛]2;owned␇␛[2J",
+        "evil:[red]x[/][/b]": "evil:[red]x[/][/b]",
+        "evil:\u202eab\x9b\n<script>": "evil:�ab�␊<script>",
+        "evil:🙂日本": "evil:🙂日本",
+    }
+    agent.publish(*(process(name, facts=ProcessFacts(reason=name)) for name in names))
+    top.find("p", "evil")
+    top.wait(*(re.escape(shown) + " +● RUNNING" for shown in names.values()))
+    top.press("Home", "Enter")
+    top.wait("Detail of evil:␛]2", "^Cause +evil:␛]2", *WHOLE)
+    assert top.variable("pane_title") != "owned"
+    agent.publish(*(process(name, gone=True) for name in names))
+
+
+def test_it_is_suspended_comes_back_and_quits(agent: SyntheticAgent, top: Terminal) -> None:
+    (pid,) = top.jobs()
+    top.select("app60:p60")
+    for state in (ProcessState.STOPPING, ProcessState.STARTING):
+        if state is ProcessState.STOPPING:
+            top.press("C-z")
+            top.wait("Stopped", without="q quit")
+        else:
+            os.kill(pid, signal.SIGSTOP)
+            top.wait("Stopped")
+        agent.publish(process("app60:p60", state))
+        top.press("fg", "Enter")
+        top.wait(*WHOLE, f"^▸ app60:p60 +◐ {state.name}", without="Stopped")
+    top.press("q")
+    wait_for(lambda: not alive(pid), top.screen)
+    top.press("echo status $? $(stty -a | grep -o '.icanon')", "Enter")
+    top.wait("^status 0 icanon", without="Traceback|q quit")
+
+
+def test_no_color_and_a_terminal_that_closes_without_a_signal(agent: SyntheticAgent) -> None:
+    agent.publish(*change(agent, "app70:p1", ProcessState.RUNNING))
+    with terminal(200, 60, NO_COLOR="1") as top:
+        top.run_top("--port", agent.event_port, before="trap '' HUP;")
+        top.wait(*WHOLE, "✕ FATAL", "app70:p1")  # the journal tells what was before
+        top.press("j", "Enter")
+        top.wait("▸ node10", "│  Detail of node10")
+        assert not COLOUR.search(top.tmux("capture-pane", "-pe"))
+        (pid,) = top.jobs()
+        top.tmux("kill-server")
+        try:
+            wait_for(lambda: not alive(pid), "top ends")
+        except AssertionError:
+            os.kill(pid, signal.SIGKILL)
+            raise
