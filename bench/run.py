@@ -7,6 +7,7 @@
     make bench ARGS=moving          a program whose supervisord is killed, some minutes
     make bench ARGS=joining         clients that join a site of 10,000 processes, a minute
     make bench ARGS=door            the HTTP door: cost, latency, harm under attack, seven minutes
+    make bench ARGS=top             `supvisors top` with 10,000 processes, five minutes; needs tmux
     make bench ARGS="--quick"       a tenth of the samples, to see that it works
 
 Every figure that is quoted is measured side by side with its reference in the same run, on
@@ -38,6 +39,7 @@ from bench import (
     pipeline,
     publishing,
     scale,
+    top,
 )
 
 ROUNDS = 5
@@ -67,6 +69,7 @@ def main() -> None:
             "commands": lambda: commands.report(directory, samples=samples),
             "clients": lambda: clients.report(rounds=ROUNDS, messages=300_000 // divisor),
             "door": lambda: door.report(directory, samples, seconds=30 // divisor),
+            "top": lambda: top.report(seconds=30 // divisor),
             "scale": lambda: scale.report(sizes[:-1] if arguments.quick else sizes),
         }
         for name, measure in measures.items():
