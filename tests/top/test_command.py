@@ -17,7 +17,7 @@ from supvisors.cli.remote.server import ask, find_server
 from supvisors.keys import KeyKind, KeyStore
 from tests.cli.harness import check_one_line, run
 from tests.live.harness import Site, free_port
-from tests.top.harness import NEEDS_TMUX, terminal
+from tests.top.harness import NEEDS_TMUX, USER, terminal
 
 pytestmark = pytest.mark.slow
 
@@ -120,4 +120,6 @@ def test_an_agent_is_frozen_killed_stopped_and_started(site: Site) -> None:
         top.wait("★ alpha.* live", r"▸ radio:radio +● RUNNING +alpha +\d")
         top.press("xy")
         top.wait("✓ radio:radio was stopped")
+        top.press("gt")
+        top.wait(f"{USER} +asks for stop_process radio:radio")
     assert site.info("radio")["statename"] == "STOPPED"

@@ -23,7 +23,7 @@ import zmq
 
 from supvisors import __version__, commands
 from supvisors.agent.command_runner import CommandRunner, Invocation
-from supvisors.agent.desk import Desk, DeskServices
+from supvisors.agent.desk import Desk, DeskServices, order_facts
 from supvisors.agent.input_trace import InputTrace
 from supvisors.agent.local_actions import LocalActions
 from supvisors.agent.orphan_keeper import OrphanKeeper
@@ -43,6 +43,7 @@ from supvisors.agent.tap_link import TapLink
 from supvisors.agent.witness_monitor import WitnessMonitor
 from supvisors.api.desk import AgentMetrics, BoardUpdate
 from supvisors.api.roles import CALLER_NAME
+from supvisors.api.table import ROUTED
 from supvisors.bus import LocalAgent
 from supvisors.commands.queries import board, metrics
 from supvisors.config import Settings, digests, shared_options
@@ -285,7 +286,10 @@ class Agent:
     def _called(self, call: CallFrame) -> None:
         params = [msgspec.json.decode(param) for param in call.params]
         by = call.by if CALLER_NAME.fullmatch(call.by) else ""
-        self._run(Invocation(call.id, call.method, params, partial(self._link.answer, call.id), by))
+        asked = Invocation(call.id, call.method, params, partial(self._link.answer, call.id), by)
+        if by and call.method in ROUTED and ROUTED[call.method].acts:
+            self._perform(LogEntry("an order at the unix socket", order_facts(asked)))
+        self._run(asked)
 
     def _run(self, call: Invocation) -> None:
         self._commands.run(call)

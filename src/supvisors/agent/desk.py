@@ -207,12 +207,10 @@ class Desk:
         elif (spec := ROUTED.get(call.method)) is None:
             reply(fault="UNKNOWN_METHOD", text=f"no command is '{call.method}': restart the agent")
         else:
+            invocation = Invocation(request, call.method, call.params, reply, call.by)
             if spec.acts:
-                given = zip(spec.parameters, call.params, strict=False)
-                words = " ".join([spec.name, *(str(v) for p, v in given if spec.is_in_path(p))])
-                facts = (("by", call.by), ("command", words), ("request", request))
-                self._services.note(LogEntry("an order through the door", facts))
-            self._services.run(Invocation(request, call.method, call.params, reply, call.by))
+                self._services.note(LogEntry("an order through the door", order_facts(invocation)))
+            self._services.run(invocation)
 
     def _tell_board(self) -> None:
         self._telling = None
@@ -225,6 +223,14 @@ class Desk:
             _send(self._door, update)
         pause_s = max(BOARD_PERIOD_S, (time.thread_time() - began_s) / BOARD_SHARE)
         self._board_due_s = self._loop.time() + pause_s
+
+
+def order_facts(call: Invocation) -> tuple[tuple[str, str], ...]:
+    """Return caller, command and request of an order, for log and history."""
+    spec = ROUTED[call.method]
+    given = zip(spec.parameters, call.params, strict=False)
+    words = " ".join([spec.name, *(str(v) for p, v in given if spec.is_in_path(p))])
+    return ("by", call.by), ("command", words), ("request", str(call.request))
 
 
 def _check_user(writer: asyncio.StreamWriter) -> None:

@@ -55,6 +55,7 @@ TEXTS: Final[Mapping[str, _Words]] = {
     "this agent did not run": _Words("supvisors", "", "this agent stood still for {pause_s} s"),
     "other rules are in force": _Words("operator", "", "other rules are in force", "{digest}"),
     "an order through the door": _Words("operator", "{by}", "asks for {command}", "#{request}"),
+    "an order at the unix socket": _Words("operator", "{by}", "asks for {command}", "#{request}"),
     # `by` is who says so, and not where the process runs
     "wish heard": _Words("operator", "{name}", "{wanted}", "{why}, told by {by}"),
     "a plan begins": _Words("plan", "{who}", "{verb} begins", "{why}"),
