@@ -313,17 +313,18 @@ def test_another_process_that_locks_the_file_is_waited_for(
 def test_who_asks_does_not_wait_for_a_disk_that_hangs(desk: Open) -> None:
     """A write that another process holds up stands for one that the disk does."""
     it = desk()
-    it.take(1)
-    it.settle()
+    for number in (1, 2):  # the first write is followed by a trim, which the lock would hold up
+        it.take(number)
+        it.settle()
     with locked(it, wait_ms=600_000):
-        it.take(2)
-        it.until(lambda: it.journal._buffer.writing)
         it.take(3)
-        assert numbers(it.read(0)) == [1, 2, 3]
-        assert numbers(it.read(1, count=1)) == [2]
-        assert it.journal.safe[1] == 1
+        it.until(lambda: it.journal._buffer.writing)
+        it.take(4)
+        assert numbers(it.read(0)) == [1, 2, 3, 4]
+        assert numbers(it.read(2, count=1)) == [3]
+        assert it.journal.safe[1] == 2
     it.settle()
-    assert numbers(it.read(0)) == [1, 2, 3]
+    assert numbers(it.read(0)) == [1, 2, 3, 4]
 
 
 def test_a_directory_that_cannot_be_made_is_an_error(tmp_path: Path) -> None:
