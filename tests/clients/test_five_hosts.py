@@ -59,6 +59,8 @@ def hosts(tmp_path: Path) -> Iterator[Cluster]:
     with cluster(tmp_path, names=NAMES, options=options, programs=PROGRAMS) as hosts:
         hosts.start()
         yield hosts
+        for name, site in hosts.sites.items():  # pytest shows it after a failure
+            print(f"--- {name}", site.info("supvisors"), site.agent_log()[-3000:], sep="\n")
 
 
 @pytest.fixture
