@@ -11,7 +11,7 @@ from hypothesis import strategies as st
 from supvisors.core.cluster.intents import Intents
 from supvisors.core.messages import Intent, Wanted
 from supvisors.core.outbox import Outbox
-from supvisors.core.outputs import AppendRecord, PersistIntents
+from supvisors.core.outputs import AppendRecord, LogEntry, PersistIntents
 from supvisors.model import ExtraArgs
 from tests.core.stage import of, shared_of
 
@@ -114,3 +114,12 @@ def test_a_stop_or_a_start_does_not_enable(wanted: Wanted) -> None:
     assert intents.wanted("shop:web") == "disabled"
     intents.write("process", ["shop:web"], "auto", "", 7)
     assert not intents.is_held("shop:web")
+
+
+def test_an_old_start_that_a_new_agent_hears_again_is_no_happening() -> None:
+    intents, outbox = made()
+    intents.load([])
+    intents.merge([intent("started", 1)])
+    intents.merge([intent("stopped", 2)])
+    noted = [each for each in outbox.take() if isinstance(each, LogEntry)]
+    assert [dict(each.facts)["wanted"] for each in noted] == ["stopped"]

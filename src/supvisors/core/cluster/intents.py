@@ -284,7 +284,8 @@ class Intents:
         if before is not None and _rank(before) >= _rank(intent):
             return False
         self._registers[key] = intent
-        if self._is_loaded and intent.wanted != (before.wanted if before is not None else "auto"):
+        # `started` is not saved, so every new agent hears it again; its plan is in the history
+        if self._is_loaded and _kept(intent) != (_kept(before) if before is not None else "auto"):
             self._outbox.note(
                 "wish heard",
                 ("name", intent.name),
