@@ -298,7 +298,9 @@ class Agent:
         return self._settings_in_use.local.name
 
     def _board(self) -> BoardUpdate:
-        return BoardUpdate(board(self._view()), self._settings_in_use.event_port)
+        return BoardUpdate(
+            board(self._view(), self._events.stream), self._settings_in_use.event_port
+        )
 
     def _metrics(self) -> AgentMetrics:
         return metrics(self._local_infos(), self._events.journal_counts())

@@ -56,6 +56,8 @@ class Board(msgspec.Struct, frozen=True):
     Attributes:
         address: the host whose agent sees it so.
         agent: the door hears that agent; else all is as it was heard last.
+        stream: the identity of that agent's publisher; another one tells of a restart.
+        rules: digest of the rules in force there, '' without any.
     """
 
     address: str = ""
@@ -68,6 +70,8 @@ class Board(msgspec.Struct, frozen=True):
     fenced: tuple[str, ...] = ()
     absent: tuple[str, ...] = ()
     warnings: tuple[str, ...] = ()
+    stream: str = ""
+    rules: str = ""
 
 
 class BoardUpdate(msgspec.Struct, frozen=True, tag="board"):

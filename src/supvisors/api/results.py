@@ -97,6 +97,7 @@ class BoardBody(TypedDict):
 
     address: str
     stream: str
+    rules: str
     master: str
     quorum: bool
     plans: list[PlanBody]

@@ -142,7 +142,7 @@ def status(context: CommandContext) -> object:
     }
 
 
-def board(view: ClusterView) -> Board:
+def board(view: ClusterView, stream: str) -> Board:
     """Return the part of a view that the event interface does not tell."""
     return Board(
         address=view.local,
@@ -155,14 +155,16 @@ def board(view: ClusterView) -> Board:
         fenced=tuple(each.address for each in view.fences if each.fenced),
         absent=tuple(each.address for each in view.absences if each.absent),
         warnings=view.warnings,
+        stream=stream,
+        rules=dict(view.rules).get(view.local, ""),
     )
 
 
 def board_info(context: CommandContext) -> object:
     """Return the board, with the identity of the event stream that belongs to it."""
-    found = msgspec.to_builtins(board(context.view))
+    found = msgspec.to_builtins(board(context.view, context.stream))
     del found["agent"]
-    return {**found, "stream": context.stream}
+    return found
 
 
 def metrics(infos: Iterable[ProcessInfo], journal: tuple[int, int, int] | None) -> AgentMetrics:

@@ -30,7 +30,7 @@ OVERLAP_S: Final = 30
 OTHER_AGENT: Final = "the agent of this supervisord is not the one shown: check -c and --port"
 _NOT_YET: Final = "the agent has not answered yet"
 _NO_BOARD: Final = BoardBody(
-    address="", stream="", master="", quorum=False,
+    address="", stream="", rules="", master="", quorum=False,
     plans=[], intents=[], conflicts=[], fenced=[], absent=[], warnings=[],
 )  # fmt: skip
 

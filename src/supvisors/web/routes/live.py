@@ -17,6 +17,7 @@ from typing import Any, Final
 import msgspec
 from starlette.websockets import WebSocket, WebSocketDisconnect
 
+from supvisors import __version__
 from supvisors.api.desk import as_json
 from supvisors.api.table import ROUTED, CommandSpec
 from supvisors.web import limits
@@ -37,7 +38,7 @@ FRAME_PERIOD_S: Final = 1 / 60
 #: Close codes: that of RFC 6455 for a binary frame; ours are 4000 plus a status of HTTP.
 UNSUPPORTED_DATA, OWN_CODES = 1003, 4000
 #: The verbs, each with the other keys that it takes. `by` is ignored: the token names the caller.
-_VERBS: Final = {"watch": (), "tail": (), "do": ("params", "key", "by"), "end": ()}
+_VERBS: Final = {"watch": (), "tail": (), "do": ("params", "key", "by"), "end": (), "ping": ()}
 _STATUSES: Final = frozenset({"supvisors", "address", "application", "process", "board"})
 
 
@@ -91,7 +92,10 @@ class _Connection:
         self._requests: dict[int, asyncio.Task[None]] = {}
 
     async def serve(self) -> None:
-        await self._tell(None, "hello", {"name": self._caller.name, "role": self._caller.role})
+        name, role = self._caller.name, self._caller.role
+        needs = {spec.name: spec.role for spec in ROUTED.values() if not role.includes(spec.role)}
+        hello = {"name": name, "role": role, "needs": needs, "version": __version__}
+        await self._tell(None, "hello", hello)
         try:
             await race(self._hear(), self._check())
         finally:
@@ -121,7 +125,9 @@ class _Connection:
             raise bodies.incorrect(f"the request has no verb; known: {', '.join(_VERBS)}")
         selection.check_known("key", request, ["id", verb, *_VERBS[verb]])
         self._requests = {n: task for n, task in self._requests.items() if not task.done()}
-        if verb == "end":
+        if verb == "ping":  # a browser shows its scripts no ping of RFC 6455
+            await self._tell(number, "result", {"t": selection.now_ms()})
+        elif verb == "end":
             if (task := self._requests.get(number)) is not None:
                 if not _is_stream(task):
                     raise bodies.incorrect("a command cannot be ended: wait for its answer")
