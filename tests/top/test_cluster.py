@@ -68,7 +68,7 @@ def close_outcome(top: Terminal, pattern: str) -> None:
 def test_start_restart_and_stop_and_who_did_it(hosts: Cluster, top: Terminal) -> None:
     top.wait("^  Nothing is wrong$")
     top.select("shop:web")
-    top.press("s")
+    top.press("s", "y")
     close_outcome(top, "✓ shop:web was started")
     (host,) = copies(hosts, "shop:web")
     pid = pid_of(hosts, "shop:web", host)
@@ -96,7 +96,7 @@ def test_start_restart_and_stop_and_who_did_it(hosts: Cluster, top: Terminal) ->
 
 def test_an_application_starts_by_a_plan(hosts: Cluster, top: Terminal) -> None:
     top.select("batch", "a")
-    top.press("s", "gl")
+    top.press("s", "y", "gl")
     top.wait(
         r"\[Plans 1\]",
         "^  ◐ start batch +batch:first +1 +operator alpha",
@@ -161,7 +161,7 @@ def test_no_order_goes_to_another_agent_than_the_one_shown(hosts: Cluster) -> No
         top.run_top("-c", hosts.sites["alpha"].conf, "--port", hosts.sites["beta"].event_port)
         top.wait(r"★ \?.* live", "as far as events tell")
         top.select("shop:safe")
-        top.press("s")
+        top.press("s", "y")
         top.wait("not sent: the agent of this supervisord is not")
         assert copies(hosts, "shop:safe") == []
         (pid,) = top.jobs()

@@ -113,9 +113,7 @@ class Controller:
             self._open((TailPanel if key == "l" else WhyPanel)(agent, subject[1]))
         elif key not in VERBS or subject[0] not in ("process", "application"):
             self.hint = f"Select a process{' or an application' if key in VERBS else ''} for that"
-        elif key == "s":
-            self._order(VERBS[key], subject[1])
-        else:
+        else:  # a start too: "shop" typed without the slash must start nothing
             self.confirmation = Confirmation(VERBS[key], subject)
 
     def _answer(self, asked: Confirmation, key: str) -> None:

@@ -39,7 +39,7 @@ KEYS: Final = (
     ("Esc", "close; then clear the filter"),
     ("l", "tail; Tab changes between stdout and stderr"),
     ("w", "why"),
-    ("s", "start"),
+    ("s", "start, after a confirmation"),
     ("x", "stop, after a confirmation"),
     ("r", "restart, after a confirmation"),
     ("?", "these keys"),
