@@ -14,6 +14,7 @@ import sys
 import tomllib
 from pathlib import Path
 from typing import Any, Final
+from urllib.parse import quote
 
 ROOT: Final = Path(__file__).parents[1]
 
@@ -52,8 +53,18 @@ def sbom(lock: str, version: str) -> dict[str, Any]:
     }
 
 
-def _component(kind: str, name: str, version: str) -> dict[str, Any]:
-    purl = f"pkg:pypi/{name}@{version}"
+def page_libraries() -> list[dict[str, Any]]:
+    """Return the components that are built into the page."""
+    packages = json.loads((ROOT / "page" / "package-lock.json").read_text())["packages"]
+    return [
+        _component("library", path.removeprefix("node_modules/"), package["version"], "npm")
+        for path, package in packages.items()
+        if path and not package.get("dev")
+    ]
+
+
+def _component(kind: str, name: str, version: str, index: str = "pypi") -> dict[str, Any]:
+    purl = f"pkg:{index}/{quote(name)}@{version}"
     return {"type": kind, "bom-ref": purl, "name": name, "version": version, "purl": purl}
 
 
@@ -64,6 +75,9 @@ def main() -> None:
     found = re.search(r'__version__ = "(.*?)"', source)
     assert found is not None, f"{project['path']} has no version"
     written = sbom((ROOT / "requirements.lock").read_text(), found[1])
+    for library in page_libraries():
+        written["components"].append(library)
+        written["dependencies"][0]["dependsOn"].append(library["bom-ref"])
     Path(sys.argv[1]).write_text(f"{json.dumps(written, indent=2)}\n")
 
 

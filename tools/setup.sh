@@ -6,6 +6,7 @@
 #   setup.sh cpp   a C++ compiler, CMake and what the C++ client and example are built with;
 #                  clang and valgrind, without which the checks with them are left out
 #   setup.sh java  a JDK of Java 17 or newer and Maven, for the Java client
+#   setup.sh page  Chromium, and the packages that build and judge the page; they need Node 20.19
 #   setup.sh net   ip, for the tests in network namespaces, which are skipped without it
 #   setup.sh http  the foreign programs that judge the HTTP door: curl, Node, Prometheus, nginx,
 #                  caddy, and tools of OpenAPI; the tests with a missing one are skipped
@@ -134,8 +135,17 @@ install_openapi_tools() {
         openapi-python-client==0.29.1 openapi-spec-validator==0.9.0
 }
 
+install_page_tools() {
+    ! cmp -s page/package-lock.json page/node_modules/.installed || return 0
+    node -e 'process.exit(+(process.version.localeCompare("v20.19", "en", { numeric: true }) < 0))' \
+        2>/dev/null || return 1
+    say "installing the tools of the page with npm"
+    (cd page && npm ci --silent --ignore-scripts --no-audit && cp package-lock.json node_modules/.installed) ||
+        fail "npm could not install: run 'npm ci' in page/ to see why, then make again"
+}
+
 case ${1:-} in
-run) install '.[http]' ;;
+run) install '.[http,top]' ;;
 dev) install '.[http,top,dev]' ;;
 cpp)
     packages="g++ cmake make pkg-config libzmq3-dev cppzmq-dev nlohmann-json3-dev doctest-dev"
@@ -150,6 +160,11 @@ cpp)
 java)
     has_java || debian openjdk-17-jdk-headless maven && has_java ||
         fail "the Java client needs JDK 17 and Maven: as root run 'apt-get install openjdk-17-jdk-headless maven', then make again"
+    ;;
+page)
+    command -v chromium >/dev/null || debian chromium fonts-dejavu-core ||
+        say "no chromium: the tests of the page are skipped; as root run 'apt-get install chromium'"
+    install_page_tools || say "no Node 20.19 or newer: the page is not built, and tests with axe are skipped"
     ;;
 net)
     command -v ip >/dev/null || debian iproute2 ||
@@ -173,5 +188,5 @@ go)
 zmq41)
     make_libzmq41 || say "no libzmq 4.1: the tests go on without it"
     ;;
-*) fail "usage: setup.sh run | dev | cpp | java | net | http | top | go | zmq41" ;;
+*) fail "usage: setup.sh run | dev | cpp | java | net | http | page | top | go | zmq41" ;;
 esac

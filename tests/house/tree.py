@@ -21,6 +21,8 @@ MADE = {
     "__pycache__",
     "build",
     "dist",
+    "node_modules",
+    "static",
     "target",
 }
 
@@ -29,7 +31,11 @@ def written_files() -> Iterator[Path]:
     """Yield every file that somebody wrote, in order."""
     for folder, folders, names in os.walk(ROOT):
         folders[:] = sorted(name for name in folders if name not in MADE)
-        yield from (Path(folder, name) for name in sorted(names) if name not in MADE)
+        yield from (
+            Path(folder, name)
+            for name in sorted(names)
+            if name not in MADE and not name.endswith(".png")
+        )
 
 
 def texts() -> dict[str, str]:

@@ -64,7 +64,7 @@ def test_bad_http_is_refused_and_closed(host: Host, case: str, before: bytes) ->
 
 @pytest.mark.parametrize(
     "path",
-    r"/assets/../door.py /assets/%2e%2e/door.py /assets/door.js%00 /assets\door.js /../etc/passwd "
+    r"/assets/../door.py /assets/%2e%2e/door.py /assets/page.js%00 /assets\page.js /../etc/passwd "
     "http://localhost/healthz //healthz /assets/ /assets/index.html".split(),
 )
 def test_only_listed_files_are_served(host: Host, path: str) -> None:

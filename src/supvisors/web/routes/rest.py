@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import gzip
 import zlib
-from collections.abc import Mapping
+from collections.abc import Callable, Mapping
 from functools import partial
 from typing import Any, Final
 from urllib.parse import quote, unquote
@@ -31,11 +31,16 @@ from supvisors.web.routes.streaming import OpenStream, StreamCarrier, format_of
 GZIP_BYTES_MIN: Final = 512
 
 
-def compressed(request: Request, body: bytes, media_type: str = bodies.JSON) -> Response:
+def compressed(
+    request: Request,
+    body: bytes,
+    media_type: str = bodies.JSON,
+    pack: Callable[[bytes], bytes] = lambda body: gzip.compress(body, 1),
+) -> Response:
     """Return a response, in gzip where the caller takes that and it pays."""
     headers = {"Vary": "Accept-Encoding"}
     if len(body) >= GZIP_BYTES_MIN and "gzip" in request.headers.get("accept-encoding", ""):
-        body, headers["Content-Encoding"] = gzip.compress(body, 1), "gzip"
+        body, headers["Content-Encoding"] = pack(body), "gzip"
     return Response(body, headers=headers, media_type=media_type)
 
 

@@ -8,6 +8,7 @@ Tests: tests/web/test_access.py, tests/web/test_process.py, tests/web/test_hosti
 from __future__ import annotations
 
 import functools
+import gzip
 import os
 from typing import Final
 
@@ -29,10 +30,15 @@ from supvisors.web.routes.table import TICKET, CallerBody, SessionBody
 STATIC: Final = os.path.join(os.path.dirname(os.path.dirname(__file__)), "static")
 ASSETS: Final = {
     "/": ("index.html", "text/html"),
-    "/assets/door.js": ("door.js", "text/javascript"),
-    "/assets/door.css": ("door.css", "text/css"),
+    "/assets/page.js": ("assets/page.js", "text/javascript"),
+    "/assets/page.css": ("assets/page.css", "text/css"),
+    "/api.html": ("api.html", "text/html"),
+    "/assets/api.js": ("assets/api.js", "text/javascript"),
+    "/assets/api.css": ("assets/api.css", "text/css"),
+    "/licenses.txt": ("licenses.txt", "text/plain"),
 }
 ASSET_BYTES_MAX: Final = 1024 * 1024
+ASSET_GZIP_LEVEL: Final = 6
 
 
 def asset_routes(directory: str = STATIC) -> list[HttpRoute]:
@@ -43,9 +49,15 @@ def asset_routes(directory: str = STATIC) -> list[HttpRoute]:
     ]
 
 
+@functools.lru_cache(len(ASSETS))
+def _packed(content: bytes) -> bytes:
+    """Anybody may ask for these files, so each is compressed only once."""
+    return gzip.compress(content, ASSET_GZIP_LEVEL)
+
+
 async def _asset(path: str, media_type: str, request: Request) -> ASGIApp:
     try:
-        return compressed(request, read_whole(path, ASSET_BYTES_MAX), media_type)
+        return compressed(request, read_whole(path, ASSET_BYTES_MAX), media_type, _packed)
     except OSError as error:
         text = (
             f"{os.path.basename(path)} cannot be read ({error.strerror}): install Supvisors again"

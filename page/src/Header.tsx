@@ -1,0 +1,229 @@
+// The top of every view: the state of the site, whose eyes these are, and how fresh all of it is.
+import type { ComponentChildren } from "preact";
+import { useEffect, useRef, useState } from "preact/hooks";
+import { caller, connect, isTokenLost, retry, tickMs } from "./door/socket";
+import { Clock, State } from "./parts/text";
+import { linkTo, linkToDetail, VIEWS, type View, view } from "./state/route";
+import {
+  board,
+  freshMs,
+  freshness,
+  hosts,
+  isOutdated,
+  lastStatus,
+  master,
+  notice,
+  seenBy,
+  siteState,
+  streamProblem,
+} from "./state/site";
+import { hostsDown, troubles } from "./state/summary";
+import { counted, lasting, type Tone } from "./state/words";
+
+const ANNOUNCE_PERIOD_MS = 5000;
+
+const FRESHNESS = {
+  live: ["live", "good"],
+  quiet: ["no news", "busy"],
+  behind: ["behind", "busy"],
+  cut: ["cut off", "bad"],
+  "no agent": ["no agent", "bad"],
+  connecting: ["connecting", "busy"],
+  locked: ["signed out", "rest"],
+} as const;
+
+const wrongText = () =>
+  troubles.value.size
+    ? `${counted(troubles.value.size, "thing is", "things are")} wrong`
+    : "Nothing is wrong";
+
+/** Returns the site in a few words, for the title of the tab and for screen readers. */
+export const headline = () =>
+  freshness.value === "live" ? wrongText() : `Not live: ${FRESHNESS[freshness.value][0]}`;
+
+function ageText(): string {
+  const ageMs = tickMs.value - freshMs.value;
+  if (freshness.value === "behind") return ` by ${lasting(lastStatus.lagMs)}`;
+  return freshMs.value ? ` for ${lasting(ageMs)}` : "";
+}
+
+function Freshness() {
+  const [word, tone] = FRESHNESS[freshness.value];
+  return (
+    <span class="freshness">
+      <State name={word + (tone === "good" || tone === "rest" ? "" : ageText())} tone={tone} />
+    </span>
+  );
+}
+
+function SiteLine() {
+  const count = hosts.names.value.length;
+  return (
+    <p class="site">
+      {seenBy.value && (
+        <>
+          <State name={siteState.value} tone={freshness.value === "live" ? undefined : "unknown"} />
+          <span>{master.value ? `★ ${master.value}` : <State name="no master" tone="bad" />}</span>
+          <span>
+            {count - hostsDown.value.length}/{count} hosts
+          </span>
+        </>
+      )}
+    </p>
+  );
+}
+
+const button = (label: string, press: () => void) => (
+  <button type="button" class="small" onClick={press}>
+    {label}
+  </button>
+);
+
+/** Returns the most urgent thing that there is to say, and what to do about it. */
+function bannerOf(): [Tone, ComponentChildren, ComponentChildren?] {
+  const old = seenBy.value && "All below is the last known state.";
+  switch (freshness.value) {
+    case "cut": {
+      const waitMs = retry.value.atMs - tickMs.value;
+      return [
+        "bad",
+        `Cut off${ageText()}. ${old} ${waitMs > 0 ? `Next try in ${lasting(waitMs + 999)}.` : "Trying…"} ${retry.value.why}`,
+        button("Try now", connect),
+      ];
+    }
+    case "no agent":
+      return [
+        "bad",
+        `The agent${seenBy.value && ` of ${seenBy.value}`} is not heard. ${old} ${streamProblem.value || "See 'supervisorctl status supvisors' there."}`,
+      ];
+    case "quiet":
+      return ["busy", `No news${ageText()}: the network or the door is slow. ${old}`];
+    case "behind":
+      return ["busy", `Behind${ageText()}: news comes faster than the door passes it on. ${old}`];
+    case "connecting":
+      return ["busy", "Connecting…"];
+  }
+  const tone = troubles.value.size ? "bad" : "busy";
+  const wrong = troubles.value.size > 0 && <b>{wrongText()}. </b>;
+  if (isTokenLost.value)
+    return [
+      tone,
+      <>
+        {wrong}Your session or token has ended: run <code>supvisors page</code> again.
+      </>,
+      button("OK", () => {
+        isTokenLost.value = false;
+      }),
+    ];
+  if (isOutdated.value)
+    return [
+      tone,
+      <>{wrong}Supvisors was updated on this host.</>,
+      button("Reload", () => location.reload()),
+    ];
+  if (notice.value)
+    return [
+      tone,
+      <>
+        {wrong}
+        <Clock dateMs={notice.value.atMs} /> {notice.value.text}
+      </>,
+      button("OK", () => {
+        notice.value = null;
+      }),
+    ];
+  if (freshness.value === "locked") return ["rest", "Sign in to see the site."];
+  if (!wrong) return ["good", `${wrongText()}.`];
+  if (view.value === "overview") return ["bad", wrong];
+  return [
+    "bad",
+    <>
+      {wrong}
+      {troubles.value.values().next().value}
+    </>,
+    <a class="button small" href={linkTo("overview")}>
+      Show
+    </a>,
+  ];
+}
+
+/** It has one height, whatever it says. */
+function Banner() {
+  const [tone, text, action] = bannerOf();
+  return (
+    <div class={`banner line edge-${tone}`}>
+      <p>{text}</p>
+      {action}
+    </div>
+  );
+}
+
+/** Tells screen readers of a change, in one sentence every five seconds at most. */
+function Announcer() {
+  const [text, setText] = useState("");
+  useEffect(() => {
+    // an interval would catch up after a delay, and speak twice
+    let timer = 0;
+    const wait = () => {
+      timer = setTimeout(() => {
+        setText(headline());
+        queueMicrotask(wait);
+      }, ANNOUNCE_PERIOD_MS);
+    };
+    wait();
+    return () => clearTimeout(timer);
+  }, []);
+  return (
+    <p class="unseen" aria-live="polite">
+      {text}
+    </p>
+  );
+}
+
+function Views() {
+  const counts: Partial<Record<View, number>> = {
+    plans: board.value.plans.length,
+    conflicts: board.value.conflicts.length,
+  };
+  const nav = useRef<HTMLElement>(null);
+  useEffect(() => {
+    // on a phone the row scrolls sideways
+    const current = nav.current?.querySelector<HTMLElement>("[aria-current=page]");
+    if (current) nav.current?.scrollTo(current.offsetLeft - innerWidth / 3, 0);
+  }, [view.value]);
+  return (
+    <nav aria-label="Views" ref={nav}>
+      {(Object.keys(VIEWS) as View[]).map((name) => (
+        <a key={name} href={linkTo(name)} aria-current={name === view.value && "page"}>
+          {VIEWS[name][0]}
+          {counts[name] ? <sup> {counts[name]}</sup> : ""}
+        </a>
+      ))}
+    </nav>
+  );
+}
+
+export function Header() {
+  const me = freshness.value !== "locked" && caller.value;
+  return (
+    <header>
+      <div class="top">
+        <b class="brand wide">Supvisors</b>
+        <SiteLine />
+        <p class="eyes">
+          <Freshness />
+          {seenBy.value && <span>seen by {seenBy.value}</span>}
+        </p>
+        <a class="button small wide" href={linkTo("settings")}>
+          {me ? `${me.name}: ${me.role}` : "Sign in"}
+        </a>
+        <a class="button small" href={linkToDetail("site")}>
+          Site
+        </a>
+      </div>
+      <Banner />
+      <Views />
+      <Announcer />
+    </header>
+  );
+}

@@ -1,0 +1,102 @@
+// One application: its processes in the order of their ranks, and the plan under way.
+import { useCallback, useMemo } from "preact/hooks";
+import { ActBar } from "../acts/ActBar";
+import { applicationActs, whyOwn } from "../acts/catalogue";
+import { Cell, Grid } from "../parts/Grid";
+import { Answered, Name, State } from "../parts/text";
+import { useQuery } from "../state/query";
+import { applications, processes, rulesDigest } from "../state/site";
+import { Failure, planText } from "../views/Applications";
+import { ProcessState, placesText, useProcessNames } from "../views/Processes";
+import { OwnTimeline } from "../views/Timeline";
+import { Panel, RuleText, Sheet } from "./Panel";
+
+function Ranks({ application }: { application: string }) {
+  const names = useProcessNames({ application });
+  const rules = useQuery(
+    "get_process_rules",
+    { namespec: `${application}:*` },
+    { version: `${rulesDigest.value} ${names}` },
+  );
+  const ranks = useMemo(
+    () =>
+      new Map(
+        rules.value
+          ?.filter((rule) => rule.start_sequence > 0)
+          .map((rule) => [`${application}:${rule.process_name}`, rule.start_sequence]),
+      ),
+    [rules.value],
+  );
+  const Cells = useCallback(
+    ({ name }: { name: string }) => {
+      const body = processes.get(name)?.body;
+      return (
+        <>
+          <Cell>{ranks.get(name) ?? "—"}</Cell>
+          <Cell title={name}>
+            <Name kind="process" name={name} inGrid />
+          </Cell>
+          <Cell>
+            <ProcessState body={body} />
+          </Cell>
+          <Cell>{placesText(body)}</Cell>
+        </>
+      );
+    },
+    [ranks],
+  );
+  const rankOf = (name: string) => ranks.get(name) ?? Number.MAX_SAFE_INTEGER;
+  return (
+    <Answered answer={rules}>
+      {() => (
+        <Grid
+          label="Ranks"
+          kind="ranks"
+          columns={["Rank", "Name", "State", "On"]}
+          keys={names.toSorted((a, b) => rankOf(a) - rankOf(b))}
+          Cells={Cells}
+          subjectOf={(name) => `process:${name}`}
+          empty="It has no process."
+        />
+      )}
+    </Answered>
+  );
+}
+
+export function ApplicationDetail({ name }: { name: string }) {
+  const body = applications.get(name);
+  const rule = useQuery(
+    "get_application_rules",
+    { name },
+    { version: `${rulesDigest.value} ${!body}` },
+  );
+  return (
+    <Panel
+      kind="Application"
+      name={name}
+      state={
+        <>
+          <State name={body?.statename ?? "removed"} /> <Failure name={name} />
+        </>
+      }
+      about={planText(name) || "no plan under way"}
+      acts={
+        <ActBar
+          place={`application:${name}`}
+          acts={applicationActs(name, !!rule.value?.managed)}
+          off={body ? whyOwn(name) || rule.problem : "no host has this application"}
+          isLoading={!rule.value && !rule.problem}
+        />
+      }
+      tabs={{
+        Processes: <Ranks application={name} />,
+        Rules: (
+          <Sheet>
+            <Answered answer={rule}>{(rule) => <RuleText rule={rule} />}</Answered>
+          </Sheet>
+        ),
+        Timeline: <OwnTimeline filter={{ application: name }} />,
+      }}
+    />
+  );
+}

@@ -1,0 +1,88 @@
+// One host.
+import { ActBar } from "../acts/ActBar";
+import { hostActs } from "../acts/catalogue";
+import { Pairs, Sentence, State } from "../parts/text";
+import { linkTo } from "../state/route";
+import { hosts } from "../state/site";
+import { size } from "../state/words";
+import { HostMarks, useHostPlots } from "../views/Hosts";
+import { ProcessGrid, useProcessNames } from "../views/Processes";
+import { OwnTimeline } from "../views/Timeline";
+import { Panel, Sheet } from "./Panel";
+
+function Statistics({ name }: { name: string }) {
+  const { plots, last, problem } = useHostPlots(name);
+  if (problem)
+    return (
+      <Sheet>
+        <p class="problem">
+          <Sentence text={problem} />
+        </p>
+      </Sheet>
+    );
+  return (
+    <Sheet>
+      {plots}
+      <p class="quiet">
+        Ten minutes. Other hosts than that of this page are measured once somebody looks.
+      </p>
+      {last && (
+        <Pairs
+          of={{
+            Processors: last.cpu_count,
+            "Load average": last.load.map((load) => load.toFixed(2)).join(", "),
+            Memory: `${size(last.memory_used_bytes)} of ${size(last.memory_total_bytes)}`,
+            Disks: last.disks.map((disk) => (
+              <p key={disk.path}>
+                {disk.path}: {size(disk.used_bytes)} of {size(disk.total_bytes)}
+              </p>
+            )),
+          }}
+        />
+      )}
+    </Sheet>
+  );
+}
+
+function Running({ host }: { host: string }) {
+  return (
+    <ProcessGrid
+      label="Its processes"
+      keys={useProcessNames({ host })}
+      empty="Nothing is known to run here."
+    />
+  );
+}
+
+export function HostDetail({ name }: { name: string }) {
+  const host = hosts.get(name);
+  return (
+    <Panel
+      kind="Host"
+      name={name}
+      state={
+        <>
+          <State name={host?.statename ?? "UNKNOWN"} /> <HostMarks name={name} />
+        </>
+      }
+      about={
+        <>
+          <a href={linkTo("what-if", { of: name })}>What if it is lost?</a> · loading{" "}
+          {host?.loading ?? 0} %
+        </>
+      }
+      acts={
+        <ActBar
+          place={`host:${name}`}
+          acts={hostActs(name)}
+          off={!host && "address_list has no such host"}
+        />
+      }
+      tabs={{
+        Processes: <Running host={name} />,
+        Statistics: <Statistics name={name} />,
+        Timeline: <OwnTimeline filter={{ host: name }} />,
+      }}
+    />
+  );
+}

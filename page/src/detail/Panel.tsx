@@ -1,0 +1,78 @@
+// The frame of every detail: name, state, acts, and tabs that are links.
+import type { ComponentChildren } from "preact";
+import type { Rule } from "../door/types";
+import { Pairs } from "../parts/text";
+import { linkToDetail, linkWith, query } from "../state/route";
+
+interface PanelProps {
+  kind: string;
+  name: string;
+  state: ComponentChildren;
+  about: ComponentChildren;
+  acts: ComponentChildren;
+  /** By title; the first one is open by default. */
+  tabs: Record<string, ComponentChildren>;
+}
+
+export function Panel({ kind, name, state, about, acts, tabs }: PanelProps) {
+  const titles = Object.keys(tabs);
+  const open = titles.find((title) => title.toLowerCase() === query.value.tab) ?? titles[0] ?? "";
+  return (
+    <>
+      <div class="head">
+        <div class="line">
+          <h2>
+            <small>{kind}</small> <bdi>{name}</bdi>
+          </h2>
+          <a class="button small" href={linkToDetail("")}>
+            Close
+          </a>
+        </div>
+        <p>{state}</p>
+        <p class="quiet">{about}</p>
+        {acts}
+      </div>
+      <nav aria-label="Tabs">
+        {titles.map((title) => (
+          <a
+            key={title}
+            href={linkWith({ tab: title.toLowerCase() })}
+            aria-current={title === open}
+          >
+            {title}
+          </a>
+        ))}
+      </nav>
+      <div class="tab" key={open}>
+        {tabs[open]}
+      </div>
+    </>
+  );
+}
+
+export function Sheet({ children }: { children: ComponentChildren }) {
+  return (
+    <div class="scroll padded prose" tabIndex={0}>
+      {children}
+    </div>
+  );
+}
+
+/** A rule, by the elements of the rules file. */
+export function RuleText({ rule }: { rule: Rule | undefined }) {
+  if (!rule?.managed)
+    return (
+      <p>
+        No rule names this application: Supvisors shows it, and starts or moves nothing of it by
+        itself.
+      </p>
+    );
+  const elements = Object.entries(rule).filter(
+    ([key]) => key !== "managed" && !key.endsWith("_name"),
+  );
+  return (
+    <Pairs
+      of={Object.fromEntries(elements.map(([key, value]) => [key, [value].flat().join(", ")]))}
+    />
+  );
+}

@@ -1,0 +1,196 @@
+// One process. Its first tab has the reasons and the output together.
+import { ActBar } from "../acts/ActBar";
+import { processActs, whyOwn } from "../acts/catalogue";
+import { siteNowMs } from "../door/socket";
+import type { ProcessSample, Why } from "../door/types";
+import { type Measure, Sparkline } from "../parts/plots";
+import { Answered, Choice, Clock, Name, Pairs, Sentence, State } from "../parts/text";
+import { type Answer, useQuery } from "../state/query";
+import { go, linkWith, query } from "../state/route";
+import { clockAheadMs, hosts, processes } from "../state/site";
+import { exitText, lasting, listed, size, toneOf } from "../state/words";
+import { percent } from "../views/Hosts";
+import { ProcessMarks, ProcessState, placesText } from "../views/Processes";
+import { OwnTimeline } from "../views/Timeline";
+import { Panel, RuleText, Sheet } from "./Panel";
+import { Tail } from "./Tail";
+
+const WANTED: Record<string, string> = {
+  auto: "rules decide",
+  started: "started, and not stopped by an operator since",
+  stopped: "stopped: only an operator starts it",
+  disabled: "disabled: nobody starts it",
+};
+
+const MEASURES: Measure<ProcessSample>[] = [
+  { label: "CPU", of: (sample) => sample.cpu_percent, text: percent, top: 10 },
+  { label: "Memory", of: (sample) => sample.memory_bytes, text: size, top: 1 },
+];
+
+/** Returns the hosts where a process can start, and the others by their reason. */
+function placesOf(why: Why): Record<string, string> {
+  const places = why.places.filter(({ address }) => !why.addresses.includes(address));
+  const hostsFor = (reason: string) =>
+    listed(places.filter(({ refused }) => refused === reason).map(({ address }) => address));
+  const reasons = [...new Set(places.map(({ refused }) => refused))].filter(Boolean);
+  return {
+    "Can start on": hostsFor("") || (why.addresses.length ? "no other host" : "no host"),
+    "Not on": reasons.map((reason) => `${hostsFor(reason)}: it ${reason}`).join("; "),
+  };
+}
+
+function Reasons({ answer }: { answer: Answer<Why> }) {
+  return (
+    <Sheet>
+      <Answered answer={answer}>
+        {(why) => (
+          <>
+            <Pairs
+              of={{
+                Wanted:
+                  why.managed || why.wanted !== "auto"
+                    ? (WANTED[why.wanted] ?? why.wanted)
+                    : "no rule names it: Supervisor decides",
+                By: why.wanted === "stopped" || why.wanted === "disabled" ? why.wanted_why : "",
+                Decided: why.decided,
+                Arguments: why.arguments,
+                ...placesOf(why),
+              }}
+            />
+            <ol class="changes" aria-label="Last changes">
+              {why.transitions.toReversed().map((change) => (
+                <li key={`${change.date_ms} ${change.address} ${change.to}`}>
+                  <Clock dateMs={change.date_ms} />{" "}
+                  <span>
+                    <State name={change.to} /> on {change.address}
+                    {change.why && `: ${change.why}`}
+                  </span>
+                </li>
+              ))}
+            </ol>
+          </>
+        )}
+      </Answered>
+    </Sheet>
+  );
+}
+
+function Facts({ namespec }: { namespec: string }) {
+  const answer = useQuery(
+    "get_process_facts",
+    { namespec },
+    { everyMs: 10_000, version: processes.get(namespec) },
+  );
+  return (
+    <Sheet>
+      <Answered answer={answer}>
+        {(all) =>
+          all
+            .toSorted((a, b) => b.event_time_ms - a.event_time_ms)
+            .map((facts) => (
+              <div key={facts.address}>
+                <h3>
+                  On {facts.address}
+                  {hosts.get(facts.address)?.statename !== "RUNNING" && ", last known"}
+                </h3>
+                <Pairs
+                  of={{
+                    State: (
+                      <State
+                        name={facts.statename}
+                        tone={toneOf(facts.statename, facts.expected)}
+                      />
+                    ),
+                    Since: facts.event_time_ms ? <Clock dateMs={facts.event_time_ms} /> : "",
+                    PID: facts.pid || "",
+                    Restarts: facts.restarts,
+                    "Last exit":
+                      exitText(facts) +
+                      (facts.run_time_ms === null ? "" : ` after ${lasting(facts.run_time_ms)}`),
+                    Cause: facts.cause,
+                  }}
+                />
+              </div>
+            ))
+        }
+      </Answered>
+    </Sheet>
+  );
+}
+
+function Statistics({ namespec, places }: { namespec: string; places: string[] }) {
+  const name = query.value.on ?? places[0];
+  const answer = useQuery("get_statistics_history", name ? { name, namespec } : null, {
+    everyMs: 5000,
+  });
+  if (!name) return <p class="padded">It runs nowhere, so nothing is measured.</p>;
+  return (
+    <Sheet>
+      <Choice label="On host" value={name} options={places} choose={(on) => go(linkWith({ on }))} />
+      <Answered answer={answer}>
+        {({ process }) =>
+          MEASURES.map((measure) => (
+            <Sparkline
+              key={measure.label}
+              measure={measure}
+              samples={process}
+              nowMs={siteNowMs() + clockAheadMs(name)}
+            />
+          ))
+        }
+      </Answered>
+      <p class="quiet">Ten minutes, children included. Measuring begins when somebody looks.</p>
+    </Sheet>
+  );
+}
+
+export function ProcessDetail({ name }: { name: string }) {
+  const process = processes.get(name);
+  const places = placesText(process?.body);
+  const why = useQuery("why", { namespec: name }, { everyMs: 2000, version: process });
+  return (
+    <Panel
+      kind="Process"
+      name={name}
+      state={
+        <>
+          <ProcessState body={process?.body} /> <ProcessMarks name={name} />
+        </>
+      }
+      about={
+        <>
+          of <Name kind="application" name={name.split(":")[0] ?? ""} />,{" "}
+          {places ? <Sentence text={`on ${places}`} /> : "on no host"}
+        </>
+      }
+      acts={
+        <ActBar
+          place={`process:${name}`}
+          acts={processActs(name, !!why.value?.rule.required)}
+          off={process ? whyOwn(name) : "no host has this process"}
+        />
+      }
+      tabs={{
+        Why: (
+          <>
+            <div class="half">
+              <Reasons answer={why} />
+            </div>
+            <Tail namespec={name} />
+          </>
+        ),
+        Tail: <Tail namespec={name} />,
+        Facts: <Facts namespec={name} />,
+        Rules: (
+          <Sheet>
+            <Answered answer={why}>
+              {({ rule, managed }) => <RuleText rule={{ ...rule, managed }} />}
+            </Answered>
+          </Sheet>
+        ),
+        Statistics: <Statistics namespec={name} places={process?.body.addresses ?? []} />,
+        Timeline: <OwnTimeline filter={{ process: name }} />,
+      }}
+    />
+  );
+}

@@ -1,0 +1,164 @@
+// The live output of a process, from any host. It goes on at its place after a pause or a cut.
+import { useEffect, useLayoutEffect, useMemo, useReducer, useRef, useState } from "preact/hooks";
+import { lackOfRole } from "../acts/ActBar";
+import { follow } from "../door/socket";
+import { Choice, Sentence } from "../parts/text";
+import { finder } from "../state/entries";
+import { OutputLines } from "../state/output";
+import { go, linkWith, query } from "../state/route";
+import { hosts, processes } from "../state/site";
+import { hasFailed } from "../state/summary";
+import { counted } from "../state/words";
+
+const PAINT_PERIOD_MS = 100;
+
+interface LinesProps {
+  namespec: string;
+  channel: string;
+  address: string;
+  find: string;
+  isPaused: boolean;
+  /** Is called when the log has nothing to begin with. */
+  onEmpty: () => void;
+}
+
+function Lines({ namespec, channel, address, find, isPaused, onEmpty }: LinesProps) {
+  const output = useMemo(() => new OutputLines(), []);
+  const [, render] = useReducer<number, void>((count) => count + 1, 0);
+  const box = useRef<HTMLDivElement>(null);
+  useLayoutEffect(() => {
+    if (isPaused) return;
+    let timer = 0;
+    const { skips } = output;
+    return follow(
+      () => ({ tail: { namespec, channel, address, ...output.place } }),
+      ({ event, data }) => {
+        if (skips !== output.skips) return; // the next rendering ends this stream
+        if (event === "output") output.take(data);
+        else if (event === "problem" || event === "error") output.fail(data.detail);
+        if (output.isBehind) output.skip();
+        if (!output.address || !output.lines.length) onEmpty();
+        if (timer) return;
+        timer = setTimeout(() => {
+          timer = 0;
+          render();
+        }, PAINT_PERIOD_MS);
+      },
+    );
+  }, [isPaused, output.skips]);
+
+  // a reader who has scrolled back, or selects text, is left there
+  const { scrollTop = 0, scrollHeight = 0, clientHeight = 0 } = box.current ?? {};
+  const isSelecting =
+    getSelection()?.type === "Range" && box.current?.contains(getSelection()?.anchorNode ?? null);
+  const lastTop = useRef(0);
+  const follows =
+    !isSelecting &&
+    (scrollTop >= lastTop.current - 2 || scrollHeight - scrollTop - clientHeight < 8);
+  useLayoutEffect(() => {
+    if (follows) box.current?.scrollTo(0, box.current.scrollHeight);
+    lastTop.current = follows ? (box.current?.scrollTop ?? 0) : Infinity;
+  });
+
+  useEffect(() => {
+    if (!isSelecting) return;
+    const look = () => render();
+    document.addEventListener("selectionchange", look);
+    return () => document.removeEventListener("selectionchange", look);
+  }, [isSelecting]);
+
+  const finds = finder(find);
+  const kept = useRef(output.lines);
+  if (follows) kept.current = [...output.lines];
+  const isHeld = kept.current.at(-1) !== output.lines.at(-1);
+  const lines = kept.current.filter((line) => line.isNote || finds(line.text));
+  const hidden = kept.current.length - lines.length;
+  return (
+    <>
+      <div
+        class="scroll output"
+        role="log"
+        aria-live="off"
+        aria-label={`${channel} of ${namespec}`}
+        tabIndex={0}
+        ref={box}
+        onScroll={() => isHeld && render()}
+      >
+        {output.hasEarlier && <p class="note">earlier output is in the log on {output.address}</p>}
+        {lines.map(({ key, text, cutChars, isNote }) => (
+          <p key={key} class={isNote ? "note" : undefined}>
+            {text}
+            {cutChars > 0 && <span class="note">cut: {counted(cutChars, "more character")}</span>}
+          </p>
+        ))}
+        {!output.lines.length && (
+          <p class="note">
+            {output.address ? `its ${channel} on ${output.address} is empty` : "Asking…"}
+          </p>
+        )}
+      </div>
+      <p class="quiet padded tally">
+        {channel}
+        {output.address && ` on ${output.address}`}
+        {isPaused && " · paused"}
+        {isHeld && " · new lines wait: scroll to the end"}
+        {output.skips > 0 && " · some output was skipped"}
+        {hidden > 0 && ` · ${counted(hidden, "line")} hidden`}
+      </p>
+    </>
+  );
+}
+
+export function Tail({ namespec }: { namespec: string }) {
+  // the last words of a failed process are mostly in its stderr
+  const process = processes.peek(namespec);
+  const [usual, setUsual] = useState(process && hasFailed(process) ? "stderr" : "stdout");
+  const { channel = usual, on = "" } = query.value;
+  const [find, setFind] = useState("");
+  const [pausedLog, pause] = useState("");
+  const log = `${channel} ${on}`;
+  const isPaused = pausedLog === log;
+  const lack = lackOfRole("read_output");
+  if (lack)
+    return (
+      <p class="padded">
+        <Sentence text={`The output ${lack}`} />
+      </p>
+    );
+  return (
+    <>
+      <div class="controls padded bare">
+        <Choice
+          label="Channel"
+          value={channel}
+          options={["stdout", "stderr"]}
+          choose={(channel) => go(linkWith({ channel }))}
+        />
+        <Choice
+          label="Log of host"
+          value={on}
+          options={[["", "its host"], ...hosts.names.value]}
+          choose={(on) => go(linkWith({ on }))}
+        />
+        <input
+          type="search"
+          aria-label="Find in the output"
+          placeholder="Find"
+          onInput={(event) => setFind(event.currentTarget.value)}
+        />
+        <button type="button" aria-pressed={isPaused} onClick={() => pause(isPaused ? "" : log)}>
+          Pause
+        </button>
+      </div>
+      <Lines
+        key={log}
+        namespec={namespec}
+        channel={channel}
+        onEmpty={() => setUsual("stdout")}
+        address={on}
+        find={find}
+        isPaused={isPaused}
+      />
+    </>
+  );
+}

@@ -1,0 +1,227 @@
+// The shapes that the door sends. Sources: docs/http-api.md and supvisors/api/results.py.
+
+export interface AddressBody {
+  address_name: string;
+  statename: string;
+  /** POSIX ms on the clock of that host, and on ours; 0 for never. */
+  remote_time: number;
+  local_time: number;
+  loading: number;
+}
+
+export interface ApplicationBody {
+  application_name: string;
+  statename: string;
+  major_failure: boolean;
+  minor_failure: boolean;
+}
+
+export interface ProcessBody {
+  application_name: string;
+  process_name: string;
+  statename: string;
+  expected_exit: boolean;
+  /** POSIX seconds on the clock of its host; 0 for never. */
+  last_event_time: number;
+  addresses: string[];
+}
+
+export interface ExitFacts {
+  exit_code: number | null;
+  signal: number | null;
+  run_time_ms: number | null;
+  spawn_error: string;
+  restarts: number;
+}
+
+export type Facts = ExitFacts & { reason: string };
+
+export interface ProcessStatus {
+  body: ProcessBody;
+  facts: Facts | null;
+}
+
+export interface ProcessEvent {
+  /** POSIX ms of its publication. */
+  t: number;
+  source: [address: string, boot: string, number: number];
+  body: {
+    group: string;
+    name: string;
+    state: number;
+    expected: boolean;
+    now: number;
+    address: string;
+  };
+  facts: Facts | null;
+}
+
+export interface Gap {
+  header: string;
+  from: number | null;
+  to: number | null;
+  source?: [address: string, boot: string];
+}
+
+export interface Plan {
+  plan_id: string;
+  verb: string;
+  application_name: string;
+  active: string[];
+  waiting: string[];
+  why: string;
+}
+
+export interface Intent {
+  kind: string;
+  name: string;
+  wanted: string;
+  by: string;
+  why: string;
+}
+
+export interface Board {
+  address: string;
+  agent: boolean;
+  stream: string;
+  master: string;
+  quorum: boolean;
+  rules: string;
+  plans: Plan[];
+  intents: Intent[];
+  conflicts: string[];
+  fenced: string[];
+  absent: string[];
+  warnings: string[];
+}
+
+export interface Snapshot {
+  supvisors: { statename: string } | null;
+  board: Board;
+  address: AddressBody[];
+  application: ApplicationBody[];
+  process: ProcessStatus[];
+}
+
+export interface Caller {
+  name: string;
+  role: string;
+  version: string;
+  /** The role for each command that this caller may not give. */
+  needs: Record<string, string>;
+}
+
+export interface Output {
+  address: string;
+  text: string;
+  offset: number;
+  file: string;
+  more: boolean;
+  gap: boolean;
+}
+
+export interface Problem {
+  fault: string;
+  detail: string;
+}
+
+export interface Outcome {
+  request: string;
+  done?: boolean;
+  detail?: string;
+}
+
+export interface Happening {
+  date_ms: number;
+  kind: string;
+  who: string;
+  what: string;
+  why: string;
+}
+
+export interface DryRun {
+  orders: { step: number; verb: string; namespec: string; address: string }[];
+  down: string[];
+  problems: string[];
+  notes: string[];
+}
+
+export interface HostSample {
+  date_ms: number;
+  cpu_count: number;
+  cpu_percent: number;
+  memory_used_bytes: number;
+  memory_total_bytes: number;
+  load: number[];
+  disks: { path: string; used_bytes: number; total_bytes: number }[];
+  network_received_bytes_per_s: number;
+  network_sent_bytes_per_s: number;
+}
+
+export interface ProcessSample {
+  date_ms: number;
+  cpu_percent: number;
+  memory_bytes: number;
+}
+
+export interface Rule {
+  managed: boolean;
+  start_sequence: number;
+  process_name?: string;
+  required?: boolean;
+}
+
+export interface Why {
+  addresses: string[];
+  managed: boolean;
+  rule: Omit<Rule, "managed">;
+  wanted: string;
+  wanted_why: string;
+  arguments: string;
+  decided: string;
+  places: { address: string; refused: string }[];
+  transitions: { date_ms: number; address: string; to: string; why: string }[];
+}
+
+export interface HostFacts extends ExitFacts {
+  address: string;
+  statename: string;
+  expected: boolean;
+  pid: number;
+  event_time_ms: number;
+  cause: string;
+}
+
+/** The results of the commands that only ask. */
+export interface Results {
+  why: Why;
+  get_process_facts: HostFacts[];
+  get_process_rules: Rule[];
+  get_application_rules: Rule;
+  get_history: Happening[];
+  get_statistics_history: { host: HostSample[]; process: ProcessSample[] };
+  [dryRun: `plan_${string}`]: DryRun;
+}
+
+export type Params = Record<string, string | number | boolean>;
+
+interface Payloads {
+  hello: Caller;
+  snapshot: Snapshot;
+  board: Board;
+  supvisors: { body: { statename: string } };
+  address: { t: number; body: AddressBody };
+  application: { body: ApplicationBody };
+  process: ProcessStatus & { t: number };
+  removed: { application: string; process: string | null };
+  event: ProcessEvent;
+  gap: Gap;
+  output: Output;
+  problem: Problem;
+  result: unknown;
+  error: Problem;
+  end: { why: string; detail?: string };
+  beat: unknown;
+}
+
+export type Message = { [E in keyof Payloads]: { event: E; data: Payloads[E] } }[keyof Payloads];

@@ -1,0 +1,102 @@
+// The keys of the whole page; `supvisors top` has the same. Those of a table are in `Grid`.
+import { signal } from "@preact/signals";
+import { pressedByKey } from "./acts/ActBar";
+import { Dialog } from "./parts/Dialog";
+import { toggleWrong } from "./parts/FilterBar";
+import { Pairs } from "./parts/text";
+import { go, linkTo, linkToDetail, query, singleKeys, VIEWS, type View } from "./state/route";
+
+export const isKeyListOpen = signal(false);
+
+const ACTS: Record<string, string> = { s: "Start", x: "Stop", r: "Restart" };
+const TABS: Record<string, string> = { l: "tail", w: "why" };
+
+const first = (selector: string) => document.querySelector<HTMLElement>(selector);
+
+let isAfterG = false;
+
+/** Moves the focus into the first table of the view, one row on. */
+function enterGrid(key: string): void {
+  first("main [role=grid]")?.dispatchEvent(new KeyboardEvent("keydown", { key }));
+}
+
+/** Does a thing to the filter; a view without one gives way to the processes. */
+function withFilter(act: () => void): void {
+  if (!first("#find")?.offsetParent) go(linkTo("processes"));
+  queueMicrotask(act);
+}
+
+/** Returns whether the key means something. */
+function pressSingle(key: string, target: HTMLElement): boolean {
+  const chosen = target.dataset.cursor ?? query.value.show;
+  const [act, tab] = [ACTS[key], TABS[key]];
+  if (isAfterG) {
+    isAfterG = key === "g";
+    const to = (Object.keys(VIEWS) as View[]).find((name) => VIEWS[name][1] === key);
+    if (to) go(linkTo(to));
+    if (to) queueMicrotask(() => first("main")?.focus());
+  } else if (key === "g") isAfterG = true;
+  else if (key === "?") isKeyListOpen.value = true;
+  else if (key === "/") withFilter(() => first("#find")?.focus());
+  else if (key === "e") withFilter(toggleWrong);
+  else if (key === "j" || key === "k") enterGrid(key);
+  else if (tab && chosen) go(linkToDetail(chosen, tab));
+  else if (act && chosen) {
+    if (chosen !== query.value.show) go(linkToDetail(chosen));
+    pressedByKey.value = { place: chosen, label: act };
+  } else return false;
+  return true;
+}
+
+export function onKeyDown(event: KeyboardEvent): void {
+  const { key } = event;
+  const target = event.target as HTMLElement;
+  if (
+    event.defaultPrevented ||
+    event.repeat ||
+    event.ctrlKey ||
+    event.metaKey ||
+    event.altKey ||
+    first("dialog")
+  )
+    return;
+  if (target.matches("input, select")) {
+    if (key === "Escape") target.closest<HTMLElement>("aside, main")?.focus();
+    else if (target.id === "find" && (key === "Enter" || key === "ArrowDown")) enterGrid("Home");
+    else return;
+  } else if (key === "Escape") go(linkToDetail(""));
+  else if (singleKeys.value === "off" || !pressSingle(key, target)) return;
+  event.preventDefault();
+}
+
+export function KeyList() {
+  const close = () => {
+    isKeyListOpen.value = false;
+  };
+  return isKeyListOpen.value ? (
+    <Dialog title="Keys" close={close}>
+      <Pairs
+        of={{
+          "g, then": Object.values(VIEWS).map(([title, key]) => (
+            <span class="key" key={key}>
+              <kbd>{key}</kbd> {title}
+            </span>
+          )),
+          "/": "find; Enter goes to the first row",
+          e: "only what is wrong",
+          "j k ↓ ↑": "next and previous row; also Page Up, Page Down, Home, End",
+          Enter: "open the detail",
+          Esc: "cancel, or close the detail",
+          "l w": "tail, why",
+          "s x r": "start, stop, restart; each asks first",
+          "?": "this list",
+        }}
+      />
+      <div class="controls">
+        <button type="button" onClick={close}>
+          Close
+        </button>
+      </div>
+    </Dialog>
+  ) : null;
+}

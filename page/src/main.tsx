@@ -1,0 +1,100 @@
+// The page put together.
+import { effect } from "@preact/signals";
+import { type ComponentChildren, type FunctionComponent, options, render } from "preact";
+import { useErrorBoundary } from "preact/hooks";
+import { Orders } from "./acts/orders";
+import { Detail } from "./detail/Detail";
+import { keepConnected } from "./door/socket";
+import { Header, headline } from "./Header";
+import { KeyList, onKeyDown } from "./keys";
+import { look, query, readAddress, VIEWS, type View, view } from "./state/route";
+import { freshness, mirrorSite, seenBy } from "./state/site";
+import { printable } from "./state/words";
+import { Applications } from "./views/Applications";
+import { Conflicts } from "./views/Conflicts";
+import { Hosts } from "./views/Hosts";
+import { Overview } from "./views/Overview";
+import { Plans } from "./views/Plans";
+import { Processes } from "./views/Processes";
+import { Settings } from "./views/Settings";
+import { Timeline } from "./views/Timeline";
+import { WhatIf } from "./views/WhatIf";
+import "./style.css";
+
+const BODIES: Record<View, FunctionComponent> = {
+  overview: Overview,
+  hosts: Hosts,
+  applications: Applications,
+  processes: Processes,
+  timeline: Timeline,
+  plans: Plans,
+  conflicts: Conflicts,
+  "what-if": WhatIf,
+  settings: Settings,
+};
+
+/** An error of ours would leave old rows standing as if they were live. */
+function Guard({ children }: { children: ComponentChildren }) {
+  const [error] = useErrorBoundary((error) => reportError(error));
+  return error ? (
+    <p class="problem" role="alert">
+      This page has failed by an error of ours. Reload it, and please report this: {`${error}`}
+    </p>
+  ) : (
+    children
+  );
+}
+
+function Page() {
+  const name = freshness.value === "locked" ? "settings" : view.value;
+  const Body = BODIES[name];
+  const show =
+    seenBy.value && query.value.show?.match(/^(site$|(host|application|process):.+)/s)?.[0];
+  const isStale = freshness.value !== "live" && (name !== "settings" || show);
+  return (
+    <>
+      <Header />
+      <div class={`body${isStale ? " stale" : ""}${show ? " split" : ""}`}>
+        <main tabIndex={-1}>
+          <h1 class="unseen">{VIEWS[name][0]}</h1>
+          {(seenBy.value || name === "settings") && <Body />}
+        </main>
+        {show && <Detail show={show} />}
+      </div>
+      <footer>
+        <Orders at={(place) => place !== show && place !== name} />
+      </footer>
+      <KeyList />
+    </>
+  );
+}
+
+// Every text node and tooltip passes here, so no view can forget to disarm a name.
+const nextHook = options.vnode;
+options.vnode = (vnode) => {
+  const node = vnode as { props: string | { title?: string } };
+  if (typeof node.props === "string") node.props = printable(node.props);
+  else if (typeof vnode.type === "string" && node.props.title)
+    node.props.title = printable(node.props.title);
+  nextHook?.(vnode);
+};
+
+effect(() => {
+  document.documentElement.dataset.look = look.value;
+});
+effect(() => {
+  const title = printable(
+    [headline(), VIEWS[view.value][0], seenBy.value, "Supvisors"].filter(Boolean).join(" · "),
+  );
+  if (title !== document.title) document.title = title;
+});
+addEventListener("hashchange", readAddress);
+addEventListener("keydown", onKeyDown);
+mirrorSite();
+readAddress().then(keepConnected);
+render(
+  <Guard>
+    <Page />
+  </Guard>,
+  document.getElementById("page") as HTMLElement,
+);

@@ -1,0 +1,83 @@
+// Nothing moves under the pointer: a list keeps its order while it is pointed at, or has the keys.
+import type { ComponentChildren } from "preact";
+import { useLayoutEffect, useMemo, useRef, useState } from "preact/hooks";
+import { figure } from "../state/words";
+
+/** Returns whether an element is in use, and the handlers that it needs for that. */
+export function useHold() {
+  const [isPointed, setPointed] = useState(false);
+  const [hasKeys, setKeys] = useState(false);
+  const handlers = {
+    onPointerEnter: () => setPointed(true),
+    onPointerLeave: () => setPointed(false),
+    onFocusIn: (event: FocusEvent) => setKeys((event.target as Element).matches(":focus-visible")),
+    onFocusOut: () => setKeys(false),
+    onKeyUp: () => setKeys(true),
+  };
+  return [isPointed || hasKeys, handlers] as const;
+}
+
+/**
+ * Returns the keys to show, and how many of them are out of place.
+ * A held list keeps what has left. With `appends`, newcomers stand at its end, which moves nothing.
+ * Another `scope` is the reader's own change, and is obeyed at once.
+ */
+export function useHeldOrder(
+  keys: readonly string[],
+  isHeld: boolean,
+  scope: unknown,
+  appends = true,
+) {
+  const last = useRef({ shown: keys, scope });
+  return useMemo(() => {
+    let { shown } = last.current;
+    let moved = 0;
+    if (!isHeld || scope !== last.current.scope || !shown.length) shown = keys;
+    else if (shown.length !== keys.length || shown.some((key, index) => key !== keys[index])) {
+      const known = new Set(shown);
+      const fresh = keys.filter((key) => !known.has(key));
+      if (appends) shown = shown.concat(fresh);
+      moved = appends ? shown.filter((key, index) => key !== keys[index]).length : fresh.length;
+    }
+    last.current = { shown, scope };
+    return { shown, note: moved ? `held: ${figure(moved)} ${appends ? "would move" : "new"}` : "" };
+  }, [keys, isHeld, scope]);
+}
+
+interface HeldListProps {
+  label: string;
+  class: string;
+  items: Map<string, ComponentChildren>;
+  empty?: ComponentChildren;
+}
+
+/** A short list of items of any height. While it is held, heights stay, and leavers are struck out. */
+export function HeldList({ label, class: kind, items, empty }: HeldListProps) {
+  const [isHeld, handlers] = useHold();
+  const { shown, note } = useHeldOrder([...items.keys()], isHeld, label);
+  const list = useRef<HTMLUListElement>(null);
+  const last = useRef(items);
+  last.current = new Map(shown.map((key) => [key, items.get(key) ?? last.current.get(key)]));
+  useLayoutEffect(() => {
+    const rows = [...(list.current?.children ?? [])] as HTMLElement[];
+    const heights = rows.map((row) => (isHeld ? `${row.getBoundingClientRect().height}px` : ""));
+    rows.forEach((row, index) => {
+      row.style.height = heights[index] ?? "";
+    });
+  }, [isHeld, shown.length]);
+  return (
+    <div class="frame">
+      <div class="scroll" tabIndex={0} role="group" aria-label={label} {...handlers}>
+        <ul class={kind} ref={list}>
+          {shown.map((key) => (
+            <li key={key} class={items.has(key) ? undefined : "over"}>
+              {last.current.get(key)}
+            </li>
+          ))}
+        </ul>
+        {!shown.length && <p class="empty">{empty}</p>}
+      </div>
+      {note && <p class="held">{note}</p>}
+    </div>
+  );
+}

@@ -1,0 +1,141 @@
+// The smallest parts: states, names, dates, sentences.
+import type { ComponentChildren } from "preact";
+import { siteNowMs, tickMs } from "../door/socket";
+import type { Answer } from "../state/query";
+import { type Kind, linkToDetail, zone } from "../state/route";
+import { applications, hosts, isJoined, processes } from "../state/site";
+import { dateText, lasting, pieces, SHAPES, type Tone, toneOf } from "../state/words";
+
+/** A state as shape, word and colour. */
+export function State({ name, tone = toneOf(name) }: { name: string; tone?: Tone }) {
+  return (
+    <span class={`state ${tone}`}>
+      <span aria-hidden="true">{SHAPES[tone]}</span> {name}
+    </span>
+  );
+}
+
+/** A link to a detail. In a grid, Tab passes it by: the arrows move there. */
+export function Name({ kind, name, inGrid }: { kind: Kind; name: string; inGrid?: boolean }) {
+  return (
+    <a class="name" href={linkToDetail(`${kind}:${name}`)} tabIndex={inGrid ? -1 : undefined}>
+      {name}
+    </a>
+  );
+}
+
+export function kindOf(word: string): Kind | undefined {
+  if (processes.peek(word)) return "process";
+  if (hosts.peek(word)) return "host";
+  return applications.peek(word) && "application";
+}
+
+/** A sentence of the agent, with links for the names and its commands set apart. */
+export function Sentence({ text }: { text: string }) {
+  return (
+    <>
+      {text.split(/'((?:supvisors|supervisorctl) [^']*)'/).map((part, index) =>
+        index % 2 ? (
+          <code>{part}</code>
+        ) : (
+          pieces(part).map((word, place) => {
+            const kind = kindOf(word);
+            // applications have names such as "start" or "rules": only the subject is taken for one
+            return kind && (kind !== "application" || !place) ? (
+              <Name kind={kind} name={word} />
+            ) : (
+              word
+            );
+          })
+        ),
+      )}
+    </>
+  );
+}
+
+/** Returns a date in the chosen zone; the day is left out when it is today. */
+export function clockText(dateMs: number): string {
+  const isUtc = zone.value === "utc";
+  const text = dateText(dateMs, isUtc);
+  return (
+    text.slice(text.startsWith(dateText(siteNowMs(), isUtc).slice(0, 10)) ? 11 : 5) +
+    (isUtc ? "Z" : "")
+  );
+}
+
+export function Clock({ dateMs }: { dateMs: number }) {
+  return <time title={`${dateText(dateMs, true)} UTC`}>{clockText(dateMs)}</time>;
+}
+
+/** The time since a date; 0 stands for never. */
+export function Age({ dateMs }: { dateMs: number }) {
+  void tickMs.value;
+  return dateMs ? (
+    <time title={`${dateText(dateMs, true)} UTC`}>{lasting(siteNowMs() - dateMs)}</time>
+  ) : null;
+}
+
+/** Shows an answer, or why there is none. */
+export function Answered<T>({
+  answer,
+  children,
+}: {
+  answer: Answer<T>;
+  children: (value: T) => ComponentChildren;
+}) {
+  if (answer.problem)
+    return (
+      <p class="problem">
+        <Sentence text={answer.problem} />
+      </p>
+    );
+  if (answer.value !== undefined) return <>{children(answer.value)}</>;
+  return <p class="quiet">{isJoined.value ? "Asking…" : "The agent cannot be asked now."}</p>;
+}
+
+/** Labels with their values; empty values are left out. */
+export function Pairs({ of }: { of: Record<string, ComponentChildren> }) {
+  return (
+    <dl>
+      {Object.entries(of).map(
+        ([label, value]) =>
+          value !== "" && (
+            <div key={label}>
+              <dt>{label}</dt>
+              <dd>{value}</dd>
+            </div>
+          ),
+      )}
+    </dl>
+  );
+}
+
+interface ChoiceProps {
+  label: string;
+  value: string | undefined;
+  options: readonly (string | readonly [value: string, text: string])[];
+  choose: (value: string) => void;
+}
+
+/** A labelled select. A value from a link stays visible, also when it is no option. */
+export function Choice({ label, value = "", options, choose }: ChoiceProps) {
+  const pairs = options.map((each) => (typeof each === "string" ? [each, each] : each));
+  if (!pairs.some(([key]) => key === value)) pairs.push([value, value]);
+  return (
+    <label>
+      <span>{label}</span>
+      <select
+        aria-label={label}
+        class={value && pairs[0]?.[0] === "" ? "set" : ""}
+        value={value}
+        onChange={(event) => choose(event.currentTarget.value)}
+      >
+        {pairs.map(([key, text]) => (
+          <option key={key} value={key}>
+            {text}
+          </option>
+        ))}
+      </select>
+    </label>
+  );
+}

@@ -1,0 +1,164 @@
+// The lines of a timeline, and how the newest ones are read from a journal that only reads forward.
+import type { Gap, Happening, ProcessEvent } from "../door/types";
+import { counted, exitText, PROCESS_STATES, pieces, type Tone, toneOf } from "./words";
+
+export const ENTRIES_MAX = 10_000;
+/** Bounds the work of the door for one timeline; a window that fits costs 1. */
+const COST_MAX = 32;
+const FIRST_WINDOW_MS = 2000;
+
+export interface Entry {
+  key: string;
+  dateMs: number;
+  /** "event", "gap", or the kind of a happening. */
+  kind: string;
+  who: string;
+  what: string;
+  host: string;
+  why: string;
+  tone?: Tone;
+  /** For an event, POSIX ms on the clock of its host. */
+  hostDateMs?: number;
+  /** At its source; it orders entries of one millisecond. */
+  number?: number;
+}
+
+export interface Filter {
+  find?: string;
+  state?: string;
+  host?: string;
+  application?: string;
+  process?: string;
+  wrong?: string;
+}
+
+/** With `kind`, only the happenings of that kind pass. */
+export type EntryFilter = Filter & { kind?: string };
+
+export function entryOfEvent({ t, source, body, facts }: ProcessEvent): Entry {
+  const what = PROCESS_STATES[body.state] ?? "UNKNOWN";
+  const exit = what === "EXITED" || what === "BACKOFF" || what === "FATAL" ? exitText(facts) : "";
+  return {
+    key: source.join(" "),
+    dateMs: t,
+    kind: "event",
+    who: `${body.group}:${body.name}`,
+    what,
+    host: body.address,
+    why: exit || facts?.reason || "",
+    tone: toneOf(what, body.expected),
+    hostDateMs: body.now * 1000,
+    number: source[2],
+  };
+}
+
+export function entryOfGap({ from, to, source }: Gap, dateMs: number): Entry {
+  const what = from && to ? `${counted(to - from + 1, "event")} missing` : "events may be missing";
+  const why = source
+    ? "no journal has them"
+    : "the journal does not hold them, or state_dir is not set";
+  return {
+    key: `gap ${source} ${from} ${to}`,
+    dateMs,
+    kind: "gap",
+    who: "gap",
+    what,
+    host: source?.[0] ?? "",
+    why,
+    tone: "unknown",
+    number: source && (to ?? 0),
+  };
+}
+
+export function entryOfHappening({ date_ms, kind, who, what, why }: Happening): Entry {
+  const isBad =
+    /→ (SILENT|ISOLATED)|^is lost|has failed|FATAL|^runs more often|^nobody leads|are missing/.test(
+      what,
+    );
+  return {
+    key: `${date_ms} ${who} ${what} ${why}`,
+    dateMs: date_ms,
+    kind,
+    who: who || "Supvisors",
+    what,
+    host: "",
+    why,
+    tone: isBad ? "bad" : undefined,
+  };
+}
+
+/** Tells whether a text has every word of a search, in any case. */
+export function finder(find = ""): (text: string) => boolean {
+  const words = find.toLowerCase().split(" ").filter(Boolean);
+  return (text) => words.every((word) => text.toLowerCase().includes(word));
+}
+
+/** Returns the test of a filter. A gap passes where events do, since it may stand for anything. */
+export function entryTest({
+  find,
+  state,
+  host,
+  application,
+  process,
+  wrong,
+  kind,
+}: EntryFilter): (entry: Entry) => boolean {
+  const finds = finder(find);
+  return (entry) => {
+    if (kind) return entry.kind === kind;
+    if (entry.kind === "gap") return true;
+    if ((wrong && entry.tone !== "bad") || (state && !entry.what.endsWith(state))) return false;
+    const text = () => `${entry.who} ${entry.what} ${entry.host} ${entry.why}`;
+    if (find && !finds(text())) return false;
+    if (!host && !application && !process) return true;
+    const names = entry.kind === "event" ? [entry.who, entry.host] : pieces(text());
+    return (
+      (!host || names.includes(host)) &&
+      (!process || names.includes(process)) &&
+      (!application || names.some((name) => name.split(":")[0] === application))
+    );
+  };
+}
+
+/**
+ * Reads the entries of a window, the oldest first. One that is not whole has only its beginning:
+ * the page `isFull`, or the door has passed over too many events that a filter hides.
+ */
+export type ReadWindow = (
+  sinceMs: number,
+  untilMs: number,
+) => Promise<{ entries: Entry[]; isWhole: boolean; isFull?: boolean }>;
+
+/**
+ * Returns the newest entries of a range, and the date from which on they are complete.
+ * A quiet site takes one reading. On a busy one, windows go backward from the end, and grow.
+ */
+export async function readNewest(
+  read: ReadWindow,
+  sinceMs: number,
+  untilMs: number,
+  wanted: number,
+) {
+  let entries: Entry[] = [];
+  let completeMs = untilMs + 1;
+  let spanMs = completeMs - sinceMs;
+  /** The window from here to `completeMs` is known to be too large, unless entries came since. */
+  let crowdedMs = -Infinity;
+  let cost = 0;
+  while (completeMs > sinceMs && entries.length < wanted && cost < COST_MAX && spanMs) {
+    const fromMs = Math.max(sinceMs, completeMs - spanMs);
+    const window = await read(fromMs, completeMs - 1);
+    if (window.isWhole) {
+      entries = window.entries.concat(entries);
+      completeMs = fromMs;
+      if (window.entries.length < wanted / 10) spanMs *= 4;
+      else crowdedMs = -Infinity;
+    } else {
+      if (!cost) spanMs = FIRST_WINDOW_MS;
+      crowdedMs = Math.max(fromMs, window.entries[0]?.dateMs ?? fromMs);
+    }
+    cost += window.isWhole ? 1 : window.isFull ? 2 : COST_MAX / 2;
+    spanMs = Math.max(0, Math.min(spanMs, Math.floor((completeMs - crowdedMs) / 2)));
+  }
+  return { entries, completeMs };
+}

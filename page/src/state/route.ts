@@ -1,0 +1,74 @@
+// The address bar holds view, filter and selection: `#/processes?state=FATAL&show=host:beta`.
+import { computed, signal } from "@preact/signals";
+import { signIn } from "../door/session";
+import { stored } from "../door/stored";
+import type { Filter } from "./entries";
+import { notice, tell } from "./site";
+
+/** Each view with its title, and its key after `g`. */
+export const VIEWS = {
+  overview: ["Overview", "o"],
+  hosts: ["Hosts", "h"],
+  applications: ["Applications", "a"],
+  processes: ["Processes", "p"],
+  timeline: ["Timeline", "t"],
+  plans: ["Plans", "l"],
+  conflicts: ["Conflicts", "c"],
+  "what-if": ["What if", "i"],
+  settings: ["Settings", "s"],
+} as const;
+
+export type View = keyof typeof VIEWS;
+export type Kind = "host" | "application" | "process";
+
+/** `show` is "site" or KIND:NAME; `span` and `until` are in ms. */
+export type Query = Filter &
+  Partial<Record<"show" | "tab" | "channel" | "on" | "span" | "until" | "case" | "of", string>>;
+
+export const look = stored("look");
+export const zone = stored("zone");
+export const singleKeys = stored("keys");
+
+const hash = signal("");
+
+export const view = computed(() => {
+  const name = hash.value.slice(2).split("?")[0] ?? "";
+  return (Object.hasOwn(VIEWS, name) ? name : "overview") as View;
+});
+
+export const query = computed<Query>(() =>
+  Object.fromEntries(new URLSearchParams(hash.value.replace(/^[^?]*/, ""))),
+);
+
+/** Returns the link of a view; empty keys are left out. */
+export function linkTo(to: View, keys: Query = {}): string {
+  const text = `${new URLSearchParams(Object.entries(keys).filter(([, value]) => value))}`;
+  return `#/${to}${text && `?${text.replaceAll("%3A", ":")}`}`;
+}
+
+/** Returns the link of what is shown, with some keys changed. */
+export const linkWith = (keys: Query) => linkTo(view.value, { ...query.value, ...keys });
+
+/** Returns the link that opens the detail of a subject; "" closes it. */
+export const linkToDetail = (show: string, tab = "") =>
+  linkWith({ show, tab, channel: "", on: "" });
+
+/** Follows a link. Typing replaces the last step, so that Back does not undo single letters. */
+export function go(link: string, how: "pushState" | "replaceState" = "pushState"): void {
+  if (link !== hash.value) history[how](null, "", link);
+  hash.value = link;
+}
+
+/** Reads the address bar. A secret in it signs in, and is wiped. */
+export async function readAddress(): Promise<void> {
+  const [, kind, secret] = /^#(t|token)=(.+)/.exec(location.hash) ?? [];
+  if (!secret) {
+    hash.value = location.hash;
+    notice.value = null;
+    return;
+  }
+  history.replaceState(null, "", hash.value || location.pathname);
+  await signIn(secret, kind === "t").catch((error) =>
+    tell(`The link did not sign you in: ${error.message}`),
+  );
+}

@@ -1,0 +1,102 @@
+// Values as text, in the words of the command line.
+import type { ExitFacts } from "../door/types";
+
+const HIDDEN = /[^\P{Cc}\n\t]|[\p{Bidi_Control}\u2028\u2029\u200b\ufeff]/gu;
+const CONTROL_PICTURES = 0x2400;
+
+/** Returns a text with signs in the place of characters that hide or reorder their neighbours. */
+export function printable(text: string): string {
+  return text.replace(HIDDEN, (char) => {
+    const code = char.charCodeAt(0);
+    return code < 0x20
+      ? String.fromCharCode(CONTROL_PICTURES + code)
+      : `‹U+${code.toString(16).toUpperCase().padStart(4, "0")}›`;
+  });
+}
+
+/** Orders names by their numbers: p9 before p10. */
+export const byName = new Intl.Collator("en", { numeric: true }).compare;
+
+export const figure = new Intl.NumberFormat("en").format;
+
+/** Returns "1 host" or "2 hosts". */
+export const counted = (count: number, one: string, many = `${one}s`) =>
+  `${figure(count)} ${count === 1 ? one : many}`;
+
+/** Returns the first names of a list, and how many follow. */
+export function listed(names: readonly string[], most = 4): string {
+  return (
+    names.slice(0, most).join(", ") +
+    (names.length > most ? ` and ${figure(names.length - most)} more` : "")
+  );
+}
+
+export function lasting(durationMs: number): string {
+  const seconds = Math.max(0, Math.floor(durationMs / 1000));
+  if (seconds < 120) return `${seconds} s`;
+  if (seconds < 7200) return `${Math.floor(seconds / 60)} min`;
+  return seconds < 172_800
+    ? `${Math.floor(seconds / 3600)} h`
+    : `${Math.floor(seconds / 86_400)} d`;
+}
+
+export function size(bytes: number): string {
+  const power = Math.min(4, Math.floor(Math.log2(Math.max(1, bytes)) / 10));
+  const value = bytes / 1024 ** power;
+  return `${value.toFixed(power && value < 10 ? 1 : 0)} ${["B", "KiB", "MiB", "GiB", "TiB"][power]}`;
+}
+
+/** Returns "2026-01-31 12:00:00", in the zone of the reader or in UTC. */
+export function dateText(dateMs: number, isUtc: boolean): string {
+  const shiftMs = isUtc ? 0 : new Date(dateMs).getTimezoneOffset() * 60_000;
+  return new Date(dateMs - shiftMs).toJSON()?.slice(0, 19).replace("T", " ") ?? "no date";
+}
+
+/** Returns how the last run ended, "" when none has. */
+export function exitText(facts: ExitFacts | null): string {
+  if (facts?.signal != null) return `signal ${facts.signal}`;
+  return facts?.exit_code != null ? `exit ${facts.exit_code}` : (facts?.spawn_error ?? "");
+}
+
+/** The colour and the shape of a state. */
+export type Tone = "good" | "busy" | "rest" | "bad" | "unknown";
+
+export const SHAPES: Record<Tone, string> = {
+  good: "●",
+  busy: "◐",
+  rest: "■",
+  bad: "✕",
+  unknown: "?",
+};
+
+const TONES: Record<string, Tone> = {
+  RUNNING: "good",
+  OPERATION: "good",
+  STOPPED: "rest",
+  SHUTDOWN: "rest",
+  removed: "rest",
+  FATAL: "bad",
+  SILENT: "bad",
+  ISOLATED: "bad",
+  UNKNOWN: "unknown",
+};
+
+export function toneOf(state: string, isExpected = true): Tone {
+  if (state === "EXITED") return isExpected ? "rest" : "bad";
+  return TONES[state] ?? "busy";
+}
+
+/** Supervisor's states of a process, by code. */
+export const PROCESS_STATES: Record<number, string> = {
+  0: "STOPPED",
+  10: "STARTING",
+  20: "RUNNING",
+  30: "BACKOFF",
+  40: "STOPPING",
+  100: "EXITED",
+  200: "FATAL",
+  1000: "UNKNOWN",
+};
+
+/** Splits a sentence into possible names and the text between them. */
+export const pieces = (sentence: string) => sentence.split(/((?:[\s,;()#']|:(?=\s|$))+)/);

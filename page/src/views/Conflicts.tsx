@@ -1,0 +1,80 @@
+// Programs that run more often than their rules want, and the ways to end that.
+import { ActBar } from "../acts/ActBar";
+import { CONCILIATIONS, conflictActs } from "../acts/catalogue";
+import { HeldList } from "../parts/held";
+import { Age, Name, Pairs, State } from "../parts/text";
+import { useQuery } from "../state/query";
+import { board, processes } from "../state/site";
+
+/** After a split there may be hundreds, and each question costs the agent a view of the site. */
+const DATED_MAX = 10;
+
+function Conflict({ name, isDated }: { name: string; isDated: boolean }) {
+  const places = processes.get(name)?.body.addresses ?? [];
+  const facts = useQuery("get_process_facts", isDated ? { namespec: name } : null, {
+    version: places.join(),
+  }).value;
+  return (
+    <>
+      <Name kind="process" name={name} /> runs{" "}
+      {places.map((host, index) => {
+        const dateMs = facts?.find((each) => each.address === host)?.event_time_ms;
+        return (
+          <span key={host}>
+            {index ? " and" : ""} on <Name kind="host" name={host} />
+            {dateMs ? (
+              <>
+                {" "}
+                for <Age dateMs={dateMs} />
+              </>
+            ) : (
+              ""
+            )}
+          </span>
+        );
+      })}
+    </>
+  );
+}
+
+export function Conflicts() {
+  const items = new Map(
+    board.value.conflicts.map((name, index) => [
+      name,
+      <Conflict name={name} isDated={index < DATED_MAX} />,
+    ]),
+  );
+  return (
+    <>
+      <section class="box third">
+        <h2>Programs that run too often</h2>
+        <HeldList
+          label="Conflicts"
+          class="troubles"
+          items={items}
+          empty={<State name="No program is in conflict" tone="good" />}
+        />
+      </section>
+      <section class="box">
+        <h2>How to conciliate</h2>
+        <div class="scroll padded prose">
+          <p>
+            A choice holds for all conflicts. You see which copies would stop before anything is
+            done.
+          </p>
+          <ActBar place="conflicts" acts={conflictActs()} />
+          <Pairs
+            of={Object.fromEntries(
+              CONCILIATIONS.map(([label, strategy, text]) => [
+                label,
+                <>
+                  {text} <code>{strategy}</code>
+                </>,
+              ]),
+            )}
+          />
+        </div>
+      </section>
+    </>
+  );
+}

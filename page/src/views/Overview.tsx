@@ -1,0 +1,82 @@
+// The first view. Its four boxes have fixed places, so news in one moves nothing in another.
+import { HeldList } from "../parts/held";
+import { Sentence, State } from "../parts/text";
+import { useHistory } from "../state/history";
+import { linkTo } from "../state/route";
+import { applications, freshness, hosts } from "../state/site";
+import { troubles } from "../state/summary";
+import { figure } from "../state/words";
+import { ApplicationGrid } from "./Applications";
+import { HostCard, HostTile } from "./Hosts";
+import { EntryGrid, HOUR_MS } from "./Timeline";
+
+const CARDS_MAX = 12;
+const TROUBLES_MAX = 50;
+
+function Troubles() {
+  const all = [...troubles.value];
+  const items = new Map(
+    all.slice(0, TROUBLES_MAX).map(([key, text]) => [key, <Sentence text={text} />]),
+  );
+  if (all.length > TROUBLES_MAX) {
+    items.set(
+      "",
+      <>
+        {figure(all.length - TROUBLES_MAX)} more: see the{" "}
+        <a href={linkTo("hosts", { wrong: "1" })}>hosts</a> and the{" "}
+        <a href={linkTo("processes", { wrong: "1" })}>processes</a>
+      </>,
+    );
+  }
+  const empty =
+    freshness.value === "live" ? (
+      <State name="Nothing is wrong" tone="good" />
+    ) : (
+      <State name="Not known now" tone="unknown" />
+    );
+  return <HeldList label="What is wrong" class="troubles" items={items} empty={empty} />;
+}
+
+function JustNow() {
+  return (
+    <EntryGrid
+      label="Just now"
+      history={useHistory({ spanMs: 8 * HOUR_MS }, {}, 50)}
+      empty="Nothing has happened for 8 hours."
+    />
+  );
+}
+
+export function Overview() {
+  const names = hosts.names.value;
+  const Host = names.length > CARDS_MAX ? HostTile : HostCard;
+  return (
+    <div class="overview">
+      <section class="box">
+        <h2>What is wrong</h2>
+        <Troubles />
+      </section>
+      <section class="box">
+        <h2>Hosts</h2>
+        <div
+          class={`scroll ${Host === HostTile ? "tiles" : "cards"}`}
+          tabIndex={0}
+          role="group"
+          aria-label="Hosts"
+        >
+          {names.map((name) => (
+            <Host key={name} name={name} />
+          ))}
+        </div>
+      </section>
+      <section class="box">
+        <h2>Applications</h2>
+        <ApplicationGrid names={applications.names.value} />
+      </section>
+      <section class="box">
+        <h2>Just now</h2>
+        <JustNow />
+      </section>
+    </div>
+  );
+}

@@ -1,0 +1,115 @@
+// Look, dates, keys and the token. They are kept in this browser.
+import type { Signal } from "@preact/signals";
+import { useState } from "preact/hooks";
+import { signIn, signOut, token } from "../door/session";
+import { caller, phase } from "../door/socket";
+import { isKeyListOpen } from "../keys";
+import { Choice } from "../parts/text";
+import { look, singleKeys, zone } from "../state/route";
+
+function SignIn() {
+  const [secret, setSecret] = useState("");
+  const [problem, setProblem] = useState("");
+  const attempt = (work: Promise<void>) => {
+    setProblem("");
+    setSecret("");
+    work.catch((error) => setProblem(error.message));
+  };
+  return (
+    <form
+      class="prose"
+      onSubmit={(event) => {
+        event.preventDefault();
+        attempt(signIn(secret.trim()));
+      }}
+    >
+      <h2>Sign in</h2>
+      <p>
+        {phase.value === "locked"
+          ? "This door shows nothing without a token."
+          : caller.value && (
+              <>
+                You are <b>{caller.value.name}</b>, with the role <b>{caller.value.role}</b>.
+              </>
+            )}
+      </p>
+      <p>
+        On this host, <code>supvisors page</code> prints a link that signs you in. A token of{" "}
+        <code>supvisors tokens add NAME --role operate</code> also outlasts restarts.
+      </p>
+      <div class="controls">
+        <label>
+          Token
+          <input
+            type="password"
+            required
+            autocomplete="off"
+            value={secret}
+            onInput={(event) => setSecret(event.currentTarget.value)}
+          />
+        </label>
+        <button type="submit">Sign in</button>
+        {token.value && (
+          <button type="button" onClick={() => attempt(signOut())}>
+            Sign out
+          </button>
+        )}
+      </div>
+      {problem && (
+        <p class="problem" role="alert">
+          {problem}
+        </p>
+      )}
+    </form>
+  );
+}
+
+const bound = (setting: Signal<string>) => ({
+  value: setting.value,
+  choose: (value: string) => {
+    setting.value = value;
+  },
+});
+
+export function Settings() {
+  return (
+    <section class="box">
+      <div class="scroll padded prose">
+        <SignIn />
+        <h2>Display</h2>
+        <div class="controls roomy">
+          <Choice
+            label="Look"
+            {...bound(look)}
+            options={[["", "as the system"], "light", "dark"]}
+          />
+          <Choice
+            label="Dates"
+            {...bound(zone)}
+            options={[
+              ["", `in my zone (${Intl.DateTimeFormat().resolvedOptions().timeZone})`],
+              ["utc", "in UTC"],
+            ]}
+          />
+        </div>
+        <h2>Keys</h2>
+        <div class="controls roomy">
+          <Choice label="Single keys" {...bound(singleKeys)} options={[["", "on"], "off"]} />
+          <button
+            type="button"
+            onClick={() => {
+              isKeyListOpen.value = true;
+            }}
+          >
+            List the keys
+          </button>
+        </div>
+        <h2>About</h2>
+        <p>
+          Supvisors {caller.value?.version} · <a href="api.html">HTTP API</a> ·{" "}
+          <a href="licenses.txt">Licences of the libraries in this page</a>
+        </p>
+      </div>
+    </section>
+  );
+}

@@ -1,0 +1,201 @@
+// The timeline: what happened, where, why and by whom, the newest first.
+import { useMemo } from "preact/hooks";
+import { siteNowMs } from "../door/socket";
+import { FilterBar, filterScope } from "../parts/FilterBar";
+import { Cell, Grid } from "../parts/Grid";
+import { Histogram } from "../parts/plots";
+import { Choice, Clock, clockText, kindOf, Name, State } from "../parts/text";
+import { type Entry, entryTest, type Filter } from "../state/entries";
+import { type History, useHistory } from "../state/history";
+import { go, linkTo, linkWith, query } from "../state/route";
+import { clockAheadMs } from "../state/site";
+import { dateText, lasting } from "../state/words";
+import { STATES } from "./Processes";
+
+export const HOUR_MS = 3_600_000;
+const SPANS_MS = [120_000, 900_000, 2 * HOUR_MS, 8 * HOUR_MS, 24 * HOUR_MS, 168 * HOUR_MS];
+const DEFAULT_SPAN_MS = 2 * HOUR_MS;
+/** An event that is told so much after its own date was caught up after a downtime. */
+const LATE_MS = 5000;
+
+function EntryCells({ entry }: { entry: Entry }) {
+  const { dateMs, who, what, host, tone, hostDateMs } = entry;
+  const kind = kindOf(who);
+  const happenedMs = hostDateMs ? hostDateMs - clockAheadMs(host) : dateMs;
+  const why =
+    dateMs - happenedMs > LATE_MS
+      ? `(happened at ${clockText(happenedMs)}) ${entry.why}`
+      : entry.why;
+  return (
+    <>
+      <Cell>
+        <Clock dateMs={dateMs} />
+      </Cell>
+      <Cell title={who}>{kind ? <Name kind={kind} name={who} inGrid /> : who}</Cell>
+      <Cell title={what}>
+        {tone ? <State name={what} tone={tone} /> : what}
+        {host && ` on ${host}`}
+      </Cell>
+      <Cell title={why}>{why}</Cell>
+    </>
+  );
+}
+
+interface EntryGridProps {
+  label: string;
+  history: History;
+  entries?: Entry[];
+  scope?: string;
+  empty?: string;
+}
+
+export function EntryGrid({
+  label,
+  history,
+  entries = history.entries,
+  scope,
+  empty = "Nothing has happened in this time.",
+}: EntryGridProps) {
+  void history.revision.value;
+  const keys = entries.map((entry) => entry.key);
+  // a held list still shows entries that the history has let go
+  const [kept, Cells] = useMemo(() => {
+    const kept = {
+      keys: [] as readonly string[],
+      entries,
+      get: (key: string) => kept.entries[kept.keys.indexOf(key)] as Entry,
+    };
+    return [kept, ({ name }: { name: string }) => <EntryCells entry={kept.get(name)} />] as const;
+  }, []);
+  const subjectOf = (key: string) => {
+    const { who } = kept.get(key);
+    return kindOf(who) ? `${kindOf(who)}:${who}` : "";
+  };
+  const isRead = history.completeMs < Infinity;
+  const isWhole = history.completeMs <= history.sinceMs;
+  return (
+    <>
+      <Grid
+        label={label}
+        kind="entries"
+        isFeed
+        columns={["When", "Subject", "What", "Why"]}
+        keys={keys}
+        Cells={Cells}
+        subjectOf={subjectOf}
+        scope={`${isRead} ${scope}`}
+        onShown={(shown) => shown === keys && Object.assign(kept, { keys, entries })}
+        empty={
+          isWhole
+            ? empty
+            : isRead
+              ? `Nothing since ${clockText(history.completeMs)}.`
+              : "Reading the journal…"
+        }
+      />
+      {history.problem && <p class="problem">The journal cannot be read: {history.problem}</p>}
+    </>
+  );
+}
+
+/** The timeline of one subject, in the detail. */
+export function OwnTimeline({ filter }: { filter: Filter }) {
+  const history = useHistory({ spanMs: 8 * HOUR_MS }, filter, 500);
+
+  return (
+    <>
+      <p class="line padded">
+        <span class="quiet">
+          Since <Clock dateMs={history.firstMs} />
+        </span>
+        <a href={linkTo("timeline", filter)}>Open in the timeline</a>
+      </p>
+      <EntryGrid label="Its timeline" history={history} />
+    </>
+  );
+}
+
+/** Returns a positive whole number of a link, else undefined. */
+const whole = (text = "") => (/^[1-9]\d{0,13}$/.test(text) ? +text : undefined);
+
+const linkToRange = (sinceMs: number, untilMs: number) =>
+  linkWith({
+    span: `${Math.max(1000, Math.round(untilMs - sinceMs))}`,
+    until: untilMs < siteNowMs() ? `${Math.round(untilMs)}` : "",
+  });
+
+export function Timeline() {
+  const { find, wrong, state, host, application, process, span, until } = query.value;
+  const spanMs = whole(span) ?? DEFAULT_SPAN_MS;
+  const history = useHistory(
+    { spanMs, untilMs: whole(until) },
+    { state, host, application, process },
+  );
+  const { sinceMs, untilMs, completeMs, firstMs } = history;
+  const entries = history.entries.filter(entryTest({ find, wrong }));
+  const isPartial = firstMs === completeMs && completeMs > sinceMs;
+  const spans = [...new Set([...SPANS_MS, spanMs])].map(
+    (each) => [each === DEFAULT_SPAN_MS ? "" : `${each}`, lasting(each)] as const,
+  );
+  return (
+    <section class="box">
+      <FilterBar
+        states={STATES}
+        hasPlaces
+        hidesMore={!!(state || host || application || process)}
+        shown={entries.length}
+        all={history.entries.length}
+        rows={() =>
+          entries.map((each) => [
+            `${dateText(each.dateMs, true)}Z`,
+            each.who,
+            each.what,
+            each.host,
+            each.why,
+          ])
+        }
+      >
+        <Choice
+          label="Span"
+          value={spanMs === DEFAULT_SPAN_MS ? "" : span}
+          options={spans}
+          choose={(span) => go(linkWith({ span }))}
+        />
+      </FilterBar>
+      <Histogram
+        entries={entries}
+        sinceMs={sinceMs}
+        untilMs={untilMs}
+        completeMs={completeMs}
+        choose={(from, to) => go(linkToRange(from, to))}
+      />
+      <div class="line padded">
+        <p class="quiet">
+          {isPartial && <b>Too many; complete from </b>}
+          <Clock dateMs={firstMs} /> to {until ? <Clock dateMs={untilMs} /> : "now"}
+          <span class="wide"> · drag in the histogram to zoom</span>
+        </p>
+        <a class="button small" href={linkToRange(firstMs - spanMs, firstMs)}>
+          Earlier
+        </a>
+        {until && (
+          <a class="button small" href={linkToRange(untilMs, untilMs + spanMs)}>
+            Later
+          </a>
+        )}
+        {until && (
+          <a class="button small" href={linkWith({ until: "", span: "" })}>
+            Now
+          </a>
+        )}
+      </div>
+      <EntryGrid
+        label="Timeline"
+        history={history}
+        entries={entries}
+        scope={`${filterScope()} ${span} ${until}`}
+        empty="No entry of this time passes the filter."
+      />
+    </section>
+  );
+}

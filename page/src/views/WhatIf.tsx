@@ -1,0 +1,57 @@
+// Dry runs: the master's own code decides on a copy of the state, and nothing is done.
+import { Steps } from "../parts/plans";
+import { Answered, Choice } from "../parts/text";
+import { useQuery } from "../state/query";
+import { go, linkWith, query } from "../state/route";
+import { applications, hosts, rulesDigest } from "../state/site";
+import { hostsDown } from "../state/summary";
+
+const CASES = [
+  ["loss", "a host is lost"],
+  ["drain", "a host is drained"],
+  ["start", "an application is started"],
+  ["restart", "an application is restarted"],
+  ["stop", "an application is stopped"],
+] as const;
+
+const isOfHost = (verb: string) => verb === "loss" || verb === "drain";
+
+export function WhatIf() {
+  const [verb] = CASES.find(([key]) => key === query.value.case) ?? CASES[0];
+  const names = (isOfHost(verb) ? hosts : applications).names.value;
+  const name = query.value.of ?? names[0] ?? "";
+  const run = useQuery(
+    `plan_${verb}`,
+    { name },
+    { everyMs: 10_000, version: `${hostsDown.value} ${rulesDigest.value}` },
+  );
+  return (
+    <section class="box">
+      <div class="filter">
+        <div class="controls roomy">
+          <Choice
+            label="What if"
+            value={verb}
+            options={CASES}
+            choose={(next) =>
+              go(linkWith({ case: next, of: isOfHost(next) === isOfHost(verb) ? name : "" }))
+            }
+          />
+          <Choice
+            label={isOfHost(verb) ? "Host" : "Application"}
+            value={name}
+            options={names}
+            choose={(of) => go(linkWith({ of }))}
+          />
+        </div>
+      </div>
+      <div class="scroll padded prose" tabIndex={0}>
+        <p class="quiet">
+          This is a dry run of the master's own code, repeated every 10 s. Nothing is changed. It
+          assumes that every start and stop succeeds.
+        </p>
+        <Answered answer={run}>{(run) => <Steps run={run} />}</Answered>
+      </div>
+    </section>
+  );
+}

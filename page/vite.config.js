@@ -1,0 +1,22 @@
+// Builds the page into the Python package. File names are fixed: the door serves a list of them.
+
+/** uPlot hands `navigator.language` to Intl, which throws for the "en-US@posix" of a bare Linux. */
+const defaultLocale = {
+  name: "default-locale",
+  transform: (code, id) =>
+    id.includes("/uplot/") ? code.replace("nav.language", "undefined") : null,
+};
+
+export default {
+  base: "./", // a proxy may serve the door below a path
+  plugins: [defaultLocale],
+  build: {
+    outDir: "../src/supvisors/web/static",
+    emptyOutDir: true,
+    modulePreload: false,
+    license: { fileName: "licenses.txt" },
+    rolldownOptions: {
+      output: { entryFileNames: "assets/page.js", assetFileNames: "assets/page[extname]" },
+    },
+  },
+};
