@@ -162,6 +162,11 @@ ROOMS = {
     "cli.commands.top": _room("config cli top", "typer"),
     # it finds a supervisord as the command line does
     "client.commands": _room("api cli.errors cli.remote.server", "supervisor"),
+    "cli.demo": _room(
+        "model api state.tokens client.commands plugin.config_hook web.startup cli.errors cli.show "
+        "cli.commands.door",
+        "rich supervisor typer zmq",
+    ),
 }
 
 

@@ -29,7 +29,10 @@ LOADED = r"(event|process) +survey:loader +EXITED"
 class Demo:
     """A demo that runs, with a directory for temporary files of its own."""
 
-    def __init__(self, directory: Path, *options: str, stdout: int | None = None) -> None:
+    def __init__(
+        self, directory: Path, *options: str, stdout: int | None = None, has_page: bool = False
+    ) -> None:
+        options += () if has_page else ("--no-page",)
         self.output = directory / "output"
         # short, since paths of unix sockets are
         self.tmpdir = Path(tempfile.mkdtemp(prefix="sv-"))

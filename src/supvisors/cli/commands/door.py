@@ -44,7 +44,7 @@ def page(
     confirm("open_session", link, link, as_json)
     has_screen = any(os.environ.get(name) for name in ("DISPLAY", "WAYLAND_DISPLAY", "BROWSER"))
     if has_screen and not no_browser and not as_json:
-        _open(link)
+        open_link(link)
 
 
 def user_name() -> str:
@@ -56,7 +56,8 @@ def user_name() -> str:
     return name if CALLER_NAME.fullmatch(name) else f"uid-{os.getuid()}"
 
 
-def _open(link: str) -> None:
+def open_link(link: str) -> None:
+    """Open a link with a secret in a browser, through a file that only this user can read."""
     cache = os.environ.get("XDG_CACHE_HOME") or os.path.expanduser("~/.cache")
     file = Path(cache, "supvisors", "page.html").absolute()
     redirect = f'<meta http-equiv="refresh" content="0;url={html.escape(link)}">\n'

@@ -1,20 +1,24 @@
-"""`supvisors demo`: real hosts with sample programs, what is done to them, and the events.
+"""`supvisors demo`: real hosts with sample programs, what is done to them, and a page or events.
 
 Must not touch: how hosts are made and ended (`hosts.py`); what is done to them
-(`script.py`).
+(`script.py`, `tour.py`).
 Invariants: a signal or the end of its time ends it at once, whatever is under way.
-Tests: tests/live/test_demo.py, tests/cli/test_demo.py.
+Tests: tests/live/test_demo.py, tests/cli/test_demo.py, tests/page/test_demo.py.
 """
 
 from __future__ import annotations
 
+import asyncio
 import contextlib
+import importlib.util
 import os
 import shutil
 import signal
 import sys
+import threading
 import time
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Callable, Coroutine, Iterator, Sequence
+from functools import partial
 from typing import Annotated, Any, Final
 from xmlrpc.client import Fault
 
@@ -23,11 +27,16 @@ import zmq
 from rich.console import Console
 from rich.text import Text
 
-from supvisors.cli.demo.hosts import NAMES, SupervisordHost, hosts
+from supvisors.cli.commands.door import open_link
+from supvisors.cli.demo.hosts import NAMES, SupervisordHost, furnish_station, hosts
 from supvisors.cli.demo.script import DemoScript, steps_for
-from supvisors.cli.errors import CommandError, until_reader_leaves
+from supvisors.cli.demo.shop import add_token, furnish_shop
+from supvisors.cli.demo.tour import COLLEAGUE, DemoTour
+from supvisors.cli.errors import CommandError, complain, until_reader_leaves
 from supvisors.cli.show.interrupt import Interrupt, interruptible
 from supvisors.cli.show.show import EventConsole, clock_text, show
+from supvisors.client.commands import Commands
+from supvisors.web.startup import LIBRARIES
 
 ENDING_SIGNALS: Final = (signal.SIGINT, signal.SIGTERM, signal.SIGHUP)
 #: How long the first host may take until its agent is heard.
@@ -44,21 +53,86 @@ def demo(
     seconds: Annotated[
         float | None, typer.Option(min=1, help="End after S seconds.", metavar="S")
     ] = None,
+    opens: Annotated[bool, typer.Option("--open", help="Open the page in a browser.")] = False,
+    pause: Annotated[
+        float, typer.Option(min=0, metavar="S", help="Seconds to look at the page between scenes.")
+    ] = 8,
+    no_page: Annotated[
+        bool, typer.Option("--no-page", help="Print the events in place of a page.")
+    ] = False,
 ) -> None:
     """Show Supvisors at work, on hosts of its own.
 
-    Each host is a real supervisord with its agent and sample programs. The first one's events
-    are shown, all of them, while the demo kills a host, brings it back and freezes another.
+    Each host is a real supervisord with its agent and sample programs. On the live page you see
+    a stop, a host that is killed, a database that moves, and a conflict.
+
+    With --no-page all events are printed, while one host is killed and another is frozen.
 
     Everything happens in a temporary directory and on loopback. Ctrl-C ends it.
     """
+    if opens and no_page:
+        raise typer.BadParameter("--open goes without --no-page")
+    if not no_page and not all(map(importlib.util.find_spec, LIBRARIES)):
+        complain("the demo runs without its page, which needs \"pip install 'supvisors[http]'\"")
+        no_page = True
     console = EventConsole()
     deadline = time.monotonic() + seconds if seconds else float("inf")
     with interruptible(*ENDING_SIGNALS) as interrupt, until_reader_leaves():
-        with hosts(addresses) as running:
-            _introduce(console, running)
-            _run(console, running, interrupt, deadline)
+        with hosts(addresses, furnish_station if no_page else furnish_shop) as running:
+            if no_page:
+                _introduce(console, running)
+                _run(console, running, interrupt, deadline)
+            else:
+                scenes = _show_page(console, running, pause, opens)
+                asyncio.run(_attend(scenes, running, interrupt, deadline))
         console.print("The demo has ended; nothing of it is left.")
+
+
+async def _show_page(
+    console: Console, running: Sequence[SupervisordHost], pause_s: float, opens: bool
+) -> None:
+    first = running[0]
+    names = ", ".join(host.name for host in running)
+    console.print(f"[bold]Supvisors demo[/bold]: a supervisord with its agent for each of {names}.")
+    url = f"http://127.0.0.1:{first.http_port}"
+    link = f"{url}/#token={add_token(running, 'visitor')}"
+    async with Commands(url, token=add_token(running, COLLEAGUE)) as site:
+        tour = DemoTour(running, site, partial(_tell, console), pause_s)
+        try:
+            await tour.until(bool)  # a link that is pressed at once has to work
+        except TimeoutError:
+            _check(running, is_heard=False)
+        console.print(
+            f"Open the live page; this link signs you in:\n\n  {link}\n\n"
+            "Look at 'What is wrong' first: office:printer cannot start. Click any name to see\n"
+            "where it runs, why, and what it writes. The lines below say what to look at next.\n"
+            f"In a second terminal: {_command()} top -c {first.configuration}\n"
+            "Ctrl-C ends the demo.\n",
+            soft_wrap=True,
+        )
+        if opens:  # some browsers return only when they are closed
+            threading.Thread(target=open_link, args=[link], daemon=True).start()
+        await tour.play()
+
+
+async def _attend(
+    scenes: Coroutine[Any, Any, None],
+    running: Sequence[SupervisordHost],
+    interrupt: Interrupt,
+    deadline: float,
+) -> None:
+    """Play the scenes, and stay until the demo is ended, or the visitor shuts the site down."""
+    task = asyncio.create_task(scenes)
+    while time.monotonic() < deadline and not interrupt.asked and not running[0].was_shut_down():
+        await asyncio.sleep(POLL_MS / 1000)
+        if task.done():
+            task.result()
+        if running[0].has_ended() and not running[0].was_shut_down():
+            _check(running, is_heard=True)
+
+
+def _tell(console: Console, sentence: str) -> None:
+    console.print(Text(f"{clock_text()}  >>>>>>>>>>>  {sentence}", "bold cyan"))
 
 
 def _introduce(console: Console, running: Sequence[SupervisordHost]) -> None:
@@ -87,10 +161,7 @@ def _command() -> str:
 def _run(
     console: Console, running: Sequence[SupervisordHost], interrupt: Interrupt, deadline: float
 ) -> None:
-    def tell(sentence: str) -> None:
-        console.print(Text(f"{clock_text()}  >>>>>>>>>>>  {sentence}", "bold cyan"))
-
-    now = time.monotonic()
+    now, tell = time.monotonic(), partial(_tell, console)
     plan = DemoScript(steps_for(running), [host.name for host in running], tell, now)
     next_turn, heard_by = now + WORKER_PERIOD_S, now + START_TIMEOUT_S
     with _subscribed(running[0].event_port) as events:

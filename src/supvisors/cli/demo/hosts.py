@@ -16,7 +16,7 @@ import socket
 import subprocess
 import sys
 import tempfile
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator, Sequence
 from contextlib import ExitStack, contextmanager, suppress
 from pathlib import Path
 from typing import Any, Final
@@ -29,8 +29,8 @@ from supvisors.plugin.config_hook import TEMPORARY_DIRECTORY_BYTES_MAX, temporar
 
 NAMES: Final = ("alpha", "beta", "gamma", "delta", "epsilon")
 PREFIX: Final = "supvisors-demo-"
-#: Ports in a row for one host: four for its agent, and for events the second one.
-PORTS_PER_HOST: Final = 5
+#: Ports in a row for one host: four for its agent, the second for events, the last for HTTP.
+PORTS_PER_HOST: Final = 6
 #: Where each row may begin: below the ports that Linux gives to outgoing connections, so that none
 #: of those takes one.
 PORTS: Final = range(10_000, 16_000, PORTS_PER_HOST)
@@ -107,6 +107,7 @@ class SupervisordHost:
         self.directory = directory
         self.first_port = first_port
         self.event_port = first_port + EVENT_PORT_OFFSET
+        self.http_port = first_port + PORTS_PER_HOST - 1
         self.is_up = False
         self._frozen: list[int] = []
         self._process: subprocess.Popen[bytes] | None = None
@@ -121,22 +122,15 @@ class SupervisordHost:
         transport = SupervisorTransport(None, None, f"unix://{self.directory}/supervisor.sock")
         return ServerProxy("http://127.0.0.1", transport=transport).supervisor
 
-    def write(self, address_list: str, programs: dict[str, tuple[str, ...]]) -> None:
-        """Write its configuration, with the programs of each application."""
-        self.directory.mkdir()
+    def write(self, address_list: str, rest: str) -> None:
+        """Write its configuration; `rest` has further options of `[supvisors]`, then programs."""
         text = CONFIGURATION.format(
             name=self.name,
             address_list=address_list,
             event_port=self.event_port,
             user="user = root" if os.getuid() == 0 else "",
         )
-        python = shlex.quote(sys.executable).replace("%", "%%")
-        for application, names in programs.items():
-            text += f"\n[group:{application}]\nprograms = {', '.join(names)}\n"
-            for name in names:
-                text += f"\n[program:{name}]\n{PROGRAMS[name].format(python=python)}"
-                text += "stopwaitsecs = 1\n"
-        self.configuration.write_text(text)
+        self.configuration.write_text(text + rest)
 
     def start(self) -> None:
         """Start its supervisord, which starts the agent and the programs."""
@@ -177,6 +171,10 @@ class SupervisordHost:
         """Tell whether its supervisord has ended although it is meant to run."""
         return self.is_up and self._process is not None and self._process.poll() is not None
 
+    def was_shut_down(self) -> bool:
+        """Tell whether its supervisord has ended in order, as it does for an operator."""
+        return self._process is not None and self._process.poll() == 0
+
     def last_words(self) -> str:
         """Return what its supervisord logged last of us, or at all."""
         log = self.directory / "supervisord.log"
@@ -190,6 +188,10 @@ class SupervisordHost:
             self._process.wait()
 
 
+#: Returns the end of the configuration of a host, given the names of all.
+Furnish = Callable[[SupervisordHost, Sequence[str]], str]
+
+
 def _is_agent(pid: int) -> bool:
     with suppress(OSError):
         return b"supvisors.agent" in Path(f"/proc/{pid}/cmdline").read_bytes().split(b"\0")
@@ -197,7 +199,7 @@ def _is_agent(pid: int) -> bool:
 
 
 @contextmanager
-def hosts(count: int) -> Iterator[list[SupervisordHost]]:
+def hosts(count: int, furnish: Furnish) -> Iterator[list[SupervisordHost]]:
     """Run hosts on loopback in a temporary directory; end and remove all of it."""
     directory = Path(tempfile.mkdtemp(prefix=PREFIX, dir=_parent()))
     keeper = subprocess.Popen(
@@ -207,7 +209,7 @@ def hosts(count: int) -> Iterator[list[SupervisordHost]]:
     )
     made: list[SupervisordHost] = []
     try:
-        made += _make(directory, count)
+        made += _make(directory, count, furnish)
         for host in made:
             host.start()
         yield made
@@ -226,17 +228,29 @@ def _parent() -> str:
     return directory if len(os.fsencode(directory)) <= room else "/tmp"
 
 
-def _make(directory: Path, count: int) -> list[SupervisordHost]:
+def _make(directory: Path, count: int, furnish: Furnish) -> list[SupervisordHost]:
     made = [
         SupervisordHost(name, directory / name, port)
         for name, port in zip(NAMES, _free_ports(count), strict=False)
     ]
     address_list = ", ".join(f"<{host.name}>127.0.0.1:{host.first_port}" for host in made)
-    for index, host in enumerate(made):
-        names = _programs_of(index, count)
-        groups = {a: tuple(n for n in known if n in names) for a, known in APPLICATIONS.items()}
-        host.write(address_list, {a: known for a, known in groups.items() if known})
+    for host in made:
+        host.directory.mkdir()
+        host.write(address_list, furnish(host, NAMES[:count]))
     return made
+
+
+def furnish_station(host: SupervisordHost, names: Sequence[str]) -> str:
+    """Return the programs of a host for the demo without a page."""
+    own = _programs_of(names.index(host.name), len(names))
+    python = shlex.quote(sys.executable).replace("%", "%%")
+    text = ""
+    for application, known in APPLICATIONS.items():
+        programs = [name for name in known if name in own]
+        text += f"\n[group:{application}]\nprograms = {', '.join(programs)}\n" if programs else ""
+        for name in programs:
+            text += f"\n[program:{name}]\n{PROGRAMS[name].format(python=python)}stopwaitsecs = 1\n"
+    return text
 
 
 def _programs_of(index: int, count: int) -> set[str]:

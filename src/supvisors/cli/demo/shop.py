@@ -1,0 +1,104 @@
+"""The site that the demo shows on its page: programs, rules, doors and tokens.
+
+Must not touch: processes; it only writes files.
+Invariants: every host knows every program, and the rules decide where each one runs.
+Tests: tests/page/test_demo.py.
+"""
+
+from __future__ import annotations
+
+import shlex
+from collections.abc import Sequence
+from typing import Final
+
+from supvisors.api.roles import Role
+from supvisors.cli.demo.hosts import SupervisordHost
+from supvisors.state.tokens import TokenStore, new_token
+
+
+def _chatter(line: str) -> str:
+    return f'n=0; while :; do n=$((n + 1)); echo "$(date +%T) {line}"; sleep 1; done'
+
+
+#: The shell script of each program, by application.
+SCRIPTS: Final = {
+    "shop": {
+        "loader": "echo loading the price list; sleep 1; echo 1204 prices loaded",
+        "database": f"echo ready for connections; {_chatter('checkpoint $n written')}",
+        "web_1": _chatter("GET /basket/$n 200"),
+        "web_2": _chatter("GET /article/$n 200"),
+    },
+    "office": {
+        "reports": _chatter("report $n is ready"),
+        "printer": "echo opening tray 1; echo 'tray 1: out of paper' >&2; exit 3",
+    },
+    "station": {"camera": _chatter("frame $n")},
+}
+
+RULES: Final = """\
+<root>
+  <application name="shop">
+    <start_sequence>1</start_sequence>
+    <running_failure_strategy>RESTART_PROCESS</running_failure_strategy>
+    <program name="loader">
+      <start_sequence>1</start_sequence>
+      <required>true</required>
+      <wait_exit>true</wait_exit>
+    </program>
+    <program name="database">
+      <start_sequence>2</start_sequence>
+      <required>true</required>
+      <addresses>{database}</addresses>
+      <expected_loading>40</expected_loading>
+    </program>
+    <program pattern="web_">
+      <start_sequence>3</start_sequence>
+      <expected_loading>15</expected_loading>
+    </program>
+  </application>
+  <application name="office">
+    <start_sequence>1</start_sequence>
+    <program name="reports"><start_sequence>1</start_sequence></program>
+    <program name="printer">
+      <start_sequence>2</start_sequence>
+      <addresses>{printer}</addresses>
+    </program>
+  </application>
+  <application name="station">
+    <start_sequence>1</start_sequence>
+    <program name="camera">
+      <start_sequence>1</start_sequence>
+      <instances>each</instances>
+      <expected_loading>5</expected_loading>
+    </program>
+  </application>
+</root>
+"""
+
+
+def furnish_shop(host: SupervisordHost, names: Sequence[str]) -> str:
+    """Write the rules of a host; return the end of its configuration."""
+    rules = RULES.format(database=", ".join([*names[1:], names[0]]), printer=names[0])
+    (host.directory / "rules.xml").write_text(rules)
+    lines = [
+        f"http_port = {host.http_port}",
+        "rules_file = %(here)s/rules.xml",
+        "state_dir = %(here)s/state",
+        "synchro_timeout = 60",
+    ]
+    for application, scripts in SCRIPTS.items():
+        lines += ["", f"[group:{application}]", f"programs = {', '.join(scripts)}"]
+        for name, script in scripts.items():
+            command = f"sh -c {shlex.quote(script)}".replace("%", "%%")
+            lines += ["", f"[program:{name}]", f"command = {command}", "autostart = false"]
+            lines += ["startretries = 0", "stopasgroup = true", "stopwaitsecs = 1"]
+            lines += {"loader": ["startsecs = 0"], "printer": ["startsecs = 10"]}.get(name, [])
+    return "\n".join([*lines, ""])
+
+
+def add_token(hosts: Sequence[SupervisordHost], name: str) -> str:
+    """Return a new token of an administrator, which the doors of all hosts take."""
+    token, record = new_token(name, Role.ADMIN, 0)
+    for host in hosts:
+        TokenStore(str(host.directory / "state")).add(record)
+    return token
