@@ -15,7 +15,7 @@ import hypothesis
 import pytest
 
 #: Folders whose tests start real programs: `make check` leaves them out.
-SLOW_FOLDERS = {"live", "docs", "web"}
+SLOW_FOLDERS = {"live", "docs", "page", "web"}
 
 TESTS = Path(__file__).parent
 

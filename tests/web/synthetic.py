@@ -17,6 +17,7 @@ from pathlib import Path
 
 import zmq
 
+from supvisors.agent.command_runner import Invocation
 from supvisors.agent.desk import Desk, DeskServices
 from supvisors.api.desk import AgentMetrics, Board, BoardUpdate
 from supvisors.core.outputs import EventGap, EventOutput, ProcessFacts, Publish
@@ -28,6 +29,13 @@ from supvisors.system.log import Log
 from tests.live.harness import TIMEOUT_S
 from tests.ports import free_port
 from tests.web.harness import Caller, running
+
+
+def _answer(call: Invocation) -> None:
+    if call.method == "get_history":
+        call.reply(result=[])
+    else:
+        call.reply(fault="FAILED", text="there is no core")
 
 
 class SyntheticAgent:
@@ -57,7 +65,7 @@ class SyntheticAgent:
             self._events = EventService([Port(context, HOST, self.event_port)], journal, None, log)
             services = DeskServices(
                 lambda: "alpha",
-                lambda call: call.reply(fault="FAILED", text="there is no core"),
+                _answer,
                 lambda: BoardUpdate(Board("alpha", master="alpha"), self.event_port),
                 lambda: AgentMetrics(self._processes, self._events.journal_counts()),
                 lambda _note: None,

@@ -1,0 +1,163 @@
+"""A real Chromium. Every tab fails its test by an error of a script, or a violation of the CSP."""
+
+from __future__ import annotations
+
+import json
+import shutil
+from collections.abc import Iterator
+from contextlib import contextmanager
+from pathlib import Path
+from typing import Any
+
+import pytest
+from playwright.sync_api import Browser, BrowserContext, Locator, Page, expect, sync_playwright
+
+from tests.cli.harness import run
+from tests.house.tree import ROOT
+from tests.live.harness import TIMEOUT_S, wait_for
+from tests.web.harness import Caller
+
+ARTEFACTS = ROOT / "build" / "screenshots"
+AXE = ROOT / "page" / "node_modules" / "axe-core" / "axe.min.js"
+VIEWS = "overview hosts applications processes timeline plans conflicts what-if settings".split()
+VIOLATIONS = """addEventListener("securitypolicyviolation",
+    (event) => reportError(new Error(`CSP: ${event.violatedDirective} ${event.blockedURI}`)))"""
+ROWS = """(grids) => grids.flatMap((grid) => [...grid.querySelectorAll("[role=rowgroup] > *")])
+    .map((row) => [...row.children].map((cell) => cell.textContent))"""
+
+
+@contextmanager
+def chromium() -> Iterator[Browser]:
+    path = shutil.which("chromium") or pytest.skip("no chromium: run 'sh tools/setup.sh page'")
+    expect.set_options(timeout=1000 * TIMEOUT_S)
+    with sync_playwright() as playwright:
+        yield playwright.chromium.launch(executable_path=path, args=["--disable-gpu"])
+
+
+@contextmanager
+def profile(browser: Browser, **options: Any) -> Iterator[BrowserContext]:
+    """Give the browser of one person, with its own storage."""
+    faults: list[str] = []
+    options = {"viewport": {"width": 1280, "height": 800}, **options}
+    with browser.new_context(**options) as context:
+        context.set_default_timeout(1000 * TIMEOUT_S)
+        context.add_init_script(VIOLATIONS)
+        context.on("weberror", lambda each: faults.append(f"{each.error} {each.error.stack}"))
+        yield context
+        for page in context.pages:
+            page.evaluate("0")  # its last errors arrive
+    assert not faults, faults
+
+
+class Tab:
+    """One tab, and its parts as a person names them."""
+
+    def __init__(self, context: BrowserContext, door: Caller | str, view: str = "") -> None:
+        if isinstance(door, Caller):
+            door = f"{door.url}/#token={door.token}" if door.token else door.url
+        self.page: Page = context.new_page()
+        self.header = self.page.get_by_role("banner")
+        self.main = self.page.get_by_role("main")
+        self.detail = self.page.get_by_role("complementary")
+        self.dialog = self.page.get_by_role("dialog")
+        self.page.goto(door)
+        self.page.evaluate("window.isFirstLoad = true")
+        if view:
+            self.wait_live()
+            self.go(view)
+
+    def go(self, view: str) -> None:
+        """Follow a link, and wait until it is painted."""
+        self.page.evaluate("(view) => { location.hash = `/${view}` }", view)
+        self.painted()
+
+    def painted(self) -> None:
+        self.page.evaluate(
+            """new Promise((done) => setTimeout(() =>
+                requestAnimationFrame(() => requestAnimationFrame(done))))"""
+        )
+
+    def wait_live(self) -> None:
+        expect(self.header).to_contain_text("● live")
+
+    def button(self, name: str) -> Locator:
+        return self.page.get_by_role("button", name=name, exact=True)
+
+    def grid(self, name: str) -> Locator:
+        return self.page.get_by_role("grid", name=name, exact=True)
+
+    def row(self, name: str) -> Locator:
+        return self.main.get_by_role("row").filter(has=self.page.get_by_text(name, exact=True))
+
+    def rows(self, grid: str) -> list[list[str]]:
+        found: list[list[str]] = self.grid(grid).evaluate_all(ROWS)
+        return found
+
+    def order(self, title: str) -> Locator:
+        """Return progress or outcome of the last order with this title."""
+        return self.page.get_by_role("listitem").filter(has=self.button(f"Close: {title}")).first
+
+    def keys(self, *keys: str) -> None:
+        for key in keys:
+            self.page.keyboard.press(key)
+
+    def wait_answered(self) -> None:
+        for waiting in ("Asking…", "Reading the journal…"):
+            expect(self.page.locator("body")).not_to_contain_text(waiting)
+        self.painted()
+
+    def wait_true(self, conf: Path) -> None:
+        """Wait until the page shows what `supvisors status` tells; it was never loaded again."""
+        self.wait_live()
+        self.page.mouse.move(0, 0)
+        wait_for(
+            lambda: self._shown() == _told(conf),
+            lambda: f"{self._shown()}\n{_told(conf)}",
+            every_s=0.5,
+        )
+        assert self.page.evaluate("window.isFirstLoad"), "the page was loaded again"
+
+    def _shown(self) -> dict[str, Any]:
+        shown: dict[str, Any] = {"site": self.page.locator(".site").text_content()}
+        shown["site"] = shown["site"][2:].replace("✕ no master", "★ ")
+        for view in ("Hosts", "Applications", "Processes"):
+            self.go(view.lower())
+            rows = self.rows(view)
+            shown[view] = {name: state[2:].removesuffix(", last known") for name, state, *_ in rows}
+        places = {row[0]: row[2].replace(" (last known)", "") for row in rows if row[2] != "—"}
+        return shown | {"places": {name: set(on.split(", ")) for name, on in places.items()}}
+
+    def inspect(self, name: str) -> list[str]:
+        """Keep a screenshot; return the violations that axe finds, and a page that is too wide."""
+        if not AXE.exists():
+            pytest.skip("no axe: run 'sh tools/setup.sh page'")
+        self.page.screenshot(path=ARTEFACTS / f"{name}.png", caret="initial")
+        if not self.page.evaluate("'axe' in window"):
+            self.page.evaluate(AXE.read_text())
+        found = self.page.evaluate(
+            """async () => {
+                const options = { preload: false, resultTypes: ["violations"] };
+                const { violations } = await axe.run(options);
+                const boxes = document.querySelectorAll("html, main, .box, .scroll, dialog");
+                return [
+                    ...violations.flatMap(({ id, nodes }) => nodes.map((n) => `${id} ${n.html}`)),
+                    ...[...boxes].filter((box) => box.scrollWidth > box.clientWidth + 1)
+                        .map((box) => `too wide: ${box.tagName} ${box.className}`),
+                ];
+            }"""
+        )
+        return [f"{name}: {each}" for each in found]
+
+
+def _told(conf: Path) -> dict[str, Any]:
+    status = json.loads(run("status", "--json", "-c", conf).stdout)
+    hosts = {each["address_name"]: each["statename"] for each in status["addresses"]}
+    named = {f"{p['application_name']}:{p['process_name']}": p for p in status["processes"]}
+    count = f"{list(hosts.values()).count('RUNNING')}/{len(hosts)} hosts"
+    return {
+        "site": f"{status['supvisors']['statename']}★ {status['master']}{count}",
+        "Hosts": hosts,
+        "Applications": {a["application_name"]: a["statename"] for a in status["applications"]},
+        "Processes": {name: body["statename"] for name, body in named.items()},
+        "places": {name: set(p["addresses"]) for name, p in named.items() if p["addresses"]},
+    }

@@ -1,0 +1,33 @@
+"""Fixtures of the tests of the page."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+
+import pytest
+from playwright.sync_api import Browser, BrowserContext
+
+from tests.live.managed import managed
+from tests.page.browser import chromium, profile
+from tests.page.shop import OPTIONS, PROGRAMS, RULES, Shop
+
+
+@pytest.fixture(scope="module")
+def browser() -> Iterator[Browser]:
+    """It ends with its file: Playwright's event loop would be in the way of other tests."""
+    with chromium() as launched:
+        yield launched
+
+
+@pytest.fixture
+def context(browser: Browser) -> Iterator[BrowserContext]:
+    with profile(browser) as made:
+        yield made
+
+
+@pytest.fixture(scope="module")
+def shop(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Shop]:
+    """Three hosts that serve all tests of a file, in their order."""
+    with managed(tmp_path_factory.mktemp("shop"), RULES, OPTIONS, PROGRAMS) as cluster:
+        yield (shop := Shop(cluster))
+        assert "Traceback" not in shop.door.log() + cluster.logs()

@@ -1,0 +1,75 @@
+"""10,000 processes on 300 addresses, behind a real publisher, journal and door."""
+
+from __future__ import annotations
+
+import time
+from collections.abc import Iterable
+
+from supvisors.core.outputs import ProcessFacts, Publish
+from supvisors.model import (
+    AddressState,
+    AddressStatus,
+    ApplicationState,
+    ApplicationStatus,
+    ProcessEvent,
+    ProcessState,
+    ProcessStatus,
+    SupvisorsState,
+    SupvisorsStatus,
+)
+from tests.web.synthetic import SyntheticAgent
+
+PROCESSES, HOSTS, GROUP_SIZE = 10_000, 300, 100
+
+
+def host_of(number: int) -> str:
+    return f"host{number % HOSTS}" if number % HOSTS else "alpha"
+
+
+def status_of(number: int, state: ProcessState) -> ProcessStatus:
+    places = () if state in (ProcessState.FATAL, ProcessState.STOPPED) else (host_of(number),)
+    return ProcessStatus(
+        f"app{number // GROUP_SIZE}", f"p{number}", state, True, int(time.time()), places
+    )
+
+
+def tick(
+    agent: SyntheticAgent, numbers: Iterable[int], state: AddressState = AddressState.RUNNING
+) -> None:
+    now_ms = time.time_ns() // 1_000_000
+    agent.publish(*(Publish(AddressStatus(host_of(n), state, now_ms, now_ms, 30)) for n in numbers))
+
+
+def fill(agent: SyntheticAgent) -> None:
+    groups = range(PROCESSES // GROUP_SIZE)
+    tick(agent, range(HOSTS))
+    agent.publish(
+        Publish(SupvisorsStatus(SupvisorsState.OPERATION)),
+        *(Publish(ApplicationStatus(f"app{n}", ApplicationState.RUNNING)) for n in groups),
+        *(Publish(status_of(n, ProcessState.RUNNING)) for n in range(PROCESSES)),
+    )
+    agent.start_door()  # a new door is ready when it has all of them
+
+
+def change(
+    agent: SyntheticAgent, numbers: Iterable[int], state: ProcessState, reason: str = ""
+) -> None:
+    """Publish an event and a status for each of these processes, as an agent does."""
+    outputs, facts = [], ProcessFacts(reason=reason)
+    for number in numbers:
+        status = status_of(number, state)
+        event = ProcessEvent(
+            status.application_name,
+            status.process_name,
+            state,
+            True,
+            int(time.time()),
+            int(state is ProcessState.RUNNING),
+            "alpha",
+        )
+        agent.number += 1
+        outputs += [
+            Publish(event, ("alpha", "boot", agent.number), facts),
+            Publish(status, facts=facts),
+        ]
+    agent.publish(*outputs)

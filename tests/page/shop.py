@@ -1,0 +1,98 @@
+"""Three real hosts with rules. The page is that of gamma, which is not the master."""
+
+from __future__ import annotations
+
+import socket
+import threading
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager, suppress
+
+from supvisors.api.roles import Role
+from tests.live.cluster import Cluster
+from tests.live.harness import wait_for
+from tests.live.managed import copies, programs
+from tests.web.harness import Host
+
+OPTIONS = "synchro_timeout = 100"
+RULES = """<root><application name="shop"><start_sequence>1</start_sequence>
+<running_failure_strategy>RESTART_PROCESS</running_failure_strategy>
+<program name="loader"><start_sequence>1</start_sequence><wait_exit>true</wait_exit></program>
+<program name="db"><start_sequence>2</start_sequence><required>true</required>
+<addresses>beta, gamma</addresses></program>
+<program pattern="web_"><start_sequence>3</start_sequence></program>
+</application></root>"""
+PROGRAMS = programs(
+    {"shop": ("loader", "db", "web_9", "web_10"), "tool": ("idle", "crash")},
+    {
+        "loader": "sh -c 'while test -e %(here)s/../gate; do sleep 0.1; done'",
+        "db": "sh -c 'echo open at $(basename %(here)s); exec sleep 1000'",
+        "crash": "sh -c 'echo no disk >&2; exit 3'",
+    },
+    dict.fromkeys(("db", "web_9", "web_10", "idle"), "stopsignal = KILL")
+    | {"crash": "startsecs = 1000"},
+)
+
+
+class Shop:
+    """Starts the hosts. The loader runs for as long as the file `gate` exists."""
+
+    def __init__(self, cluster: Cluster) -> None:
+        self.cluster, self.sites, self.gate = cluster, cluster.sites, cluster.directory / "gate"
+        self.door = Host(cluster.sites["gamma"])
+        self.conf, self.admin = self.door.site.conf, self.door.caller("eve", Role.ADMIN)
+        cluster.write("gamma", cluster.names, f"{cluster.options}\nhttp_port = {self.door.port}")
+        cluster.start()
+        wait_for(lambda: "door ready" in self.door.log(), self.door.log)
+        wait_for(lambda: self.places("shop:web_10"), cluster.logs)
+
+    def places(self, namespec: str) -> list[str]:
+        """Return where a process runs, by the word of the supervisords."""
+        return copies(self.cluster, namespec)
+
+    def pids(self, *namespecs: str) -> set[int]:
+        return {site.info(name)["pid"] for site in self.sites.values() for name in namespecs} - {0}
+
+
+@contextmanager
+def cable(
+    port: int, make: Callable[[], socket.socket] = socket.socket
+) -> Iterator[tuple[int, threading.Event]]:
+    """Give a port that leads to a door, and an event: while that is clear, no byte passes.
+
+    Args:
+        make: returns a socket in the network of the door.
+    """
+    is_plugged, ends = threading.Event(), [socket.create_server(("127.0.0.1", 0))]
+    threads: list[threading.Thread] = []
+
+    def begin(work: Callable[..., None], *arguments: socket.socket) -> None:
+        threads.append(thread := threading.Thread(target=work, args=arguments))
+        thread.start()
+
+    def carry(source: socket.socket, sink: socket.socket) -> None:
+        with suppress(OSError):
+            while (data := source.recv(65536)) and is_plugged.wait():
+                sink.sendall(data)
+        with suppress(OSError):
+            sink.shutdown(socket.SHUT_RDWR)
+
+    def accept() -> None:
+        with suppress(OSError):
+            while True:
+                ends.extend(pair := (ends[0].accept()[0], make()))
+                pair[1].connect_ex(("127.0.0.1", port))
+                begin(carry, *pair)
+                begin(carry, *reversed(pair))
+
+    is_plugged.set()
+    begin(accept)
+    try:
+        yield ends[0].getsockname()[1], is_plugged
+    finally:
+        is_plugged.set()
+        for end, thread in zip(ends, threads, strict=True):
+            with suppress(OSError):
+                end.shutdown(socket.SHUT_RDWR)
+            thread.join()
+        for end in ends:
+            end.close()

@@ -1,0 +1,53 @@
+"""The committed files of the page are what its sources give, and they reach the users."""
+
+from __future__ import annotations
+
+import gzip
+import re
+import sys
+import zipfile
+from pathlib import Path
+
+import pytest
+
+from supvisors.web.routes.service import ASSET_GZIP_LEVEL, ASSETS, STATIC
+from tests.house.tree import ROOT
+from tests.web.harness import succeed
+from tools.sbom import page_libraries
+
+needs_node = pytest.mark.skipif(
+    not (ROOT / "page/node_modules").exists(), reason="run 'sh tools/setup.sh page'"
+)
+
+
+def files(directory: Path = Path(STATIC)) -> dict[str, bytes]:
+    return {str(path.relative_to(directory)): path.read_bytes() for path in directory.rglob("*.*")}
+
+
+@needs_node
+def test_form_types_and_unit_tests_of_the_sources() -> None:
+    succeed("npm", "run", "check", cwd=ROOT / "page")
+
+
+@needs_node
+def test_a_new_build_has_the_same_bytes(tmp_path: Path) -> None:
+    succeed("npm", "run", "build", "--", "--outDir", tmp_path, cwd=ROOT / "page")
+    assert not {name for name, _ in files(tmp_path).items() ^ files().items()}, "run 'make page'"
+
+
+def test_the_door_serves_all_of_it_in_80_kb() -> None:
+    assert files().keys() == {name for name, _ in ASSETS.values()}
+    assert sum(len(gzip.compress(data, ASSET_GZIP_LEVEL)) for data in files().values()) <= 80_000
+
+
+def test_the_wheel_has_it(tmp_path: Path) -> None:
+    succeed(sys.executable, "-m", "hatchling", "build", "-t", "wheel", "-d", tmp_path, cwd=ROOT)
+    with zipfile.ZipFile(next(tmp_path.glob("*.whl"))) as wheel:
+        assert all(
+            wheel.read(f"supvisors/web/static/{name}") == data for name, data in files().items()
+        )
+
+
+def test_the_sbom_names_the_libraries_whose_licences_are_served() -> None:
+    served = re.findall(r"^## (\S+) - (\S+)", files()["licenses.txt"].decode(), re.M)
+    assert {(each["name"], each["version"]) for each in page_libraries()} == set(served) != set()

@@ -1,0 +1,198 @@
+"""A large site: windows of rows, filters, and what an update must leave alone. Times: bench/."""
+
+from __future__ import annotations
+
+import re
+import time
+from collections.abc import Iterator
+from itertools import pairwise
+
+import pytest
+from playwright.sync_api import Browser, BrowserContext, expect
+
+from supvisors.api.roles import Role
+from supvisors.model import AddressState, ProcessState
+from supvisors.publisher import publisher
+from supvisors.state.tokens import TokenStore, new_token
+from tests.live.harness import wait_for
+from tests.page.browser import Tab, profile
+from tests.page.large import change, fill, tick
+from tests.web.synthetic import SyntheticAgent, synthetic
+
+FATAL, RUNNING, STOPPED = ProcessState.FATAL, ProcessState.RUNNING, ProcessState.STOPPED
+
+
+@pytest.fixture(scope="module")
+def agent() -> Iterator[SyntheticAgent]:
+    with synthetic() as made:
+        fill(made)
+        yield made
+
+
+def names(tab: Tab) -> list[str]:
+    return [row[0] for row in tab.rows("Processes")]
+
+
+def test_only_a_window_exists_and_a_filter_says_what_it_hides(
+    context: BrowserContext, agent: SyntheticAgent
+) -> None:
+    tab = Tab(context, agent.caller, "processes")
+    expect(tab.grid("Processes")).to_have_attribute("aria-rowcount", "10001")
+    assert names(tab)[:12] == [f"app0:p{number}" for number in range(12)]
+    assert len(names(tab)) < 40
+    tab.keys("j", "End")
+    expect(tab.row("app99:p9999")).to_be_in_viewport(ratio=1)
+    expect(tab.row("app99:p9999")).to_have_attribute("aria-rowindex", "10001")
+    tab.main.get_by_label("Host").select_option("host7")
+    tab.main.get_by_label("Find").fill("APP3")
+    expect(tab.main).to_contain_text("5 of 10,000 · 9,995 hidden")
+    context.grant_permissions(["clipboard-read", "clipboard-write"])
+    tab.button("Copy").click()
+    expect(tab.header).to_contain_text("5 rows copied")
+    assert tab.page.evaluate("navigator.clipboard.readText()").startswith(
+        "app3:p307\tRUNNING\thost7"
+    )
+    other = Tab(context, tab.page.url)
+    expect(other.main).to_contain_text("9,995 hidden")
+    other.main.get_by_role("link", name="Clear filter").click()
+    expect(other.main).to_contain_text("10,000 of 10,000")
+
+
+def test_nothing_moves_under_the_pointer_and_an_act_keeps_its_name(
+    context: BrowserContext, agent: SyntheticAgent
+) -> None:
+    token, record = new_token("bob", Role.OPERATE, 0)
+    TokenStore(str(agent.directory)).add(record)
+    change(agent, [20, 30, 40], FATAL)
+    tab = Tab(context, f"{agent.caller.url}/#token={token}", "processes?wrong=1")
+    expect(tab.main).to_contain_text("3 of 10,000")
+    tab.row("app0:p30").hover()
+    change(agent, [20], RUNNING)
+    change(agent, [10, 11], FATAL)
+    expect(tab.main).to_contain_text("5 would move")
+    assert names(tab) == [f"app0:p{number}" for number in (20, 30, 40, 10, 11)]
+    expect(tab.row("app0:p20")).to_contain_text("RUNNING")
+    tab.page.mouse.down()
+    tab.page.mouse.up()
+    tab.button("Stop").click()
+    place = tab.button("Stop app0:p30").bounding_box()
+    change(agent, [10, 11, 30, 40], RUNNING)
+    expect(tab.main).to_contain_text("No process passes the filter")
+    assert tab.button("Stop app0:p30").bounding_box() == place
+    tab.button("Stop app0:p30").click()
+    expect(tab.order("Stop app0:p30")).to_contain_text("refused")
+    assert "namespec=app0:p30" in "".join(log.read_text() for log in agent.directory.glob("door.*"))
+
+
+def test_the_overview_of_300_hosts_holds_still(
+    context: BrowserContext, agent: SyntheticAgent
+) -> None:
+    tab = Tab(context, agent.caller, "overview")
+    wrong = tab.main.get_by_label("What is wrong")
+    expect(wrong).to_have_text("● Nothing is wrong")
+    expect(tab.main.get_by_label("Hosts").get_by_role("link")).to_have_count(300)
+    expect(tab.main.get_by_role("link", name="host299")).to_be_in_viewport(ratio=1)
+    change(agent, [500, 600, 700], FATAL)
+    link = wrong.get_by_role("link", name="app7:p700")
+    link.hover()
+    place = link.bounding_box()
+    change(agent, [500], RUNNING)
+    change(agent, [600], FATAL, "a long reason " * 30)
+    tick(agent, [77], AddressState.SILENT)
+    expect(wrong).to_contain_text("host77 is SILENT")
+    assert link.bounding_box() == place
+    expect(wrong.get_by_role("listitem").first).to_have_css("text-decoration-line", "line-through")
+    expect(tab.main.get_by_role("link", name="host77 SILENT")).to_have_text("✕")
+    assert tab.inspect("300-hosts") == []
+    change(agent, [600, 700], RUNNING)
+    tick(agent, [77])
+
+
+def test_updates_and_a_new_snapshot_leave_the_reader_alone(
+    context: BrowserContext, agent: SyntheticAgent
+) -> None:
+    tab = Tab(context, agent.caller, "processes?state=RUNNING")
+    tab.grid("Processes").evaluate("(grid) => grid.scrollTo(0, 5000 * 32)")
+    tab.row("app50:p5005").click()
+    tab.main.get_by_label("Find").click()
+    link, place = tab.page.url, tab.row("app50:p5005").bounding_box()
+    change(agent, range(100), STOPPED)
+    expect(tab.main).to_contain_text("100 hidden")
+    agent.start_door()
+    change(agent, range(50), RUNNING)
+    expect(tab.main).to_contain_text("50 hidden")
+    assert (tab.page.url, tab.row("app50:p5005").bounding_box()) == (link, place)
+    expect(tab.row("app50:p5005")).to_have_attribute("aria-selected", "true")
+    expect(tab.main.get_by_label("Find")).to_be_focused()
+
+
+def test_just_now_goes_on_when_it_is_full(context: BrowserContext, agent: SyntheticAgent) -> None:
+    tab = Tab(context, agent.caller, "overview")
+    tab.wait_answered()
+    for turn in ("first", "second", "third"):
+        change(agent, range(60), RUNNING, turn)
+        expect(tab.grid("Just now")).to_contain_text(turn)
+
+
+def test_the_live_region_does_not_chatter(context: BrowserContext, agent: SyntheticAgent) -> None:
+    tab = Tab(context, agent.caller, "settings")
+    tab.page.locator("[aria-live=polite]").evaluate(
+        """(region) => {
+            window.said = [];
+            new MutationObserver(() => said.push(performance.now()))
+                .observe(region, { subtree: true, childList: true, characterData: true });
+        }"""
+    )
+    for count in range(1, 9):
+        change(agent, [1000 + count], FATAL)
+        expect(tab.page).to_have_title(re.compile(f"^{count} thing"))
+    expect(tab.page.locator("[aria-live=polite]")).to_have_text("8 things are wrong")
+    assert all(later - at_ms > 4900 for at_ms, later in pairwise(tab.page.evaluate("said")))
+
+
+def test_a_busy_timeline_begins_with_the_newest_and_says_its_holes(
+    browser: Browser, agent: SyntheticAgent
+) -> None:
+    for first in range(0, 6000, 500):
+        change(agent, range(first, first + 500), RUNNING)
+    agent.lose(7)
+    change(agent, [9000], FATAL, "the newest")
+    agent.start_door()  # all of it is in the past for this one
+    with profile(browser, timezone_id="Asia/Kathmandu") as context:
+        context.clock.set_system_time(time.time() - 86_400)  # the clock of the reader is wrong
+        tab = Tab(context, agent.caller, "timeline")
+        expect(tab.grid("Timeline")).to_contain_text(
+            re.compile("Why[^a-z]*app90:p9000.*the newest.*7 events missing")
+        )
+        date = tab.grid("Timeline").locator("time").first
+        local, utc = date.inner_text()[-8:], str(date.get_attribute("title"))[11:19]
+        assert (int(local[3:5]) - int(utc[3:5])) % 60 == 45
+        box = tab.main.get_by_role("img", name="Entries over time").bounding_box()
+        assert box is not None
+        for share, button in ((0.25, tab.page.mouse.down), (0.5, tab.page.mouse.up)):
+            tab.page.mouse.move(box["x"] + share * box["width"], box["y"] + 9)
+            button()
+        expect(tab.page).to_have_url(re.compile(r"span=1(79|80)\d{4}&until="))
+        expect(tab.main).to_contain_text("No entry of this time")
+        tab.main.get_by_role("link", name="Now").click()
+        expect(tab.grid("Timeline")).to_contain_text("the newest")
+        tab.go("settings")
+        tab.main.get_by_label("Dates").select_option("utc")
+        tab.go("timeline?state=FATAL")
+        expect(date).to_contain_text(f"{utc}Z")
+
+
+def test_old_news_is_not_live(
+    context: BrowserContext, agent: SyntheticAgent, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    """Statuses with an old date are what a door passes on that has fallen behind its agent."""
+    tab = Tab(context, agent.caller, "plans")
+    monkeypatch.setattr(publisher, "wall_clock_ms", lambda: int(time.time() - 610) * 1000)
+
+    def is_said() -> bool:
+        tick(agent, [0])
+        return "behind by 10 min" in tab.header.inner_text()
+
+    wait_for(is_said, tab.header.inner_text, every_s=0.1)
+    monkeypatch.undo()
+    tab.wait_live()

@@ -1,0 +1,169 @@
+"""Hostile names and output are text. The host has no anonymous role, so this is the sign-in too."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Iterator
+from pathlib import Path
+
+import pytest
+from playwright.sync_api import BrowserContext, Locator, expect
+
+from supvisors.api.roles import Role
+from tests.page.browser import VIEWS, Tab
+from tests.ports import internal_port
+from tests.web.harness import Host, hosted
+
+#: Each name, and how it is shown.
+NAMES = {
+    "<script>alert(1)": "<script>alert(1)",
+    "a\u202egnp.exe": "a‹U+202E›gnp.exe",  # noqa: RUF001
+    "שלום🚀&x=?+": "שלום🚀&x=?+",
+    "__proto__": "__proto__",
+}
+PROGRAMS = """
+[program:echo]
+command = tail -f -s 0.05 %(here)s/input
+stdout_logfile = %(here)s/echo.log
+startsecs = 0
+stopsignal = KILL
+""" + "".join(f"[program:{name}]\ncommand = sleep 1000\nstartsecs = 0\n" for name in NAMES)
+
+
+@pytest.fixture(scope="module")
+def host(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Host]:
+    with hosted(tmp_path_factory.mktemp("texts")) as host:
+        (host.site.directory / "input").touch()
+        host.write(PROGRAMS, "http_anonymous = none")
+        host.start()
+        yield host
+
+
+def say(host: Host, data: bytes) -> None:
+    with Path(host.site.directory, "input").open("ab") as file:
+        file.write(data)
+
+
+def tail(context: BrowserContext, host: Host) -> tuple[Tab, Locator]:
+    tab = Tab(context, host.alice, "processes?show=process:echo:echo&tab=tail")
+    tab.wait_answered()
+    return tab, tab.page.get_by_role("log")
+
+
+def test_names_are_text_and_can_be_acted_upon(context: BrowserContext, host: Host) -> None:
+    tab = Tab(context, host.alice, "processes")
+    for name, shown in NAMES.items():
+        tab.main.get_by_role("link", name=f"{shown}:{shown}").click()
+        expect(tab.detail.get_by_role("heading")).to_contain_text(shown)
+        tab.button("Stop").click()
+        tab.button(f"Stop {shown}:{shown}").click()
+        host.site.wait_state(name, "STOPPED")
+    assert tab.inspect("names") == []
+    for view in VIEWS:
+        tab.go(f"{view}?span=1e99&until=-1&case=x&tab=constructor&show=host:<img src=x>%E2%80%AE%")
+        expect(tab.detail).to_contain_text("<img src=x>")
+        assert "\u202e" not in tab.page.inner_text("body")
+        assert not tab.page.locator("body script, body img").count()
+
+
+def test_output_is_text_and_is_cut_with_a_note(context: BrowserContext, host: Host) -> None:
+    tab, log = tail(context, host)
+    expect(log).to_have_text("its stdout on alpha is empty")
+    say(host, b"\x1b[31mred\x1b]0;title\x07 \x00\x08 \xff\xfe <b>bold</b> \xe2\x80\xae\n")
+    expect(log).to_contain_text("␛[31mred␛]0;title␇ ␀␈ \ufffd\ufffd <b>bold</b>")
+    expect(log).to_contain_text("U+202E")
+    say(host, b"x" * 1_000_000 + b"\nafter\n")
+    expect(log).to_contain_text("xcut: 998,000 more charactersafter")
+    expect(log.get_by_text("after")).to_be_in_viewport()
+    assert tab.inspect("output") == []
+
+
+def test_a_tail_pauses_finds_and_lets_the_reader_scroll_back(
+    context: BrowserContext, host: Host
+) -> None:
+    tab, log = tail(context, host)
+    expect(log).to_contain_text("earlier output is in the log on alpha")
+    tab.button("Pause").click()
+    expect(tab.detail).to_contain_text("paused")
+    say(host, b"".join(b"line %d\n" % number for number in range(200)))
+    expect(tail(context, host)[1]).to_contain_text("line 199")
+    assert "line 0" not in log.inner_text()
+    tab.button("Pause").click()
+    expect(log.get_by_text("line 199")).to_be_in_viewport()
+    log.evaluate("(log) => log.scrollTo(0, 100)")
+    say(host, b"last\n")
+    expect(tab.detail).to_contain_text("new lines wait")
+    assert log.evaluate("(log) => log.scrollTop") == 100
+    log.evaluate("(log) => log.scrollTo(0, log.scrollHeight)")
+    expect(log.get_by_text("last")).to_be_in_viewport()
+    tab.detail.get_by_label("Find in the output").fill("line 19")
+    expect(log.get_by_text("line")).to_have_count(12)
+    expect(tab.detail).to_contain_text("lines hidden")
+
+
+def test_a_flood_is_skipped_in_words(context: BrowserContext, host: Host) -> None:
+    tab, log = tail(context, host)
+    tab.button("Pause").click()
+    with (host.site.directory / "echo.log").open("ab") as file:
+        file.write((b"y" * 99_999 + b"\n") * 200 + b"the end\n")
+    tab.button("Pause").click()
+    expect(log).to_contain_text(re.compile("output is skippedy+the end"))
+
+
+def test_a_rotated_and_a_deleted_log_are_said(context: BrowserContext, host: Host) -> None:
+    _, log = tail(context, host)
+    file, supervisor = host.site.directory / "echo.log", host.site.rpc().supervisor
+    file.rename(f"{file}.1")
+    supervisor.clearProcessLogs("echo")  # opens a new file
+    say(host, b"second file\n")
+    expect(log).to_contain_text("the log was rotatedsecond file")
+    file.unlink()
+    expect(log).to_contain_text(re.compile("second filethe log cannot be read: .*No such file"))
+    supervisor.clearProcessLogs("echo")
+    say(host, b"third\n")
+    expect(log).to_contain_text("output may be missingthird")
+
+
+def test_without_a_token_nothing_is_shown(context: BrowserContext, host: Host) -> None:
+    tab = Tab(context, f"{host.anonymous.url}/#/processes?find=echo")
+    expect(tab.main).to_contain_text("This door shows nothing without a token")
+    tab.main.get_by_label("Token").fill("wröng→")
+    tab.keys("Enter")
+    expect(tab.main.get_by_role("alert")).to_contain_text("this token is wrong")
+    assert tab.inspect("sign-in") == []
+    tab.main.get_by_label("Token").fill(str(host.caller("bob", Role.VIEW).token))
+    tab.keys("Enter")
+    expect(tab.row("echo:echo")).to_be_visible()
+    routes = Tab(context, f"{host.anonymous.url}/api.html")
+    routes.page.get_by_text("GET /api/v1/me", exact=True).click()
+    routes.button("Ask").click()
+    expect(routes.main).to_contain_text('"bob"')
+    host.tokens.remove("bob")
+    expect(tab.main).to_contain_text("This door shows nothing without a token")
+    assert "alpha" not in tab.page.inner_text("body")
+
+
+def test_an_address_that_leaves_the_list_leaves_the_page(
+    context: BrowserContext, host: Host
+) -> None:
+    tab, alone = Tab(context, host.alice, "hosts"), host.site.conf.read_text()
+    two = f"<alpha>127.0.0.1:{internal_port()}, <beta>127.0.0.1:{internal_port()}"
+    for text, count in ((alone.replace("list = alpha", f"list = {two}"), 2), (alone, 1)):
+        host.site.conf.write_text(text)
+        host.site.ctl("reread")  # the door stays
+        host.site.ctl("restart", "supvisors:supvisors")
+        expect(tab.header).to_contain_text(f"1/{count} hosts")
+
+
+def test_a_host_without_journal_and_statistics_says_so(
+    context: BrowserContext, tmp_path: Path
+) -> None:
+    with hosted(tmp_path) as bare:
+        bare.write(options="journal_max_mb = 0\nstatistics = false")
+        bare.start()
+        tab = Tab(context, bare.anonymous, "hosts?show=host:alpha&tab=statistics")
+        expect(tab.detail).to_contain_text(re.compile("statistics.*(off|false)"))
+        bare.spawn("radio")
+        tab.go("timeline")
+        expect(tab.grid("Timeline")).to_contain_text("radio:radio● RUNNING")
+        expect(tab.grid("Timeline")).to_contain_text("events may be missing")
