@@ -5,6 +5,7 @@
     make bench ARGS=clients         the clients of other languages, a minute; builds them first
     make bench ARGS=publishing      the publisher alone, with journal and keys, five minutes
     make bench ARGS=moving          a program whose supervisord is killed, some minutes
+    make bench ARGS=page            the live page in Chromium, three minutes; its heap: page-hour
     make bench ARGS=joining         clients that join a site of 10,000 processes, a minute
     make bench ARGS=door            the HTTP door: cost, latency, harm under attack, seven minutes
     make bench ARGS=top             `supvisors top` with 10,000 processes, five minutes; needs tmux
@@ -36,6 +37,7 @@ from bench import (
     joining,
     latency,
     moving,
+    page,
     pipeline,
     publishing,
     scale,
@@ -64,6 +66,8 @@ def main() -> None:
             "pipeline": lambda: pipeline.report(directory, ROUNDS, events=50_000 // divisor),
             "idle": lambda: idle.report(directory, seconds=60 // divisor),
             "publishing": lambda: publishing.report(ROUNDS, messages=100_000 // divisor),
+            "page": lambda: page.report(seconds=30 // divisor),
+            "page-hour": lambda: page.report_heap(minutes=60 // divisor),
             "joining": lambda: joining.report(joins=100 // divisor),
             "moving": lambda: moving.report(directory, rounds=1 if arguments.quick else ROUNDS),
             "commands": lambda: commands.report(directory, samples=samples),

@@ -1,0 +1,168 @@
+"""The live page in Chromium: 10,000 processes on 300 addresses, at 500 changes a second."""
+
+from __future__ import annotations
+
+import itertools
+import random
+import statistics
+import threading
+import time
+from collections.abc import Iterator
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import contextmanager
+
+from playwright.sync_api import BrowserContext, CDPSession
+
+from bench.table import percentiles_ms, row
+from supvisors.model import ProcessState
+from tests.page.browser import Tab, chromium, profile
+from tests.page.large import HOSTS, PROCESSES, change, fill, tick
+from tests.web.synthetic import SyntheticAgent, synthetic
+
+RATE_PER_S, TURNS_PER_S = 500, 100
+VISIBLE_ROWS = 17
+#: A task that is posted from an animation frame runs when that frame is painted. The cause of each
+#: change is the date of its publication, so the delay is read from the very text that is shown.
+PROBE = """
+const afterPaint = (then) => requestAnimationFrame(() => {
+    const { port1, port2 } = new MessageChannel();
+    port1.onmessage = () => { port1.close(); then(); };
+    port2.postMessage(0);
+});
+Object.assign(window, { delays: [], clicks: [], completeMs: 0 });
+new MutationObserver((_, observer) => {
+    if (!document.querySelector("[aria-rowcount='10001'] [aria-rowindex='18']")) return;
+    observer.disconnect();
+    afterPaint(() => { completeMs = performance.now(); });
+}).observe(document, { subtree: true, childList: true });
+new MutationObserver((records) => {
+    const dates = records.map(({ target }) => +target.data).filter((date) => date > 1e12);
+    if (dates.length) afterPaint(() => delays.push(...dates.map((date) => Date.now() - date)));
+}).observe(document, { subtree: true, characterData: true });
+addEventListener("click", ({ timeStamp }) =>
+    afterPaint(() => clicks.push(performance.now() - timeStamp)));
+"""
+
+
+@contextmanager
+def _changing(agent: SyntheticAgent, among: int) -> Iterator[None]:
+    """Change some of the first processes, none for 0. Every address ticks once a second."""
+    is_over, began_s = threading.Event(), time.monotonic()
+
+    def work() -> None:
+        for turn in itertools.count():
+            if is_over.wait(began_s + turn / TURNS_PER_S - time.monotonic()):
+                return
+            numbers = random.sample(range(among), min(among, RATE_PER_S // TURNS_PER_S))
+            state = random.choice((ProcessState.RUNNING, ProcessState.STARTING))
+            change(agent, numbers, state, str(time.time_ns() // 1_000_000))
+            tick(agent, range(turn % TURNS_PER_S, HOSTS, TURNS_PER_S))
+
+    with ThreadPoolExecutor() as pool:
+        working = pool.submit(work)
+        try:
+            yield
+        finally:
+            is_over.set()
+        working.result()
+
+
+def _session(tab: Tab) -> CDPSession:
+    session = tab.page.context.new_cdp_session(tab.page)
+    session.send("Performance.enable", {"timeDomain": "threadTicks"})
+    return session
+
+
+def _metrics(session: CDPSession) -> dict[str, float]:
+    return {m["name"]: m["value"] for m in session.send("Performance.getMetrics")["metrics"]}
+
+
+def report(seconds: int) -> None:
+    """Print a row for each load; the first one is the reference."""
+    titles = (
+        "view, changes",
+        "changes/s",
+        "main thread, %",
+        "complete, ms",
+        "click p50 / max, ms",
+        "painted p50 / p99, ms",
+    )
+    row(*titles)
+    row(*["---"] * len(titles))
+    loads = {
+        "processes, none": 0,
+        "processes, anywhere": PROCESSES,
+        "processes, all on visible rows": VISIBLE_ROWS,
+        "overview, anywhere": PROCESSES,
+        "timeline, anywhere": PROCESSES,
+    }
+    with synthetic() as agent, chromium() as browser, profile(browser) as context:
+        fill(agent)
+        change(agent, range(100), ProcessState.RUNNING, "a cause, whose text node then changes")
+        context.add_init_script(PROBE)
+        for title, among in loads.items():
+            with _changing(agent, among):
+                row(title, *_measure(context, agent, title.partition(",")[0], seconds))
+
+
+def _measure(context: BrowserContext, agent: SyntheticAgent, view: str, seconds: int) -> list[str]:
+    tab = Tab(context, f"{agent.caller.url}/#/{view}")
+    tab.wait_live()
+    tab.wait_answered()
+    session = _session(tab)
+    tab.page.wait_for_timeout(3000)
+    tab.page.evaluate("delays.length = 0")
+    first, before = agent.number, _metrics(session)
+    tab.page.wait_for_timeout(1000 * seconds)
+    after = _metrics(session)
+    busy_s, took_s = (after[name] - before[name] for name in ("TaskDuration", "Timestamp"))
+    cells = [f"{(agent.number - first) / took_s:.0f}", f"{100 * busy_s / took_s:.1f}"]
+    cells += _times(tab) if view == "processes" else [""] * 3
+    tab.page.close()
+    return cells
+
+
+def _times(tab: Tab) -> list[str]:
+    delays_ns = [1_000_000 * each for each in tab.page.evaluate("delays")]
+    for number in range(20):
+        tab.page.mouse.click(400, 270 + 32 * (number % 10))
+        tab.page.wait_for_timeout(200)
+    assert tab.detail.is_visible()
+    clicks_ms, loads_ms = tab.page.evaluate("clicks"), []
+    tab.go("processes")
+    for _ in range(5):
+        tab.page.reload()
+        tab.page.wait_for_timeout(2000)
+        loads_ms.append(tab.page.evaluate("completeMs || Infinity"))
+    painted = "{:.0f} / {:.0f}".format(*percentiles_ms(delays_ns)) if delays_ns else ""
+    return [
+        f"{statistics.median(loads_ms):.0f}",
+        f"{statistics.median(clicks_ms):.0f} / {max(clicks_ms):.0f}",
+        painted and f"{painted} (of {len(delays_ns):,})",
+    ]
+
+
+def report_heap(minutes: int) -> None:
+    """Print the heap of one tab, which goes through its views and is never loaded again."""
+    row("minute", "changes", "heap, MiB", "nodes", "listeners")
+    row(*["---"] * 5)
+    with synthetic() as agent, chromium() as browser, profile(browser) as context:
+        fill(agent)
+        tab = Tab(context, agent.caller, "processes")
+        session = _session(tab)
+        with _changing(agent, PROCESSES):
+            for sixth in range(1, 7):
+                for view in ("timeline", "hosts", "overview", "processes"):
+                    tab.go(view)
+                    tab.page.wait_for_timeout(minutes * 60_000 / 24)
+                tab.wait_live()
+                session.send("HeapProfiler.collectGarbage")
+                now = _metrics(session)
+                heap = f"{now['JSHeapUsedSize'] / 2**20:.1f}"
+                row(
+                    sixth * minutes // 6,
+                    f"{agent.number:,}",
+                    heap,
+                    now["Nodes"],
+                    now["JSEventListeners"],
+                )
