@@ -24,12 +24,12 @@ IDLE := nice -n 19
 CHOSEN = $(if $(ARGS),$(ARGS) || test $$? = 5)
 
 .DEFAULT_GOAL := help
-.PHONY: help demo check form types fast test test-java test-pure test-real live live-long events-long soak fuzz chaos sim bench lock lock-java fmt clients dist client-java client-cpp fuzz-java fuzz-cpp changelog-draft changelog clean
+.PHONY: help demo check form types fast test test-java test-pure test-real test-page page screenshots live live-long events-long soak fuzz chaos sim bench lock lock-java fmt clients dist client-java client-cpp fuzz-java fuzz-cpp changelog-draft changelog clean
 
 help:  ## list these words
 	@awk -F ':.*## ' '/^[a-z-]+:.*## / { printf "  make %-16s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
 
-demo: $(RUN)  ## three real hosts, what is done to them, and their events live: ARGS="--seconds 20"
+demo: $(RUN)  ## three real hosts, what is done to them, and their live page: ARGS="--open"
 	@$(BIN)/supvisors demo $(ARGS)
 
 check: $(DEV)  ## form, types and fast, side by side: about a minute
@@ -50,6 +50,7 @@ test: $(DEV)  ## all tests, those with real supervisords and the examples includ
 	@sh $(SETUP) java
 	@sh $(SETUP) net
 	@sh $(SETUP) top
+	@sh $(SETUP) page
 	@sh $(SETUP) go
 	@sh $(SETUP) http
 	$(MVN) verify -DskipTests
@@ -66,6 +67,18 @@ test-pure: $(DEV)  ## a part of test: the C++ builds, then the tests that only c
 
 test-real: $(DEV)  ## a part of test: those with real programs, sockets and files
 	$(PARALLEL) $(addprefix --ignore=,$(PURE)) $(CHOSEN)
+
+test-page: $(DEV)  ## only the tests of the page, in Chromium; LONG=1 takes the demo from a fresh clone
+	@sh $(SETUP) page
+	SUPVISORS_LIVE_LONG=$(LONG) $(PARALLEL) tests/page $(ARGS)
+
+page:  ## put the sources in page/ in form, check them, and build the files that the door serves
+	@sh $(SETUP) page
+	cd page && npm run --silent fmt && npm run --silent check && npm run --silent build
+
+screenshots: $(DEV)  ## take the pictures of the README from a running demo: two minutes
+	@sh $(SETUP) page
+	$(BIN)/python -m tools.screenshots
 
 live: $(DEV)  ## only the tests with real supervisords: ARGS="-k reload"
 	$(PARALLEL) tests/live $(ARGS)
@@ -158,7 +171,7 @@ changelog: $(DEV)  ## move the fragments of changelog.d/ into CHANGELOG.md, for 
 	$(BIN)/towncrier build --yes
 
 clean:  ## remove all that was made, .venv included
-	rm -rf .venv .hypothesis .mypy_cache .pytest_cache .ruff_cache build dist
+	rm -rf .venv .hypothesis .mypy_cache .pytest_cache .ruff_cache build dist page/node_modules
 	find . -name __pycache__ -type d -prune -exec rm -rf {} +
 
 # Set-up runs once, and again when one of these changes. What runs is a part of what develops.

@@ -1,0 +1,52 @@
+"""Takes the pictures of the README from a running demo: `make screenshots`.
+
+Must not touch: the page; the pictures show it as it is.
+"""
+
+from __future__ import annotations
+
+import subprocess
+import sys
+
+from playwright.sync_api import expect
+
+from tests.house.tree import ROOT
+from tests.page.browser import Tab, chromium, profile
+
+IMAGES = ROOT / "docs" / "images"
+#: Long enough for the plots to have something to show.
+PAUSE_S = 45
+
+
+def take(link: str) -> None:
+    """Take the three pictures while the demo has a host down."""
+    with (
+        chromium() as browser,
+        profile(browser, viewport={"width": 1280, "height": 720}) as desk,
+        profile(browser, viewport={"width": 360, "height": 720}, color_scheme="dark") as phone,
+    ):
+        tab, small = Tab(desk, link, "overview"), Tab(phone, link, "overview")
+        expect(tab.grid("Just now")).to_contain_text(
+            "RUNNING on gammaRESTART_PROCESS", timeout=5000 * PAUSE_S
+        )
+        tab.page.wait_for_timeout(8000)  # the database writes some lines
+        tab.page.screenshot(path=IMAGES / "overview.png")
+        small.page.screenshot(path=IMAGES / "phone.png")
+        tab.go("processes?show=process:shop:database")
+        tab.wait_answered()
+        tab.page.screenshot(path=IMAGES / "detail.png")
+
+
+def main() -> None:
+    """Run a demo for as long as the pictures take."""
+    words = [sys.executable, "-m", "supvisors.cli", "demo", "--pause", str(PAUSE_S)]
+    with subprocess.Popen(words, stdout=subprocess.PIPE, text=True) as demo:
+        try:
+            take(next(line.strip() for line in demo.stdout or () if "http://" in line))
+        finally:
+            demo.terminate()
+            demo.communicate()
+
+
+if __name__ == "__main__":
+    main()
