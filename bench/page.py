@@ -96,7 +96,7 @@ def report(seconds: int) -> None:
         "overview, anywhere": PROCESSES,
         "timeline, anywhere": PROCESSES,
     }
-    with synthetic() as agent, chromium() as browser, profile(browser) as context:
+    with synthetic() as agent, chromium(is_whole=True) as browser, profile(browser) as context:
         fill(agent)
         change(agent, range(100), ProcessState.RUNNING, "a cause, whose text node then changes")
         context.add_init_script(PROBE)
@@ -146,7 +146,7 @@ def report_heap(minutes: int) -> None:
     """Print the heap of one tab, which goes through its views and is never loaded again."""
     row("minute", "changes", "heap, MiB", "nodes", "listeners")
     row(*["---"] * 5)
-    with synthetic() as agent, chromium() as browser, profile(browser) as context:
+    with synthetic() as agent, chromium(is_whole=True) as browser, profile(browser) as context:
         fill(agent)
         tab = Tab(context, agent.caller, "processes")
         session = _session(tab)

@@ -162,7 +162,8 @@ java)
         fail "the Java client needs JDK 17 and Maven: as root run 'apt-get install openjdk-17-jdk-headless maven', then make again"
     ;;
 page)
-    command -v chromium >/dev/null || debian chromium fonts-dejavu-core ||
+    command -v chromium-headless-shell >/dev/null ||
+        debian chromium-headless-shell fonts-dejavu-core || command -v chromium >/dev/null ||
         say "no chromium: the tests of the page are skipped; as root run 'apt-get install chromium'"
     install_page_tools || say "no Node 20.19 or newer: the page is not built, and tests with axe are skipped"
     ;;

@@ -14,6 +14,7 @@ from playwright.sync_api import Browser, BrowserContext, Locator, Page, expect, 
 
 from tests.cli.harness import run
 from tests.house.tree import ROOT
+from tests.live.cluster import LONG
 from tests.live.harness import TIMEOUT_S, wait_for
 from tests.web.harness import Caller
 
@@ -27,8 +28,15 @@ ROWS = """(grids) => grids.flatMap((grid) => [...grid.querySelectorAll("[role=ro
 
 
 @contextmanager
-def chromium() -> Iterator[Browser]:
-    path = shutil.which("chromium") or pytest.skip("no chromium: run 'sh tools/setup.sh page'")
+def chromium(*, is_whole: bool = LONG) -> Iterator[Browser]:
+    """Give Debian's Chromium. Its headless shell is the same engine at a third of the cost."""
+    whole, shell = map(shutil.which, ("chromium", "chromium-headless-shell"))
+    path = (
+        (is_whole and whole)
+        or shell
+        or whole
+        or pytest.skip("no chromium: run 'sh tools/setup.sh page'")
+    )
     expect.set_options(timeout=1000 * TIMEOUT_S)
     with sync_playwright() as playwright:
         yield playwright.chromium.launch(executable_path=path, args=["--disable-gpu"])
