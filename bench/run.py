@@ -5,7 +5,7 @@
     make bench ARGS=clients         the clients of other languages, a minute; builds them first
     make bench ARGS=publishing      the publisher alone, with journal and keys, five minutes
     make bench ARGS=moving          a program whose supervisord is killed, some minutes
-    make bench ARGS=page            the live page in Chromium, three minutes; its heap: page-hour
+    make bench ARGS=page            the live page in Chromium, four minutes; its heap: page-hour
     make bench ARGS=joining         clients that join a site of 10,000 processes, a minute
     make bench ARGS=door            the HTTP door: cost, latency, harm under attack, seven minutes
     make bench ARGS=top             `supvisors top` with 10,000 processes, five minutes; needs tmux

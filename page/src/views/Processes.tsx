@@ -67,7 +67,7 @@ function ProcessCells({ name }: { name: string }) {
         />
       </Cell>
       <Cell>{process?.facts?.restarts}</Cell>
-      <Cell>{exitText(process?.facts ?? null)}</Cell>
+      <Cell>{exitText(process?.facts ?? null) || null}</Cell>
       <Cell title={reason}>
         <ProcessMarks name={name} />
         {reason}

@@ -166,8 +166,10 @@ class _Connection:
         self._parts.feed.check_joined()
 
         async def write(batch: list[StreamMessage]) -> None:
-            await self._send(number, conflated(batch) if conflates else batch)
-            await asyncio.sleep(FRAME_PERIOD_S)
+            sent = conflated(batch) if conflates else batch
+            await self._send(number, sent)
+            # nobody reads a row that changes twice in a frame, and each frame costs the page
+            await asyncio.sleep(FRAME_PERIOD_S * (2 if len(sent) < len(batch) else 1))
 
         stream = OpenStream(self._caller, "websocket", reader.batches(), reader.check_pace)
         await self._parts.carrier.carry(stream, write)
