@@ -1,7 +1,9 @@
 // Counts and troubles, derived from the mirror.
 import { computed, untracked } from "@preact/signals";
 import type { ApplicationBody, ProcessStatus } from "../door/types";
+import { type Filter, finder } from "./entries";
 import { applications, board, hosts, processes, revision } from "./site";
+import type { Table } from "./table";
 import { exitText, toneOf } from "./words";
 
 export interface Counts {
@@ -112,3 +114,17 @@ export const wrongNames = computed(() => {
   const names = [...troubles.value.keys()];
   return new Set([...names, ...names.map((name) => name.split(":")[0])]);
 });
+
+/** Returns the hosts or the applications that pass a filter, and wakes the reader after changes. */
+export function namesPassing<Row extends { statename: string }>(
+  table: Table<Row>,
+  { find, state, wrong }: Filter,
+): string[] {
+  const [finds, troubled] = [finder(find), wrongNames.value];
+  return table.names.value.filter(
+    (name) =>
+      finds(name) &&
+      (!state || table.peek(name)?.statename === state) &&
+      (!wrong || troubled.has(name)),
+  );
+}

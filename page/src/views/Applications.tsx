@@ -3,10 +3,9 @@ import { FilterBar, filterScope } from "../parts/FilterBar";
 import { Cell, Grid } from "../parts/Grid";
 import { progressText } from "../parts/plans";
 import { Name, State } from "../parts/text";
-import { finder } from "../state/entries";
 import { query } from "../state/route";
 import { applications, board } from "../state/site";
-import { census, failureText, wrongNames } from "../state/summary";
+import { census, failureText, namesPassing, wrongNames } from "../state/summary";
 
 const STATES = ["RUNNING", "STARTING", "STOPPING", "STOPPED"];
 
@@ -71,20 +70,13 @@ export function ApplicationGrid({ names }: { names: string[] }) {
 }
 
 export function Applications() {
-  const { find, state, wrong } = query.value;
-  const [all, finds, troubled] = [applications.names.value, finder(find), wrongNames.value];
-  const names = all.filter(
-    (name) =>
-      finds(name) &&
-      (!state || applications.peek(name)?.statename === state) &&
-      (!wrong || troubled.has(name)),
-  );
+  const names = namesPassing(applications, query.value);
   return (
     <section class="box">
       <FilterBar
         states={STATES}
         shown={names.length}
-        all={all.length}
+        all={applications.names.value.length}
         rows={() =>
           names.map((name) => [
             name,

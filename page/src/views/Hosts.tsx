@@ -7,11 +7,10 @@ import { FilterBar, filterScope } from "../parts/FilterBar";
 import { Cell, Grid } from "../parts/Grid";
 import { type Measure, Sparkline } from "../parts/plots";
 import { Age, Name, State } from "../parts/text";
-import { finder } from "../state/entries";
 import { useQuery } from "../state/query";
 import { linkToDetail, query } from "../state/route";
 import { board, clockAheadMs, hosts, master } from "../state/site";
-import { census, intents, wrongNames } from "../state/summary";
+import { census, intents, namesPassing } from "../state/summary";
 import { counted, SHAPES, size, toneOf } from "../state/words";
 
 const STATES = ["RUNNING", "SILENT", "CHECKING", "ISOLATING", "ISOLATED", "UNKNOWN"];
@@ -156,20 +155,13 @@ export function HostTile({ name }: { name: string }) {
 }
 
 export function Hosts() {
-  const { find, state, wrong } = query.value;
-  const [all, finds, troubled] = [hosts.names.value, finder(find), wrongNames.value];
-  const keys = all.filter(
-    (name) =>
-      finds(name) &&
-      (!state || hosts.peek(name)?.statename === state) &&
-      (!wrong || troubled.has(name)),
-  );
+  const keys = namesPassing(hosts, query.value);
   return (
     <section class="box">
       <FilterBar
         states={STATES}
         shown={keys.length}
-        all={all.length}
+        all={hosts.names.value.length}
         rows={() => keys.map((name) => [name, hosts.peek(name)?.statename])}
       />
       <Grid
