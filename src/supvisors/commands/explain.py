@@ -30,6 +30,7 @@ def why(context: CommandContext, named: str) -> object:
     found = context.why(name)
     if found is None:  # removed since the view was made
         raise lookup.unknown("process", named, map(lookup.name_of, context.view.processes))
+    clocks = _clocks(context)
     return {
         "namespec": name,
         "statecode": int(found.status.state),
@@ -43,7 +44,7 @@ def why(context: CommandContext, named: str) -> object:
         "decided": found.decided,
         "places": [{"address": address, "refused": no} for address, no in found.places],
         "restarts": found.restarts,
-        "transitions": [_transition(each, _clocks(context)) for each in found.transitions],
+        "transitions": [_transition(each, clocks) for each in found.transitions],
     }
 
 
