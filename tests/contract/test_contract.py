@@ -23,7 +23,7 @@ from supvisors.core.inputs import (
     CallReceived,
     CallResultReceived,
     HeartbeatReceived,
-    LinkChanged,
+    LinkCut,
     PastReceived,
     SnapshotReceived,
     StreamGap,
@@ -426,7 +426,7 @@ def test_a_peer_that_was_cut_is_not_heard_until_it_is_joined(
 ) -> None:
     load(driver, alpha, "beta")
     alpha.cut("beta")
-    driver.until(lambda: alpha.of(LinkChanged) == [LinkChanged("beta", up=False)])
+    driver.until(lambda: alpha.of(LinkCut) == [LinkCut("beta")])
     facts = list(alpha.facts)
     other.record(1)
     other.tick()
@@ -436,8 +436,7 @@ def test_a_peer_that_was_cut_is_not_heard_until_it_is_joined(
     assert alpha.facts == facts
     assert other.of(SnapshotReceived, "alpha") == []
     alpha.join("beta")
-    driver.until(lambda: LinkChanged("beta", up=True) in alpha.facts)
-    driver.until(lambda: alpha.facts[-1] != LinkChanged("beta", up=True), other.tick)
+    driver.until(lambda: alpha.facts != facts, other.tick)
     other.record(2)
     driver.until(lambda: len(alpha.of(HeartbeatReceived)) > 3, other.tick)
     assert alpha.story() == ["list 0"]  # and nothing more before its list was fetched anew
@@ -502,7 +501,7 @@ def test_an_agent_that_is_closed_is_told_nothing(
     alpha.run(cut_and_close)
     gamma = driver.agent("gamma")
     driver.until(lambda: gamma.of(HeartbeatReceived, "beta"), other.tick)
-    assert alpha.of(LinkChanged) == []
+    assert alpha.of(LinkCut) == []
 
 
 # --- calls -----------------------------------------------------------------------------------

@@ -23,7 +23,7 @@ from supvisors.bus.codec import (
     PastRequest,
 )
 from supvisors.bus.session import BusSession
-from supvisors.core.inputs import BusFact, LinkChanged, StreamRecord
+from supvisors.core.inputs import BusFact, LinkCut, StreamRecord
 from supvisors.core.messages import Call, CallResult, Heartbeat, Past, PastWanted
 
 Schedule = Callable[[float, Callable[[], None]], None]
@@ -202,11 +202,10 @@ class MemoryTransport:
 
     def cut(self, address: str) -> None:
         self._session.cut(address)
-        self._network.later(partial(self._tell_facts, address, [LinkChanged(address, up=False)]))
+        self._network.later(partial(self._tell_facts, address, [LinkCut(address)]))
 
     def join(self, address: str) -> None:
         self._session.join(address)
-        self._network.later(partial(self._tell_facts, address, [LinkChanged(address, up=True)]))
 
     def close(self) -> None:
         if not self._is_closed:
@@ -289,6 +288,6 @@ class MemoryTransport:
         """Tell facts, as long as those told before have not ended the link."""
         for fact in facts:
             gone = self._session.is_cut(fact.address) or self._session.is_cut(sender)
-            if self._is_closed or (gone and not isinstance(fact, LinkChanged)):
+            if self._is_closed or (gone and not isinstance(fact, LinkCut)):
                 return
             self._take(fact)

@@ -33,7 +33,7 @@ from supvisors.core.inputs import (
     GroupsReset,
     HeartbeatReceived,
     Input,
-    LinkChanged,
+    LinkCut,
     LocalResult,
     LocalTick,
     MasterRequest,
@@ -335,10 +335,8 @@ class Core:
             case HeartbeatReceived():
                 self._membership.beat(peer, fact, now)
                 self._streams.fetch(peer)
-            case LinkChanged(up=False):
+            case LinkCut():
                 self._membership.step(peer, AddressTrigger.LINK_CUT)
-            case LinkChanged():
-                pass
             case CallReceived():
                 if self._coordinator.calls.accept(
                     peer, fact.call, self._coordinator.leadership.obeys

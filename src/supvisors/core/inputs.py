@@ -277,11 +277,10 @@ class PastReceived:
 
 
 @dataclass(frozen=True, slots=True)
-class LinkChanged:
-    """The link to a peer was cut or made anew, as `CutLink` and `RestoreLink` asked."""
+class LinkCut:
+    """The link to a peer was cut, as `CutLink` asked."""
 
     address: str
-    up: bool
 
 
 @dataclass(frozen=True, slots=True)
@@ -455,7 +454,7 @@ BusFact = (
     | StreamGap
     | SnapshotReceived
     | PastReceived
-    | LinkChanged
+    | LinkCut
     | CallReceived
     | CallResultReceived
 )

@@ -173,14 +173,14 @@ class FetchPast:
 
 @dataclass(frozen=True, slots=True)
 class CutLink:
-    """Take nothing from this peer any more and give it nothing; answered by `LinkChanged`."""
+    """Take nothing from this peer any more and give it nothing; answered by `LinkCut`."""
 
     address: str
 
 
 @dataclass(frozen=True, slots=True)
 class RestoreLink:
-    """Make the link to a peer that was cut anew; answered by `LinkChanged`."""
+    """Make the link to a peer that was cut anew."""
 
     address: str
 

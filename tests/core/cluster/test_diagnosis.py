@@ -9,7 +9,7 @@ import pytest
 
 from supvisors.core.cluster.diagnosis import RECENT_S
 from supvisors.core.inputs import (
-    LinkChanged,
+    LinkCut,
     LocalTick,
     SetAbsence,
     SetFence,
@@ -74,7 +74,7 @@ def test_who_has_not_come_yet_and_who_is_being_loaded() -> None:
 def test_who_is_fenced() -> None:
     it = stage("beta", "gamma")
     it.turn(SetFence("beta", True))
-    it.turn(LinkChanged("beta", up=False))
+    it.turn(LinkCut("beta"))
     assert "beta is ISOLATED: fenced by alpha; 'supvisors unfence beta'" in warnings(it)
     it.turn(SetFence("beta", False))
     it.seconds(1)
@@ -216,7 +216,7 @@ def test_who_is_isolated_because_it_isolates_us() -> None:
 def test_messages_that_were_dropped() -> None:
     it = stage("beta", "gamma")
     it.turn(SetFence("beta", True))
-    it.turn(LinkChanged("beta", up=False))
+    it.turn(LinkCut("beta"))
     it.turn(it.peers["beta"].ticked(1))
     assert "1 messages of beta were dropped" in warnings(it)
     it.peers["beta"].beats = False

@@ -8,7 +8,7 @@ import pytest
 
 from supvisors.core import PeerLimits
 from supvisors.core.cluster.reachability import ONE_AGAINST_ONE_S, ONE_AGAINST_TWO_S
-from supvisors.core.inputs import LinkChanged, LocalTick, SetFence
+from supvisors.core.inputs import LinkCut, LocalTick, SetFence
 from supvisors.core.messages import Absence, Fence, HostLost
 from supvisors.core.outputs import (
     AppendRecord,
@@ -214,7 +214,7 @@ def test_an_operators_fence_is_saved_cuts_the_link_and_is_spread() -> None:
         CutLink("beta"),
     ]
     assert published(outputs, "beta") == ["ISOLATING"]
-    assert published(it.turn(LinkChanged("beta", up=False)), "beta") == ["ISOLATED"]
+    assert published(it.turn(LinkCut("beta")), "beta") == ["ISOLATED"]
     it.seconds(1)
     assert of(SendHeartbeat, it.outputs)[-1].beat.fences == (FENCED,)
 
@@ -222,7 +222,7 @@ def test_an_operators_fence_is_saved_cuts_the_link_and_is_spread() -> None:
 def test_what_an_isolated_address_says_changes_nothing_and_is_counted() -> None:
     it = stage("beta", "gamma")
     it.turn(SetFence("beta", True))
-    it.turn(LinkChanged("beta", up=False))
+    it.turn(LinkCut("beta"))
     before = it.core.view()
     beta = it.peers["beta"]
     for input_ in (beta.ticked(1), beta.fetched(), changed(beta, "web", S.RUNNING)):
@@ -248,7 +248,7 @@ def test_a_fence_outlives_a_restart() -> None:
 
 def test_unfence_joins_the_link_and_lets_the_peer_in() -> None:
     it = stage("beta", fences=[FENCED], met=False)
-    it.turn(LinkChanged("beta", up=False))
+    it.turn(LinkCut("beta"))
     outputs = it.turn(SetFence("beta", False))
     assert of(RestoreLink, outputs) == [RestoreLink("beta")]
     assert published(outputs, "beta") == ["UNKNOWN"]

@@ -35,7 +35,7 @@ from supvisors.bus.zmq.sockets import (
     SocketReader,
     made,
 )
-from supvisors.core.inputs import BusFact, LinkChanged, StreamRecord
+from supvisors.core.inputs import BusFact, LinkCut, StreamRecord
 from supvisors.core.messages import Call, CallResult, Heartbeat, PastWanted
 from supvisors.system.clock import wall_clock_ms
 from supvisors.system.log import Log
@@ -155,13 +155,12 @@ class ZmqTransport:
         link = self._links.pop(address, None)
         if link is not None:
             link.close()
-        self._loop.call_soon(self._tell, address, [LinkChanged(address, up=False)])
+        self._loop.call_soon(self._tell, address, [LinkCut(address)])
 
     def join(self, address: str) -> None:
         self._session.join(address)
         if address not in self._links and not self._is_closed:
             self._link(self._peers[address])
-        self._loop.call_soon(self._tell, address, [LinkChanged(address, up=True)])
 
     def close(self) -> None:
         self._is_closed = True
@@ -274,7 +273,7 @@ class ZmqTransport:
         """Tell facts, as long as those told before have not ended the link."""
         for fact in facts:
             gone = self._session.is_cut(fact.address) or self._session.is_cut(peer)
-            if self._is_closed or (gone and not isinstance(fact, LinkChanged)):
+            if self._is_closed or (gone and not isinstance(fact, LinkCut)):
                 return
             try:
                 self._agent.take(fact)
