@@ -40,8 +40,8 @@ def test_help_tells_a_new_user_what_he_needs() -> None:
         "0 on success, 1 when it failed or found a fault, and 2 when it was called wrongly",
     ):
         assert word in words(done.stdout)
-    for name, line in COMMANDS.items():
-        assert f"  {name:{max(map(len, COMMANDS))}}  {line}\n" in done.stdout
+    for name, row in COMMANDS.items():
+        assert f"  {name:{max(map(len, COMMANDS))}}  {row.help}\n" in done.stdout
 
 
 def test_without_a_command_it_shows_the_help() -> None:
@@ -62,7 +62,7 @@ def test_the_line_in_the_list_begins_the_help_of_the_command(name: str) -> None:
     if isinstance(command, typer.Typer):  # it holds commands of its own
         assert command.registered_callback is not None
         command = command.registered_callback.callback or print
-    assert (command.__doc__ or "").partition("\n")[0] == COMMANDS[name]
+    assert (command.__doc__ or "").partition("\n")[0] == COMMANDS[name].help
 
 
 @pytest.mark.parametrize("name", sorted(set(COMMANDS) - {"demo", "replay", *HOLDERS}))

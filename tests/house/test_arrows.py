@@ -1,9 +1,10 @@
-"""Imports point downwards, the core is pure, and no module is dead."""
+"""A room imports only what stands above it in the table, the core is pure, and no module is dead."""
 
 from __future__ import annotations
 
 import pytest
 
+from supvisors.cli.command_table import COMMANDS
 from tests.house.arrows import ROOMS, dead_modules, forbidden_imports, room_of
 from tests.house.rules import UNKNOWN_TO_CORE, impurities
 from tests.house.tree import sources
@@ -38,7 +39,7 @@ def test_the_table_names_the_rooms_that_exist() -> None:
     assert [name for name in ROOMS if f"supvisors.{name}" not in modules] == []
 
 
-def test_the_table_points_downwards() -> None:
+def test_the_table_lets_a_room_import_only_what_stands_above_it() -> None:
     order = list(ROOMS)
     for position, (name, room) in enumerate(ROOMS.items()):
         below = set(order[:position])
@@ -86,7 +87,7 @@ def test_the_table_points_downwards() -> None:
         ("supvisors.attic", "import os"),
     ],
 )
-def test_an_arrow_upwards_is_found(module: str, line: str) -> None:
+def test_an_import_against_the_table_is_found(module: str, line: str) -> None:
     assert len(forbidden_imports(module, line, [*sources(), "supvisors.plugin.tap.tap"])) == 1
 
 
@@ -100,7 +101,7 @@ def test_an_arrow_upwards_is_found(module: str, line: str) -> None:
         ("supvisors.cli.commands.check", "from supvisors import __version__"),
     ],
 )
-def test_an_arrow_downwards_is_not(module: str, line: str) -> None:
+def test_an_import_by_the_table_is_not(module: str, line: str) -> None:
     assert forbidden_imports(module, line, sources()) == []
 
 
@@ -121,7 +122,8 @@ def test_an_impure_name_is_found(name: str) -> None:
 
 
 def test_no_module_is_dead() -> None:
-    assert dead_modules(sources(), ENTRIES) == []
+    commands = [f"supvisors.cli.{row.module}" for row in COMMANDS.values()]
+    assert dead_modules(sources(), [*ENTRIES, *commands]) == []
 
 
 def test_every_entry_exists() -> None:

@@ -51,8 +51,8 @@ def _show_version(wanted: bool) -> None:
 
 
 app = typer.Typer(cls=_Group, rich_markup_mode=None, invoke_without_command=True)
-for _name, _help in COMMANDS.items():
-    app.command(_name, help=_help)(lambda: None)
+for _name, _row in COMMANDS.items():
+    app.command(_name, help=_row.help)(lambda: None)
 
 
 @app.callback()
