@@ -19,10 +19,10 @@ from typing import Any
 import zmq
 
 from bench.table import row
-from supvisors.core.outputs import ProcessFacts, Publish
+from supvisors.core.outputs import Publish
 from supvisors.journal import Journal, JournalLimits
 from supvisors.keys import KeyKind, Keys, KeyStore
-from supvisors.model import ExitFacts, ProcessEvent, ProcessState
+from supvisors.model import ProcessEvent, ProcessFacts, ProcessState
 from supvisors.publisher import HOST, ClientAuth, Port
 from supvisors.publisher.service import EventService
 from supvisors.system.log import Log
@@ -173,9 +173,7 @@ def _output(number: int) -> Publish:
     event = ProcessEvent(
         "burst", f"p{number % 500}", ProcessState.RUNNING, True, 1_795_478_640, 12345, "alpha"
     )
-    return Publish(
-        event, ("alpha", "0123456789abcdef", number + 1), ProcessFacts(ExitFacts(code=0))
-    )
+    return Publish(event, ("alpha", "0123456789abcdef", number + 1), ProcessFacts(exit_code=0))
 
 
 def _hear(ends: Any, heard: list[int]) -> None:

@@ -3,6 +3,7 @@
 Must not touch: behaviour beyond a derived property; bytes; I/O.
 Invariants: codes are never renumbered, additions only (semantics, section 1).
 Tests: tests/core/test_model.py.
+Longer than 400 lines because the values that all packages share stand on one page.
 """
 
 from __future__ import annotations
@@ -108,6 +109,37 @@ class ExitFacts:
     signal: int | None = None
     run_time_ms: int | None = None
     spawn_error: str = ""
+
+
+@dataclass(frozen=True, slots=True)
+class ProcessFacts:
+    """What clients of dialect 2 are told of a process beside its body (wire/README.md, "Meta").
+
+    Attributes:
+        exit_code, signal, run_time_ms, spawn_error: of its last run, as in `ExitFacts`.
+        restarts: how often it was started again by itself.
+        reason: why it was started or stopped last, in words, or ''.
+    """
+
+    exit_code: int | None = None
+    signal: int | None = None
+    run_time_ms: int | None = None
+    spawn_error: str = ""
+    restarts: int = 0
+    reason: str = ""
+
+    @classmethod
+    def of(cls, ended: ExitFacts | None, restarts: int, reason: str) -> ProcessFacts:
+        """Return the facts of a process whose last run ended so, None when none did."""
+        if ended is None:
+            return cls(restarts=restarts, reason=reason)
+        return cls(ended.code, ended.signal, ended.run_time_ms, ended.spawn_error, restarts, reason)
+
+    @property
+    def exit(self) -> ExitFacts | None:
+        """How its last run ended, None when none did."""
+        ended = ExitFacts(self.exit_code, self.signal, self.run_time_ms, self.spawn_error)
+        return ended if ended != ExitFacts() else None
 
 
 @dataclass(frozen=True, slots=True)

@@ -6,17 +6,16 @@ import io
 
 import pytest
 
-from supvisors.model import ProcessEvent, ProcessState
+from supvisors.model import ProcessEvent, ProcessFacts, ProcessState
 from supvisors.recording.format import NotARecording, Recorder, RecordingEntry, read
-from supvisors.wire.dialect2 import Facts
 from supvisors.wire.sync.outputs import Event, Gap, Missed, Status, Vanished
 from tests.client.harness import BODIES
 
 EVENT = ProcessEvent("web", "bêta", ProcessState.EXITED, False, 1, 0, "alpha")
 MOMENTS = [
     *(RecordingEntry(0, Status(body, None, 5)) for name, body in BODIES.items() if name != "event"),
-    RecordingEntry(3, Status(BODIES["process"], Facts(restarts=2), 6)),
-    RecordingEntry(7, Event(EVENT, ("alpha", "b1", 9), Facts(exit_code=3, reason="why"), 8)),
+    RecordingEntry(3, Status(BODIES["process"], ProcessFacts(restarts=2), 6)),
+    RecordingEntry(7, Event(EVENT, ("alpha", "b1", 9), ProcessFacts(exit_code=3, reason="why"), 8)),
     RecordingEntry(7, Event(EVENT, ("alpha", "b1", 10), None, 8)),
     RecordingEntry(8, Vanished("web", "nginx")),
     RecordingEntry(9, Vanished("web", "")),

@@ -13,13 +13,14 @@ from typing import Any, Final
 
 import zmq
 
-from supvisors.core.outputs import EventGap, ProcessFacts, Publish
+from supvisors.core.outputs import EventGap, Publish
 from supvisors.journal import Journal, JournalLimits
 from supvisors.model import (
     ApplicationState,
     ApplicationStatus,
     Body,
     ProcessEvent,
+    ProcessFacts,
     ProcessState,
     ProcessStatus,
 )

@@ -51,7 +51,6 @@ from supvisors.core.outputs import (
 )
 from supvisors.core.outputs import SendCall as Ask_
 from supvisors.model import ProcessEvent, ProcessInfo, ProcessRule, ProcessState
-from supvisors.publisher.service import _facts_of
 from supvisors.wire.dialect1 import decode, encode
 from supvisors.wire.dialect2 import VERSION, Meta, Number
 from tests.contract.anything import Anything
@@ -87,7 +86,7 @@ def _read_as_a_client(output: EventOutput) -> None:
     """Raise where a client would refuse it: one such status spoils every snapshot."""
     if isinstance(output, Publish):
         decode(encode(output.body))
-        meta = Meta(VERSION, "stream", 1, 0, output.source, _facts_of(output.facts))
+        meta = Meta(VERSION, "stream", 1, 0, output.source, output.facts)
         msgspec.json.decode(msgspec.json.encode(meta), type=Meta)
     elif not isinstance(output, PublishRemoval):
         msgspec.convert(output.last if isinstance(output, EventGap) else output.number, Number)

@@ -1,4 +1,4 @@
-"""A room imports only what stands above it in the table, the core is pure, and no module is dead."""
+"""A room imports only what stands above it, the core is pure, and no module is dead."""
 
 from __future__ import annotations
 

@@ -8,11 +8,11 @@ from pathlib import Path
 import pytest
 
 from supvisors.core.messages import Past, PastEvent, PastWanted
-from supvisors.core.outputs import ProcessFacts, Publish
+from supvisors.core.outputs import Publish
 from supvisors.journal import recall
-from supvisors.model import ExitFacts, ProcessEvent, ProcessState
+from supvisors.model import ExitFacts, ProcessEvent, ProcessFacts, ProcessState
 from supvisors.wire import encode
-from supvisors.wire.dialect2 import Facts, encode_record
+from supvisors.wire.dialect2 import encode_record
 from tests.journal.harness import Desk, now_ms
 
 ENDED = ExitFacts(3, None, 1500, "")
@@ -34,9 +34,9 @@ class Memory:
     ) -> None:
         event, source = body(address), (address, boot, number)
         if self.desk is None:
-            self._ring.take(Publish(event, source, ProcessFacts(ENDED, 2, reason)))
+            self._ring.take(Publish(event, source, ProcessFacts.of(ENDED, 2, reason)))
             return
-        facts = Facts(3, None, 1500, "", 2, reason)
+        facts = ProcessFacts(3, None, 1500, "", 2, reason)
         data = encode(event)[1]
         self.desk.journal.take(
             source, now_ms(), lambda seq, t: encode_record(seq, t, source, facts, data)

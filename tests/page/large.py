@@ -5,13 +5,14 @@ from __future__ import annotations
 import time
 from collections.abc import Iterable
 
-from supvisors.core.outputs import ProcessFacts, Publish
+from supvisors.core.outputs import Publish
 from supvisors.model import (
     AddressState,
     AddressStatus,
     ApplicationState,
     ApplicationStatus,
     ProcessEvent,
+    ProcessFacts,
     ProcessState,
     ProcessStatus,
     SupvisorsState,

@@ -18,14 +18,13 @@ from typing import Any
 import pytest
 import zmq
 
-from supvisors.core.outputs import ProcessFacts, Publish
+from supvisors.core.outputs import Publish
 from supvisors.journal import Journal
-from supvisors.model import ExitFacts, ProcessEvent, ProcessState, ProcessStatus
+from supvisors.model import ProcessEvent, ProcessFacts, ProcessState, ProcessStatus
 from supvisors.publisher import HOST, Port
 from supvisors.publisher.registrations import SUBSCRIPTIONS_MAX
 from supvisors.publisher.service import EventService
 from supvisors.utils import PROCESS_EVENT_HEADER
-from supvisors.wire.dialect2 import Facts
 from supvisors.wire.sync.outputs import Event, Gap, Joined, Missed, Output, Subscribe, Unsubscribe
 from supvisors.wire.sync.synchroniser import Synchroniser
 from supvisors.wire.sync.watermarks import Cursor
@@ -96,7 +95,7 @@ class Source:
         self.number += 1
         state = random.choice([ProcessState.RUNNING, ProcessState.STOPPED, ProcessState.FATAL])
         self.states[f"g:{name}"] = state
-        facts = ProcessFacts(ExitFacts(code=1), restarts=self.number)
+        facts = ProcessFacts(exit_code=1, restarts=self.number)
         event = ProcessEvent("g", name, state, True, self.number, 0, "alpha")
         events.publish(Publish(event, ("alpha", "b1", self.number), facts))
         events.publish(Publish(ProcessStatus("g", name, state, True, self.number), None, facts))
@@ -211,7 +210,7 @@ def test_facts_reach_the_clients() -> None:
             Source().change(events)
             client = Client(port)
             await until(lambda: client.has_joined, client)
-            assert client.sync.cluster.facts == {"g:p0": Facts(exit_code=1, restarts=1)}
+            assert client.sync.cluster.facts == {"g:p0": ProcessFacts(exit_code=1, restarts=1)}
             client.close()
 
     asyncio.run(run())

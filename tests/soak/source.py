@@ -24,9 +24,9 @@ from typing import Any, Final
 
 import zmq
 
-from supvisors.core.outputs import ProcessFacts, Publish
+from supvisors.core.outputs import Publish
 from supvisors.journal import Journal, JournalLimits
-from supvisors.model import ExitFacts, ProcessEvent, ProcessState, ProcessStatus
+from supvisors.model import ProcessEvent, ProcessFacts, ProcessState, ProcessStatus
 from supvisors.publisher import HOST, Port, port
 from supvisors.publisher.service import EventService
 from supvisors.system.log import Log
@@ -74,7 +74,7 @@ class Source:
     def _tell(self, process: int, source: tuple[str, str, int] | None) -> None:
         name = f"p{process}"
         state = state_of(self.number, process, self._processes)
-        facts = ProcessFacts(ExitFacts(code=1))
+        facts = ProcessFacts(exit_code=1)
         if source is not None:
             event = ProcessEvent("g", name, state, True, self.number, 0, ADDRESS)
             self._events.publish(Publish(event, source, facts))

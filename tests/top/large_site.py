@@ -10,14 +10,14 @@ from collections.abc import Iterator
 from contextlib import closing, contextmanager
 from pathlib import Path
 
-from supvisors.core.outputs import ProcessFacts, Publish
+from supvisors.core.outputs import Publish
 from supvisors.model import (
     AddressState,
     AddressStatus,
     ApplicationState,
     ApplicationStatus,
-    ExitFacts,
     ProcessEvent,
+    ProcessFacts,
     ProcessState,
     ProcessStatus,
     SupvisorsState,
@@ -71,10 +71,10 @@ def large_site() -> Iterator[SyntheticAgent]:
             *(Publish(ApplicationStatus(f"app{n}", running, n == 0)) for n in range(100)),
             *(process(f"app{n % 100}:p{n // 100}") for n in range(10_000)),
             process("app0:p1", ProcessState.FATAL, ProcessFacts(reason="no address fits"), ()),
-            process("app0:p2", ProcessState.EXITED, ProcessFacts(ExitFacts(signal=9), 2), ()),
+            process("app0:p2", ProcessState.EXITED, ProcessFacts(signal=9, restarts=2), ()),
             process("app0:p3", ProcessState.EXITED, on=()),
             process("app0:p4", ProcessState.STOPPED, on=()),
-            process("app0:p5", ProcessState.STARTING, ProcessFacts(ExitFacts(1), 12)),
+            process("app0:p5", ProcessState.STARTING, ProcessFacts(1, restarts=12)),
             process("app0:p6", on=("node10",)),
             process("app0:p7", on=("alpha", "node9")),
             process("app0:p8", ProcessState.UNKNOWN, on=()),

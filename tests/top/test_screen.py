@@ -13,8 +13,7 @@ from pathlib import Path
 
 import pytest
 
-from supvisors.core.outputs import ProcessFacts
-from supvisors.model import ProcessState
+from supvisors.model import ProcessFacts, ProcessState
 from tests.live.harness import alive, wait_for
 from tests.top.harness import NEEDS_TMUX, Terminal, terminal
 from tests.top.large_site import change, flood, large_site, process

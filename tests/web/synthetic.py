@@ -20,9 +20,9 @@ import zmq
 from supvisors.agent.command_runner import Invocation
 from supvisors.agent.desk import Desk, DeskServices
 from supvisors.api.desk import AgentMetrics, Board, BoardUpdate
-from supvisors.core.outputs import EventGap, EventOutput, ProcessFacts, Publish
+from supvisors.core.outputs import EventGap, EventOutput, Publish
 from supvisors.journal import Journal, JournalLimits
-from supvisors.model import ProcessEvent, ProcessState, ProcessStatus
+from supvisors.model import ProcessEvent, ProcessFacts, ProcessState, ProcessStatus
 from supvisors.publisher import HOST, Port
 from supvisors.publisher.service import EventService
 from supvisors.system.log import Log

@@ -17,12 +17,12 @@ from supvisors.model import (
     ApplicationState,
     ApplicationStatus,
     ProcessEvent,
+    ProcessFacts,
     ProcessState,
     ProcessStatus,
     namespec,
 )
 from supvisors.wire.dialect2 import (
-    Facts,
     Gone,
     Meta,
     PageMeta,
@@ -173,11 +173,13 @@ class World:
         if not self._has_journal:
             self._reached = 0
 
-    def _meta(self, name: str, source: Source | None = None, facts: Facts | None = None) -> Meta:
+    def _meta(
+        self, name: str, source: Source | None = None, facts: ProcessFacts | None = None
+    ) -> Meta:
         record = self._records.get(source) if source in self.published[-3:] else None
         return Meta(2, self._stream, self._seqs[name], 1, source, facts, record)
 
-    def _publish(self, header: str, data: bytes, facts: Facts | None = None) -> None:
+    def _publish(self, header: str, data: bytes, facts: ProcessFacts | None = None) -> None:
         self._seqs[header] += 1
         self._send(encode_live(header, self._meta(header, facts=facts), data))
 
@@ -191,7 +193,7 @@ class World:
         self._reached = max(self._reached, source[2])
         self._seqs["event"] += 1
         self.numbered[self._stream, self._seqs["event"]] = source
-        self._send(encode_live("event", self._meta("event", source, Facts()), data))
+        self._send(encode_live("event", self._meta("event", source, ProcessFacts()), data))
 
     def _stand(self) -> Positions:
         """What is not safe on disk yet comes with the next beat."""
@@ -325,8 +327,8 @@ class World:
                 told.processes.pop(namespec(application, process), None)
 
 
-def _facts(status: ProcessStatus) -> Facts:
-    return Facts(restarts=status.last_event_time_s)
+def _facts(status: ProcessStatus) -> ProcessFacts:
+    return ProcessFacts(restarts=status.last_event_time_s)
 
 
 def _with(meta: PageMeta, **ends: int) -> PageMeta:

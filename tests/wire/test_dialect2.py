@@ -15,11 +15,10 @@ from jsonschema import Draft202012Validator
 from referencing import Registry, Resource
 
 from supvisors import wire
-from supvisors.model import Body, ProcessEvent, ProcessState
+from supvisors.model import Body, ProcessEvent, ProcessFacts, ProcessState, ProcessStatus
 from supvisors.wire import Reason, WireError, body_as_dict, dialect2, header_of
 from supvisors.wire.dialect2 import (
     BeatMessage,
-    Facts,
     Live,
     Message,
     Meta,
@@ -223,13 +222,13 @@ def test_the_form_around_bodies_is_that_of_the_schema() -> None:
     for name, kind in [
         ("meta", Meta),
         ("event_meta", Meta),
-        ("facts", Facts),
+        ("facts", ProcessFacts),
         ("position", Position),
         ("stand", Positions),
         ("page", PageMeta),
         ("removed", dialect2.Gone),
     ]:
-        assert tuple(definitions[name]["properties"]) == kind.__struct_fields__
+        assert tuple(definitions[name]["properties"]) == tuple(kind.__annotations__)
     assert tuple(definitions["stand"]["properties"]["seqs"]["required"]) == SEQUENCED
 
 
@@ -263,7 +262,7 @@ def test_any_frames_give_a_message_or_the_one_error(topic: bytes, rest: Sequence
 @given(bodies())
 def test_every_body_travels(body: Body) -> None:
     source = ("a", "b", 1) if isinstance(body, ProcessEvent) else None
-    meta = Meta(2, "s", 1, 2, source, Facts(reason="why"))
+    meta = Meta(2, "s", 1, 2, source, ProcessFacts(reason="why"))
     header, data = wire.encode(body)
     message = decode(encode_live(header.decode(), meta, data))
     assert message == Live(header.decode(), meta, wire.decode((header, data)))
@@ -271,7 +270,31 @@ def test_every_body_travels(body: Body) -> None:
 
 def test_text_that_is_no_utf8_is_escaped() -> None:
     event = ProcessEvent("web", "nginx", ProcessState.FATAL, True, 1, 0, "alpha")
-    meta = Meta(2, "s", 1, 2, ("a", "b", 1), Facts(spawn_error="no \udce9"))
+    meta = Meta(2, "s", 1, 2, ("a", "b", 1), ProcessFacts(spawn_error="no \udce9"))
     message = decode(encode_live("event", meta, wire.encode(event)[1]))
     assert isinstance(message, Live)
-    assert message.meta.facts == Facts(spawn_error="no \\udce9")
+    assert message.meta.facts == ProcessFacts(spawn_error="no \\udce9")
+
+
+@pytest.mark.parametrize(
+    "facts",
+    [
+        ProcessFacts(exit_code=2**31),
+        ProcessFacts(signal=-(2**31) - 1),
+        ProcessFacts(run_time_ms=-1),
+        ProcessFacts(restarts=2**53),
+    ],
+)
+def test_facts_out_of_range_are_refused_in_every_message(facts: ProcessFacts) -> None:
+    source, status = ("a", "b", 1), ProcessStatus("g", "p", ProcessState.STOPPED)
+    event = wire.encode(ProcessEvent("g", "p", ProcessState.STOPPED, True, 1, 0, "a"))[1]
+    items = {"process": [process_item(wire.encode(status)[1], facts)]}
+    positions = Positions(2, "s", 1, dict.fromkeys(SEQUENCED, 0))
+    page = PageMeta(2, "s", 1, Position("j", 1), next=1)
+    for frames in (
+        encode_live("event", Meta(2, "s", 1, 1, source, facts), event),
+        encode_snapshot(b"\x01snap|a|0|process", positions, encode_statuses(items)),
+        encode_page(b"\x01replay|a|0|j|1", page, [encode_record(1, 1, source, facts, event)]),
+    ):
+        with pytest.raises(WireError, match="out of range"):
+            decode(frames)

@@ -9,8 +9,9 @@ import msgspec
 import pytest
 
 from supvisors import model
+from supvisors.model import ProcessFacts
 from supvisors.wire import HEADERS, Reason
-from supvisors.wire.dialect2 import Facts, Meta, PageMeta, Positions
+from supvisors.wire.dialect2 import Meta, PageMeta, Positions
 from supvisors.wire.requests import PAGE_RECORDS_MAX, SLOTS, TOPIC_BYTES_MAX
 from supvisors.wire.schema import TABLE, SchemaRow
 from supvisors.wire.sync.event_log import WAITING_MAX
@@ -84,7 +85,7 @@ def test_keys_of_dialect_2(section: str, kind: type[msgspec.Struct]) -> None:
 
 def test_facts_of_dialect_2() -> None:
     told = SECTIONS["Meta"].partition("\n`facts`: ")[2]
-    assert all(f"`{key}`" in told for key in Facts.__struct_fields__)
+    assert all(f"`{key}`" in told for key in ProcessFacts.__slots__)
 
 
 def test_numbers_of_dialect_2() -> None:

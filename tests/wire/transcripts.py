@@ -9,8 +9,8 @@ from typing import Any, Final
 
 import msgspec
 
+from supvisors.model import ProcessFacts
 from supvisors.wire import WireError, body_as_dict, header_of
-from supvisors.wire.dialect2 import Facts
 from supvisors.wire.sync.cluster import Cluster
 from supvisors.wire.sync.outputs import (
     Event,
@@ -39,7 +39,7 @@ def frame(told: dict[str, Any]) -> bytes:
     return json.dumps(told["json"]).encode()
 
 
-def facts_as_json(facts: Facts | None) -> Any:
+def facts_as_json(facts: ProcessFacts | None) -> Any:
     return None if facts is None else msgspec.to_builtins(facts)
 
 

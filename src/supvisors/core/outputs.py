@@ -20,24 +20,9 @@ from supvisors.core.messages import (
     PastWanted,
     Verb,
 )
-from supvisors.model import Body, ExitFacts
+from supvisors.model import Body, ProcessFacts
 
 Fact = str | int | float | bool | None
-
-
-@dataclass(frozen=True, slots=True)
-class ProcessFacts:
-    """What is known of a process beside what its messages say.
-
-    Attributes:
-        exit: how its last run ended, None when none did.
-        restarts: how often it was started again by itself.
-        reason: why it was started or stopped last, in words.
-    """
-
-    exit: ExitFacts | None = None
-    restarts: int = 0
-    reason: str = ""
 
 
 @dataclass(frozen=True, slots=True)

@@ -14,7 +14,7 @@ from dataclasses import replace
 
 from supvisors.core.messages import PlanStatus
 from supvisors.core.outbox import Outbox
-from supvisors.core.outputs import ProcessFacts, Publish, PublishRemoval
+from supvisors.core.outputs import Publish, PublishRemoval
 from supvisors.core.rulebook import RuleBook
 from supvisors.core.state.address import Address
 from supvisors.core.state.application_table import ApplicationTable
@@ -23,6 +23,7 @@ from supvisors.core.state.process_table import ProcessTable
 from supvisors.model import (
     ApplicationState,
     ApplicationStatus,
+    ProcessFacts,
     ProcessRule,
     ProcessState,
     ProcessStatus,
@@ -164,7 +165,7 @@ def _facts_of(process: Process) -> ProcessFacts:
     """Return the facts of the newest info of a process, and why it is in its state."""
     info = process.newest_info
     return (
-        ProcessFacts(info.exit, info.restarts, process.cause)
+        ProcessFacts.of(info.exit, info.restarts, process.cause)
         if info is not None
         else ProcessFacts()
     )

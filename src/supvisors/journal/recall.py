@@ -15,8 +15,8 @@ from typing import Final
 from supvisors.core.messages import Past, PastEvent, PastWanted
 from supvisors.core.outputs import Publish
 from supvisors.journal import Journal
-from supvisors.model import ExitFacts, ProcessEvent
-from supvisors.wire.dialect2 import Facts, RecordMessage
+from supvisors.model import ProcessEvent, ProcessFacts
+from supvisors.wire.dialect2 import RecordMessage
 from supvisors.wire.dialect2_decode import decode_records
 from supvisors.wire.requests import NUMBER_MAX
 from supvisors.wire.sync.watermarks import HighWatermarks
@@ -81,12 +81,5 @@ def recall(journal: Journal, wanted: PastWanted, answer: Callable[[Past], None])
 
 
 def _event_of(record: RecordMessage) -> PastEvent:
-    facts = record.facts or Facts()
-    ended = ExitFacts(facts.exit_code, facts.signal, facts.run_time_ms, facts.spawn_error)
-    return PastEvent(
-        record.id[2],
-        record.body,
-        ended if ended != ExitFacts() else None,
-        facts.restarts,
-        facts.reason,
-    )
+    facts = record.facts or ProcessFacts()
+    return PastEvent(record.id[2], record.body, facts.exit, facts.restarts, facts.reason)

@@ -20,7 +20,7 @@ from typing import Final
 
 from supvisors import wire
 from supvisors.journal import Journal, PageRead
-from supvisors.model import ApplicationStatus, Body, ProcessStatus
+from supvisors.model import ApplicationStatus, Body, ProcessFacts, ProcessStatus
 from supvisors.publisher.port import ClientRequest, Port
 from supvisors.publisher.request_queue import PendingRequest, RequestQueue
 from supvisors.publisher.snapshot_cache import SnapshotCache
@@ -31,7 +31,6 @@ from supvisors.wire import dialect2
 from supvisors.wire.dialect2 import (
     LEFT_OUT,
     VERSION,
-    Facts,
     Gone,
     Meta,
     PageMeta,
@@ -89,7 +88,7 @@ class Publisher:
         self,
         body: Body,
         source: Source | None = None,
-        facts: Facts | None = None,
+        facts: ProcessFacts | None = None,
         gone: bool = False,
         keep: Keep | None = None,
     ) -> None:

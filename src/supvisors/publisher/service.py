@@ -14,21 +14,15 @@ from collections.abc import Callable, Mapping, Sequence
 from typing import Final
 
 from supvisors.core.messages import Past, PastWanted
-from supvisors.core.outputs import (
-    EventGap,
-    EventOutput,
-    EventsBegin,
-    ProcessFacts,
-    Publish,
-    PublishRemoval,
-)
+from supvisors.core.outputs import EventGap, EventOutput, EventsBegin, Publish, PublishRemoval
 from supvisors.journal import Journal
 from supvisors.journal.directory import size_of
 from supvisors.journal.recall import EventRing, recall
 from supvisors.journal.system_history import SystemHistory
+from supvisors.model import ProcessFacts
 from supvisors.publisher import ClientAuth, Port, Publisher
 from supvisors.system.log import Log
-from supvisors.wire.dialect2 import Facts, encode_record
+from supvisors.wire.dialect2 import encode_record
 
 #: From beat to beat, for clients.
 BEAT_PERIOD_S: Final = 1.0
@@ -86,7 +80,7 @@ class EventService:
         self._publisher.pass_over(source)
 
     def _publish(self, output: Publish) -> None:
-        facts = _facts_of(output.facts)
+        facts = output.facts
         keep = None
         if output.source is not None and self._journal is not None:
             keep = functools.partial(_keep, self._journal, output.source, facts)
@@ -185,21 +179,10 @@ class EventService:
 
 
 def _keep(
-    journal: Journal, source: tuple[str, str, int], facts: Facts | None, t_ms: int, data: bytes
+    journal: Journal,
+    source: tuple[str, str, int],
+    facts: ProcessFacts | None,
+    t_ms: int,
+    data: bytes,
 ) -> int | None:
     return journal.take(source, t_ms, lambda seq, t: encode_record(seq, t, source, facts, data))
-
-
-def _facts_of(facts: ProcessFacts | None) -> Facts | None:
-    if facts is None:
-        return None
-    if facts.exit is None:
-        return Facts(restarts=facts.restarts, reason=facts.reason)
-    return Facts(
-        facts.exit.code,
-        facts.exit.signal,
-        facts.exit.run_time_ms,
-        facts.exit.spawn_error,
-        facts.restarts,
-        facts.reason,
-    )

@@ -10,14 +10,21 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 
-from supvisors.model import AddressStatus, ApplicationStatus, Body, ProcessStatus, SupvisorsStatus
+from supvisors.model import (
+    AddressStatus,
+    ApplicationStatus,
+    Body,
+    ProcessFacts,
+    ProcessStatus,
+    SupvisorsStatus,
+)
 from supvisors.utils import PROCESS_EVENT_HEADER
 from supvisors.wire import HEADERS
-from supvisors.wire.dialect2 import Facts, encode_statuses, process_item
+from supvisors.wire.dialect2 import encode_statuses, process_item
 
 Key = tuple[str, ...]
 #: A process whose facts are not encoded yet.
-_Bare = tuple[bytes, Facts | None]
+_Bare = tuple[bytes, ProcessFacts | None]
 
 
 class SnapshotCache:
@@ -31,7 +38,7 @@ class SnapshotCache:
         self._made: dict[tuple[str, ...], tuple[int, bytes]] = {}
 
     def keep(
-        self, header: str, body: Body, data: bytes, facts: Facts | None, *, gone: bool
+        self, header: str, body: Body, data: bytes, facts: ProcessFacts | None, *, gone: bool
     ) -> None:
         """Take note of what was published.
 

@@ -16,9 +16,9 @@ from typing import IO, Any, Final
 import msgspec
 
 from supvisors import wire
-from supvisors.model import ProcessEvent
+from supvisors.model import ProcessEvent, ProcessFacts
 from supvisors.wire import WireError
-from supvisors.wire.dialect2 import Facts
+from supvisors.wire.dialect2 import check_facts
 from supvisors.wire.sync.outputs import Event, Gap, Missed, Status, Vanished
 
 #: First line of a file; another version may mean anything.
@@ -100,7 +100,7 @@ def _as_json(told: Told) -> dict[str, Any]:
             return {"missed": [address, boot, first, last]}
 
 
-def _body(body: Any, facts: Facts | None) -> dict[str, Any]:
+def _body(body: Any, facts: ProcessFacts | None) -> dict[str, Any]:
     told = {"header": wire.header_of(body), "body": wire.body_as_dict(body)}
     return told if facts is None else {**told, "facts": msgspec.to_builtins(facts)}
 
@@ -113,7 +113,8 @@ def _told(line: dict[str, Any]) -> Told:
     if "missed" in line:
         return Missed(*line["missed"])
     body = wire.decode((line["header"].encode(), msgspec.json.encode(line["body"])))
-    facts = msgspec.convert(line.get("facts"), Facts | None)
+    facts = msgspec.convert(line.get("facts"), ProcessFacts | None)
+    check_facts(facts)
     if line["header"] == "event":
         address, boot, number = line["id"]
         assert isinstance(body, ProcessEvent)

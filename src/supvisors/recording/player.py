@@ -17,13 +17,12 @@ from typing import Any, Final
 
 import zmq
 
-from supvisors.core.outputs import ProcessFacts, Publish
+from supvisors.core.outputs import Publish
 from supvisors.journal import Journal, JournalLimits
 from supvisors.model import (
     ApplicationState,
     ApplicationStatus,
     Body,
-    ExitFacts,
     ProcessState,
     ProcessStatus,
 )
@@ -32,7 +31,6 @@ from supvisors.publisher.service import EventService
 from supvisors.recording.format import RecordingEntry
 from supvisors.system.log import Log
 from supvisors.wire import HEADERS
-from supvisors.wire.dialect2 import Facts
 from supvisors.wire.requests import TOPICS
 from supvisors.wire.sync.outputs import Event, Status, Vanished
 
@@ -162,9 +160,9 @@ def _outputs(moments: Iterable[RecordingEntry]) -> Iterator[tuple[int, Publish]]
 def _output(moment: RecordingEntry) -> Iterator[tuple[int, Publish]]:
     match moment.told:
         case Status(body, facts):
-            yield moment.at_ms, Publish(body, facts=_core_facts(facts))
+            yield moment.at_ms, Publish(body, facts=facts)
         case Event(body, source, facts):
-            yield moment.at_ms, Publish(body, source, _core_facts(facts))
+            yield moment.at_ms, Publish(body, source, facts)
 
 
 def _last_status(moment: RecordingEntry, gone: Vanished) -> Body | None:
@@ -181,11 +179,3 @@ def _made_up(gone: Vanished) -> Body:
     if gone.process:
         return ProcessStatus(gone.application, gone.process, ProcessState.UNKNOWN)
     return ApplicationStatus(gone.application, ApplicationState.STOPPED)
-
-
-def _core_facts(facts: Facts | None) -> ProcessFacts | None:
-    if facts is None:
-        return None
-    exit_facts = ExitFacts(facts.exit_code, facts.signal, facts.run_time_ms, facts.spawn_error)
-    is_known = exit_facts != ExitFacts()
-    return ProcessFacts(exit_facts if is_known else None, facts.restarts, facts.reason)

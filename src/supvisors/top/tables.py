@@ -15,6 +15,7 @@ from typing import ClassVar, Final, Generic, TypeVar
 
 from supvisors.api.results import PlanBody
 from supvisors.cli.show.show import BAD, BUSY, QUIET
+from supvisors.model import ProcessFacts
 from supvisors.top.site import SiteModel
 from supvisors.top.text import (
     LAST_KNOWN,
@@ -27,7 +28,6 @@ from supvisors.top.text import (
     time_text,
 )
 from supvisors.top.timeline import TimelineEntry, exit_text
-from supvisors.wire.dialect2 import Facts
 
 Row = TypeVar("Row")
 #: What a row is about: `host`, `application` or `process` and its name; or `text` and a text.
@@ -184,7 +184,7 @@ class ProcessRows(ViewTable[str]):
         site = self.site
         if (status := site.cluster.processes.get(row)) is None:
             return (row, ""), GONE
-        facts, date_s = site.cluster.facts.get(row, Facts()), status.last_event_time_s
+        facts, date_s = site.cluster.facts.get(row, ProcessFacts()), status.last_event_time_s
         state = state_span(status.state, status.expected_exit)
         since: Span = (age_text(time.time() - date_s) if date_s else "—", "")
         if not (site.is_live and site.silent.isdisjoint(status.addresses)):

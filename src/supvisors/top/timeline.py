@@ -16,9 +16,8 @@ from typing import Final
 
 from supvisors.api.results import HappeningBody
 from supvisors.cli.show.show import BAD, BUSY
-from supvisors.model import ProcessState, namespec
+from supvisors.model import ProcessFacts, ProcessState, namespec
 from supvisors.top.text import Span, state_span
-from supvisors.wire.dialect2 import Facts
 from supvisors.wire.sync.outputs import Event, Gap, Missed
 
 ENTRIES_MAX: Final = 2_000
@@ -54,7 +53,7 @@ class Timeline:
         return sorted([*self._others, *self._events], key=attrgetter("date_ms"))[::-1]
 
     def add_event(self, event: Event) -> None:
-        body, facts = event.body, event.facts or Facts()
+        body, facts = event.body, event.facts or ProcessFacts()
         ended = exit_text(facts) if body.state in _ENDS else ""
         why = " · ".join(filter(None, (f"on {body.address}", ended or facts.reason)))
         name, state = namespec(body.group, body.name), state_span(body.state, body.expected)
@@ -84,7 +83,7 @@ def has_failed(state: ProcessState, is_expected: bool) -> bool:
     return state in failed or not is_expected
 
 
-def exit_text(facts: Facts) -> str:
+def exit_text(facts: ProcessFacts) -> str:
     """Return how the last run ended, '' when none did."""
     if facts.signal is not None:
         return f"signal {facts.signal}"

@@ -14,15 +14,16 @@ from typing import Annotated, Any, Final
 
 import msgspec
 
-from supvisors.model import Body, ProcessEvent
+from supvisors.model import Body, ProcessEvent, ProcessFacts
 from supvisors.wire import dialect1
 from supvisors.wire.requests import BEAT, NUMBER_MAX, PAGE_RECORDS_MAX, REMOVED, TOPICS
 
 #: Version of everything around the bodies. A client refuses another one.
 VERSION: Final = 2
+#: Exit codes and signals are signed integers of 32 bits.
+CODE_MAX: Final = 2**31 - 1
 
 Number = Annotated[int, msgspec.Meta(ge=0, le=NUMBER_MAX)]
-Code = Annotated[int, msgspec.Meta(ge=-(2**31), le=2**31 - 1)]
 Identity = Annotated[str, msgspec.Meta(pattern=r"^[A-Za-z0-9_-]{1,32}$")]
 Version = Annotated[int, msgspec.Meta(ge=VERSION, le=VERSION)]
 
@@ -36,24 +37,19 @@ Sources = dict[str, tuple[str, Number]]
 LEFT_OUT: Final = msgspec.UNSET
 
 
-class Facts(msgspec.Struct, frozen=True):
-    """What is known of a process beside its body.
+def check_facts(facts: ProcessFacts | None) -> None:
+    """Refuse facts with a number outside of the bounds of the schema.
 
-    Attributes:
-        exit_code: of its last run; None when a signal ended it, or when none ended yet.
-        signal: that ended its last run, None without one.
-        run_time_ms: length of its last run, None when it is not known.
-        spawn_error: why it could not be spawned, or ''.
-        restarts: how often it was started again by itself.
-        reason: why it was started or stopped last, in words, or ''.
+    Raises:
+        ValueError: names the facts.
     """
-
-    exit_code: Code | None = None
-    signal: Code | None = None
-    run_time_ms: Number | None = None
-    spawn_error: str = ""
-    restarts: Number = 0
-    reason: str = ""
+    if facts is not None and not (
+        -CODE_MAX - 1 <= (facts.exit_code or 0) <= CODE_MAX
+        and -CODE_MAX - 1 <= (facts.signal or 0) <= CODE_MAX
+        and 0 <= (facts.run_time_ms or 0) <= NUMBER_MAX
+        and 0 <= facts.restarts <= NUMBER_MAX
+    ):
+        raise ValueError(f"a number is out of range in {facts}")
 
 
 class Meta(msgspec.Struct, frozen=True, omit_defaults=True):
@@ -74,7 +70,7 @@ class Meta(msgspec.Struct, frozen=True, omit_defaults=True):
     seq: Number
     t: Number
     id: SourceId | None = None
-    facts: Facts | None = None
+    facts: ProcessFacts | None = None
     record: Number | None = None
 
 
@@ -169,7 +165,7 @@ class SnapshotMessage(msgspec.Struct, frozen=True):
 
     topic: bytes
     positions: Positions
-    statuses: tuple[tuple[Body, Facts | None], ...]
+    statuses: tuple[tuple[Body, ProcessFacts | None], ...]
 
 
 class RecordMessage(msgspec.Struct, frozen=True):
@@ -183,7 +179,7 @@ class RecordMessage(msgspec.Struct, frozen=True):
     seq: int
     t: int
     id: tuple[str, str, int]
-    facts: Facts | None
+    facts: ProcessFacts | None
     body: ProcessEvent
 
 
@@ -222,7 +218,7 @@ def encode_beat(positions: Positions) -> list[bytes]:
     return [BEAT, _written(positions)]
 
 
-def process_item(data: bytes, facts: Facts | None) -> bytes:
+def process_item(data: bytes, facts: ProcessFacts | None) -> bytes:
     """The form in which a snapshot holds a process; `data` as in `encode_live`."""
     return b'{"body":%b,"facts":%b}' % (data, _written(facts))
 
@@ -247,7 +243,7 @@ def encode_snapshot(topic: bytes, positions: Positions, statuses: bytes) -> list
 
 
 def encode_record(
-    seq: int, t_ms: int, source: tuple[str, str, int], facts: Facts | None, data: bytes
+    seq: int, t_ms: int, source: tuple[str, str, int], facts: ProcessFacts | None, data: bytes
 ) -> bytes:
     """One record of a page; `data` as in `encode_live`."""
     return b'{"seq":%d,"t":%d,"id":%b,"facts":%b,"body":%b}' % (

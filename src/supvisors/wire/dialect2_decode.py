@@ -13,12 +13,11 @@ from typing import Annotated, Any, Final
 
 import msgspec
 
-from supvisors.model import Body
+from supvisors.model import Body, ProcessFacts
 from supvisors.utils import PROCESS_EVENT_HEADER, PROCESS_STATUS_HEADER
 from supvisors.wire import dialect1
 from supvisors.wire.dialect2 import (
     BeatMessage,
-    Facts,
     Gone,
     Live,
     Message,
@@ -31,6 +30,7 @@ from supvisors.wire.dialect2 import (
     RemovedMessage,
     SnapshotMessage,
     SourceId,
+    check_facts,
 )
 from supvisors.wire.errors import Reason, WireError
 from supvisors.wire.requests import (
@@ -48,15 +48,21 @@ from supvisors.wire.schema import TABLE, EventForm, Form, ProcessForm
 
 class _ProcessItem(msgspec.Struct, frozen=True):
     body: ProcessForm
-    facts: Facts | None
+    facts: ProcessFacts | None
+
+    def __post_init__(self) -> None:
+        check_facts(self.facts)
 
 
 class _RecordItem(msgspec.Struct, frozen=True):
     seq: Number
     t: Number
     id: SourceId
-    facts: Facts | None
+    facts: ProcessFacts | None
     body: EventForm
+
+    def __post_init__(self) -> None:
+        check_facts(self.facts)
 
 
 def _item_of(header: str, form: type[Form]) -> Any:
@@ -139,6 +145,10 @@ def _meta(frames: Sequence[bytes]) -> Meta:
     meta: Meta = _read(_META, frames, 1, Reason.BAD_META)
     if meta.seq == 0:
         raise WireError(Reason.BAD_META, _name(frames), "seq is 0: numbers begin with 1")
+    try:
+        check_facts(meta.facts)
+    except ValueError as error:
+        raise WireError(Reason.BAD_META, _name(frames), str(error)) from None
     return meta
 
 
@@ -161,9 +171,9 @@ def _page_meta(frames: Sequence[bytes]) -> PageMeta:
     return meta
 
 
-def _statuses(frames: Sequence[bytes]) -> tuple[tuple[Body, Facts | None], ...]:
+def _statuses(frames: Sequence[bytes]) -> tuple[tuple[Body, ProcessFacts | None], ...]:
     lists = _read(_STATUSES, frames, 2, Reason.BAD_CONTENT)
-    found: list[tuple[Body, Facts | None]] = []
+    found: list[tuple[Body, ProcessFacts | None]] = []
     for header in lists.__struct_fields__:
         for item in getattr(lists, header):
             facts = item.facts if isinstance(item, _ProcessItem) else None

@@ -20,10 +20,10 @@ from dataclasses import dataclass, field
 from typing import Final
 
 from supvisors.core.messages import Past, PastEvent, PastWanted
-from supvisors.core.outputs import EventGap, EventsBegin, FetchPast, ProcessFacts, Publish
+from supvisors.core.outputs import EventGap, EventsBegin, FetchPast, Publish
 from supvisors.core.shared import Shared
 from supvisors.core.state.address import SHUT_OUT, Address
-from supvisors.model import AddressState, ProcessEvent
+from supvisors.model import AddressState, ProcessEvent, ProcessFacts
 
 #: How long a peer may take to answer: it reads its disk.
 TIMEOUT_S: Final = 5.0
@@ -335,7 +335,7 @@ class EventSequencer:
         for event in events:
             if event.number == life.told + 1:
                 life.told = event.number
-                facts = ProcessFacts(event.exit, event.restarts, event.reason)
+                facts = ProcessFacts.of(event.exit, event.restarts, event.reason)
                 origin = (address.name, life.boot, event.number)
                 self._outbox.emit(Publish(event.body, origin, facts))
         life.known = max(life.known, life.told)

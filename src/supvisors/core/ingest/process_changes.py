@@ -20,11 +20,19 @@ from supvisors.core.inputs import (
     ProcessChanged,
     SupervisordLeaving,
 )
-from supvisors.core.outputs import Fact, ProcessFacts
+from supvisors.core.outputs import Fact
 from supvisors.core.shared import Shared
 from supvisors.core.state.address import Address
 from supvisors.core.state.process import Process
-from supvisors.model import PID_STATES, ExitFacts, ProcessEvent, ProcessInfo, ProcessState, namespec
+from supvisors.model import (
+    PID_STATES,
+    ExitFacts,
+    ProcessEvent,
+    ProcessFacts,
+    ProcessInfo,
+    ProcessState,
+    namespec,
+)
 
 #: Looked up for every change of a process: `Enum.name` takes five times as long.
 _STATE_NAMES: Final = {state: state.name for state in ProcessState}
@@ -133,7 +141,7 @@ class ProcessChangeHandler:
                 info.pid if state in PID_STATES else 0,
                 address.name,
             ),
-            ProcessFacts(info.exit, info.restarts, info.cause),
+            ProcessFacts.of(info.exit, info.restarts, info.cause),
         )
         self._publisher.process(process)
         self._publisher.loading(address)

@@ -16,11 +16,12 @@ from supvisors.model import (
     ApplicationStatus,
     Body,
     ProcessEvent,
+    ProcessFacts,
     ProcessStatus,
     SupvisorsStatus,
     namespec,
 )
-from supvisors.wire.dialect2 import Facts, Gone
+from supvisors.wire.dialect2 import Gone
 
 #: Application and process, address, or nothing: what a status is about.
 Key = tuple[type, str, str]
@@ -54,7 +55,7 @@ class Cluster:
         self._addresses: dict[str, AddressStatus] = {}
         self._applications: dict[str, ApplicationStatus] = {}
         self._processes: dict[str, ProcessStatus] = {}
-        self._facts: dict[str, Facts] = {}
+        self._facts: dict[str, ProcessFacts] = {}
 
     @property
     def addresses(self) -> Mapping[str, AddressStatus]:
@@ -69,10 +70,10 @@ class Cluster:
         return MappingProxyType(self._processes)
 
     @property
-    def facts(self) -> Mapping[str, Facts]:
+    def facts(self) -> Mapping[str, ProcessFacts]:
         return MappingProxyType(self._facts)
 
-    def statuses(self) -> Iterator[tuple[Body, Facts | None]]:
+    def statuses(self) -> Iterator[tuple[Body, ProcessFacts | None]]:
         """Every status, with the facts of a process: as a snapshot has them."""
         if self.supvisors is not None:
             yield self.supvisors, None
@@ -81,7 +82,7 @@ class Cluster:
         for name, status in self._processes.items():
             yield status, self._facts.get(name)
 
-    def apply(self, body: Body, facts: Facts | None = None) -> bool:
+    def apply(self, body: Body, facts: ProcessFacts | None = None) -> bool:
         """Take a status; return whether it says anything new."""
         match body:
             case SupvisorsStatus():

@@ -8,10 +8,9 @@ from __future__ import annotations
 
 from dataclasses import dataclass
 
-from supvisors.model import Body, ProcessEvent
+from supvisors.model import Body, ProcessEvent, ProcessFacts
 from supvisors.utils import PROCESS_EVENT_HEADER
 from supvisors.wire.dialect1 import header_of
-from supvisors.wire.dialect2 import Facts
 from supvisors.wire.requests import REMOVED_NAME
 
 
@@ -43,7 +42,7 @@ class Status:
     """
 
     body: Body
-    facts: Facts | None
+    facts: ProcessFacts | None
     t: int
 
     @property
@@ -63,7 +62,7 @@ class Event:
 
     body: ProcessEvent
     id: tuple[str, str, int]
-    facts: Facts | None
+    facts: ProcessFacts | None
     t: int
     record: int | None = None
 
