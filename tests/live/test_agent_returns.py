@@ -27,9 +27,10 @@ OWN = f"""
 
 #: Lets thirty deaths take seconds: the back-off ends earlier.
 SHORT_BACKOFF = """
-from supvisors.plugin import agent_program
+from supvisors.plugin import own_program
 
-agent_program.BACKOFF_MAX_S = 0.3
+assert own_program.BACKOFF_MAX_S > 0.3
+own_program.BACKOFF_MAX_S = 0.3
 
 def make_rpcinterface(supervisord):
     return object()
@@ -86,6 +87,7 @@ def test_killed_thirty_times_in_several_rhythms_it_comes_back(
         kill(site)
     site.wait_ready()
     assert "FATAL" not in site.log()
+    assert "so again in 0.8 s" not in site.log(), "the short back-off is in force"
 
 
 def test_killed_five_times_within_two_seconds_it_comes_back(site: Site) -> None:
