@@ -35,6 +35,9 @@ Subscriber = tuple[zmq.Context[Any], zmq.Socket[Any]]
 #: Until when a condition must hold; far above what is needed, since the machine is shared.
 TIMEOUT_S = 120.0
 
+#: How often a host that starts is asked; each question takes processor time from its start.
+START_S = 0.04
+
 #: Environment variable by which the processes of a site are found.
 MARK = "SUPVISORS_LIVE_SITE"
 
@@ -255,7 +258,7 @@ class Site:
     def start(self, ready: bool = True) -> None:
         """Start supervisord; with `ready`, wait until its agent serves."""
         self.launch()
-        wait_for(self.answers, lambda: "supervisord answers\n" + self.log())
+        wait_for(self.answers, lambda: "supervisord answers\n" + self.log(), every_s=START_S)
         if ready:
             self.wait_ready()
 
@@ -275,7 +278,7 @@ class Site:
 
     def wait_ready(self) -> None:
         """Wait until the agent answers through the plugin."""
-        wait_for(self._agent_answers, lambda: "the agent answers\n" + self.log())
+        wait_for(self._agent_answers, lambda: "the agent answers\n" + self.log(), every_s=START_S)
 
     def answers(self) -> bool:
         assert self._process is not None
