@@ -29,14 +29,26 @@ fail() {
     exit 1
 }
 
+# Several of these scripts run at once, and apt takes one at a time.
+APT_LOCK=build/apt.lock
+APT_UPDATED=build/apt.updated
+
+update_apt() {
+    [ -z "$(find $APT_UPDATED -mmin -10 2>/dev/null)" ] || return 0
+    apt-get update -qq </dev/null >/dev/null && touch $APT_UPDATED
+}
+
 # debian PACKAGE...: installs them; fails when this is no Debian or the user is not root.
 debian() {
     [ "$(id -u)" -eq 0 ] && command -v apt-get >/dev/null || return 1
     say "installing $* with apt-get"
     DEBIAN_FRONTEND=noninteractive
     export DEBIAN_FRONTEND
-    apt-get update -qq </dev/null >/dev/null &&
-        apt-get install -qq -y --no-install-recommends "$@" </dev/null >/dev/null
+    mkdir -p build
+    (
+        flock 9 && update_apt &&
+            apt-get install -qq -y --no-install-recommends "$@" </dev/null >/dev/null
+    ) 9>$APT_LOCK
 }
 
 # Debian keeps a part of the module venv in a package of its own, which may be missing.
@@ -64,11 +76,11 @@ make_venv() {
         fail "$PYTHON cannot make a virtual environment: as root run 'apt-get install python3-venv', then make again"
 }
 
-# install WHAT: the tree itself, editable, with what it depends on.
+# install WHAT [OPTION]: the tree itself, editable, with what it depends on.
 install() {
     make_venv
     say "installing $1 into $VENV with pip"
-    "$VENV/bin/python" -m pip install --quiet --disable-pip-version-check --editable "$1" ||
+    "$VENV/bin/python" -m pip install --quiet --disable-pip-version-check --editable "$@" ||
         fail "pip could not install (see above): check the network or pip's configuration, then make again"
 }
 
@@ -120,11 +132,11 @@ unpack_servers() {
     [ ! -e "$PEERS/debian/usr/bin/promtool" ] || return 0
     command -v apt-get >/dev/null && mkdir -p "$PEERS/debian" || return 1
     (
+        fetch() { (cd "$PEERS/debian" && apt-get download -qq caddy nginx prometheus 2>/dev/null); }
+        flock 9 && { fetch || { update_apt && fetch; }; } && flock --unlock 9 || exit 1
         cd "$PEERS/debian"
-        fetch() { apt-get download -qq caddy nginx prometheus 2>/dev/null; }
-        fetch || { apt-get update -qq </dev/null && fetch; } || exit 1
         for package in *.deb; do dpkg-deb -x "$package" . && rm "$package" || exit 1; done
-    )
+    ) 9>$APT_LOCK
 }
 
 # They have an environment of their own: they want another typer than our users get.
@@ -146,7 +158,7 @@ install_page_tools() {
 
 case ${1:-} in
 run) install '.[http,top]' ;;
-dev) install '.[http,top,dev]' ;;
+dev) install '.[http,top,dev]' --no-compile ;; # most files of the tools are never imported
 cpp)
     packages="g++ cmake make pkg-config libzmq3-dev cppzmq-dev nlohmann-json3-dev doctest-dev"
     # shellcheck disable=SC2086
