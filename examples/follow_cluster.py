@@ -10,10 +10,9 @@ before it is saved, so the last one may be printed twice.
 import asyncio
 import json
 import sys
+from dataclasses import asdict
 from pathlib import Path
 from typing import Any
-
-from msgspec.structs import asdict
 
 from supvisors.client import Cluster, Event, EventStream, Gap, Missed, Status, Vanished, connect
 from supvisors.wire import body_as_dict, header_of
