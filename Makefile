@@ -24,7 +24,7 @@ IDLE := nice -n 19
 CHOSEN = $(if $(ARGS),$(ARGS) || test $$? = 5)
 
 .DEFAULT_GOAL := help
-.PHONY: help demo check form types fast setup setup-http setup-java setup-go setup-cpp setup-page setup-net setup-top test test-java test-pure test-real test-page page screenshots live live-long events-long soak fuzz chaos sim bench lock lock-java fmt clients dist client-java client-cpp fuzz-java fuzz-cpp changelog-draft changelog clean
+.PHONY: help demo check form types fast setup test test-java test-pure test-real test-page page screenshots live live-long events-long soak fuzz chaos sim bench lock lock-java fmt clients dist client-java client-cpp fuzz-java fuzz-cpp changelog-draft changelog clean
 
 help:  ## list these words
 	@awk -F ':.*## ' '/^[a-z-]+:.*## / { printf "  make %-16s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
@@ -49,8 +49,8 @@ setup:  ## install all that the tests need, side by side; `make test` does that 
 	@$(MAKE) --no-print-directory --jobs=4 --output-sync=target \
 	  setup-http setup-java setup-go setup-cpp setup-page setup-net setup-top
 
-setup-go setup-cpp setup-page setup-net setup-top:
-	@sh $(SETUP) $(@:setup-%=%)
+setup-%:
+	@sh $(SETUP) $*
 
 setup-http: $(DEV)
 	@sh $(SETUP) http

@@ -123,7 +123,8 @@ def test_ci_calls_make_and_nothing_else() -> None:
     commands = [line for line in lines if line and not line.startswith(("#", "cd ", "set "))]
     # the third part of `make check` is a part of `make test`
     assert [line.partition("  #")[0] for line in commands] == [
-        "make form types PYTHON=/usr/bin/python3",
+        "make setup PYTHON=/usr/bin/python3",
+        "make --jobs=2 --output-sync=target form types",
         "make test",
     ]
 
