@@ -18,6 +18,7 @@ from supvisors.core.messages import Absence, Fence, Heartbeat
 from supvisors.model import AddressState
 from tests.sim.broken import Broken
 from tests.sim.faults import Plan
+from tests.core.beats import long_form
 from tests.sim.host import Agent
 from tests.sim.scheduler import Scheduler
 
@@ -90,7 +91,8 @@ class Deaths:
                     self._of(agent).fenced.add(address)
             case WitnessReport(address, "gone"):
                 self._said(agent, address).is_dead = True
-            case HeartbeatReceived(beat=Heartbeat() as beat):
+            case HeartbeatReceived(beat=Heartbeat() as said):
+                beat = long_form(said, input_.address, self._plan.lists[input_.address])
                 self._fences(agent, beat.fences)
                 self._absences(agent, beat.absences)
                 self._of(agent).away.update(away.address for away in beat.away)

@@ -11,6 +11,7 @@ Tests: tests/contract/test_codec.py, tests/fuzz/envelopes.py.
 
 from __future__ import annotations
 
+from dataclasses import fields, is_dataclass
 from typing import Any, Final
 
 import msgspec
@@ -49,7 +50,8 @@ from supvisors.core.messages import (
 )
 from supvisors.core.messages import CallResult as CallAnswer
 
-VERSION: Final = 1
+#: 2: beats have `PeerSets`, and lists come in pages.
+VERSION: Final = 2
 #: Longest tick or record. A longer record is not sent: peers miss it and fetch the list.
 STREAM_BYTES_MAX: Final = 1 << 20
 #: Longest request, call or outcome of a call: a few words, or a long command line.
@@ -280,6 +282,8 @@ class Codec:
         """Return the bytes of an envelope."""
         form: Any = envelope
         match envelope:
+            case HeartbeatEnvelope(boot, seq, sent_ms, beat):
+                form = HeartbeatEnvelope(boot, seq, sent_ms, _without_defaults(beat))
             case RecordEnvelope(boot, seq, record):
                 form = _RecordForm(boot, seq, _named(record))
             case RecordsReply(number, address, boot, after, records):
@@ -318,6 +322,14 @@ class Codec:
                 "version",
                 f"written by version {head.v} for {head.since} and above, this is {self.version}",
             )
+
+
+def _without_defaults(value: Any) -> Any:
+    """Leave out the fields that a reader fills in: every agent gets every beat."""
+    if not is_dataclass(value):
+        return value
+    said = ((field, getattr(value, field.name)) for field in fields(value))
+    return {field.name: _without_defaults(each) for field, each in said if each != field.default}
 
 
 def _named(record: StreamRecord) -> _AnyRecord:

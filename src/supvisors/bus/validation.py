@@ -9,6 +9,7 @@ Tests: tests/contract/test_codec.py.
 
 from __future__ import annotations
 
+import re
 from collections.abc import Iterable
 from typing import Final
 
@@ -53,6 +54,8 @@ CODE_MAX: Final = 2**31 - 1
 NAME_LENGTH_MAX: Final = 1_000
 #: Longest text about a process. Agents cut what Supervisor says at a quarter of it.
 PEER_TEXT_LENGTH_MAX: Final = 4 * TEXT_LENGTH_MAX
+#: A set of addresses, as `core/state/mask.py` writes it; no list has 100,000 of them.
+_MASK: Final = re.compile(r"[0-9]{1,5}(,[0-9]{1,5}){0,7}|x[0-9a-f]{1,25000}")
 #: Of how many processes, applications or addresses a request is, by its verb; -1 for any number.
 _NAMED: Final = {
     "start_application": 1,
@@ -97,10 +100,20 @@ def name(what: str, *names: str) -> None:
         raise InvalidValue(f"{what} has a colon")
 
 
+def masks(*texts: str) -> None:
+    """Refuse what is no set of addresses."""
+    for each in texts:
+        if each and _MASK.fullmatch(each) is None:
+            raise InvalidValue(f"{each[:40]!r} is no set of addresses")
+
+
 def check_beat(beat: Heartbeat) -> None:
     """Refuse a beat that no agent sends."""
     count(beat.number, beat.grace_s, beat.obeyed)
-    word("an address in a beat", *beat.heard, *beat.running, *beat.unknown)
+    if beat.heard or beat.running or beat.unknown:
+        word("an address in a beat", *beat.heard, *beat.running, *beat.unknown)
+    if (sets := beat.peers) is not None:
+        masks(sets.unheard, sets.late, sets.unlisted, sets.silent, sets.unknown)
     if beat.vote is not None:
         _check_vote(beat.vote)
     for fence in beat.fences:

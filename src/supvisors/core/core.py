@@ -127,7 +127,13 @@ class Core:
         )
         shared = Shared(self._addresses, processes, self._publisher, self._outbox, self._clock)
         self._coordinator = coordinator = Coordinator(
-            shared, incarnation, options.limits, options.quorum, options.directors, self._host_lost
+            shared,
+            incarnation,
+            options.limits,
+            options.quorum,
+            options.directors,
+            digests,
+            self._host_lost,
         )
         self._orchestrator = orchestrator = Orchestrator(
             shared, coordinator, intents, options.policy, digests.rules
@@ -160,14 +166,16 @@ class Core:
         """
         started = self._refresh_due_s is not None
         assert started != isinstance(input_, Started), f"{input_} came out of its turn"
-        if started:
-            self._notice_pause(now)
+        before_s = self._clock.now
         self._clock.advance(now)
+        if started:
+            self._notice_pause(now - before_s)
+        self._membership.advance()
         input_ = self._coordinator.directors.filter(input_)
         change = input_.record if isinstance(input_, StreamRecordReceived) else input_
         if isinstance(change, ProcessChanged):  # it comes in floods, and hardly anything follows
             if isinstance(input_, StreamRecordReceived):
-                self._hear_peer(now, input_)
+                self._hear_peer(input_)
             else:
                 self._tap.hear(change)
             if self._orchestrator.is_stirred:
@@ -175,18 +183,18 @@ class Core:
             else:
                 self._orchestrator.respond()
             return self._outbox.take()
-        if isinstance(input_, HeartbeatReceived) and self._take_if_unchanged(now, input_):
+        if isinstance(input_, HeartbeatReceived) and self._take_if_unchanged(input_):
             return []
         self._take(now, input_)
         if not self._left:
             self._turn.finish(is_tick=isinstance(input_, LocalTick))
         return self._outbox.take()
 
-    def _take_if_unchanged(self, now: float, received: HeartbeatReceived) -> bool:
+    def _take_if_unchanged(self, received: HeartbeatReceived) -> bool:
         peer = self._addresses.peer(received.address)
         if peer is None:
             return False
-        return self._membership.take_if_unchanged(peer, received, now)
+        return self._membership.take_if_unchanged(peer, received)
 
     def _take(self, now: float, input_: Input) -> None:
         match input_:
@@ -197,7 +205,7 @@ class Core:
             case AgentLeaving(with_supervisord=ends):
                 self._agent_leaves(now, ends or self._tap.leaving == "shutdown")
             case SetFence() | SetAbsence():
-                self._order(now, input_)
+                self._order(input_)
             case DirectCommand() | MasterRequest() | SetIntent() | RemoteQuery():
                 self._orchestrator.take(input_)
             case RulesRead():
@@ -206,9 +214,9 @@ class Core:
             case LocalTick():
                 self._tick(input_)
             case WitnessReport():
-                self._coordinator.witnesses.hear(input_, now)
+                self._coordinator.witnesses.hear(input_)
             case _ if isinstance(input_, BusFact):
-                self._hear_peer(now, input_)
+                self._hear_peer(input_)
             case _:
                 self._hear(input_)
 
@@ -256,22 +264,22 @@ class Core:
         assert not self._left, "the agent started again after it left"
         self._outbox.emit(Publish(self._system_state.status))
         self._tell_addresses(now)
-        self._membership.start(now, started.fences)
+        self._membership.start(started.fences)
         self._orchestrator.intents.load(started.intents)
         self._sequencer.load(started.told)
         self._coordinator.absences.load(started.absences)
 
-    def _order(self, now: float, order: SetFence | SetAbsence) -> None:
+    def _order(self, order: SetFence | SetAbsence) -> None:
         if isinstance(order, SetAbsence):
             self._coordinator.absences.write(order.address, True, self._clock.wall_ns)
         else:
-            self._membership.order(self._addresses[order.address], order.fenced, now)
+            self._membership.order(self._addresses[order.address], order.fenced)
 
-    def _notice_pause(self, now: float) -> None:
+    def _notice_pause(self, passed_s: float) -> None:
         """A freeze of ours is nobody's death (semantics, section 3)."""
-        pause_s = now - self._clock.now - self._limits.tick_period_s
-        if now - self._clock.now <= PAUSE_TICKS * self._limits.tick_period_s or self._is_alone:
+        if passed_s <= PAUSE_TICKS * self._limits.tick_period_s or self._is_alone:
             return
+        pause_s = passed_s - self._limits.tick_period_s
         self._outbox.note("this agent did not run", ("pause_s", round(pause_s, 1)), level="warn")
         self._membership.postpone(pause_s)
 
@@ -302,9 +310,8 @@ class Core:
         self._clock.set_date(tick.local_ms)
         self._coordinator.absences.be_there(self._clock.wall_ns)
         self._tap.beat(tick)
-        for peer in self._membership.peers:
-            if peer.liveness.relay is not None:
-                self._streams.fetch(peer)
+        for peer in self._addresses.of(self._membership.relayed):
+            self._streams.fetch(peer)
 
     def _hear(self, said: ProcessListLoaded | TapRecord | SupervisordDied | LocalResult) -> None:
         if isinstance(said, LocalResult):
@@ -326,14 +333,14 @@ class Core:
 
     # --- what peers say --------------------------------------------------------------------
 
-    def _hear_peer(self, now: float, fact: BusFact) -> None:
+    def _hear_peer(self, fact: BusFact) -> None:
         peer = self._addresses.peer(fact.address)
         if peer is None:
-            self._membership.drop(fact.address, "the address is not in the address list", now)
+            self._membership.drop(fact.address, "the address is not in the address list")
             return
         match fact:
             case HeartbeatReceived():
-                self._membership.beat(peer, fact, now)
+                self._membership.beat(peer, fact)
                 self._streams.fetch(peer)
             case LinkCut():
                 self._membership.step(peer, AddressTrigger.LINK_CUT)

@@ -18,7 +18,7 @@ from supvisors.core.cluster.intent_scope import has_loaded
 from supvisors.core.cluster.intents import Intents
 from supvisors.core.cluster.membership import PeerLimits
 from supvisors.core.inputs import ProcessChanged, ProcessListLoaded
-from supvisors.core.messages import CallResult, HostLost, PlanStatus, Request
+from supvisors.core.messages import CallResult, Digests, HostLost, PlanStatus, Request
 from supvisors.core.orchestration.placement import Placer
 from supvisors.core.orchestration.plan_executor import PlanExecutor
 from supvisors.core.orchestration.plan_log import PlanLog
@@ -109,6 +109,9 @@ class _CertainDetector(FailureDetector):
     def is_certain(self, peer: Address) -> bool:
         return peer.state is not AddressState.RUNNING
 
+    def unlisted(self) -> Address | None:
+        return None
+
 
 class _Copy:
     """The parts of a master that make and carry out plans, with obedient supervisords.
@@ -125,7 +128,7 @@ class _Copy:
         intents = Intents(view.local, processes, outbox, policy.extra_args)
         publisher = StatusPublisher(processes, outbox, partial(has_loaded, intents=intents))
         self._shared = shared = Shared(addresses, processes, publisher, outbox, Clock())
-        parts = Coordinator(shared, "dry", limits, 1, (), self._host_lost)
+        parts = Coordinator(shared, "dry", limits, 1, (), Digests(), self._host_lost)
         self._calls, self._losses = parts.calls, parts.losses
         detector = _CertainDetector(
             shared, limits, parts.membership, parts.leadership, parts.losses, parts.witnesses
@@ -153,7 +156,7 @@ class _Copy:
             if rules.is_managed(each.info.group) or each.info.namespec in named:
                 infos[each.address].append(each.info)
         for status, address in zip(view.addresses, shared.addresses, strict=True):
-            address.state = status.state
+            shared.addresses.put(address, status.state)
             address.date(status.remote_time_ms, status.local_time_ms)
             address.load(ProcessListLoaded(address.name, "dry", 0, ()))
             shared.processes.replace(address, infos[address.name])
@@ -167,9 +170,9 @@ class _Copy:
 
     def lose(self, name: str, why_no_master: str) -> DryRunOutcome:
         address = self._shared.addresses[name]
-        address.fire(AddressTrigger.INACTIVE)
+        self._shared.addresses.fire(address, AddressTrigger.INACTIVE)
         self._date_ns += NS_PER_MS
-        self._losses.declare((address,), [], self._date_ns, anew=False, is_certain=lambda _: True)
+        self._losses.assume(address, self._date_ns)
         if why_no_master:
             self._problems.append(why_no_master)
             return self._outcome(())

@@ -7,8 +7,9 @@ Longer than 400 lines because all that agents say stands on one page.
 
 from __future__ import annotations
 
-from dataclasses import dataclass
-from typing import Literal
+from dataclasses import dataclass, fields
+from operator import attrgetter
+from typing import Final, Literal
 
 from supvisors.model import (
     ExitFacts,
@@ -118,8 +119,34 @@ class Ending:
 
 
 @dataclass(frozen=True, slots=True)
+class PeerSets:
+    """The peers of an agent that are not as they should be; every set of a sound site is empty.
+
+    Each is a set of indexes in the address list of the sender, as `core/state/mask.py` writes it.
+
+    Attributes:
+        unheard: it does not vouch for them: their beats do not come, and they did not say that
+            they will be back.
+        late: it vouches for them, and their last beats did not come.
+        unlisted: it vouches for them, and they are not RUNNING there.
+        silent: as the master, the SILENT and isolated hosts.
+        unknown: as the master, the hosts that are gone and whose list it never had.
+    """
+
+    unheard: str = ""
+    late: str = ""
+    unlisted: str = ""
+    silent: str = ""
+    unknown: str = ""
+
+
+@dataclass(frozen=True, slots=True)
 class Heartbeat:
     """The report of an agent on itself, sent at every tick.
+
+    The *long form* also has `heard`, `running`, `late`, `unknown`, every entry of `away`, and
+    `digests.options`. An agent writes it while it knows a peer of version 1, or one with another
+    address list or other options.
 
     Attributes:
         number: rises by one with every beat of this agent's life.
@@ -145,6 +172,7 @@ class Heartbeat:
         troubles: what is wrong with disk, journal and keys of its host, in sentences.
         ending: as the master, the request by which everything ends; the next master goes on with
             it. None of a master of the version before, whose end is called off when it is lost.
+        peers: what it knows of other addresses; None of an agent of version 1.
     """
 
     number: int
@@ -168,6 +196,14 @@ class Heartbeat:
     witness: str = ""
     troubles: tuple[str, ...] = ()
     ending: Ending | None = None
+    peers: PeerSets | None = None
+
+    def repeats(self, other: Heartbeat) -> bool:
+        """Tell whether it says what another one does, whatever their numbers."""
+        return bool(_CONTENT(self) == _CONTENT(other))
+
+
+_CONTENT: Final = attrgetter(*(each.name for each in fields(Heartbeat) if each.name != "number"))
 
 
 @dataclass(frozen=True, slots=True)
@@ -322,8 +358,8 @@ class PlanStatus:
         over: it has come to its end: well when `fault` is ''.
         fault: name of the fault among Supervisor's `Faults`.
         text: what went wrong.
-        heard: for a finished plan, the last record of each peer that the master had applied. Each
-            is a name, the boot of its supervisord and a number.
+        heard: for a finished plan, the last record that the master had applied of each peer that
+            the plan concerned. Each is a name, the boot of its supervisord and a number.
         rest: what the next master needs to go on with it, None when that makes its own.
         is_left: of one that is over, only for this master is it so: the next one goes on with it.
     """

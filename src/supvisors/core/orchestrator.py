@@ -86,6 +86,7 @@ class Orchestrator:
         )
         self._local, self._processes = shared.addresses.local, shared.processes
         self._publisher = shared.publisher
+        self._membership = coordinator.membership
         self._leadership, self._policy = leadership, policy
         self.intents = intents
         self.plans = PlanLog(shared)
@@ -280,7 +281,7 @@ class Orchestrator:
                 self.copies.start_lacking()
                 self._deferred_stops.enforce()
             self._repairs = True
-            self.orphans.move_due()
+            self.orphans.move_due(self._membership.orphaned)
             self._repair.advance(self._policy.conciliation)
         return StateTrigger.CONFLICTS if self._repair.has_conflicts else StateTrigger.CONFLICTS_OVER
 

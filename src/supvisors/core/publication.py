@@ -46,6 +46,7 @@ class StatusPublisher:
         self._has_loaded = has_loaded
         self._applications = ApplicationTable()
         self._conflicts: set[str] = set()
+        self._changes = processes.follow()
 
     def applications(self) -> list[ApplicationStatus]:
         """Return what clients were told of each application, by name."""
@@ -89,7 +90,7 @@ class StatusPublisher:
 
     def recount_loaders(self) -> None:
         """Publish the applications that fail, or no more, since a wish for a loader changed."""
-        for process in self._processes:
+        for process in self._processes.find_all(self._changes.take()):
             if process.rule.wait_exit and process.counted != self._counted(process):
                 self._count(process)
                 self._application(process.group)

@@ -8,20 +8,43 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 from dataclasses import replace
+from typing import Final, NamedTuple
 
 from supvisors.core.cluster.coordinator import Coordinator
 from supvisors.core.cluster.diagnosis import diagnose
 from supvisors.core.ingest.local_tap import LocalTap
 from supvisors.core.inputs import PeerSnapshot, RulesRead
-from supvisors.core.messages import Digests, Heartbeat
+from supvisors.core.messages import Digests, Heartbeat, PeerSets
 from supvisors.core.orchestrator import Orchestrator
 from supvisors.core.process_diagnosis import ProcessDiagnosis
 from supvisors.core.shared import Shared
-from supvisors.core.state.address import Address
+from supvisors.core.state.mask import Mask, format_mask
 from supvisors.core.state.process import ProcessOnAddress
 from supvisors.core.state.process_table import reports_on
 from supvisors.core.view import ClusterView
 from supvisors.model import AddressState, AddressStatus
+
+
+class _Masks(NamedTuple):
+    """The sets of `PeerSets`, in their order."""
+
+    unheard: Mask = 0
+    late: Mask = 0
+    unlisted: Mask = 0
+    silent: Mask = 0
+    unknown: Mask = 0
+
+
+class _Names(NamedTuple):
+    """The addresses that the long form of a beat names."""
+
+    heard: tuple[str, ...] = ()
+    running: tuple[str, ...] = ()
+    late: tuple[str, ...] = ()
+    unknown: tuple[str, ...] = ()
+
+
+_NO_NAMES: Final = _Names()
 
 
 class SelfReport:
@@ -52,46 +75,72 @@ class SelfReport:
         self._tap, self._orchestrator, self._witness = tap, orchestrator, witness
         self._process_diagnosis = ProcessDiagnosis(shared, orchestrator)
         self.digests = digests
+        self._short_digests = replace(digests, options=())
+        self._masks = _Masks()
+        self._sets = PeerSets()
+        self._named, self._names = (0, 0, 0, 0), _NO_NAMES
 
     def take_rules(self, read: RulesRead) -> None:
         """Report from now on that these rules are in force."""
         self.digests = replace(self.digests, rules=read.digest, reload=read.reload)
+        self._short_digests = replace(self.digests, options=())
 
     def beat(self, number: int) -> Heartbeat:
         """Return the heartbeat of this number."""
-        now = self._clock.now
-        membership, leadership = self._membership, self._leadership
+        leadership, detector = self._leadership, self._detector
+        leads, is_long = leadership.leads, self._membership.unlike != 0
+        self._write_sets(leads)
+        names = self._long_form() if is_long else _NO_NAMES
         return Heartbeat(
             number,
             self._system_state.state,
-            leadership.leads,
+            leads,
             leadership.vote,
             leadership.highest_epoch_obeyed,
-            self._losses.unknown(membership.peers) if leadership.leads else (),
+            names.unknown,
             self._local.stream.boot is not None,
-            tuple(peer.name for peer in membership.peers if membership.vouches_for(peer, now)),
-            tuple(a.name for a in self._addresses if a.state is AddressState.RUNNING),
-            membership.fences.all(),
-            self.digests,
+            names.heard,
+            names.running,
+            self._membership.fences.all(),
+            self.digests if is_long else self._short_digests,
             orphaned=self._tap.is_orphaned,
-            follows=leadership.master is not None and not leadership.leads,
-            late=tuple(p.name for p in membership.peers if self._is_late(p, now)),
-            away=tuple((self._detector.away if leadership.leads else self._detector.answers)(now)),
-            absences=self._absences.said(leadership.leads),
+            follows=leadership.master is not None and not leads,
+            late=names.late,
+            away=tuple(detector.away(names_all=is_long) if leads else detector.answers()),
+            absences=self._absences.said(leads),
             witness=self._witness,
             troubles=self._tap.troubles,
-            ending=self._orchestrator.ending if leadership.leads else None,
+            ending=self._orchestrator.ending if leads else None,
+            peers=self._sets,
         )
 
-    def _is_late(self, peer: Address, now: float) -> bool:
-        return self._membership.vouches_for(peer, now) and self._membership.is_late(peer, now)
+    def _write_sets(self, leads: bool) -> None:
+        """Write what a beat says of other addresses, if that has changed."""
+        vouched = self._membership.vouched
+        masks = _Masks(
+            self._addresses.others & ~vouched,
+            vouched & self._membership.late,
+            vouched & ~self._addresses.in_state(AddressState.RUNNING),
+            self._detector.silent if leads else 0,
+            self._losses.unknown if leads else 0,
+        )
+        if masks != self._masks:
+            self._masks, self._sets = masks, PeerSets(*map(format_mask, masks))
 
-    def _is_unheard(self, peer: Address) -> bool:
-        """Tell whether the agent of a peer seems to be down, so that a joiner cannot ask it."""
-        if peer.state is not AddressState.RUNNING:
-            return peer.state is AddressState.SILENT
-        is_leaving = peer.beat is not None and peer.beat.leaving is not None
-        return is_leaving or self._membership.is_late(peer, self._clock.now)
+    def _long_form(self) -> _Names:
+        heard = self._addresses.others & ~self._masks.unheard
+        running = self._addresses.in_state(AddressState.RUNNING)
+        masks = heard, running, self._masks.late, self._masks.unknown
+        if masks != self._named:
+            names = (tuple(a.name for a in self._addresses.of(mask)) for mask in masks)
+            self._named, self._names = masks, _Names(*names)
+        return self._names
+
+    def _unheard(self) -> Mask:
+        """Return the peers whose agents seem to be down, so that a joiner cannot ask them."""
+        down = self._membership.late | self._membership.leaving
+        silent, running = map(self._addresses.in_state, (AddressState.SILENT, AddressState.RUNNING))
+        return (silent | (running & down)) & self._addresses.others
 
     def peer_list(self, address: str) -> PeerSnapshot | None:
         """Return what a peer that fetches is answered, None when that is nothing yet.
@@ -104,10 +153,7 @@ class SelfReport:
             return None
         infos = self._processes.infos_of(known)
         if known is not self._local:
-            is_heard = (
-                self._membership.hears(known, self._clock.now)
-                and known.stream.loaded_incarnation is not None
-            )
+            is_heard = self._membership.hears(known) and known.stream.loaded_incarnation is not None
             said = PeerSnapshot(
                 known.stream.boot,
                 known.stream.seq,
@@ -129,7 +175,7 @@ class SelfReport:
             tuple(known.claims.plans.values()),
             tuple(known.claims.overrides.values()),
             known.stream.number,
-            self._losses.silent(filter(self._is_unheard, self._membership.peers)),
+            self._losses.silent(self._unheard()),
             self._orchestrator.plans.of_others,
         )
 
@@ -143,7 +189,7 @@ class SelfReport:
             self._local,
             digests=self.digests,
             absences=self._absences,
-            away=self._detector.known_away(now),
+            away=self._detector.known_away(),
             has_witness=self._witness != "",
             now=now,
         )
@@ -164,7 +210,7 @@ class SelfReport:
             self._local.name,
             self._orchestrator.plans.shown,
             self._orchestrator.intents.all(),
-            self._membership.count(now) >= self._absences.quorum,
+            self._membership.count >= self._absences.quorum,
             self._absences.all(),
             tuple(self._rules()),
             quorum=self._absences.quorum,

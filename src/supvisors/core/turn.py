@@ -40,10 +40,10 @@ class Turn:
         Args:
             is_tick: our own timer beats.
         """
-        self._coordinator.membership.judge(self._clock.now)
+        self._coordinator.membership.judge()
         self._coordinator.calls.expire()
         self._sequencer.retry(is_tick=is_tick)
-        self._coordinator.agree(self._report.digests, is_tick=is_tick)
+        self._coordinator.agree(is_tick=is_tick)
         self._orchestrate(is_tick)
         self._orchestrator.respond()
         if not self._is_alone:

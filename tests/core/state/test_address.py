@@ -8,6 +8,7 @@ import pytest
 
 from supvisors.core.inputs import GroupRemoved, ProcessListLoaded
 from supvisors.core.state.address import Address, AddressTrigger
+from supvisors.core.state.address_table import AddressTable
 from supvisors.model import AddressState, AddressStatus
 
 #: Trigger -> states that it changes, and the one that they become.
@@ -34,12 +35,15 @@ MOVES = {
     ("state", "trigger"), list(itertools.product(AddressState, AddressTrigger))
 )
 def test_every_pair_of_state_and_trigger(state: AddressState, trigger: AddressTrigger) -> None:
-    address = Address("alpha", 0, state=state)
+    table = AddressTable(["alpha"], "alpha")
+    address = table.local
+    table.put(address, state)
     befores, goal = MOVES[trigger.name]
     after = goal if state.name in befores.split() else state.name
 
-    assert address.fire(trigger) == (after != state.name)
+    assert table.fire(address, trigger) == (after != state.name)
     assert address.state.name == after
+    assert [each.name for each in AddressState if table.in_state(each)] == [after]
 
 
 def test_its_status_has_the_dates_of_the_newest_beat() -> None:

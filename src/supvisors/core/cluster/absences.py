@@ -19,6 +19,7 @@ from supvisors.core.messages import Absence
 from supvisors.core.outputs import PersistAbsences
 from supvisors.core.shared import Shared
 from supvisors.core.state.address import Address
+from supvisors.core.state.mask import Mask
 from supvisors.model import AddressState
 
 #: Whoever is shut down within this time of this host ends with it, as a whole site does.
@@ -41,61 +42,73 @@ class Absences:
         self._asked = quorum
         self._outbox = shared.outbox
         self._registers: dict[str, Absence] = {}
-        self._left_with_us: set[str] = set()
-        self._absent_s: dict[str, float] = {}
+        self._all: tuple[Absence, ...] = ()
+        self._own: tuple[Absence, ...] = ()
+        #: absent by their registers; shut down with this host; absent when they were looked at last
+        self._registered = self._left_with_us = self._were_absent = 0
+        self._looked_s = 0.0
+        #: those that are back and do not count yet, and when they were absent last
+        self._returning = 0
+        self._absent_s: dict[Address, float] = {}
 
     def load(self, saved: Iterable[Absence]) -> None:
         """Take what was saved when the agent ended."""
-        self._registers = {register.address: register for register in saved}
+        self._take(saved)
         ours = self._registers.get(self._local.name)
         if ours is not None and ours.absent:
-            self._left_with_us = {
+            self._left_with_us = self._addresses.mask(
                 name
                 for name, register in self._registers.items()
                 if register.by == name and abs(ours.stamp - register.stamp) <= SITE_END_NS
-            }
+            )
 
     def all(self) -> tuple[Absence, ...]:
         """Return every register, by address."""
-        return tuple(register for _, register in sorted(self._registers.items()))
+        return self._all
 
     def said(self, leads: bool) -> tuple[Absence, ...]:
         """Return what the beats of this agent say: all as the master, else what it wrote."""
-        return tuple(r for r in self.all() if leads or r.by == self._local.name)
+        return self._all if leads else self._own
+
+    @property
+    def _absent(self) -> Mask:
+        return self._registered & ~self._addresses.in_state(*_THERE) & ~self._local.bit
 
     def is_absent(self, name: str) -> bool:
         """Tell whether nobody waits for an address."""
-        register = self._registers.get(name)
-        address = self._addresses.get(name)
-        is_there = address is self._local or (address is not None and address.state in _THERE)
-        return register is not None and register.absent and not is_there
+        return self._absent & self._addresses.mask([name]) != 0
 
-    def is_awaited(self, name: str) -> bool:
-        """Tell whether a start waits for an address.
+    @property
+    def unawaited(self) -> Mask:
+        """The absent addresses for which no start waits.
 
         It does for one that was shut down with this host. A site that ends is started as a whole,
         and the last one to leave would else lead at once, alone.
         """
-        return name in self._left_with_us or not self.is_absent(name)
+        return self._absent & ~self._left_with_us
 
     def has_left(self, name: str) -> bool:
         """Tell whether an address is absent by its own good-bye, and by no operator's word."""
         register = self._registers.get(name)
         return self.is_absent(name) and register is not None and register.by == name
 
-    def count_returned(self, usable: Iterable[Address], now: float, patience_s: float) -> None:
+    def count_returned(self, usable: Mask, now: float, patience_s: float) -> None:
         """Take note of who comes back: it counts as soon as it is usable, or takes too long.
 
         Args:
             patience_s: how long it may take.
         """
-        self._absent_s |= {name: now for name in self._registers if self.is_absent(name)}
-        here = {address.name for address in usable}
-        self._absent_s = {
-            name: absent_s
-            for name, absent_s in self._absent_s.items()
-            if name not in here and now < absent_s + patience_s
-        }
+        absent = self._absent
+        for address in self._addresses.of(self._were_absent & ~absent):
+            self._absent_s[address] = self._looked_s
+        self._were_absent, self._looked_s = absent, now
+        if self._absent_s:
+            self._absent_s = {
+                address: absent_s
+                for address, absent_s in self._absent_s.items()
+                if not address.bit & (usable | absent) and now < absent_s + patience_s
+            }
+        self._returning = sum(address.bit for address in self._absent_s)
 
     @property
     def quorum(self) -> int:
@@ -104,8 +117,8 @@ class Absences:
             return self._asked
         if len(self._addresses) < MAJORITY_ADDRESS_COUNT:
             return 1
-        absent = {name for name in self._addresses.names if self.is_absent(name)}
-        return len(set(self._addresses.names) - absent - self._absent_s.keys()) // 2 + 1
+        uncounted = self._absent | self._were_absent | self._returning
+        return (len(self._addresses) - uncounted.bit_count()) // 2 + 1
 
     def write(self, name: str, absent: bool, wall_ns: int) -> None:
         """Say that an address is absent, or expected.
@@ -115,7 +128,7 @@ class Absences:
         """
         before = self._registers.get(name)
         stamp = max(wall_ns, before.stamp + 1 if before is not None else 0)
-        self._registers[name] = Absence(name, absent, stamp, self._local.name)
+        self._take([Absence(name, absent, stamp, self._local.name)])
         reason = "an address is absent on purpose" if absent else "an address is expected again"
         self._outbox.note(reason, ("address", name), ("by", self._local.name))
         self._outbox.emit(PersistAbsences(self.all()))
@@ -129,10 +142,15 @@ class Absences:
     def merge(self, registers: Iterable[Absence]) -> None:
         """Take over what is higher than ours."""
         higher = [register for register in registers if self._is_higher(register)]
-        for register in higher:
-            self._registers[register.address] = register
         if higher:
+            self._take(higher)
             self._outbox.emit(PersistAbsences(self.all()))
+
+    def _take(self, registers: Iterable[Absence]) -> None:
+        self._registers.update((register.address, register) for register in registers)
+        self._all = tuple(register for _, register in sorted(self._registers.items()))
+        self._own = tuple(register for register in self._all if register.by == self._local.name)
+        self._registered = self._addresses.mask(r.address for r in self._all if r.absent)
 
     def _is_higher(self, register: Absence) -> bool:
         if self._addresses.get(register.address) is None:

@@ -30,6 +30,7 @@ class Coordinator:
     Args:
         incarnation: identity of this life of the agent.
         limits, quorum, directors: see `CoreOptions`.
+        digests: ours.
         on_loss: is called for each lost host.
     """
 
@@ -40,36 +41,44 @@ class Coordinator:
         limits: PeerLimits,
         quorum: int | None,
         directors: Sequence[str],
+        digests: Digests,
         on_loss: LossObserver,
     ) -> None:
-        self._local, self._clock = shared.addresses.local, shared.clock
+        self._local = shared.addresses.local
         self.system_state = SystemState(shared.outbox)
         self.absences = Absences(shared, quorum)
-        self.witnesses = Witnesses(limits.tick_period_s, limits.inactivity_s, shared.outbox)
+        self.witnesses = Witnesses(shared, limits.tick_period_s, limits.inactivity_s)
         self.directors = Directors(directors, self._local.name, shared.outbox)
-        self.membership = Membership(shared, limits, self.absences, self.witnesses, self.directors)
-        self.leadership = Leadership(shared, incarnation, limits.tick_period_s, self.directors)
-        self.losses = HostLosses(shared, on_loss)
+        self.membership = Membership(
+            shared, limits, self.absences, self.witnesses, self.directors, digests
+        )
+        self.leadership = Leadership(
+            shared, incarnation, limits.tick_period_s, self.directors, digests
+        )
+        self.losses = HostLosses(shared, self.membership, on_loss)
         self.detector = FailureDetector(
             shared, limits, self.membership, self.leadership, self.losses, self.witnesses
         )
         self.calls = PeerCalls(shared, incarnation)
         self.heartbeats = HeartbeatSender(len(shared.addresses), shared.outbox)
 
-    def agree(self, digests: Digests, *, is_tick: bool) -> None:
+    def agree(self, *, is_tick: bool) -> None:
         """Vote, take the master's state, and declare or heed the loss of hosts.
 
         Args:
-            digests: ours.
             is_tick: our own timer beats.
         """
-        now, membership = self._clock.now, self.membership
-        usable, count, quorum = membership.usable(now), membership.count(now), self.absences.quorum
+        membership = self.membership
+        changed, count, quorum = membership.take_changed(), membership.count, self.absences.quorum
+        self.leadership.hear(changed & membership.directors)
         is_new = self.leadership.elect(
-            usable, digests, now, may_elect=membership.assembled, count=count, quorum=quorum
+            membership.usable & membership.directors,
+            may_elect=membership.assembled,
+            count=count,
+            quorum=quorum,
         )
         self._take_masters_state(is_new)
-        self.detector.judge(usable, has_quorum=count >= quorum, is_new=is_new, is_tick=is_tick)
+        self.detector.judge(changed, has_quorum=count >= quorum, is_new=is_new, is_tick=is_tick)
 
     def _take_masters_state(self, is_new: bool) -> None:
         master = self.leadership.master

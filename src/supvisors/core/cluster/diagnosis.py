@@ -58,7 +58,7 @@ def diagnose(
         now: time of the last input, in s.
     """
     if leadership.master is None:
-        yield leadership.why_no_master(1 + len(membership.usable(now)), absences.quorum)
+        yield leadership.why_no_master(1 + membership.usable.bit_count(), absences.quorum)
     names = {p.name for p in membership.peers if p.state is AddressState.RUNNING}
     agents = {agent.address: agent for agent in away if agent.agent}
     for peer in membership.peers:
@@ -84,7 +84,7 @@ def _about(
 ) -> Iterator[str]:
     unheard_s, relay = now - peer.liveness.heard_s, peer.liveness.relay
     if relay is not None:
-        left_s = membership.believed_until_s(peer, now) - now
+        left_s = membership.believed_until_s(peer) - now
         end = (
             f"; it counts as lost in {lasting(left_s)} if nobody else does"
             if isfinite(left_s)
@@ -99,7 +99,7 @@ def _about(
             f"the agent of {peer.name} has ended {lasting(unheard_s)} ago, and is waited "
             "for: 'supervisorctl start supvisors' there starts it, if it was not a restart"
         )
-    elif not membership.is_usable(peer, now):
+    elif not membership.is_usable(peer):
         yield f"{peer.name} is heard here and does not hear this address: look at the network to it"
     ahead_ms = peer.ahead_ms
     if ahead_ms > AHEAD_MS or ahead_ms < -BEHIND_MS:

@@ -101,6 +101,6 @@ class Directors:
 def _of_itself(address: str, beat: Heartbeat) -> Heartbeat:
     """Return what a beat says of its own address."""
     absences = tuple(each for each in beat.absences if each.address == address)
-    return replace(
-        beat, leads=False, obeyed=0, fences=(), away=(), unknown=(), absences=absences, ending=None
-    )
+    peers = replace(beat.peers, silent="", unknown="") if beat.peers is not None else None
+    said = replace(beat, leads=False, obeyed=0, fences=(), away=(), unknown=(), ending=None)
+    return replace(said, absences=absences, peers=peers)

@@ -8,12 +8,12 @@ does not answer.
 Tests: tests/core/cluster/test_failure_detector.py, tests/core/cluster/test_host_loss.py,
 tests/sim/.
 
-Source: semantics, section 4. Times are those of `now`, in s.
+Source: semantics, section 4. Times are those of `Clock.now`, in s.
 """
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Iterator, Mapping
 
 from supvisors.core.cluster.host_loss import HostLosses
 from supvisors.core.cluster.leadership import Leadership
@@ -23,6 +23,7 @@ from supvisors.core.cluster.witnesses import Witnesses
 from supvisors.core.messages import Away
 from supvisors.core.shared import Shared
 from supvisors.core.state.address import SHUT_OUT, Address
+from supvisors.core.state.mask import Mask
 from supvisors.core.state.process import Process
 from supvisors.model import AddressState
 
@@ -44,14 +45,15 @@ class FailureDetector:
         self._losses, self._witnesses = losses, witnesses
         self._quorum_s: float | None = None
         self._judged_s = 0.0
+        self._addresses = shared.addresses
+        #: the peers that have changed since the last tick
+        self._changed = 0
 
-    def judge(
-        self, usable: list[Address], *, has_quorum: bool, is_new: bool, is_tick: bool
-    ) -> None:
+    def judge(self, changed: Mask, *, has_quorum: bool, is_new: bool, is_tick: bool) -> None:
         """Declare who is lost, or heed what the master has declared.
 
         Args:
-            usable: the usable peers, in list order.
+            changed: the peers of which anything may have changed since the last call.
             is_new: the master is another one than before.
         """
         now, wall_ns = self._clock.now, self._clock.wall_ns
@@ -60,19 +62,20 @@ class FailureDetector:
             self._quorum_s = None
         elif self._quorum_s is None:
             self._quorum_s = now
-        master, peers = self._leadership.master, self._membership.peers
+        master = self._leadership.master
+        self._changed |= changed
         if is_tick:
-            self._witnesses.attend(peers, now, is_due=self._is_to_attend(usable))
-        told = master.beat.away if master is not None and master.beat is not None else ()
-        self._membership.heed(told)
+            self._witnesses.attend(self._changed, is_due=self._is_to_attend())
+            self._changed = 0
+        self._membership.heed(master.report.silent if master is not None else 0)
         if master is self._local:
-            for peer in self._losses.declare(peers, usable, wall_ns, is_new, self.is_certain):
+            for peer in self._losses.declare(wall_ns, is_new, self.is_certain):
                 if self._witnesses.is_dead(peer) and not peer.has_left:
                     self._membership.mark_forsaken(peer)
                 if self._limits.auto_fence and not peer.has_left:
-                    self._membership.order(peer, True, now, auto=True)
+                    self._membership.order(peer, True, auto=True)
         elif master is not None:
-            self._losses.heed(master, peers, wall_ns)
+            self._losses.heed(master, wall_ns)
 
     # --- what is asked before something is done --------------------------------------------
 
@@ -86,13 +89,13 @@ class FailureDetector:
         if peer.state is not AddressState.SILENT or self._quorum_s is None:
             return False
         if self._witnesses.is_dead(peer):
-            return not self._membership.is_fresh(peer, self._judged_s)
+            return not self._membership.is_fresh(peer)
         if self._judged_s < self._quorum_s + self._limits.inactivity_s:
             return False
-        is_heard = self._membership.who_hears(peer, self._judged_s) is not None
-        if is_heard or self._witnesses.may_answer(peer, self._judged_s):
+        is_heard = self._membership.who_hears(peer) is not None
+        if is_heard or self._witnesses.may_answer(peer):
             return False
-        return self._answer_to_others(peer, self._judged_s) is None
+        return self._answer_to_others(peer, self._answers_to_others()) is None
 
     def is_lost(self, address: Address) -> bool:
         """Tell whether a host was declared lost, and nothing speaks against it now."""
@@ -107,51 +110,62 @@ class FailureDetector:
 
     def unlisted(self) -> Address | None:
         """Return a host that runs for others and whose processes are not known here, else None."""
-        peers = (p for p in self._membership.peers if p.state not in SHUT_OUT)
-        unknown = (peer for peer in peers if not self._losses.has_list(peer))
-        return next(
-            (p for p in unknown if self._membership.runs_for_others(p, self._judged_s)), None
-        )
+        unknown = self._losses.unlisted & ~self._addresses.in_state(*SHUT_OUT)
+        return next(filter(self._membership.runs_for_others, self._addresses.each(unknown)), None)
 
     # --- what others are told --------------------------------------------------------------
 
-    def away(self, now: float) -> Iterator[Away]:
-        """Yield who is silent or isolated, and what became of the agents of those who live."""
-        for peer in self._membership.peers:
-            if peer.state in (AddressState.SILENT, AddressState.ISOLATED):
-                yield (
-                    self._answer(peer, now) or self._answer_to_others(peer, now) or Away(peer.name)
-                )
+    @property
+    def silent(self) -> Mask:
+        """The peers that are SILENT or isolated."""
+        return (
+            self._addresses.in_state(AddressState.SILENT, AddressState.ISOLATED) & ~self._local.bit
+        )
 
-    def answers(self, now: float) -> Iterator[Away]:
+    def away(self, *, names_all: bool) -> Iterator[Away]:
+        """Yield the silent hosts whose supervisords live, and what became of their agents.
+
+        Args:
+            names_all: yield every other silent host too.
+        """
+        told = self._answers_to_others()
+        living = self._witnesses.answering | self._addresses.mask(told)
+        for peer in self._addresses.of(self.silent if names_all else self.silent & living):
+            answer = self._answer(peer) or self._answer_to_others(peer, told)
+            if answer is not None or names_all:
+                yield answer or Away(peer.name)
+
+    def answers(self) -> Iterator[Away]:
         """Yield the hosts whose witnesses answer here; the master may have no line to them."""
-        late = (peer for peer in self._membership.peers if self._membership.is_late(peer, now))
-        return filter(None, (self._answer(peer, now) for peer in late))
+        late = self._addresses.of(self._membership.late & self._witnesses.answering)
+        return filter(None, map(self._answer, late))
 
-    def _answer(self, peer: Address, now: float) -> Away | None:
-        answer = self._witnesses.answer_of(peer, now)
+    def _answer(self, peer: Address) -> Away | None:
+        answer = self._witnesses.answer_of(peer)
         return Away(peer.name, answer.agent or "runs", answer.why) if answer is not None else None
 
-    def _answer_to_others(self, peer: Address, now: float) -> Away | None:
+    def _answer_to_others(self, peer: Address, told: Mapping[str, Away]) -> Away | None:
         """Return the answer that a follower has of a witness; its word counts for a time only."""
-        is_over = now >= self._witnesses.last_sign_s(peer) + ONE_AGAINST_TWO_S
-        if is_over or self._witnesses.is_dead(peer):
-            return None
-        beats = [other.beat for other in self._membership.usable(now) if other.beat is not None]
-        told = (away for beat in beats if not beat.leads for away in beat.away)
-        return next((away for away in told if away.address == peer.name), None)
+        is_over = self._clock.now >= self._witnesses.last_sign_s(peer) + ONE_AGAINST_TWO_S
+        return None if is_over or self._witnesses.is_dead(peer) else told.get(peer.name)
 
-    def known_away(self, now: float) -> tuple[Away, ...]:
+    def _answers_to_others(self) -> dict[str, Away]:
+        """Return the answers that usable followers have, by address; the first follower counts."""
+        followers = self._addresses.of(self._membership.usable & self._membership.answering)
+        beats = [follower.beat for follower in reversed(followers) if follower.beat is not None]
+        return {away.address: away for beat in beats for away in beat.away}
+
+    def known_away(self) -> tuple[Away, ...]:
         """Return the same as the master says it, or by our own word where nobody else leads."""
         master = self._leadership.master
         if master is None or master is self._local:
-            return tuple(self.away(now))
+            return tuple(self.away(names_all=False))
         return master.beat.away if master.beat is not None else ()
 
-    def _is_to_attend(self, usable: list[Address]) -> bool:
+    def _is_to_attend(self) -> bool:
         """Tell whether this agent asks witnesses: the master does, and who comes after it."""
         master = self._leadership.master
         if master is None or master is self._local:
             return True
-        before = (peer for peer in usable if peer is not master and peer < self._local)
-        return all(self._membership.is_late(peer, self._judged_s) for peer in before)
+        before = self._membership.usable & (self._local.bit - 1) & ~master.bit
+        return not before & ~self._membership.late

@@ -26,9 +26,13 @@ class Fences:
 
     def __init__(self, registers: Iterable[Fence] = ()) -> None:
         self._registers = {fence.address: fence for fence in registers}
+        self._all = self._sorted()
 
     def all(self) -> tuple[Fence, ...]:
         """Return every register, by address."""
+        return self._all
+
+    def _sorted(self) -> tuple[Fence, ...]:
         return tuple(fence for _, fence in sorted(self._registers.items()))
 
     def is_fenced(self, address: str) -> bool:
@@ -50,6 +54,7 @@ class Fences:
         generation = before.generation if before is not None else 0
         register = Fence(address, generation + (not fenced), fenced, by, auto)
         self._registers[address] = register
+        self._all = self._sorted()
         return True
 
     def merge(self, fences: Iterable[Fence]) -> list[Fence]:
@@ -60,4 +65,6 @@ class Fences:
             if ours is None or _height(fence) > _height(ours):
                 self._registers[fence.address] = fence
                 higher.append(fence)
+        if higher:
+            self._all = self._sorted()
         return higher

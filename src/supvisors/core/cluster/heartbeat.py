@@ -49,7 +49,7 @@ class HeartbeatSender:
         """Say it if others have to know before the next tick; return whether it was said."""
         if self._last is None:
             return False
-        if beat == replace(self._last, number=beat.number):
+        if beat.repeats(self._last):
             self.due_s = None
         elif now >= self._last_s + self._spacing_s:
             self._say(now, beat)

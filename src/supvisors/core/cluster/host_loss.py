@@ -14,11 +14,13 @@ from __future__ import annotations
 from collections.abc import Callable, Iterable
 from typing import Final
 
+from supvisors.core.cluster.membership import Membership
 from supvisors.core.messages import HostLost, HostRecovered
 from supvisors.core.outputs import AppendRecord
 from supvisors.core.shared import Shared
 from supvisors.core.state.address import SHUT_OUT, Address
 from supvisors.core.state.history import remember_loss
+from supvisors.core.state.mask import Mask
 from supvisors.core.state.process import Process
 from supvisors.model import PRESENT_STATES, AddressState
 
@@ -40,31 +42,72 @@ class HostLosses:
         known: by the name of the address.
     """
 
-    def __init__(self, shared: Shared, on_loss: LossObserver) -> None:
-        self._on_loss = on_loss
+    def __init__(self, shared: Shared, membership: Membership, on_loss: LossObserver) -> None:
+        self._addresses, self._membership, self._on_loss = shared.addresses, membership, on_loss
         self._processes = shared.processes
         self._publisher, self._outbox = shared.publisher, shared.outbox
         self.known: dict[str, HostLost] = {}
-        self._testified: set[tuple[str, str]] = set()
-        self._adopted: set[str] = set()
+        #: the hosts of `known`; those whose own lists came; those whose lists came from others
+        self._lost = self._loaded = self._adopted = 0
+        #: the hosts whose loss a peer has announced, and for each of them the peers that have
+        self._claimed = 0
+        self._claimants: dict[Address, Mask] = {}
+        #: the master whose word is shown, and the hosts of which it may have said something else
+        self._heeded: Address | None = None
+        self._unheeded = 0
+        #: by the incarnation of a master, the hosts of which this agent has told it
+        self._testified: dict[str, Mask] = {}
 
-    def unknown(self, peers: tuple[Address, ...]) -> tuple[str, ...]:
-        """Return who is gone and of whom this agent can say nothing."""
-        gone = (peer for peer in peers if peer.state in _GONE and peer.stream.boot is None)
-        return tuple(peer.name for peer in gone if peer.name not in self.known)
+    @property
+    def _gone(self) -> Mask:
+        return self._addresses.in_state(*_GONE) & self._addresses.others
+
+    @property
+    def unknown(self) -> Mask:
+        """The hosts that are gone, and of which this agent can say nothing."""
+        return self._gone & ~self._loaded & ~self._lost
+
+    @property
+    def unlisted(self) -> Mask:
+        """The peers whose processes are not known here, by their own word or another peer's."""
+        return self._addresses.others & ~(self._loaded | self._adopted | self._lost)
+
+    # --- what peers announce ---------------------------------------------------------------
+
+    def hear(self, peer: Address, record: HostLost | HostRecovered) -> None:
+        """Take a record of a peer; it counts while that peer is obeyed."""
+        if isinstance(record, HostRecovered):
+            peer.claims.lost.pop(record.address, None)
+            return
+        peer.claims.lost[record.address] = record
+        if (host := self._addresses.peer(record.address)) is not None:
+            self._claimants[host] = self._claimants.get(host, 0) | peer.bit
+            self._claimed |= host.bit
+            self._unheeded |= host.bit
+
+    def listed(self, peer: Address, lost: Iterable[HostLost], leads: bool) -> None:
+        """Take the list of a peer: it tells of itself again, and of these lost hosts.
+
+        Args:
+            leads: this agent is the master, who tells the others of a host that is back.
+        """
+        peer.claims.lost = {}
+        for record in lost:
+            self.hear(peer, record)
+        self._loaded |= peer.bit
+        self._lost &= ~peer.bit
+        self._unheeded |= peer.bit
+        if self.known.pop(peer.name, None) is not None and leads:
+            self._outbox.emit(AppendRecord(HostRecovered(peer.name)))
+
+    # --- verdicts --------------------------------------------------------------------------
 
     def declare(
-        self,
-        peers: tuple[Address, ...],
-        usable: list[Address],
-        wall_ns: int,
-        anew: bool,
-        is_certain: Callable[[Address], bool],
+        self, wall_ns: int, anew: bool, is_certain: Callable[[Address], bool]
     ) -> list[Address]:
         """As the master: declare lost who is gone.
 
         Args:
-            usable: the usable peers, who may know a host that the master never met.
             wall_ns: date in POSIX ns.
             anew: this agent has just become the master, and tells what was declared before too.
             is_certain: whether nothing speaks against it that a host is gone.
@@ -72,80 +115,68 @@ class HostLosses:
         Returns:
             those that were not declared lost before.
         """
+        self._heeded = None
+        due = (self._loaded | self._adopted | self._claimed) & ~self._lost
+        due |= self._lost if anew else 0
         declared = []
-        for peer in peers:
-            if peer.state not in _GONE or peer.is_orphaned:
-                continue
+        for peer in self._addresses.of(due & self._gone & ~self._membership.orphaned):
             if peer.name in self.known:
-                if anew:
-                    self._outbox.emit(AppendRecord(self.known[peer.name]))
-            elif is_certain(peer) and (lost := self._verdict(peer, usable, wall_ns)) is not None:
+                self._outbox.emit(AppendRecord(self.known[peer.name]))
+            elif is_certain(peer) and (lost := self._verdict(peer, wall_ns)) is not None:
                 self._outbox.emit(AppendRecord(lost))
                 self._apply(peer, lost)
                 declared.append(peer)
         return declared
 
-    def heed(self, master: Address, peers: tuple[Address, ...], wall_ns: int) -> None:
+    def assume(self, peer: Address, wall_ns: int) -> None:
+        """Let a host be lost in a dry run, at this date in POSIX ns."""
+        self._apply(peer, self._loss_of(peer, wall_ns))
+
+    def heed(self, master: Address, wall_ns: int) -> None:
         """As a follower: show what the master has declared, and tell it what it does not know."""
-        self._testify(master, peers, wall_ns)
-        for peer in peers:
+        self._testify(master, wall_ns)
+        if master is not self._heeded:
+            self._heeded, self._unheeded = master, self._claimed
+        for peer in self._addresses.of(self._unheeded):
             lost = master.claims.lost.get(peer.name)
-            if lost is None or peer is master or lost == self.known.get(peer.name):
-                continue
-            if not _knows_better(peer, lost):
+            if lost is not None and peer is not master and lost != self.known.get(peer.name):
+                if _knows_better(peer, lost):
+                    continue
                 self._apply(peer, lost)
                 peer.stream.invalidate()  # if it beats again after all, it is asked
+            self._unheeded &= ~peer.bit
 
-    def _testify(self, master: Address, peers: tuple[Address, ...], wall_ns: int) -> None:
-        asked = master.beat.unknown if master.beat is not None else ()
-        for peer in peers:
-            case = (master.incarnation, peer.name)
-            known = peer.stream.boot is not None or peer.name in self.known
-            if peer.name in asked and peer.state in _GONE and known and case not in self._testified:
-                self._testified.add(case)
-                lost = self.known.get(peer.name) or self._loss_of(peer, wall_ns)
-                self._outbox.emit(AppendRecord(lost))
+    def _testify(self, master: Address, wall_ns: int) -> None:
+        told = self._testified.get(master.incarnation, 0)
+        due = master.report.unknown & self._gone & (self._loaded | self._lost) & ~told
+        for peer in self._addresses.of(due):
+            self._testified[master.incarnation] = told | due
+            lost = self.known.get(peer.name) or self._loss_of(peer, wall_ns)
+            self._outbox.emit(AppendRecord(lost))
 
-    def _verdict(self, peer: Address, usable: list[Address], wall_ns: int) -> HostLost | None:
-        if peer.stream.boot is not None or peer.name in self._adopted:
+    def _verdict(self, peer: Address, wall_ns: int) -> HostLost | None:
+        """Return the loss of a host; usable peers may know one that the master never met."""
+        if peer.bit & (self._loaded | self._adopted):
             return self._loss_of(peer, wall_ns)
-        said = [p.claims.lost[peer.name] for p in usable if peer.name in p.claims.lost]
+        claimants = self._addresses.of(self._claimants[peer] & self._membership.usable)
+        said = [p.claims.lost[peer.name] for p in claimants if peer.name in p.claims.lost]
         return max(said, key=lambda lost: (lost.beat, lost.at_ns), default=None)
 
-    def found(self, address: Address, leads: bool) -> None:
-        """A host tells of itself again.
+    # --- hosts that may live without their agents ------------------------------------------
 
-        Args:
-            leads: this agent is the master, who says so to the others.
-        """
-        if self.known.pop(address.name, None) is not None and leads:
-            self._outbox.emit(AppendRecord(HostRecovered(address.name)))
+    def silent(self, unheard: Mask) -> tuple[HostLost, ...]:
+        """Return what was heard last of those of these hosts that may live without their agents."""
+        hosts = self._addresses.of(unheard & ~self._lost & ~self.unlisted)
+        return tuple(self._loss_of(peer, 0) for peer in hosts if peer.secret and not peer.has_left)
 
-    def has_list(self, peer: Address) -> bool:
-        """Tell whether the processes of a host are known here, by its own word or a peer's."""
-        return peer.stream.boot is not None or peer.name in self._adopted or peer.name in self.known
-
-    def silent(self, unheard: Iterable[Address]) -> tuple[HostLost, ...]:
-        """Return what was heard last of hosts that may live without their agents."""
-        return tuple(
-            self._loss_of(peer, 0)
-            for peer in unheard
-            if peer.secret
-            and peer.name not in self.known
-            and not peer.has_left
-            and self.has_list(peer)
-        )
-
-    def adopt(self, peers: tuple[Address, ...], silent: tuple[HostLost, ...]) -> None:
+    def adopt(self, silent: tuple[HostLost, ...]) -> None:
         """Show the processes of hosts whose lists never came here, as others heard them last."""
         told = {last.address: last for last in silent}
-        for peer in peers:
-            last = told.get(peer.name)
-            if last is None or self.has_list(peer):
-                continue
-            self._adopted.add(peer.name)
+        for peer in self._addresses.of(self._addresses.mask(told) & self.unlisted):
+            last = told[peer.name]
+            self._adopted |= peer.bit
             if peer.beat is None:
-                peer.introduce(last.boot, last.witness)
+                self._membership.introduce(peer, last.boot, last.witness)
             self._outbox.note(
                 "its agent is down, and others tell what runs there", ("address", peer.name)
             )
@@ -160,6 +191,7 @@ class HostLosses:
 
     def _apply(self, peer: Address, lost: HostLost) -> None:
         self.known[peer.name] = lost
+        self._lost |= peer.bit
         self._outbox.note(
             "host lost",
             ("address", peer.name),

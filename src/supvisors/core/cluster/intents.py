@@ -284,6 +284,7 @@ class Intents:
         if before is not None and _rank(before) >= _rank(intent):
             return False
         self._registers[key] = intent
+        self._touch(intent)
         # `started` is not saved, so every new agent hears it again; its plan is in the history
         if self._is_loaded and _kept(intent) != (_kept(before) if before is not None else "auto"):
             self._outbox.note(
@@ -295,6 +296,12 @@ class Intents:
                 level="debug",
             )
         return _lasts(intent) or (before is not None and _lasts(before))
+
+    def _touch(self, intent: Intent) -> None:
+        if intent.kind == "address":
+            self._processes.touch_all(intent.name)
+        elif (process := self._processes.find(intent.name.partition(_AT)[0])) is not None:
+            self._processes.touch(process)
 
     def _keep(self) -> None:
         kept = [replace(i, wanted=_kept(i)) for i in self.all() if not self._is_elsewhere(i)]

@@ -14,11 +14,13 @@ from collections.abc import Sequence
 from dataclasses import replace
 from typing import Final
 
+from supvisors.core.cluster.ballots import Ballots
 from supvisors.core.cluster.directors import Directors
 from supvisors.core.cluster.election import Rank, Voter, choose, outnumbers, wins
 from supvisors.core.messages import Digests, Vote
 from supvisors.core.shared import Shared
 from supvisors.core.state.address import JUDGED, Address
+from supvisors.core.state.mask import Mask
 from supvisors.model import AddressState
 
 #: Ticks in which two masters that meet count who follows them, and in which they settle it.
@@ -32,6 +34,7 @@ class Leadership:
     Args:
         tick_s: time between two beats.
         directors: the addresses that may lead; nobody else is voted for, or has a vote that counts.
+        digests: ours; that of the addresses holds for the life of the agent.
 
     Attributes:
         vote: the last one, None before the first.
@@ -42,9 +45,18 @@ class Leadership:
     """
 
     def __init__(
-        self, shared: Shared, incarnation: str, tick_s: float, directors: Directors
+        self,
+        shared: Shared,
+        incarnation: str,
+        tick_s: float,
+        directors: Directors,
+        digests: Digests,
     ) -> None:
-        self._addresses = shared.addresses
+        self._addresses, self._clock = shared.addresses, shared.clock
+        self._list_digest = digests.addresses
+        self._ballots = Ballots(shared.addresses)
+        #: the peers whose address list is not ours
+        self._unlike = 0
         self._local = shared.addresses.local
         self._incarnation = incarnation
         self._tick_s = tick_s
@@ -59,53 +71,50 @@ class Leadership:
         self.highest_epoch_obeyed = 0
         self.has_rival = False
 
-    def elect(
-        self,
-        usable: Sequence[Address],
-        digests: Digests,
-        now: float,
-        *,
-        may_elect: bool,
-        count: int,
-        quorum: int,
-    ) -> bool:
+    def hear(self, peers: Mask) -> None:
+        """Take the votes of these directors from their last beats."""
+        for peer in self._addresses.of(peers):
+            if peer.beat is None:
+                continue
+            self._ballots.cast(peer, _voter(peer))
+            if peer.beat.vote is not None:
+                self._epoch = max(self._epoch, peer.beat.vote.epoch)
+            is_alike = peer.beat.digests.addresses == self._list_digest
+            self._unlike = self._unlike & ~peer.bit if is_alike else self._unlike | peer.bit
+
+    def elect(self, usable: Mask, *, may_elect: bool, count: int, quorum: int) -> bool:
         """Vote anew; return whether there is another master, or none any more.
 
         Args:
-            usable: the usable peers, in list order.
-            digests: ours.
+            usable: the usable directors.
             may_elect: a new epoch may be begun.
             count: how many addresses count here, ours included.
             quorum: how many a master must count.
         """
-        usable = [peer for peer in usable if self._directors.may(peer.name)]
-        self._epoch = max(self._epoch, *self._epochs(), 0)
-        voters = [_voter(peer) for peer in usable]
-        alike = all(
-            peer.beat is not None and peer.beat.digests.addresses == digests.addresses
-            for peer in usable
-        )
+        self._epoch = max(self._epoch, self.vote.epoch if self.vote is not None else 0)
+        self._ballots.require(max(1, quorum))
+        # lists that differ in order give no common one: then names do
+        alike = not usable & self._unlike
+        voters = self._ballots.sample(usable, self.vote) if alike else self._ballots.all(usable)
         # whose supervisord is dead does what the master of the others says, and is none of them
         is_orphaned = self._local.state is AddressState.SILENT
         may_lead = self._directors.may(self._local.name) and not is_orphaned
-        me, vote = replace(self._me(), counts=count if may_lead else 0), None
+        me, vote = self._me(count if may_lead else 0), None
         if self._local.state is AddressState.RUNNING or is_orphaned:
-            order = {address.name: address.index for address in self._addresses}
-            # lists that differ in order give no common one: then names do
-            rank: Rank = order.__getitem__ if alike else str
+            rank: Rank = self._index if alike else str
             vote = choose(
                 me, voters, rank=rank, epoch=self._epoch, may_elect=may_elect, quorum=max(1, quorum)
             )
-            vote = self._doubt(voters, vote, now)
+            vote = self._doubt(voters, vote)
             if 2 * quorum <= len(self._addresses):  # two sides may lead
-                vote = self._meet(me, voters, vote, rank, now)
+                vote = self._meet(me, voters, vote, rank, usable)
         if vote != self.vote:
             self._note_vote(vote)
             self.leads = self.leads and _is_of_one(self.vote, vote)
             self.vote = vote
         before = self.master
-        self.leads = wins(replace(me, vote=vote, leads=self.leads), voters, quorum)
-        self.master = self._master(usable)
+        self.leads = wins(self._me(me.counts), voters, quorum)
+        self.master = self._master(voters)
         if self.master is not None and vote is not None:
             highest = self.highest_epoch_obeyed
             assert vote.epoch >= highest, f"epoch {vote.epoch} after {highest}"
@@ -116,13 +125,13 @@ class Leadership:
             self._outbox.note("master changed", ("master", name), ("epoch", epoch))
         return self.master is not before
 
-    def _doubt(self, voters: Sequence[Voter], chosen: Vote | None, now: float) -> Vote | None:
+    def _doubt(self, voters: Sequence[Voter], chosen: Vote | None) -> Vote | None:
         """Return whom to vote for where this master hears of a higher epoch, and may stay.
 
         It may have missed the election of another one, whose followers are heard in a moment. Until
         then it neither acts nor goes on in a new epoch.
         """
-        own = self.vote
+        own, now = self.vote, self._clock.now
         if not self.leads or own is None or chosen is None or not _is_of_one(own, chosen):
             self._doubted_s, self.has_rival = None, False
             return chosen
@@ -136,14 +145,14 @@ class Leadership:
         return own if self.has_rival else chosen
 
     def _meet(
-        self, me: Voter, voters: Sequence[Voter], chosen: Vote | None, rank: Rank, now: float
+        self, me: Voter, voters: Sequence[Voter], chosen: Vote | None, rank: Rank, usable: Mask
     ) -> Vote | None:
         """Return whom to vote for where two masters may have met, each with its followers.
 
         Those stay with theirs until the masters have settled it: the one that more follow takes a
         new epoch above both.
         """
-        own = self.vote
+        own, now = self.vote, self._clock.now
         claims = [claim for voter in (me, *voters) if (claim := voter.claim) is not None]
         rivals = [claim for claim in claims if claim != own]
         if own is None or own not in claims or not rivals:
@@ -155,10 +164,11 @@ class Leadership:
         if not self.has_rival:
             return chosen
         is_counted = now >= self._met_s + COUNT_TICKS * self._tick_s
-        stays = all(outnumbers(own, rival, (me, *voters), rank) for rival in rivals)
         is_topped = any(own.epoch <= rival.epoch for rival in rivals)
-        if me.leads and is_counted and stays and is_topped:
-            return replace(own, epoch=self._epoch + 1)
+        if me.leads and is_counted and is_topped:
+            everybody = (me, *self._ballots.all(usable))
+            if all(outnumbers(own, rival, everybody, rank) for rival in rivals):
+                return replace(own, epoch=self._epoch + 1)
         return own
 
     @property
@@ -194,16 +204,19 @@ class Leadership:
             return f"no master: the others follow {voted}, which is not heard here"
         return f"no master: this address votes for {voted}, which does not lead yet"
 
-    def _me(self) -> Voter:
-        return Voter(
-            self._local.name, self._incarnation, self.vote, self.leads, self.highest_epoch_obeyed
-        )
+    def _me(self, count: int) -> Voter:
+        name, obeyed = self._local.name, self.highest_epoch_obeyed
+        return Voter(name, self._incarnation, self.vote, self.leads, obeyed, counts=count)
 
-    def _master(self, usable: Sequence[Address]) -> Address | None:
+    def _index(self, name: str) -> int:
+        return self._addresses[name].index
+
+    def _master(self, voters: Sequence[Voter]) -> Address | None:
         if self.leads:
             return self._local
         vote = self.vote
-        return next((p for p in usable if vote is not None and _voter(p).claim == vote), None)
+        is_claimed = vote is not None and any(voter.claim == vote for voter in voters)
+        return self._addresses[vote.address] if vote is not None and is_claimed else None
 
     def _votes_otherwise(self, peer: Address) -> bool:
         return (
@@ -219,11 +232,6 @@ class Leadership:
             ("epoch", vote.epoch if vote is not None else None),
             level="debug",
         )
-
-    def _epochs(self) -> list[int]:
-        heard = [a for a in self._addresses if self._directors.may(a.name)]
-        votes = [a.beat.vote for a in heard if a.beat is not None]
-        return [vote.epoch for vote in (*votes, self.vote) if vote is not None]
 
 
 def _is_of_one(before: Vote | None, vote: Vote | None) -> bool:
@@ -243,5 +251,5 @@ def _voter(peer: Address) -> Voter:
         beat.leads,
         beat.obeyed,
         beat.follows,
-        1 + len(beat.heard),
+        peer.report.heard_count,
     )

@@ -6,25 +6,27 @@ peers still hear is not gone, and one alone is believed for a time; what an isol
 changes nothing, except that it no longer fences us.
 Tests: tests/core/cluster/test_membership.py, tests/stories/, tests/sim/.
 
-Source: semantics, section 3. Times are those of `now`, in s.
+Source: semantics, section 3. Times are those of `Clock.now`, in s.
 """
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator
 from dataclasses import dataclass, replace
 from typing import Final
 
 from supvisors.core.cluster.absences import Absences
+from supvisors.core.cluster.deadlines import Deadlines
 from supvisors.core.cluster.directors import Directors
 from supvisors.core.cluster.fences import Fences
+from supvisors.core.cluster.peer_reports import report_of, shares_indexes
 from supvisors.core.cluster.reachability import Reachability
 from supvisors.core.cluster.witnesses import Witnesses
 from supvisors.core.inputs import HeartbeatReceived
-from supvisors.core.messages import Away, Fence, Heartbeat
+from supvisors.core.messages import Digests, Fence, Heartbeat
 from supvisors.core.outputs import CutLink, PersistFences, RestoreLink
 from supvisors.core.shared import Shared
-from supvisors.core.state.address import JUDGED, SHUT_OUT, Address, AddressTrigger
+from supvisors.core.state.address import JUDGED, NEVER, SHUT_OUT, Address, AddressTrigger
+from supvisors.core.state.mask import Mask
 from supvisors.model import AddressState
 
 #: How long an agent that says good-bye may ask not to be judged; ours ask for 15 s.
@@ -53,7 +55,13 @@ class PeerLimits:
 class Membership(Reachability):
     """The peers of one agent.
 
+    Args:
+        digests: ours; those of addresses and of options hold for the life of the agent.
+
     Attributes:
+        unlike: the peers that need the long form of a beat.
+        leaving: those whose last beat was a good-bye.
+        answering: the followers that tell of witnesses that answer them.
         fences: the registers that are known.
         dropped: for each address that is not heard, how many of its messages were dropped.
         dropped_s: when the last of them was.
@@ -69,44 +77,46 @@ class Membership(Reachability):
         absences: Absences,
         witnesses: Witnesses,
         directors: Directors,
+        digests: Digests,
     ) -> None:
-        self._addresses = shared.addresses
-        self._local = shared.addresses.local
-        super().__init__(
-            shared.addresses.peers, limits.tick_period_s, limits.inactivity_s, directors
-        )
-        self._limits = limits
+        super().__init__(shared, limits.tick_period_s, limits.inactivity_s, directors)
+        self._local, self._limits, self._digests = shared.addresses.local, limits, digests
         self._absences, self._witnesses = absences, witnesses
         self._publisher, self._outbox = shared.publisher, shared.outbox
         self.fences = Fences()
-        self._away: frozenset[str] = frozenset()
+        self._expiries = Deadlines()
+        self._away = self._fencing = self.unlike = self.leaving = self.answering = 0
         self._start_s = 0.0
         self.dropped: dict[str, int] = {}
         self.dropped_s: dict[str, float] = {}
         self.assembled = False
         self.due_s: float | None = None
 
-    def start(self, now: float, fences: tuple[Fence, ...]) -> None:
+    def start(self, fences: tuple[Fence, ...]) -> None:
         """Begin to wait for the peers; what was fenced stays so."""
-        self._start_s = now
+        self._start_s = self._clock.now
         self.fences = Fences(fences)
-        for address in self._addresses:
-            address.liveness.unknown_s = now
+        for peer in self.peers:
+            peer.liveness.unknown_s = self._clock.now
+            self._review(peer)
         for fence in self.fences.all():
-            self._obey(fence, now)
+            self._obey(fence)
 
     def postpone(self, pause_s: float) -> None:
         """Take no time into account in which we did not look."""
-        for peer in self._peers:
+        for peer in self.peers:
             peer.liveness.postpone(pause_s)
+            self._review(peer)
 
     # --- what happens ----------------------------------------------------------------------
 
     def step(self, address: Address, trigger: AddressTrigger) -> bool:
         """Move an address by its table and publish that; return whether it moved."""
         before = address.state
-        if not address.fire(trigger):
+        if not self._addresses.fire(address, trigger):
             return False
+        if address is not self._local:
+            self._review(address)
         self._outbox.note(
             "address state changed",
             ("address", address.name),
@@ -117,63 +127,70 @@ class Membership(Reachability):
         self._publisher.address(address)
         return True
 
-    def drop(self, name: str, why: str, now: float) -> None:
+    def drop(self, name: str, why: str) -> None:
         """Count what is not heard, and say so the first time."""
-        self.dropped_s[name] = now
+        self.dropped_s[name] = self._clock.now
         if name not in self.dropped:
             self._outbox.note(f"dropped: {why}", ("address", name), level="warn")
         self.dropped[name] = self.dropped.get(name, 0) + 1
 
-    def take_if_unchanged(self, peer: Address, received: HeartbeatReceived, now: float) -> bool:
+    def take_if_unchanged(self, peer: Address, received: HeartbeatReceived) -> bool:
         """Hear a beat that says nothing new; return False, and do nothing, of another one.
 
-        Nearly all beats are of this kind, and each agent hears one of every peer in a second. Their
-        cost must not grow with the number of peers.
+        Nearly all beats are of this kind, and each agent hears one of every peer in a second.
         """
-        beat, last = received.beat, peer.beat
+        beat, last, live = received.beat, peer.beat, peer.liveness
         if (
             last is None
             or peer.state is not AddressState.RUNNING
             or received.incarnation != peer.incarnation
             or peer.stream.loaded_incarnation != peer.incarnation
             or peer.stream.has_hole
-            or peer.liveness.relay is not None
+            or live.relay is not None
             or beat.number <= last.number
-            or beat != replace(last, number=beat.number)
+            or not beat.repeats(last)
         ):
             return False
         peer.date(received.remote_ms, received.local_ms)
-        peer.beat, peer.liveness.heard_s = beat, now
-        if self._local.name in beat.heard:
-            peer.liveness.hears_us_s = now
+        peer.beat, live.heard_s = beat, self._clock.now
+        if not peer.report.unheard & self._local.bit:
+            live.hears_us_s = live.heard_s
+        if peer in self._steady:
+            self._steady.move_to_end(peer)
+        else:
+            self._review(peer)
         return True
 
-    def beat(self, peer: Address, received: HeartbeatReceived, now: float) -> None:
+    def beat(self, peer: Address, received: HeartbeatReceived) -> None:
         """Hear a peer's beat."""
         beat = received.beat
-        if self._is_old(peer, received.incarnation, beat) or self._drop_if_shut_out(
-            peer, beat, now
-        ):
+        if self._is_old(peer, received.incarnation, beat) or self._drop_if_shut_out(peer, beat):
             return
         if self._names_us(beat):
             peer.liveness.is_isolated_mutually = peer.state is not AddressState.ISOLATING
             self.step(peer, AddressTrigger.NAMES_US)
             return
-        self._remember(peer, received, beat, now)
-        self._merge(peer, beat.fences, now)
+        self._remember(peer, received, beat)
+        self._merge(peer, beat.fences)
         self._absences.merge(beat.absences)
         if peer.state not in SHUT_OUT:
-            self._greet(peer, beat, now)
+            self._greet(peer, beat)
+        self._review(peer)
 
-    def heed(self, away: Iterable[Away]) -> None:
+    def introduce(self, peer: Address, incarnation: str, secret: str) -> None:
+        """Take from another peer the identity of an agent whose beats were not heard here."""
+        peer.introduce(incarnation, secret)
+        self._review(peer)
+
+    def heed(self, away: Mask) -> None:
         """Take the addresses that the master does not hear, or has isolated."""
-        self._away = frozenset(each.address for each in away)
+        self._away = away
 
     def mark_forsaken(self, peer: Address) -> None:
         """Take note that a supervisord died, and no agent reports the programs that it left."""
         peer.liveness.is_forsaken = True
 
-    def order(self, address: Address, fenced: bool, now: float, auto: bool = False) -> None:
+    def order(self, address: Address, fenced: bool, auto: bool = False) -> None:
         """Fence a peer, or lift its fence.
 
         Args:
@@ -186,45 +203,53 @@ class Membership(Reachability):
         self._outbox.note(reason, ("address", address.name), ("by", own), ("auto", auto))
         self._outbox.emit(PersistFences(self.fences.all()))
         (register,) = (f for f in self.fences.all() if f.address == address.name)
-        self._obey(register, now)
+        self._obey(register)
 
-    def judge(self, now: float) -> None:
-        """Take note of what did not come; set `due_s` to when to look again.
+    def judge(self) -> None:
+        """Take note of what did not come; set `due_s` to when to look again."""
+        now, limits, in_state = self._clock.now, self._limits, self._addresses.in_state
+        unexpected = in_state(AddressState.UNKNOWN) & (self._away | self._absences.unawaited)
+        doubted = unexpected | (in_state(AddressState.RUNNING) & self.late)
+        for peer in self._addresses.of((self._expiries.take_due(now) | doubted) & ~self._local.bit):
+            self._judge(peer, now)
+            self._review(peer)
+        assembled_s = self._start_s + limits.synchro_timeout_s
+        self.assembled = self.assembled or now >= assembled_s or self._has_met_all()
+        dues = [self._expiries.next_s, None if self.assembled else assembled_s]
+        if self._steady:
+            dues.append(next(iter(self._steady)).liveness.heard_s + limits.inactivity_s)
+        self.due_s = min([due_s for due_s in dues if due_s is not None], default=None)
+        self._absences.count_returned(self.usable, now, limits.inactivity_s)
 
-        Times are compared as `_expiries` adds them: a difference may round otherwise, and the
-        wake that was asked for would be asked for again.
-        """
-        limits = self._limits
-        for peer in self._peers:
-            match peer.state:
-                case AddressState.UNKNOWN if (
-                    now >= peer.liveness.unknown_s + limits.synchro_timeout_s
-                ):
-                    self.step(peer, AddressTrigger.ABSENT)
-                case AddressState.UNKNOWN if not self._absences.is_awaited(peer.name):
-                    self.step(peer, AddressTrigger.NOT_EXPECTED)
-                case AddressState.UNKNOWN if peer.name in self._away and peer.beat is None:
-                    self.step(peer, AddressTrigger.TOLD)
-                case AddressState.CHECKING if now >= peer.liveness.heard_s + limits.inactivity_s:
-                    self.step(peer, AddressTrigger.INACTIVE)
-                case AddressState.CHECKING if now >= peer.liveness.checking_s + limits.inactivity_s:
-                    self.step(peer, AddressTrigger.CHECK_FAILED)
-                case AddressState.RUNNING if now >= peer.liveness.heard_s + limits.inactivity_s:
-                    self._judge_silence(peer, now)
-                case AddressState.RUNNING if self._witnesses.is_dead(peer) and not peer.is_orphaned:
-                    self._judge_death(peer, now)
-                case AddressState.SILENT if peer.is_orphaned and now >= self._kept_until_s(peer):
-                    self._forsake(peer)
-        judged = all(self._is_met(peer, now) for peer in self._peers)
-        late = now >= self._start_s + limits.synchro_timeout_s
-        self.assembled = self.assembled or (judged and self._local.state in JUDGED) or late
-        self.due_s = min(self._expiries(now), default=None)
-        self._absences.count_returned(self.usable(now), now, limits.inactivity_s)
+    def _judge(self, peer: Address, now: float) -> None:
+        """Times are compared as `_expiry_s` adds them: a difference may round otherwise."""
+        limits, live = self._limits, peer.liveness
+        match peer.state:
+            case AddressState.UNKNOWN if now >= live.unknown_s + limits.synchro_timeout_s:
+                self.step(peer, AddressTrigger.ABSENT)
+            case AddressState.UNKNOWN if self._absences.unawaited & peer.bit:
+                self.step(peer, AddressTrigger.NOT_EXPECTED)
+            case AddressState.UNKNOWN if self._away & peer.bit and peer.beat is None:
+                self.step(peer, AddressTrigger.TOLD)
+            case AddressState.CHECKING if now >= live.heard_s + limits.inactivity_s:
+                self.step(peer, AddressTrigger.INACTIVE)
+            case AddressState.CHECKING if now >= live.checking_s + limits.inactivity_s:
+                self.step(peer, AddressTrigger.CHECK_FAILED)
+            case AddressState.RUNNING if now >= live.heard_s + limits.inactivity_s:
+                self._judge_silence(peer)
+            case AddressState.RUNNING if self._witnesses.is_dead(peer) and not peer.is_orphaned:
+                self._judge_death(peer)
+            case AddressState.SILENT if peer.is_orphaned and now >= self._kept_until_s(peer):
+                self._forsake(peer)
 
-    def _is_met(self, peer: Address, now: float) -> bool:
-        """Tell whether nobody waits for a peer; one that runs must hear us to be voted for."""
-        running = peer.state is AddressState.RUNNING
-        return self.is_usable(peer, now) if running else peer.state in JUDGED
+    def _has_met_all(self) -> bool:
+        """Tell whether nobody is waited for; a peer that runs must hear us to be voted for."""
+        gone = self._addresses.in_state(AddressState.SILENT, AddressState.ISOLATED)
+        return self._local.state in JUDGED and not self._addresses.others & ~(self.usable | gone)
+
+    def _review(self, peer: Address) -> None:
+        super()._review(peer)
+        self._expiries.set(peer, None if peer in self._steady else self._expiry_s(peer))
 
     # --- one beat --------------------------------------------------------------------------
 
@@ -235,22 +260,21 @@ class Membership(Reachability):
         last = peer.beat
         return incarnation == peer.incarnation and last is not None and beat.number <= last.number
 
-    def _drop_if_shut_out(self, peer: Address, beat: Heartbeat, now: float) -> bool:
+    def _drop_if_shut_out(self, peer: Address, beat: Heartbeat) -> bool:
         if peer.state not in SHUT_OUT:
             return False
         if not peer.liveness.is_isolated_mutually or self._names_us(beat):
-            self.drop(peer.name, "the address is isolated", now)
+            self.drop(peer.name, "the address is isolated")
             return True
-        peer.liveness.is_isolated_mutually, peer.liveness.unknown_s = False, now
+        peer.liveness.is_isolated_mutually, peer.liveness.unknown_s = False, self._clock.now
         self.step(peer, AddressTrigger.FORGIVES_US)
         return False
 
     def _names_us(self, beat: Heartbeat) -> bool:
         return any(fence.fenced and fence.address == self._local.name for fence in beat.fences)
 
-    def _remember(
-        self, peer: Address, received: HeartbeatReceived, beat: Heartbeat, now: float
-    ) -> None:
+    def _remember(self, peer: Address, received: HeartbeatReceived, beat: Heartbeat) -> None:
+        now, live = self._clock.now, peer.liveness
         peer.date(received.remote_ms, received.local_ms)
         if received.incarnation != peer.incarnation:
             if peer.incarnation:
@@ -259,46 +283,50 @@ class Membership(Reachability):
                     ("address", peer.name),
                     ("boot", received.incarnation),
                 )
-            peer.liveness.renewed_s = now if self.is_usable(peer, now) else float("-inf")
-            peer.liveness.hears_us_s = float("-inf")
-        if beat.orphaned and now >= peer.liveness.heard_s + self._limits.inactivity_s:
+            live.renewed_s = now if self.is_usable(peer) else NEVER
+            live.hears_us_s = NEVER
+        if beat.orphaned and now >= live.heard_s + self._limits.inactivity_s:
             peer.stream.invalidate()  # its state will not say that its list is needed anew
-        peer.incarnation, peer.beat, peer.liveness.heard_s, peer.liveness.relay = (
-            received.incarnation,
-            beat,
-            now,
-            None,
-        )
-        peer.secret = beat.witness
-        peer.liveness.is_forsaken = False
-        if self._local.name in beat.heard:
-            peer.liveness.hears_us_s = now
+        peer.incarnation, peer.beat, peer.secret = received.incarnation, beat, beat.witness
+        live.heard_s, live.relay, live.is_forsaken = now, None, False
+        self._take_report(peer, report_of(peer, beat, self._addresses, self._digests))
+        if not peer.report.unheard & self._local.bit:
+            live.hears_us_s = now
+        bit, ours = peer.bit, self._digests
+        is_alike = shares_indexes(beat, ours) and beat.digests.settings == ours.settings
+        self.unlike = self.unlike & ~bit if is_alike else self.unlike | bit
+        self.leaving = self.leaving | bit if beat.leaving else self.leaving & ~bit
+        answers = beat.away and not beat.leads
+        self.answering = self.answering | bit if answers else self.answering & ~bit
+        self._fencing = self._fencing | bit if beat.fences else self._fencing & ~bit
 
-    def _greet(self, peer: Address, beat: Heartbeat, now: float) -> None:
+    def _greet(self, peer: Address, beat: Heartbeat) -> None:
         if beat.leaving is not None:
-            self._say_good_bye(peer, beat, now)
+            self._say_good_bye(peer, beat)
             return
         if beat.orphaned:
             self.step(peer, AddressTrigger.ORPHANED)
             return
         if self.step(peer, AddressTrigger.BEAT):
-            peer.liveness.checking_s = now
+            peer.liveness.checking_s = self._clock.now
             peer.stream.invalidate()
 
-    def _say_good_bye(self, peer: Address, beat: Heartbeat, now: float) -> None:
+    def _say_good_bye(self, peer: Address, beat: Heartbeat) -> None:
         self._outbox.note(
             "good-bye", ("address", peer.name), ("leaving", beat.leaving), ("grace_s", beat.grace_s)
         )
         if beat.leaving == "agent":
-            peer.liveness.grace_s = now + min(beat.grace_s, GRACE_S_MAX)
+            peer.liveness.grace_s = self._clock.now + min(beat.grace_s, GRACE_S_MAX)
             return
-        peer.liveness.gone_incarnation, peer.liveness.heard_s = peer.incarnation, float("-inf")
+        peer.liveness.gone_incarnation, peer.liveness.heard_s = peer.incarnation, NEVER
         self.step(peer, AddressTrigger.LEFT)
 
     # --- fences ----------------------------------------------------------------------------
 
-    def _merge(self, teller: Address, fences: tuple[Fence, ...], now: float) -> None:
+    def _merge(self, teller: Address, fences: tuple[Fence, ...]) -> None:
         """Take over what another agent knows of fences, which others may have written."""
+        if not fences:
+            return
         higher = self.fences.merge(fence for fence in fences if self._believes(fence))
         if higher:
             self._outbox.emit(PersistFences(self.fences.all()))
@@ -306,7 +334,7 @@ class Membership(Reachability):
             reason = "an address is fenced" if fence.fenced else "a fence is lifted"
             heard = () if fence.by == teller.name else (("heard_of", teller.name),)
             self._outbox.note(reason, ("address", fence.address), ("by", fence.by), *heard)
-            self._obey(fence, now)
+            self._obey(fence)
 
     def _believes(self, fence: Fence) -> bool:
         """Tell whether another agent's fence counts here.
@@ -320,7 +348,7 @@ class Membership(Reachability):
         runs = peer is not None and peer.state is AddressState.RUNNING
         return not (fence.fenced and fence.auto and runs)
 
-    def _obey(self, fence: Fence, now: float) -> None:
+    def _obey(self, fence: Fence) -> None:
         peer = self._addresses.peer(fence.address)
         if peer is None:
             return
@@ -329,18 +357,19 @@ class Membership(Reachability):
             if self.step(peer, AddressTrigger.FENCED) or peer.state is AddressState.ISOLATED:
                 self._outbox.emit(CutLink(peer.name))
         elif not peer.liveness.is_isolated_mutually and peer.state in SHUT_OUT:
-            peer.liveness.unknown_s = now
+            peer.liveness.unknown_s = self._clock.now
             self._outbox.emit(RestoreLink(peer.name))
             self.step(peer, AddressTrigger.UNFENCED)
 
     # --- silence ---------------------------------------------------------------------------
 
-    def _judge_silence(self, peer: Address, now: float) -> None:
+    def _judge_silence(self, peer: Address) -> None:
+        now = self._clock.now
         if now < peer.liveness.grace_s:
             return
-        if self.is_shared(peer, now):
+        if self.is_shared(peer):
             peer.liveness.shared_s = now
-        witness = self.who_hears(peer, now)
+        witness = self.who_hears(peer)
         if witness is not None:
             if now < peer.liveness.heard_s + self._limits.inactivity_s + self._limits.tick_period_s:
                 return  # its own judgement may be due in this tick
@@ -356,21 +385,18 @@ class Membership(Reachability):
             peer.liveness.relay = None
             self.step(peer, AddressTrigger.INACTIVE)
             # a fence of the master did not count while the address was RUNNING here
-            for other in self.usable(now):
+            for other in self._addresses.of(self.usable & self._fencing):
                 assert other.beat is not None, f"{other.name} is usable and was never heard"
-                self._merge(other, other.beat.fences, now)
+                self._merge(other, other.beat.fences)
 
-    def _judge_death(self, peer: Address, now: float) -> None:
+    def _judge_death(self, peer: Address) -> None:
         """Its supervisord is dead: whether its agent beats on is known after two ticks."""
-        if (
-            now >= peer.liveness.grace_s
-            and self.is_late(peer, now)
-            and not self.is_fresh(peer, now)
-        ):
+        is_overdue = self._clock.now >= peer.liveness.grace_s and self.is_late(peer)
+        if is_overdue and not self.is_fresh(peer):
             self.step(peer, AddressTrigger.DIED)
 
     def _kept_until_s(self, peer: Address) -> float:
-        """Return until when an agent without supervisord counts as there."""
+        """Return until when an agent counts as there without another beat."""
         return max(peer.liveness.heard_s + self._limits.inactivity_s, peer.liveness.grace_s)
 
     def _forsake(self, peer: Address) -> None:
@@ -380,18 +406,17 @@ class Membership(Reachability):
         reason = "the agent of a supervisord that died is silent too: what runs there is not known"
         self._outbox.note(reason, ("address", peer.name), level="warn")
 
-    def _expiries(self, now: float) -> Iterator[float]:
-        limits = self._limits
-        if not self.assembled:
-            yield self._start_s + limits.synchro_timeout_s
-        for peer in self._peers:
-            match peer.state:
-                case AddressState.UNKNOWN:
-                    yield peer.liveness.unknown_s + limits.synchro_timeout_s
-                case AddressState.CHECKING:
-                    yield min(peer.liveness.heard_s, peer.liveness.checking_s) + limits.inactivity_s
-                case AddressState.SILENT if peer.is_orphaned:
-                    yield self._kept_until_s(peer)
-                case AddressState.RUNNING:
-                    end_s = max(peer.liveness.heard_s + limits.inactivity_s, peer.liveness.grace_s)
-                    yield max(end_s, now + limits.tick_period_s / 2) if end_s <= now else end_s
+    def _expiry_s(self, peer: Address) -> float | None:
+        """Return when a peer is judged if nothing comes, None for never."""
+        now, limits, live = self._clock.now, self._limits, peer.liveness
+        match peer.state:
+            case AddressState.UNKNOWN:
+                return live.unknown_s + limits.synchro_timeout_s
+            case AddressState.CHECKING:
+                return min(live.heard_s, live.checking_s) + limits.inactivity_s
+            case AddressState.SILENT if peer.is_orphaned:
+                return self._kept_until_s(peer)
+            case AddressState.RUNNING:
+                end_s = self._kept_until_s(peer)
+                return now + limits.tick_period_s / 2 if end_s <= now else end_s
+        return None

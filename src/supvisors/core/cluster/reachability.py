@@ -1,19 +1,26 @@
-"""Questions without an effect: which peers are heard here, and which ones they hear.
+"""The peers that are heard here, and the addresses that they hear.
 
 Must not touch: what follows from the answers (`membership.py`, `failure_detector.py`).
 Invariants: the word of one peer, or of peers that are no directors, keeps no host alive for ever.
-Tests: tests/core/cluster/test_membership.py, tests/core/cluster/test_failure_detector.py.
+The sets are true at the time of the turn, and no peer is visited whose beats come in time.
+Tests: tests/core/cluster/test_membership.py, tests/core/cluster/test_failure_detector.py,
+tests/core/test_flat_cost.py.
 
-Source: semantics, section 3. Times are those of `now`, in s.
+Source: semantics, section 3. Times are those of `Clock.now`, in s.
 """
 
 from __future__ import annotations
 
+from collections import OrderedDict
 from typing import Final
 
+from supvisors.core.cluster.deadlines import Deadlines
 from supvisors.core.cluster.directors import Directors
+from supvisors.core.cluster.peer_reports import ReportIndex
 from supvisors.core.cluster.witnesses import ASK_TICKS
-from supvisors.core.state.address import SHUT_OUT, Address
+from supvisors.core.shared import Shared
+from supvisors.core.state.address import SHUT_OUT, Address, PeerReport
+from supvisors.core.state.mask import Mask
 from supvisors.model import AddressState
 
 #: How long one peer is believed that it hears a host, where another one does not hear it either.
@@ -26,97 +33,142 @@ ONE_AGAINST_ONE_S: Final = 3600.0
 class Reachability:
     """The peers that one agent hears, directly or by the word of other peers.
 
+    A peer is *steady* from a beat that makes it usable until its next beats are late. Steady peers
+    stand in the order of their last beats, so that only the first one is looked at. Every other
+    peer has a deadline.
+
     Args:
-        peers: the addresses that are not ours, in list order.
         tick_s: time between two beats.
         inactivity_s: how long a peer may be silent.
+
+    Attributes:
+        directors: the addresses that may lead.
+        usable: the peers that are RUNNING, while each of us hears the other.
+        vouched: those that others shall not judge: we hear them, or their agents will be back.
+        late: those whose last beats did not come.
+        relayed: those that are followed through another peer.
+        orphaned: those whose agents have outlived their supervisords.
     """
 
     def __init__(
-        self, peers: tuple[Address, ...], tick_s: float, inactivity_s: float, directors: Directors
+        self, shared: Shared, tick_s: float, inactivity_s: float, directors: Directors
     ) -> None:
-        self._peers = peers
-        self._directors = directors
-        self._late_s = ASK_TICKS * tick_s
-        self._inactivity_s = inactivity_s
+        self._addresses, self._clock = shared.addresses, shared.clock
+        self._late_s, self._inactivity_s = ASK_TICKS * tick_s, inactivity_s
+        self._steady_s = min(self._late_s, inactivity_s)
+        self._steady: OrderedDict[Address, None] = OrderedDict()
+        self._reviews = Deadlines()
+        self._deaf, self._missing, self._unlisting = (
+            ReportIndex(len(shared.addresses)) for _ in range(3)
+        )
+        self.directors = shared.addresses.mask(filter(directors.may, shared.addresses.names))
+        self.usable = self.vouched = self.late = self.relayed = self.orphaned = 0
+        self._renewed = self._changed = 0
+
+    # --- how the sets are kept -------------------------------------------------------------
+
+    def advance(self) -> None:
+        """Let the sets be true at the time of a turn that begins."""
+        now, steady = self._clock.now, self._steady
+        while steady and now >= (first := next(iter(steady))).liveness.heard_s + self._steady_s:
+            self._review(first)
+        for peer in self._addresses.of(self._reviews.take_due(now)):
+            self._review(peer)
+
+    def take_changed(self) -> Mask:
+        """Return the peers of which anything may have changed since the last call."""
+        changed, self._changed = self._changed, 0
+        return changed
+
+    def _review(self, peer: Address) -> None:
+        """Put a peer into the sets to which it belongs now; every change of it is followed so."""
+        now, live, bit = self._clock.now, peer.liveness, peer.bit
+        late_s, unheard_s = live.heard_s + self._late_s, live.heard_s + self._inactivity_s
+        deaf_s, settled_s = live.hears_us_s + self._inactivity_s, live.renewed_s + self._late_s
+        runs = peer.state is AddressState.RUNNING
+        is_usable = runs and now < unheard_s and now < deaf_s
+        is_vouched = peer.state not in SHUT_OUT and (now < unheard_s or now < live.grace_s)
+        is_renewed = runs and not is_usable and now < settled_s
+        rest = ~bit
+        self.usable = self.usable | bit if is_usable else self.usable & rest
+        self.vouched = self.vouched | bit if is_vouched else self.vouched & rest
+        self.late = self.late | bit if now >= late_s else self.late & rest
+        self.relayed = self.relayed | bit if live.relay is not None else self.relayed & rest
+        self.orphaned = self.orphaned | bit if peer.is_orphaned else self.orphaned & rest
+        self._renewed = self._renewed | bit if is_renewed else self._renewed & rest
+        self._changed |= bit
+        is_steady = is_usable and now < late_s and live.hears_us_s == live.heard_s
+        if is_steady and live.heard_s == now:
+            self._steady[peer] = None
+            self._steady.move_to_end(peer)
+        elif not is_steady:
+            self._steady.pop(peer, None)
+        times = () if peer in self._steady else (late_s, unheard_s, deaf_s, settled_s, live.grace_s)
+        self._reviews.set(peer, min([at_s for at_s in times if at_s > now], default=None))
+
+    def _take_report(self, peer: Address, report: PeerReport) -> None:
+        before, peer.report = peer.report, report
+        if report != before:
+            self._deaf.update(peer, before.unheard, report.unheard)
+            self._missing.update(peer, before.late, report.late)
+            self._unlisting.update(peer, before.unlisted, report.unlisted)
+
+    # --- questions -------------------------------------------------------------------------
 
     @property
     def peers(self) -> tuple[Address, ...]:
         """The addresses that are not ours, in list order."""
-        return self._peers
+        return self._addresses.peers
 
-    def hears(self, peer: Address, now: float) -> bool:
-        """Tell whether a peer's beats arrive here."""
-        return peer.state not in SHUT_OUT and now < peer.liveness.heard_s + self._inactivity_s
-
-    def is_late(self, peer: Address, now: float) -> bool:
-        """Tell whether the last beats of a peer did not come."""
-        return now >= peer.liveness.heard_s + self._late_s
-
-    def vouches_for(self, peer: Address, now: float) -> bool:
-        """Tell whether others shall not judge a peer: we hear it, or its agent will be back."""
-        return self.hears(peer, now) or (peer.state not in SHUT_OUT and now < peer.liveness.grace_s)
-
-    def is_usable(self, peer: Address, now: float) -> bool:
-        """Tell whether a peer is RUNNING and each of us hears the other."""
-        return (
-            peer.state is AddressState.RUNNING
-            and now < peer.liveness.heard_s + self._inactivity_s
-            and now < peer.liveness.hears_us_s + self._inactivity_s
-        )
-
-    def usable(self, now: float) -> list[Address]:
-        """Return the usable peers, in list order."""
-        return [peer for peer in self._peers if self.is_usable(peer, now)]
-
-    def count(self, now: float) -> int:
-        """Return how many addresses count for the quorum, ours included.
+    @property
+    def count(self) -> int:
+        """How many addresses count for the quorum, ours included.
 
         An agent that was just started again hears us in a moment: its restart unseats nobody.
         """
-        renewed = [
-            peer
-            for peer in self._peers
-            if peer.state is AddressState.RUNNING
-            and now < peer.liveness.renewed_s + self._late_s
-            and not self.is_usable(peer, now)
-        ]
-        return 1 + len(self.usable(now)) + len(renewed)
+        return 1 + (self.usable | self._renewed).bit_count()
 
-    def who_hears(self, peer: Address, now: float) -> Address | None:
+    def hears(self, peer: Address) -> bool:
+        """Tell whether a peer's beats arrive here."""
+        is_recent = self._clock.now < peer.liveness.heard_s + self._inactivity_s
+        return is_recent and peer.state not in SHUT_OUT
+
+    def is_late(self, peer: Address) -> bool:
+        """Tell whether the last beats of a peer did not come."""
+        return self.late & peer.bit != 0
+
+    def is_usable(self, peer: Address) -> bool:
+        """Tell whether a peer is RUNNING and each of us hears the other."""
+        return self.usable & peer.bit != 0
+
+    def who_hears(self, peer: Address) -> Address | None:
         """Return the first usable peer that vouches for an address, None without one."""
-        return next(iter(self._believed(peer, now)), None)
+        return next(self._addresses.each(self._believed(peer)), None)
 
-    def runs_for_others(self, peer: Address, now: float) -> bool:
+    def runs_for_others(self, peer: Address) -> bool:
         """Tell whether a usable director hears an address and has its process list."""
-        beats = [p.beat for p in self._vouching(peer, now) if self._directors.may(p.name)]
-        return any(beat is not None and peer.name in beat.running for beat in beats)
+        return self._vouching(peer) & self.directors & ~self._unlisting.of(peer) != 0
 
-    def is_fresh(self, peer: Address, now: float) -> bool:
+    def is_fresh(self, peer: Address) -> bool:
         """Tell whether the last beats of an address came to a usable peer."""
-        beats = [other.beat for other in self._believed(peer, now)]
-        return any(beat is not None and peer.name not in beat.late for beat in beats)
+        return self._believed(peer) & ~self._missing.of(peer) != 0
 
-    def is_shared(self, peer: Address, now: float) -> bool:
+    def is_shared(self, peer: Address) -> bool:
         """Tell whether two usable peers or more vouch for an address, a director among them."""
-        vouching = self._vouching(peer, now)
-        return len(vouching) > 1 and any(self._directors.may(other.name) for other in vouching)
+        vouching = self._vouching(peer)
+        return vouching.bit_count() > 1 and vouching & self.directors != 0
 
-    def believed_until_s(self, peer: Address, now: float) -> float:
+    def believed_until_s(self, peer: Address) -> float:
         """Return until when it counts that others hear an address; for ever from two of them."""
-        if self.is_shared(peer, now):
+        if self.is_shared(peer):
             return float("inf")
-        is_outvoted = len(self.usable(now)) > 1
+        is_outvoted = self.usable.bit_count() > 1
         since_s = max(peer.liveness.heard_s, peer.liveness.shared_s, peer.liveness.unknown_s)
         return since_s + (ONE_AGAINST_TWO_S if is_outvoted else ONE_AGAINST_ONE_S)
 
-    def _believed(self, peer: Address, now: float) -> list[Address]:
-        vouching = self._vouching(peer, now)
-        return vouching if vouching and now < self.believed_until_s(peer, now) else []
+    def _believed(self, peer: Address) -> Mask:
+        vouching = self._vouching(peer)
+        return vouching if vouching and self._clock.now < self.believed_until_s(peer) else 0
 
-    def _vouching(self, peer: Address, now: float) -> list[Address]:
-        return [
-            other
-            for other in self.usable(now)
-            if other.beat is not None and peer.name in other.beat.heard
-        ]
+    def _vouching(self, peer: Address) -> Mask:
+        return self.usable & ~self._deaf.of(peer) & ~peer.bit

@@ -7,19 +7,19 @@ nothing.
 Tests: tests/core/cluster/test_witnesses.py, tests/sim/.
 
 An agent can be stopped, refused or killed while its supervisord and all programs live. So a peer
-that hears no beats asks supervisord itself before it judges. Times are those of `now`, in s.
+that hears no beats asks supervisord itself before it judges. Times are in s.
 """
 
 from __future__ import annotations
 
-from collections.abc import Iterable
 from dataclasses import dataclass
 from typing import Final
 
 from supvisors.core.inputs import WitnessReport
-from supvisors.core.outbox import Outbox
 from supvisors.core.outputs import AttendedWitness, AttendWitnesses
+from supvisors.core.shared import Shared
 from supvisors.core.state.address import NEVER, Address
+from supvisors.core.state.mask import Mask
 from supvisors.model import AddressState
 
 #: Beats that do not come before a witness is asked, and how long it has for its first answer.
@@ -51,46 +51,61 @@ class Witnesses:
     Args:
         tick_s: time between two beats.
         inactivity_s: how long a witness may be silent before it is taken for dead.
+
+    Attributes:
+        answering: the peers whose witnesses may have answered since their last beats.
     """
 
-    def __init__(self, tick_s: float, inactivity_s: float, outbox: Outbox) -> None:
+    def __init__(self, shared: Shared, tick_s: float, inactivity_s: float) -> None:
+        self._addresses, self._clock, self._outbox = shared.addresses, shared.clock, shared.outbox
         self._tick_s = tick_s
         self._inactivity_s = inactivity_s
-        self._outbox = outbox
         self._known: dict[str, _Witness] = {}
-        self._held: tuple[AttendedWitness, ...] = ()
+        self._held: list[AttendedWitness | None] = [None] * len(shared.addresses)
+        self._is_due = False
+        self.answering = 0
 
-    def attend(self, peers: Iterable[Address], now: float, *, is_due: bool) -> None:
-        """Attend the witnesses of these peers, or of nobody.
+    def attend(self, changed: Mask, *, is_due: bool) -> None:
+        """Attend the witnesses of all peers, or of nobody.
 
         Args:
+            changed: the peers of which anything may have changed since the last call.
             is_due: it is for this agent to do so.
         """
-        held = []
-        for peer in peers if is_due else ():
-            if peer.secret and peer.state in _ATTENDED and not peer.has_left:
-                held.append(AttendedWitness(peer.name, peer.secret, self._is_late(peer, now)))
-        if tuple(held) == self._held:
-            return
-        self._held = tuple(held)
-        asked = {attended.address for attended in held if attended.ask}
-        for name in asked:
-            witness = self._known.setdefault(name, _Witness())
-            witness.asked_s = now if witness.asked_s is None else witness.asked_s
-        for name, witness in self._known.items():
-            if name not in asked:
-                witness.asked_s = None
-        self._outbox.emit(AttendWitnesses(self._held))
+        if is_due != self._is_due:
+            self._is_due, changed = is_due, self._addresses.others
+        news = [peer for peer in self._addresses.of(changed) if self._hold(peer)]
+        if news:
+            self._outbox.emit(AttendWitnesses(tuple(filter(None, self._held))))
+        for peer in self._addresses.of(self.answering):
+            if self.answer_of(peer) is None:
+                self.answering &= ~peer.bit
 
-    def hear(self, told: WitnessReport, now: float) -> None:
+    def _hold(self, peer: Address) -> bool:
+        """Attend a witness as is due now; return whether that is another way than before."""
+        held = None
+        if self._is_due and peer.secret and peer.state in _ATTENDED and not peer.has_left:
+            held = AttendedWitness(peer.name, peer.secret, self._is_late(peer))
+        if held == self._held[peer.index]:
+            return False
+        self._held[peer.index] = held
+        witness = self._known.setdefault(peer.name, _Witness())
+        if held is None or not held.ask:
+            witness.asked_s = None
+        elif witness.asked_s is None:
+            witness.asked_s = self._clock.now
+        return True
+
+    def hear(self, told: WitnessReport) -> None:
         """Take note of what a witness said."""
         witness = self._known.setdefault(told.address, _Witness())
         before, was_gone = witness.last, witness.gone_s > NEVER
         match told.answer:
             case "lives":
-                witness.lives_s, witness.gone_s, witness.last = now, NEVER, told
+                witness.lives_s, witness.gone_s, witness.last = self._clock.now, NEVER, told
+                self.answering |= self._addresses.mask([told.address])
             case "gone":
-                witness.gone_s = now
+                witness.gone_s = self._clock.now
             case "silent":
                 return
         if was_gone != (told.answer == "gone") or (told.answer == "lives" and before != told):
@@ -102,13 +117,14 @@ class Witnesses:
                 ("why", told.why or None),
             )
 
-    def answer_of(self, peer: Address, now: float) -> WitnessReport | None:
+    def answer_of(self, peer: Address) -> WitnessReport | None:
         """Return the last answer of a supervisord that lives without its agent, else None."""
         witness = self._known.get(peer.name)
         if witness is None or peer.has_left or witness.gone_s > NEVER:
             return None
         is_fresh = (
-            peer.liveness.heard_s < witness.lives_s and now < witness.lives_s + self._inactivity_s
+            peer.liveness.heard_s < witness.lives_s
+            and self._clock.now < witness.lives_s + self._inactivity_s
         )
         return witness.last if is_fresh else None
 
@@ -122,16 +138,16 @@ class Witnesses:
         witness = self._known.get(peer.name)
         return witness is not None and witness.gone_s > peer.liveness.heard_s
 
-    def may_answer(self, peer: Address, now: float) -> bool:
+    def may_answer(self, peer: Address) -> bool:
         """Tell whether a supervisord lives, for all that is known: it answered, or still may."""
         if not peer.secret or peer.has_left or self.is_dead(peer):
             return False
-        if self.answer_of(peer, now) is not None:
+        if self.answer_of(peer) is not None:
             return True
         witness = self._known.get(peer.name)
         if witness is None or witness.asked_s is None:
             return True  # it is asked from the next tick on
-        return now < witness.asked_s + ASK_TICKS * self._tick_s
+        return self._clock.now < witness.asked_s + ASK_TICKS * self._tick_s
 
-    def _is_late(self, peer: Address, now: float) -> bool:
-        return now >= peer.liveness.heard_s + ASK_TICKS * self._tick_s
+    def _is_late(self, peer: Address) -> bool:
+        return self._clock.now >= peer.liveness.heard_s + ASK_TICKS * self._tick_s

@@ -17,6 +17,7 @@ from __future__ import annotations
 from collections import Counter
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass, field
+from itertools import chain
 from typing import Final
 
 from supvisors.core.messages import Past, PastEvent, PastWanted
@@ -122,17 +123,21 @@ class EventSequencer:
         self._outbox = shared.outbox
         self._sources: dict[str, _Source] = {}
         self._count = 0
+        #: the sources of which something is wanted, and those that were SILENT at the last tick
+        self._behind = self._silent = 0
 
     @property
     def due_s(self) -> float | None:
         """When `retry` is wanted, None for never."""
-        asked = [source.asked for source in self._sources.values()]
+        if not self._behind:
+            return None
+        asked = [self._sources[a.name].asked for a in self._addresses.of(self._behind)]
         return min((question.due_s for question in asked if question is not None), default=None)
 
     def load(self, lives: Lives) -> None:
         """Take up what an agent before this one has told."""
         for name, told in lives.items():
-            if name in self._addresses.names and told:
+            if self._addresses.get(name) is not None and told:
                 known = [_Life(boot, number, number) for boot, number in reversed(told)]
                 self._sources[name] = _Source(known)
 
@@ -144,6 +149,7 @@ class EventSequencer:
         if source is None or not self._counts(address):
             # what was before we met it is nobody's loss
             self._sources[address.name] = _Source([_Life(boot, number, number)])
+            self._silent &= ~address.bit
             self._outbox.emit(EventsBegin(address.name, boot, number))
             return
         life = source.life(boot)
@@ -208,8 +214,14 @@ class EventSequencer:
 
     def retry(self, *, is_tick: bool) -> None:
         """Ask again where no answer came, and for the end of who is gone."""
-        for name, source in self._sources.items():
-            address = self._addresses[name]
+        due = self._behind
+        if is_tick:
+            silent = self._addresses.in_state(AddressState.SILENT)
+            due, self._silent = due | (silent ^ self._silent), silent
+        for address in self._addresses.of(due):
+            source = self._sources.get(address.name)
+            if source is None:
+                continue
             if source.asked is not None and self._clock.now >= source.asked.due_s:
                 source.had[source.asked.peer] += 1
                 source.asked = None
@@ -241,6 +253,8 @@ class EventSequencer:
             self._tell_held(source)
             life = source.wanted()
             source.is_behind = life is not None
+            is_watched = source.is_behind or source.asked is not None
+            self._behind = self._behind | address.bit if is_watched else self._behind & ~address.bit
             if life is None or address.state in SHUT_OUT or source.asked is not None:
                 return
             peer = self._next_peer(address, source)
@@ -259,26 +273,23 @@ class EventSequencer:
         """Return whom to ask: who helped last, its own agent, then the others in list order."""
         if address is self._local:  # what our own tap has lost nobody was told
             return None
-        first = {source.helper: 0, address.name: 1}
-        able = [
-            peer
-            for peer in self._addresses
-            if peer.state is AddressState.RUNNING
-            and peer.stream.keeps_past
-            and peer.liveness.relay is None
-            if peer is not self._local and source.had[peer.name] < TRIES_MAX
-        ]
-        return min(
-            able,
-            key=lambda peer: (source.had[peer.name], first.get(peer.name, 2), peer),
-            default=None,
-        )
+        running = self._addresses.in_state(AddressState.RUNNING) & self._addresses.others
+        first = [p for name in (source.helper, address.name) if (p := self._addresses.peer(name))]
+        best = None
+        for peer in chain(first, self._addresses.each(running)):
+            is_able = peer.bit & running and peer.stream.keeps_past and peer.liveness.relay is None
+            tries = source.had[peer.name]
+            if is_able and tries < (TRIES_MAX if best is None else source.had[best.name]):
+                best = peer
+                if not tries:
+                    break
+        return best
 
     def _may_come(self, address: Address, source: _Source, life: _Life) -> bool:
         """Tell whether somebody is still to come who may have what all others lack."""
         if address is self._local:
             return False
-        if any(peer.state in _EXPECTED for peer in self._addresses):
+        if self._addresses.in_state(*_EXPECTED):
             return True
         if address.state is not AddressState.SILENT:
             source.gone_until_s = None

@@ -26,7 +26,6 @@ from supvisors.core.inputs import (
     TapRecord,
 )
 from supvisors.core.messages import (
-    Heartbeat,
     HostLost,
     HostRecovered,
     Intent,
@@ -37,6 +36,7 @@ from supvisors.core.orchestration.plan_log import PlanLog
 from supvisors.core.outputs import FetchStream
 from supvisors.core.shared import Shared
 from supvisors.core.state.address import SHUT_OUT, Address, AddressTrigger
+from supvisors.core.state.mask import Mask
 
 
 class PeerStreams:
@@ -50,14 +50,13 @@ class PeerStreams:
         intents: Intents,
         plan_log: PlanLog,
     ) -> None:
-        self._clock = shared.clock
         self._membership = coordinator.membership
         self._changes = changes
         self._losses = coordinator.losses
         self._intents = intents
         self._plans = plan_log
         self._addresses = shared.addresses
-        self._asked_about: set[tuple[Address, Address]] = set()
+        self._asked_about: dict[Address, Mask] = {}
         self._directors = coordinator.directors
         self._publisher, self._outbox = shared.publisher, shared.outbox
 
@@ -104,43 +103,41 @@ class PeerStreams:
             self._outbox.emit(FetchStream(peer.name, peer.incarnation, whole=True))
         elif peer.stream.has_hole:
             self._outbox.emit(FetchStream(peer.name, peer.incarnation, whole=False))
-        elif unlisted := self._unlisted(peer, beat):
-            self._asked_about |= unlisted
+        elif unlisted := self._unlisted(peer):
+            self._asked_about[peer] = self._asked_about.get(peer, 0) | unlisted
             self._outbox.emit(FetchStream(peer.name, peer.incarnation, whole=True))
 
-    def _unlisted(self, peer: Address, beat: Heartbeat) -> set[tuple[Address, Address]]:
-        """Return the peer with each host whose agent ended before its list came here.
+    def _unlisted(self, peer: Address) -> Mask:
+        """Return the hosts whose agents ended before their lists came here, and that a peer knows.
 
         The snapshot of a peer that misses those beats too has that list; each peer is asked once.
         """
-        if not self._directors.may(peer.name):
-            return set()
-        late = (self._addresses.peer(name) for name in beat.late if name in beat.running)
-        hosts = (host for host in late if host is not None and not self._losses.has_list(host))
-        return {(peer, host) for host in hosts} - self._asked_about
+        known = peer.report.late & ~peer.report.unlisted
+        if not known or not self._directors.may(peer.name):
+            return 0
+        return known & self._losses.unlisted & ~self._asked_about.get(peer, 0)
 
     def _on_snapshot(self, peer: Address, fetched: SnapshotReceived, leads: bool) -> None:
         """Take the list of a peer."""
         if peer.state in SHUT_OUT:
-            self._membership.drop(peer.name, "the address is isolated", self._clock.now)
+            self._membership.drop(peer.name, "the address is isolated")
             return
         if not peer.is_followed:
             return
         if fetched.incarnation != peer.incarnation:
             if peer.liveness.relay is None:
                 return
-            peer.introduce(fetched.incarnation, peer.secret)
+            self._membership.introduce(peer, fetched.incarnation, peer.secret)
         told = fetched.peer_list
         self._catch_up(peer, told.recent)
         is_same_life = peer.stream.boot == told.tap_boot
         peer.stream.boot, peer.stream.seq, peer.stream.has_hole = told.tap_boot, told.tap_seq, False
         peer.stream.keeps_past = told.tap_number is not None
         peer.stream.number = told.tap_seq if told.tap_number is None else told.tap_number
-        peer.claims.lost = {lost.address: lost for lost in told.lost}
         self._intents.merge(told.intents)
         self._plans.listed(peer, told.plans, told.decided, told.left_plans)
-        self._losses.found(peer, leads)
-        self._losses.adopt(self._membership.peers, told.silent)
+        self._losses.listed(peer, told.lost, leads)
+        self._losses.adopt(told.silent)
         self._changes.load(peer, told.processes, is_same_life=is_same_life)
         peer.stream.loaded_incarnation = fetched.incarnation
         self._membership.step(peer, AddressTrigger.CHECKED)
@@ -150,16 +147,14 @@ class PeerStreams:
     def _on_record(self, peer: Address, got: StreamRecordReceived) -> None:
         """Take the next record of a peer's stream."""
         if peer.state in SHUT_OUT:
-            self._membership.drop(peer.name, "the address is isolated", self._clock.now)
+            self._membership.drop(peer.name, "the address is isolated")
             return
         if not self._is_heard(peer, got.incarnation):
             return
         peer.stream.has_hole = False
         match got.record:
-            case HostLost() as lost:
-                peer.claims.lost[lost.address] = lost
-            case HostRecovered() as found:
-                peer.claims.lost.pop(found.address, None)
+            case HostLost() | HostRecovered() as verdict:
+                self._losses.hear(peer, verdict)
             case Intent() as intent:
                 self._intents.merge((intent,))
             case PlanStatus() | StateOverride() as said:
@@ -167,9 +162,7 @@ class PeerStreams:
             case record if record.address == peer.name and record.boot == peer.stream.boot:
                 self._record(peer, record)
             case _:
-                self._membership.drop(
-                    peer.name, "a record that is not of its own supervisord", self._clock.now
-                )
+                self._membership.drop(peer.name, "a record that is not of its own supervisord")
 
     def _catch_up(self, peer: Address, recent: tuple[ProcessChanged, ...]) -> None:
         """Hear the records that came while we did not hear the peer, or its agent was away.

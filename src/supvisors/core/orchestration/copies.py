@@ -6,8 +6,8 @@ operator stopped it there; a start that did nothing is not tried again there unt
 Tests: tests/core/orchestration/test_copies.py, tests/sim/, tests/live/test_control_copies.py.
 
 Hosts come late, come back, are undrained, added or replaced: nobody tells the master that a copy is
-due, so it looks at every tick. Every agent looks whose copies lack, so that all of them show the
-same failures.
+due, so each tick looks at the programs that lack one. Every agent looks whose copies lack, so that
+all of them show the same failures.
 """
 
 from __future__ import annotations
@@ -27,6 +27,7 @@ from supvisors.core.shared import Shared
 from supvisors.core.state.address import Address
 from supvisors.core.state.address_table import AddressTable
 from supvisors.core.state.process import Process
+from supvisors.core.state.process_index import ProcessIndex
 from supvisors.model import (
     BY_COMMAND,
     BY_LOCAL_COMMAND,
@@ -74,6 +75,7 @@ class Copies:
         self._new_id = new_id
         self._tried: set[tuple[str, Address]] = set()
         self._since_s: dict[str, float] = {}
+        self._incomplete = ProcessIndex(shared.processes, self._absent)
 
     # --- as anybody ------------------------------------------------------------------------
 
@@ -83,21 +85,30 @@ class Copies:
         Returns:
             the addresses that run and are not drained, ascending.
         """
+        return list(filter(self._is_ready, self._absent(process)))
+
+    def _absent(self, process: Process) -> list[Address]:
+        """Return what `lacking` does, whatever the states of the addresses are."""
         rule = process.rule
         if rule.single or not process.managed or rule.start_sequence <= 0 or rule.wait_exit:
             return []
         absent = [a for a, info in sorted(process.infos.items()) if not _is_well(info)]
         if not absent:
             return []
-        named = allowed(rule, process.name, self._addresses.names)
-        return [a for a in absent if a.name in named and self._is_ready(a)]
+        named = set(allowed(rule, process.name, self._addresses.names))
+        return [address for address in absent if address.name in named]
+
+    def _lacking(self) -> dict[Process, list[Address]]:
+        """Return `lacking` of every process that lacks a copy."""
+        found = self._incomplete.answers().items()
+        return {p: ready for p, absent in found if (ready := list(filter(self._is_ready, absent)))}
 
     def publish_lacking(self) -> None:
         """Let applications fail that have lacked a copy for some time."""
         lacking = [
             process
-            for process in self._processes
-            if process.awake and self.lacking(process) and not self._plans.covers(process.namespec)
+            for process in self._lacking()
+            if process.awake and not self._plans.covers(process.namespec)
         ]
         self._since_s = {
             p.namespec: self._since_s.get(p.namespec, self._clock.now) for p in lacking
@@ -120,13 +131,12 @@ class Copies:
     def start_lacking(self) -> None:
         """Start the copies that lack."""
         due: dict[str, dict[str, tuple[Address, ...]]] = {}
-        tried: set[tuple[str, Address]] = set()
-        for process in self._processes:
+        tried = {pair for pair in self._tried if self._executor.plan_for(pair[0]) is not None}
+        for process, lacking in self._lacking().items():
             name = process.namespec
             if self._executor.plan_for(name) is not None:
-                tried |= {pair for pair in self._tried if pair[0] == name}
                 continue
-            where = tuple(self._due(process))
+            where = tuple(self._due(process, lacking))
             tried |= {(name, address) for address in where}
             if new := tuple(address for address in where if (name, address) not in self._tried):
                 due.setdefault(process.group, {})[name] = new
@@ -138,10 +148,9 @@ class Copies:
             plan = Plan(self._new_id(), steps, f"every address has a copy: start of {group}")
             self._executor.begin(plan)
 
-    def _due(self, process: Process) -> Iterator[Address]:
+    def _due(self, process: Process, lacking: list[Address]) -> Iterator[Address]:
         """Yield where a copy can be started that shall run."""
-        lacking = self.lacking(process)
-        if not lacking or not self._shall_run(process):
+        if not self._shall_run(process):
             return
         refused = self._placer.place(None, process).refused
         for address in lacking:

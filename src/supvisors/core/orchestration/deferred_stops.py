@@ -25,6 +25,7 @@ from supvisors.core.orchestration.plan_executor import PlanExecutor
 from supvisors.core.shared import Shared
 from supvisors.core.state.address import Address
 from supvisors.core.state.process import Process
+from supvisors.core.state.process_index import ProcessIndex
 from supvisors.model import BY_COMMAND, AddressState
 
 #: So long an order may be on its way.
@@ -54,15 +55,14 @@ class DeferredStops:
         self._executor = executor
         self._new_id = new_id
         self._since_s: dict[tuple[str, Address], float] = {}
+        self._unwanted = ProcessIndex(shared.processes, self._is_unwanted)
 
     def enforce(self) -> None:
         """Stop, or move, what has run on for some time."""
         left = {
             (process.namespec, address): intent
-            for process in self._processes
-            if process.managed
-            and process.present
-            and self._executor.plan_for(process.namespec) is None
+            for process in self._unwanted
+            if process.present and self._executor.plan_for(process.namespec) is None
             for address, intent in self._left(process)
         }
         self._since_s = {copy: self._since_s.get(copy, self._clock.now) for copy in left}
@@ -76,6 +76,14 @@ class DeferredStops:
                 steps.append(Step("start", (name,)))
             self._executor.begin(Plan(self._new_id(), steps, why))
 
+    def _is_unwanted(self, process: Process) -> bool:
+        """Tell whether a process runs where an operator has stopped it, or drained the host."""
+        return any(
+            self._stop(process, address) is not None
+            or (process.rule.single and self._intents.is_drained(address.name))
+            for address in process.awake
+        )
+
     def _left(self, process: Process) -> Iterator[tuple[Address, Intent]]:
         """Yield where a process runs since before an operator ended that, and the intent."""
         for address in process.awake:
@@ -88,12 +96,19 @@ class DeferredStops:
     def _intent(self, process: Process, address: Address) -> Intent | None:
         """Return by which intent a process shall not run on an address, None for none."""
         name = process.namespec
-        for register in (name, copy_name(name, address.name)):
-            intent = self._intents.get("process", register)
-            if intent is not None and intent.wanted == "stopped" and intent.why != BY_COMMAND:
-                return intent
+        if (stop := self._stop(process, address)) is not None:
+            return stop
         if not self._intents.is_drained(address.name) or not process.rule.single:
             return None
         if self._intents.is_held(name) or self._placer.place(None, process).address is None:
             return None
         return self._intents.get("address", address.name)
+
+    def _stop(self, process: Process, address: Address) -> Intent | None:
+        """Return the order of an operator that stops a process on an address, None for none."""
+        name = process.namespec
+        for register in (name, copy_name(name, address.name)):
+            intent = self._intents.get("process", register)
+            if intent is not None and intent.wanted == "stopped" and intent.why != BY_COMMAND:
+                return intent
+        return None

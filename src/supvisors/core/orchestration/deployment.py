@@ -27,6 +27,7 @@ from supvisors.core.orchestration.update_recovery import UpdateRecovery
 from supvisors.core.orchestration.vanished_runs import VanishedRuns
 from supvisors.core.shared import Shared
 from supvisors.core.state.process import Process
+from supvisors.core.state.process_index import ProcessIndex
 from supvisors.model import ApplicationRule
 
 #: How long the others may take to vote for the master; their beats come every second.
@@ -69,6 +70,7 @@ class Deployment:
         self._is_heir = False
         self._heed_by_s: float | None = None
         self.recovery = UpdateRecovery(shared, self._begin_anew)
+        self._idle = ProcessIndex(shared.processes, self._is_idle)
 
     @property
     def is_starting(self) -> bool:
@@ -165,7 +167,9 @@ class Deployment:
         """Return the applications, and of each the processes, that are still to be started."""
         self._look_again()
         due: dict[str, tuple[ApplicationRule, list[Process]]] = {}
-        for process in self._processes:
+        idle = (process.namespec for process in self._idle)
+        renewed = (*self.recovery.names, *self._vanished_runs.names)
+        for process in self._processes.find_all({*idle, *renewed, *self._tried, *self._left_alone}):
             name = process.namespec
             is_renewed = self.recovery.home(name) is not None or self._vanished_runs.has(name)
             is_freed = self._is_freed(process)
@@ -183,6 +187,16 @@ class Deployment:
         due = {name: (rule, self._ordered(name, found)) for name, (rule, found) in due.items()}
         may_begin = {name: each for name, each in due.items() if self._may_begin(each[1])}
         return self.recovery.complete(may_begin, self._is_free)
+
+    def _is_idle(self, process: Process) -> bool:
+        """Tell whether its rules may start a process that no update and no lost run makes due."""
+        if process.present or process.rule.start_sequence <= 0:
+            return False
+        if self._processes.rule_of(process.group).start_sequence <= 0:
+            return False
+        intent = self._intents.get("process", process.namespec)
+        is_enabled = intent is not None and intent.wanted == "auto"
+        return is_enabled or not _has_events(process)
 
     def _ordered(self, application: str, due: list[Process]) -> list[Process]:
         """Leave out what follows a required process that is down and not due itself.

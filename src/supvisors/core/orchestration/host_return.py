@@ -25,6 +25,7 @@ from supvisors.core.orchestration.plan_executor import PlanExecutor
 from supvisors.core.orchestration.rollout import Rollout, start_waves
 from supvisors.core.shared import Shared
 from supvisors.core.state.address import Address
+from supvisors.core.state.mask import Mask
 from supvisors.core.state.process import Process
 from supvisors.model import (
     BY_RELOAD,
@@ -58,12 +59,15 @@ class HostReturns:
         executor: PlanExecutor,
         new_id: Callable[[], str],
     ) -> None:
-        self._processes = shared.processes
+        self._addresses, self._processes = shared.addresses, shared.processes
+        self._changes = shared.processes.follow()
         self._intents = intents
         self._placer = placer
         self._executor = executor
         self._new_id = new_id
         self._waiting: dict[Address, set[str]] = {}
+        #: the hosts of `_waiting`, and those of them that were lost since `prune`
+        self._hosts = self._new = 0
         self._starts: Rollout | None = None
 
     # --- as anybody ------------------------------------------------------------------------
@@ -73,13 +77,24 @@ class HostReturns:
         ran = {info.namespec for info in lost.processes if _ran(info)}
         names = {name for name in ran if not self._has_moved(name, address, lost)}
         self._waiting.setdefault(address, set()).update(names)
+        self._hosts |= address.bit
+        self._new |= address.bit
 
     def prune(self) -> None:
         """Forget what runs again, or shall not."""
-        for address, names in list(self._waiting.items()):
-            names -= {name for name in names if not self._is_waiting(name, address)}
+        changed, whole = self._changes.take(), self._new | self._back
+        self._new = 0
+        for address in self._addresses.of(self._hosts if changed else whole):
+            names = self._waiting[address]
+            doubted = names if address.bit & whole else names & changed
+            names -= {name for name in doubted if not self._is_waiting(name, address)}
             if not names:
                 del self._waiting[address]
+                self._hosts &= ~address.bit
+
+    @property
+    def _back(self) -> Mask:
+        return self._hosts & self._addresses.in_state(AddressState.RUNNING)
 
     def _has_moved(self, name: str, address: Address, lost: HostLost) -> bool:
         """Tell whether it ran elsewhere since, as an agent finds it that starts later."""
@@ -94,7 +109,7 @@ class HostReturns:
         home = address.name
         if process is None or not process.managed or self._intents.is_held_at(name, home):
             return False
-        if process.alive if process.rule.single else address in process.alive:
+        if process.alive if process.rule.single else process.is_alive_at(address):
             return False
         if address.state is not AddressState.RUNNING:
             return True
@@ -111,7 +126,9 @@ class HostReturns:
     def advance(self) -> None:
         """Start what ran on the hosts that are back."""
         if self._starts is None:
-            waves = [wave for address in sorted(self._waiting) for wave in self._waves(address)]
+            waves = [
+                wave for address in self._addresses.of(self._back) for wave in self._waves(address)
+            ]
             self._starts = Rollout(waves, self._begin) if waves else None
         if self._starts is not None and self._starts.go_on():
             self._starts = None

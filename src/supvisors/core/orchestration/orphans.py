@@ -20,6 +20,7 @@ from supvisors.core.orchestration.plan_executor import PlanExecutor
 from supvisors.core.orchestration.repair import Repair
 from supvisors.core.shared import Shared
 from supvisors.core.state.address import Address
+from supvisors.core.state.mask import Mask
 from supvisors.core.state.process import Process
 from supvisors.model import BY_SHUTDOWN, RunningFailureStrategy
 
@@ -54,9 +55,13 @@ class OrphanedPrograms:
         self._moved: set[tuple[str, str]] = set()
         self.due_s: float | None = None
 
-    def move_due(self) -> None:
-        """As the master: have moved what its rule says, once for each program and host."""
-        orphaned = [address for address in self._addresses if address.is_orphaned]
+    def move_due(self, hosts: Mask) -> None:
+        """As the master: have moved what its rule says, once for each program and host.
+
+        Args:
+            hosts: those whose supervisords have died alone.
+        """
+        orphaned = self._addresses.of(hosts)
         agents = {address.incarnation for address in orphaned}
         self._since_s = {
             agent: self._since_s.get(agent, self._clock.now) for agent in sorted(agents)
@@ -72,13 +77,13 @@ class OrphanedPrograms:
 
     def finish(self, local: Address) -> None:
         """Stop what runs here: our supervisord died while it stopped everything."""
-        for process in self._processes:
+        for process in self._processes.known_to(local):
             if local in process.awake:
                 name = process.namespec
                 self._calls.ask(local, "stop", name, "", ignore_result, cause=BY_SHUTDOWN)
 
     def _move(self, address: Address) -> None:
-        for process in self._processes:
+        for process in self._processes.known_to(address):
             case = (address.incarnation, process.namespec)
             if address in process.present and case not in self._moved and self._is_to_move(process):
                 self._moved.add(case)
@@ -107,7 +112,8 @@ class OrphanedPrograms:
                 )
             if not address.is_orphaned:
                 continue
-            names = [p.namespec for p in self._processes if address in p.present and p.managed]
+            known = self._processes.known_to(address)
+            names = [p.namespec for p in known if address in p.present and p.managed]
             what = f": {', '.join(names)} run on without it" if names else ""
             yield (
                 f"the supervisord of {address.name} died alone{what}; "

@@ -83,7 +83,7 @@ def allowed(rule: ProcessRule, process_name: str, addresses: Sequence[str]) -> t
     return tuple(name for name in rule.addresses if name in addresses)
 
 
-def why_not(rule: ProcessRule, named: Sequence[str], candidate: Candidate) -> str:
+def why_not(rule: ProcessRule, named: Collection[str], candidate: Candidate) -> str:
     """Return why a process cannot start on an address, '' when it can.
 
     Args:
@@ -124,7 +124,8 @@ def choose(
         prefer: an address that is taken whenever it fits.
     """
     named = allowed(rule, process_name, [candidate.address.name for candidate in candidates])
-    refused = {c.address: why for c in candidates if (why := why_not(rule, named, c))}
+    is_named = frozenset(named)
+    refused = {c.address: why for c in candidates if (why := why_not(rule, is_named, c))}
     fitting = {c.address.name: c for c in candidates if c.address not in refused}
     if not fitting:
         return Placement(None, refused)
@@ -176,7 +177,7 @@ class Placer:
                 address,
                 self._intents.is_drained(address.name) and address not in back,
                 address in process.infos,
-                address in process.alive,
+                process.is_alive_at(address),
                 self._processes.load_of(address) + pending.get(address, 0),
                 unable=address in unable,
                 is_leaving=address.beat is not None and address.beat.leaving is not None,

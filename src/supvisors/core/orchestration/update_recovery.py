@@ -13,7 +13,7 @@ it. What had failed there begins anew too: an operator has looked after it.
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable
+from collections.abc import Callable, Collection, Iterable
 from dataclasses import dataclass
 from typing import Final
 
@@ -65,7 +65,7 @@ class UpdateRecovery:
 
     def replaced(self, address: Address, group: str | None) -> None:
         """An address is about to tell a group anew, or that it is gone; None for all groups."""
-        members = self._processes if group is None else self._processes.members(group)
+        members = [p for p in self._processes.known_to(address) if group in (None, p.group)]
         ended = [p.namespec for p in members if p.managed and self._is_ended(p, address)]
         self._ended.update((name, InterruptedRun(address, self._clock.now)) for name in ended)
         self._loaded -= {p.namespec for p in members if p.newest is address}
@@ -92,6 +92,11 @@ class UpdateRecovery:
     def is_due(self) -> bool:
         """Whether anything waits."""
         return self._ended != {}
+
+    @property
+    def names(self) -> Collection[str]:
+        """The namespecs of those that wait."""
+        return self._ended.keys()
 
     def home(self, namespec: str) -> Address | None:
         """Return where a process ran that was interrupted; None for any other."""

@@ -13,6 +13,7 @@ is newer than everything that any host has to tell of the process.
 
 from __future__ import annotations
 
+from collections.abc import Collection
 from typing import Final
 
 from supvisors.core.cluster.failure_detector import FailureDetector
@@ -21,6 +22,7 @@ from supvisors.core.cluster.intents import Intents
 from supvisors.core.shared import Shared
 from supvisors.core.state.address import Address
 from supvisors.core.state.process import Process
+from supvisors.core.state.process_index import ProcessIndex
 from supvisors.model import AddressState
 
 #: What a host tells may come so much later than the register.
@@ -38,16 +40,21 @@ class VanishedRuns:
         self._detector = detector
         self._since_s: dict[str, float] = {}
         self._looked_s = 0.0
+        self._down = ProcessIndex(shared.processes, self._is_down)
 
     def detect(self) -> None:
         """See which ones there are."""
         self._looked_s = self._clock.now
-        all_tell = all(
-            address.state is AddressState.RUNNING or self._detector.is_lost(address)
-            for address in self._addresses
-        )
-        names = [p.namespec for p in self._processes if self._is_one(p)] if all_tell else []
+        names = [process.namespec for process in self._down if self._is_one(process)]
+        others = self._addresses.all & ~self._addresses.in_state(AddressState.RUNNING)
+        if names and not all(map(self._detector.is_lost, self._addresses.each(others))):
+            names = []
         self._since_s = {name: self._since_s.get(name, self._clock.now) for name in names}
+
+    @property
+    def names(self) -> Collection[str]:
+        """The namespecs of those whose last run has vanished, or will have in a moment."""
+        return self._since_s.keys()
 
     def has(self, namespec: str) -> bool:
         """Tell whether the last run of a process has vanished."""
@@ -58,9 +65,13 @@ class VanishedRuns:
         return self._detector.unlisted() if process.rule.single and self._is_one(process) else None
 
     def _is_one(self, process: Process) -> bool:
-        if process.present or process.forced or not process.managed or process.rule.wait_exit:
-            return False
         intent = self._intents.get("process", process.namespec)
-        if intent is None or intent.wanted != "started" or not process.infos:
+        if intent is None or not self._is_down(process):
             return False
         return is_last_word(intent, process, self._addresses)
+
+    def _is_down(self, process: Process) -> bool:
+        """Tell whether a process was started, runs nowhere, and was lost with no host."""
+        if process.present or process.forced or not process.managed or process.rule.wait_exit:
+            return False
+        return bool(process.infos) and self._intents.wanted(process.namespec) == "started"

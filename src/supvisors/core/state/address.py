@@ -14,10 +14,11 @@ from __future__ import annotations
 from collections.abc import Mapping
 from dataclasses import dataclass, field, replace
 from enum import Enum
-from typing import Final
+from typing import Final, NamedTuple
 
 from supvisors.core.inputs import ProcessListLoaded, TapRecord
 from supvisors.core.messages import Heartbeat, HostLost, PlanStatus, StateOverride
+from supvisors.core.state.mask import Mask
 from supvisors.model import AddressState, AddressStatus
 
 NEVER: Final = float("-inf")
@@ -118,6 +119,21 @@ class Liveness:
         self.grace_s += pause_s
 
 
+class PeerReport(NamedTuple):
+    """The word of a peer's last beat on other addresses; the sets are those of `PeerSets`.
+
+    Attributes:
+        heard_count: how many addresses it hears, its own included.
+    """
+
+    unheard: Mask = 0
+    late: Mask = 0
+    unlisted: Mask = 0
+    silent: Mask = 0
+    unknown: Mask = 0
+    heard_count: int = 1
+
+
 @dataclass(slots=True)
 class StreamPosition:
     """How far the records of an address were heard; `core/ingest/` writes it.
@@ -148,7 +164,7 @@ class Claims:
     """The decisions that the agent of an address has announced; they count while it leads.
 
     Attributes:
-        lost: hosts by name; `PeerStreams` writes them.
+        lost: hosts by name; `HostLosses` writes them.
         plans, overrides: by id and by namespec; `PlanLog` writes them.
     """
 
@@ -164,7 +180,7 @@ class Address:
     `StatusPublisher` writes `status`, and `Membership` the fields that come from heartbeats.
 
     Attributes:
-        index: its place in the address list.
+        index, bit: its place in the address list, and the `Mask` of it alone.
         remote_time_ms, local_time_ms: dates of its newest beat, in POSIX ms, 0 before the first.
         status: the body that clients know, None before the first.
         incarnation: identity of its agent, '' before its first beat; always so for the local one.
@@ -181,18 +197,21 @@ class Address:
     incarnation: str = ""
     secret: str = ""
     beat: Heartbeat | None = None
+    report: PeerReport = field(default_factory=PeerReport)
     liveness: Liveness = field(default_factory=Liveness)
     stream: StreamPosition = field(default_factory=StreamPosition)
     claims: Claims = field(default_factory=Claims)
+    bit: Mask = field(init=False)
+
+    def __post_init__(self) -> None:
+        self.bit = 1 << self.index
 
     def __lt__(self, other: Address) -> bool:
         return self.index < other.index
 
-    def fire(self, trigger: AddressTrigger) -> bool:
-        """Move by the table; return whether the state changed."""
-        before = self.state
-        self.state = TRANSITIONS.get((before, trigger), before)
-        return self.state is not before
+    def after(self, trigger: AddressTrigger) -> AddressState:
+        """Return the state to which a trigger leads; `AddressTable.fire` goes there."""
+        return TRANSITIONS.get((self.state, trigger), self.state)
 
     @property
     def is_orphaned(self) -> bool:

@@ -1,14 +1,15 @@
 """All addresses of the address list.
 
-Must not touch: the state of an address.
+Must not touch: why an address changes its state.
 Tests: tests/core/test_core.py.
 """
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterable, Iterator, Sequence
 
-from supvisors.core.state.address import Address
+from supvisors.core.state.address import Address, AddressTrigger
+from supvisors.core.state.mask import Mask, indexes
 from supvisors.model import AddressState
 
 
@@ -19,6 +20,7 @@ class AddressTable:
         names: of all addresses.
         local: the address whose agent this is.
         peers: all others.
+        all, others: the sets of all addresses, and of the peers.
 
     Raises:
         AssertionError: a name is listed twice, or `local` is not listed.
@@ -31,6 +33,10 @@ class AddressTable:
         self.names = tuple(names)
         self.local = self._by_name[local]
         self.peers = tuple(address for address in self if address is not self.local)
+        self.all: Mask = (1 << len(names)) - 1
+        self.others: Mask = self.all & ~self.local.bit
+        self._by_index = tuple(self)
+        self._by_state = [self.all if s is AddressState.UNKNOWN else 0 for s in AddressState]
 
     def __iter__(self) -> Iterator[Address]:
         return iter(self._by_name.values())
@@ -52,4 +58,41 @@ class AddressTable:
 
     def running_peers(self) -> list[Address]:
         """Return the peers that are RUNNING."""
-        return [peer for peer in self.peers if peer.state is AddressState.RUNNING]
+        return self.of(self.in_state(AddressState.RUNNING) & self.others)
+
+    def of(self, mask: Mask) -> list[Address]:
+        """Return the addresses of a set, in list order."""
+        return [self._by_index[index] for index in indexes(mask)] if mask else []
+
+    def each(self, mask: Mask) -> Iterator[Address]:
+        """Yield what `of` returns, for a caller that may need only the first ones."""
+        return map(self._by_index.__getitem__, indexes(mask))
+
+    def mask(self, names: Iterable[str]) -> Mask:
+        """Return the set of those names that are listed."""
+        mask = 0
+        for name in names:
+            if (address := self._by_name.get(name)) is not None:
+                mask |= address.bit
+        return mask
+
+    def in_state(self, *states: AddressState) -> Mask:
+        """Return the addresses that are in one of these states, ours included."""
+        mask = 0
+        for state in states:
+            mask |= self._by_state[state]
+        return mask
+
+    def fire(self, address: Address, trigger: AddressTrigger) -> bool:
+        """Move an address by its table; return whether its state changed."""
+        state = address.after(trigger)
+        if state is address.state:
+            return False
+        self.put(address, state)
+        return True
+
+    def put(self, address: Address, state: AddressState) -> None:
+        """Let an address be in a state; without `fire` that is for copies of a view."""
+        self._by_state[address.state] &= ~address.bit
+        self._by_state[state] |= address.bit
+        address.state = state

@@ -128,6 +128,7 @@ class ApplicationTable:
     def __init__(self) -> None:
         self._tallies: dict[str, Tally] = {}
         self._plans: dict[str, PlanStatus] = {}
+        self._lacking: set[str] = set()
 
     def plan(
         self,
@@ -166,7 +167,9 @@ class ApplicationTable:
             the applications for which that is news.
         """
         changed = []
-        for name, tally in sorted(self._tallies.items()):
+        names, self._lacking = sorted(self._lacking | rules.keys()), set(rules)
+        for name in filter(self.exists, names):
+            tally = self._tallies[name]
             required = {rule.required for rule in rules.get(name, ())}
             lacks = (True in required, False in required)
             if lacks != (tally.required_lacks, tally.optional_lacks):

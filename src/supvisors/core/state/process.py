@@ -8,8 +8,9 @@ Tests: tests/core/state/test_process_table.py, tests/core/test_properties.py.
 
 from __future__ import annotations
 
-from bisect import insort
+from bisect import bisect_left
 from dataclasses import dataclass, field
+from operator import attrgetter
 from typing import Final
 
 from supvisors.core.clock import NS_PER_S
@@ -39,6 +40,7 @@ _PRECEDENCE: Final = (
 SPAWNED_STATES: Final = PRESENT_STATES - {ProcessState.BACKOFF}
 
 _NO_RULE: Final = ProcessRule()
+_INDEX: Final = attrgetter("index")
 
 #: Older than any info.
 NEVER_NS: Final = -1
@@ -121,6 +123,8 @@ class Process:
     infos: dict[Address, ProcessInfo] = field(init=False, default_factory=dict)
     present: list[Address] = field(init=False, default_factory=list)
     returning: set[Address] = field(init=False, default_factory=set)
+    _names: list[str] = field(init=False, default_factory=list)
+    _counts: dict[ProcessState, int] = field(init=False, default_factory=dict)
     newest_ns: int = field(init=False, default=NEVER_NS)
     newest: Address | None = field(init=False, default=None)
     forced: dict[Address, LostHostState] = field(default_factory=dict)
@@ -149,6 +153,10 @@ class Process:
         """The addresses where it is present, or will be again by itself, ascending."""
         return sorted([*self.present, *self.returning]) if self.returning else self.present
 
+    def is_alive_at(self, address: Address) -> bool:
+        """Tell whether an address is among `alive`."""
+        return _is_present(self.infos.get(address)) or address in self.returning
+
     @property
     def awake(self) -> list[Address]:
         """The addresses where it is alive and not about to be stopped, ascending."""
@@ -175,11 +183,11 @@ class Process:
     @property
     def _last(self) -> Address:
         """The address whose word is the newest: that it is lost counts as one."""
-        if not self.forced and self.newest is not None:
+        assert self.newest is not None, f"no address knows {self.namespec}"
+        if not self.forced:
             return self.newest
-        said = {address: info.event_ns for address, info in self.infos.items()}
-        said |= {address: forced.at_ns for address, forced in self.forced.items()}
-        return max((at_ns, address) for address, at_ns in said.items())[1]
+        said = [(forced.at_ns, address) for address, forced in self.forced.items()]
+        return max((self.newest_ns, self.newest), *said)[1]
 
     def put(self, address: Address, info: ProcessInfo | None) -> int:
         """Set what an address says, None for nothing.
@@ -192,10 +200,14 @@ class Process:
         """
         before = self.infos.pop(address, None)
         was, now = _is_present(before), _is_present(info)
-        if now and not was:
-            insort(self.present, address)
-        elif was and not now:
-            self.present.remove(address)
+        if now != was:
+            place = bisect_left(self.present, address.index, key=_INDEX)
+            self.present[place : place + was] = [address] * now
+            self._names[place : place + was] = [address.name] * now
+        if before is not None:
+            self._counts[before.state] -= 1
+        if info is not None:
+            self._counts[info.state] = self._counts.get(info.state, 0) + 1
         self.returning.discard(address)
         if info is not None and info.again:
             self.returning.add(address)
@@ -226,7 +238,7 @@ class Process:
             state,
             expected,
             self.newest_ns // NS_PER_S,
-            tuple([address.name for address in self.present]),
+            tuple(self._names),
         )
 
     def _merged(self) -> tuple[ProcessState, bool]:
@@ -235,9 +247,8 @@ class Process:
         Source: semantics, section 5. It is the state where it is present, the most alive first;
         when it is nowhere, that of the newest info, a forced one in its place.
         """
-        states = [self.infos[address].state for address in self.present]
         for state in _PRECEDENCE:
-            if state in states:
+            if self._counts.get(state):
                 return state, True
         if self.decided is not None and self.newest_ns <= self.decided.after_ns:
             return self.decided.state, True

@@ -10,6 +10,7 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Iterator
 from dataclasses import replace
+from operator import attrgetter
 
 from supvisors.core.inputs import ProcessChanged
 from supvisors.core.messages import StateOverride
@@ -28,6 +29,22 @@ from supvisors.core.state.process import (
 from supvisors.model import ApplicationRule, ProcessInfo, ProcessState, ProcessStatus
 
 
+class ChangeFeed:
+    """The managed processes that have changed, for one reader."""
+
+    def __init__(self) -> None:
+        self._names: set[str] = set()
+
+    def add(self, namespec: str) -> None:
+        """Take note that a process has changed, or is gone."""
+        self._names.add(namespec)
+
+    def take(self) -> set[str]:
+        """Return the namespecs since the last call."""
+        names, self._names = self._names, set()
+        return names
+
+
 class ProcessTable:
     """All processes that any address knows.
 
@@ -44,6 +61,8 @@ class ProcessTable:
         self._groups: dict[str, dict[str, Process]] = {}
         self._overrides: dict[str, Override] = {}
         self._loadings = dict.fromkeys(self._addresses, 0)
+        self._known: dict[Address, set[Process]] = {address: set() for address in addresses}
+        self._feeds: list[ChangeFeed] = []
         self.conflicts: set[Process] = set()
 
     def __iter__(self) -> Iterator[Process]:
@@ -51,6 +70,28 @@ class ProcessTable:
         for _, group in sorted(self._groups.items()):
             for _, process in sorted(group.items()):
                 yield process
+
+    def follow(self) -> ChangeFeed:
+        """Return a feed of all changes from now on."""
+        self._feeds.append(ChangeFeed())
+        return self._feeds[-1]
+
+    def touch(self, process: Process) -> None:
+        """Tell the feeds that a process, its rule or one of its intents has changed."""
+        if process.managed:
+            name = process.namespec
+            for feed in self._feeds:
+                feed.add(name)
+
+    def touch_all(self, name: str) -> None:
+        """Tell the feeds that an intent for an address has changed, and so for its processes."""
+        address = self._addresses.get(name)
+        for process in self._known[address] if address is not None else ():
+            self.touch(process)
+
+    def known_to(self, address: Address) -> list[Process]:
+        """Return the processes that an address has, by application and name."""
+        return in_order(self._known[address])
 
     def shown(
         self,
@@ -68,6 +109,10 @@ class ProcessTable:
         group, _, name = named.partition(":")
         return self._groups.get(group, {}).get(name)
 
+    def find_all(self, names: Iterable[str]) -> list[Process]:
+        """Return the processes of those namespecs that anybody knows, by application and name."""
+        return in_order(filter(None, map(self.find, names)))
+
     def loading(self, address: Address) -> int:
         """Return the sum of the expected loadings of what is present there, in [0;100] %."""
         return min(100, self._loadings[address])
@@ -78,7 +123,7 @@ class ProcessTable:
         Returns:
             the process, None when nobody has told of it yet: it counts as soon as somebody does.
         """
-        is_listed = decided.after in self._addresses.names
+        is_listed = self._addresses.get(decided.after) is not None
         # lists may differ in order: of what is of one date the decision counts
         after_ns = decided.after_ns if is_listed else NEVER_NS
         self._overrides.pop(decided.namespec, None)
@@ -95,8 +140,10 @@ class ProcessTable:
         self._loadings = dict.fromkeys(self._addresses, 0)
         self.conflicts.clear()
         for process in self:
+            self.touch(process)  # it may be managed no longer
             process.rule = rules.process(process.group, process.name)
             process.managed = rules.is_managed(process.group)
+            self.touch(process)
             for address in process.present:
                 self._loadings[address] += process.rule.expected_loading
             self._judge_conflict(process)
@@ -138,7 +185,7 @@ class ProcessTable:
 
         Returns:
             the processes of which it says something else now, those that it no longer knows
-            included. They come in the order of `infos`, then of their first appearance.
+            included. They come in the order of `infos`, then by application and name.
         """
         touched, kept = [], set()
         for info in infos:
@@ -149,15 +196,15 @@ class ProcessTable:
                 self._put(address, process, info)
                 touched.append(process)
             kept.add(process)
-        for process in self._known_to(address, group):
-            if process not in kept:
+        for process in in_order(self._known[address] - kept):
+            if group in (None, process.group):
                 self._put(address, process, None)
                 touched.append(process)
         return touched
 
     def infos_of(self, address: Address) -> tuple[ProcessInfo, ...]:
         """Return what an address says of its processes, by application and name."""
-        return tuple(process.infos[address] for process in self if address in process.infos)
+        return tuple(process.infos[address] for process in self.known_to(address))
 
     def lose(self, address: Address, at_ns: int, left: bool = False) -> list[Process]:
         """Take note that a host is lost, with all that was alive there.
@@ -176,8 +223,8 @@ class ProcessTable:
         touched = []
         name = address.name
         why = f"the supervisord of {name} was shut down" if left else f"lost with {name}"
-        for process in self._known_to(address, None):
-            if address not in process.alive:
+        for process in self.known_to(address):
+            if not process.is_alive_at(address):
                 continue
             info = process.infos[address]
             gone = replace(info, state=ProcessState.UNKNOWN, pid=0, again=False)
@@ -216,8 +263,13 @@ class ProcessTable:
         """Set what an address says of a process, None for nothing; keep its loading right."""
         process.forced.pop(address, None)
         self._loadings[address] += process.put(address, info) * process.rule.expected_loading
+        if info is None:
+            self._known[address].discard(process)
+        else:
+            self._known[address].add(process)
         if process.managed:
             self._judge_conflict(process)
+            self.touch(process)
 
     def _judge_conflict(self, process: Process) -> None:
         if process.in_conflict:
@@ -225,14 +277,10 @@ class ProcessTable:
         else:
             self.conflicts.discard(process)
 
-    def _known_to(self, address: Address, group: str | None) -> list[Process]:
-        groups = self._groups.values() if group is None else [self._groups.get(group, {})]
-        return [
-            process
-            for members in groups
-            for process in members.values()
-            if address in process.infos
-        ]
+
+def in_order(processes: Iterable[Process]) -> list[Process]:
+    """Return processes by application and name."""
+    return sorted(processes, key=attrgetter("group", "name"))
 
 
 def reports_on(processes: Iterable[Process]) -> tuple[ProcessOnAddress, ...]:

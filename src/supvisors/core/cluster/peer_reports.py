@@ -1,0 +1,65 @@
+"""The reports of peers on other addresses, readable by the address that they are about.
+
+Must not touch: time; whether a peer is believed (`reachability.py`).
+Invariants: a set of indexes is read only from a peer with the same address list. Agents name
+addresses too while they know a peer of another list, or of version 1.
+Tests: tests/core/cluster/test_peer_reports.py, tests/sim/.
+"""
+
+from __future__ import annotations
+
+from supvisors.core.messages import Digests, Heartbeat
+from supvisors.core.state.address import Address, PeerReport
+from supvisors.core.state.address_table import AddressTable
+from supvisors.core.state.mask import Mask, indexes, parse_mask
+
+
+def shares_indexes(beat: Heartbeat, ours: Digests) -> bool:
+    """Tell whether the sender of a beat knows sets of indexes, and has our address list."""
+    return beat.peers is not None and beat.digests.addresses == ours.addresses
+
+
+def report_of(
+    sender: Address, beat: Heartbeat, addresses: AddressTable, ours: Digests
+) -> PeerReport:
+    """Return what a beat says of other addresses, by the indexes of our list."""
+    others, said = addresses.all & ~sender.bit, beat.peers
+    if said is not None and shares_indexes(beat, ours):
+        unheard = parse_mask(said.unheard) & others
+        return PeerReport(
+            unheard,
+            parse_mask(said.late) & others,
+            parse_mask(said.unlisted) & others,
+            parse_mask(said.silent) & others,
+            parse_mask(said.unknown) & others,
+            1 + (others & ~unheard).bit_count(),
+        )
+    heard = addresses.mask(beat.heard)
+    return PeerReport(
+        others & ~heard,
+        addresses.mask(beat.late),
+        heard & ~addresses.mask(beat.running),
+        addresses.mask(away.address for away in beat.away),
+        addresses.mask(beat.unknown),
+        1 + len(beat.heard),
+    )
+
+
+class ReportIndex:
+    """For each address the peers that say one thing of it.
+
+    Args:
+        address_count: length of the address list.
+    """
+
+    def __init__(self, address_count: int) -> None:
+        self._sayers = [0] * address_count
+
+    def update(self, sayer: Address, before: Mask, after: Mask) -> None:
+        """Take note of which addresses a peer says it now."""
+        for index in indexes(before ^ after):
+            self._sayers[index] ^= sayer.bit
+
+    def of(self, address: Address) -> Mask:
+        """Return the peers that say it of an address."""
+        return self._sayers[address.index]
