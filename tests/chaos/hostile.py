@@ -141,7 +141,7 @@ class Hostile:
         elif isinstance(fact, StreamGap):
             self._mesh.fetch(fact.address, fact.incarnation, whole=False)
 
-    def _list_of(self, address: str) -> PeerSnapshot | None:
+    def _list_of(self, address: str, _had: object = None) -> PeerSnapshot | None:
         if address == self._own.name:
             return PeerSnapshot("tap", self._seq, ())
         known = [f for f in self._heard if isinstance(f, SnapshotReceived) and f.address == address]

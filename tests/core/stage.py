@@ -141,6 +141,7 @@ def stage(
     quorum: int | None = None,
     witness: str = "",
     digests: Digests | None = None,
+    is_batched: bool = False,
 ) -> Stage:
     """Return a core among peers; with `met`, they are all RUNNING and it leads in epoch 1.
 
@@ -161,7 +162,7 @@ def stage(
     core = Core(
         addresses,
         LOCAL,
-        CoreOptions(limits, quorum),
+        CoreOptions(limits, quorum, is_batched=is_batched),
         incarnation="1",
         digests=digests or Digests(),
         witness=witness,

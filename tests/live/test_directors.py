@@ -76,7 +76,7 @@ async def claim_and_end(hosts: Cluster) -> None:
 
     context, number = zmq.Context[zmq.Socket[bytes]](), 0
     tap = PeerSnapshot("tap", 0, (), tap_number=0)
-    mesh = ZmqTransport(LocalEnd(context, own), peers, LocalAgent("1", lambda _: tap, take), Log())
+    mesh = ZmqTransport(LocalEnd(context, own), peers, LocalAgent("1", lambda *_: tap, take), Log())
 
     async def say(**fields: object) -> None:
         nonlocal number

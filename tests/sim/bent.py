@@ -11,7 +11,7 @@ from typing import Any
 
 from supvisors.core import ClusterView, Core
 from supvisors.core.inputs import CallResultReceived, Input, PeerSnapshot
-from supvisors.core.messages import Intent, PlanStatus
+from supvisors.core.messages import HostSets, Intent, PlanStatus
 from supvisors.core.outputs import (
     AppendRecord,
     CompleteRequest,
@@ -112,8 +112,8 @@ class Secretive(Core):
     def handle(self, now: float, input_: Input) -> list[Output]:
         return [o for o in super().handle(now, input_) if not _is_wish(o)]
 
-    def peer_list(self, address: str) -> PeerSnapshot | None:
-        told = super().peer_list(address)
+    def peer_list(self, address: str, had: HostSets | None = None) -> PeerSnapshot | None:
+        told = super().peer_list(address, had)
         return replace(told, intents=()) if told is not None else None
 
 

@@ -16,9 +16,9 @@ from supvisors.core.cluster.witnesses import ASK_TICKS
 from supvisors.core.inputs import HeartbeatReceived, Input, SetFence, Started, WitnessReport
 from supvisors.core.messages import Absence, Fence, Heartbeat
 from supvisors.model import AddressState
+from tests.core.beats import long_form
 from tests.sim.broken import Broken
 from tests.sim.faults import Plan
-from tests.core.beats import long_form
 from tests.sim.host import Agent
 from tests.sim.scheduler import Scheduler
 

@@ -224,7 +224,9 @@ class Agent:
         self.core = setting.make_core(
             setting.addresses,
             host.address,
-            CoreOptions(setting.limits, setting.site.quorum, policy=setting.site.policy),
+            CoreOptions(
+                setting.limits, setting.site.quorum, policy=setting.site.policy, is_batched=True
+            ),
             incarnation=boot,
             digests=Digests(
                 addresses=" ".join(setting.addresses), rules=host.rules_file, reload=""
@@ -331,8 +333,8 @@ class Agent:
 
     def _send(self, output: FetchStream | SendCall | FetchPast | SendCallResult) -> None:
         match output:
-            case FetchStream(address, boot, whole, via):
-                self.bus.fetch(address, boot, whole, via)
+            case FetchStream(address, boot, whole, via, had):
+                self.bus.fetch(address, boot, whole, via, had)
             case SendCall(address, call):
                 self.bus.call(address, call)
             case FetchPast(address, wanted):

@@ -6,6 +6,8 @@ Must not touch: which of them are written.
 
 from __future__ import annotations
 
+from dataclasses import asdict
+
 from supvisors.core.inputs import (
     GroupAdded,
     GroupsReset,
@@ -101,8 +103,9 @@ def _message(value: object) -> str:
             return f"past of {value.address}: {value.lives} {numbers}"
         case Heartbeat():
             said = [f"{value.state.name[:4]}{' leads' * value.leads}{' ready' * value.ready}"]
-            said.append(f"vote={short(value.vote)} heard={_names(value.heard)}")
-            said.append(f"running={_names(value.running)}{_fences(value.fences)}")
+            sets = asdict(value.peers) if value.peers else {"heard": _names(value.heard)}
+            said += (f"{name}={text}" for name, text in sets.items() if text)
+            said.append(f"vote={short(value.vote)}{_fences(value.fences)}")
             leaving = f" leaving={value.leaving}/{value.grace_s}s" if value.leaving else ""
             return f"beat{value.number} {' '.join(said)}{leaving}"
         case Vote():

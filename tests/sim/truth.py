@@ -125,7 +125,8 @@ def _of_stops(views: Mapping[str, ClusterView], hosts: Mapping[str, Host]) -> li
         if info.state in _AWAKE
         for stop in (stops.get(info.namespec), stops.get(copy_name(info.namespec, name)))
         if stop is not None and stop.why != BY_COMMAND
-        if info.event_ns + SKEW_NS < stop.stamp
+        # a stamp of a clock that was hours ahead does not say which came first
+        if info.event_ns + SKEW_NS < stop.stamp < host.wall_ns
     ]
 
 

@@ -126,6 +126,8 @@ class Watch:
         ):
             heard.was = self.state_of(agent, address)
         self._deaths.heard(agent, input_, heard.was)
+        if agent.core._batch:  # this turn also decides what other peers have said
+            heard.was = None
 
     def after(self, agent: Agent, input_: Input, outputs: list[Output]) -> None:
         """Judge what the core made of it."""

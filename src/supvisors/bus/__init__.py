@@ -22,14 +22,18 @@ from dataclasses import dataclass
 from typing import Protocol
 
 from supvisors.core.inputs import BusFact, PeerSnapshot, StreamRecord
-from supvisors.core.messages import Call, CallResult, Heartbeat, Past, PastWanted
+from supvisors.core.messages import Call, CallResult, Heartbeat, HostSets, Past, PastWanted
 
 
 class PeerLists(Protocol):
     """The agent's source of snapshots, asked when a peer fetches."""
 
-    def __call__(self, address: str) -> PeerSnapshot | None:
-        """Return what is known of an address at this instant, None when that is nothing yet."""
+    def __call__(self, address: str, had: HostSets | None = None, /) -> PeerSnapshot | None:
+        """Return what is known of an address at this instant, None when that is nothing yet.
+
+        Args:
+            had: as the asker gave it to `Bus.fetch`.
+        """
 
 
 class Recall(Protocol):
@@ -70,7 +74,14 @@ class Bus(Protocol):
     def record(self, record: StreamRecord) -> None:
         """Append a record to our stream."""
 
-    def fetch(self, address: str, boot: str, whole: bool, via: str | None = None) -> None:
+    def fetch(
+        self,
+        address: str,
+        boot: str,
+        whole: bool,
+        via: str | None = None,
+        had: HostSets | None = None,
+    ) -> None:
         """Ask for the records after the last one that was told, or for the list.
 
         The list comes when `whole` is wanted, when nothing of this agent was told yet, or when
@@ -83,6 +94,7 @@ class Bus(Protocol):
             address: the owner of the stream.
             boot: identity of its agent.
             via: the peer to ask, when it is not the owner of the stream.
+            had: the hosts that the list may leave out; the asked agent's `PeerLists` gets it.
         """
 
     def ask_past(self, address: str, wanted: PastWanted) -> None:

@@ -7,6 +7,7 @@ reader that understands it. Changes only add fields that have a default, so that
 and `v - 1` understand each other; what a reader does not know it skips. A new kind, or a new
 record, is written with `since` at its version, and an older reader drops it.
 Tests: tests/contract/test_codec.py, tests/fuzz/envelopes.py.
+Longer than 400 lines because every envelope stands beside its form on the wire.
 """
 
 from __future__ import annotations
@@ -21,6 +22,7 @@ from supvisors.bus.validation import (
     InvalidValue,
     check_beat,
     check_call,
+    check_hosts,
     check_list,
     check_past,
     check_record,
@@ -42,6 +44,7 @@ from supvisors.core.messages import (
     Heartbeat,
     HostLost,
     HostRecovered,
+    HostSets,
     Intent,
     Past,
     PastWanted,
@@ -108,12 +111,14 @@ class StreamRequest(msgspec.Struct, frozen=True, tag_field="kind", tag="ask"):
         address: the owner of the stream.
         boot: identity of its agent, '' when the asker never heard it.
         after: the last record that the asker has, None when it wants the list.
+        had: the hosts that a list may leave out, None for a list with all.
     """
 
     number: int
     address: str
     boot: str
     after: int | None = None
+    had: HostSets | None = None
 
 
 class RecordsReply(msgspec.Struct, frozen=True):
@@ -392,8 +397,9 @@ def _opened_fetch(form: StreamRequest | _RecordsForm | SnapshotReply | NothingYe
     count(form.number)
     word("address", form.address)
     match form:
-        case StreamRequest(after=after):
+        case StreamRequest(after=after, had=had):
             count(after or 0)
+            check_hosts(had)
             return form
         case _RecordsForm(number, address, boot, after, records):
             word("boot", boot)

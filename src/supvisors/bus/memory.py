@@ -24,7 +24,7 @@ from supvisors.bus.codec import (
 )
 from supvisors.bus.session import BusSession
 from supvisors.core.inputs import BusFact, LinkCut, StreamRecord
-from supvisors.core.messages import Call, CallResult, Heartbeat, Past, PastWanted
+from supvisors.core.messages import Call, CallResult, Heartbeat, HostSets, Past, PastWanted
 
 Schedule = Callable[[float, Callable[[], None]], None]
 DeliveryRule = Callable[[str, str], Sequence[float]]
@@ -179,9 +179,16 @@ class MemoryTransport:
         if data is not None:
             self._tell(data)
 
-    def fetch(self, address: str, boot: str, whole: bool, via: str | None = None) -> None:
+    def fetch(
+        self,
+        address: str,
+        boot: str,
+        whole: bool,
+        via: str | None = None,
+        had: HostSets | None = None,
+    ) -> None:
         peer = via or address
-        data = self._session.ask(address, boot, whole, peer)
+        data = self._session.ask(address, boot, whole, peer, had)
         if not self._is_closed and not self._session.is_cut(peer):
             self._network.ask(self._session.address, peer, data)
 

@@ -46,6 +46,7 @@ from supvisors.core.messages import (
     Heartbeat,
     HostLost,
     HostRecovered,
+    HostSets,
     Intent,
     Past,
     PastWanted,
@@ -178,12 +179,14 @@ class BusSession:
         self.drop(self.address, "record too long")
         return None
 
-    def ask(self, address: str, boot: str, whole: bool, peer: str) -> bytes:
+    def ask(
+        self, address: str, boot: str, whole: bool, peer: str, had: HostSets | None = None
+    ) -> bytes:
         """Return the request for the stream of `address` that `peer` gets."""
         assert peer in self._inboxes, f"{peer} is no peer"
         self._asks += 1
         after = self._inboxes[address].ask(self._asks, peer, boot, whole)
-        return self.codec.encode(StreamRequest(self._asks, address, boot, after))
+        return self.codec.encode(StreamRequest(self._asks, address, boot, after, had))
 
     def ask_past(self, wanted: PastWanted) -> bytes:
         """Return the request for events of the past."""
@@ -258,8 +261,8 @@ class BusSession:
         return []
 
     def _answer(self, ask: StreamRequest) -> bytes:
-        for answer in (self._records_for(ask), self._list_for(ask)):
-            if answer is not None:
+        for answer_for in (self._records_for, self._list_for):
+            if (answer := answer_for(ask)) is not None:
                 data = self.codec.encode(answer)
                 if len(data) <= ANSWER_BYTES_MAX:
                     return data
@@ -282,7 +285,7 @@ class BusSession:
             if inbox.listed_seq is None:
                 return None
             boot, seq = inbox.boot, inbox.listed_seq
-        peer_list = self._lists(ask.address)
+        peer_list = self._lists(ask.address, ask.had)
         if peer_list is None:
             return None
         return SnapshotReply(ask.number, ask.address, boot, seq, peer_list)

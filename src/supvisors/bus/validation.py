@@ -27,6 +27,7 @@ from supvisors.core.messages import (
     Heartbeat,
     HostLost,
     HostRecovered,
+    HostSets,
     Intent,
     Past,
     PastWanted,
@@ -109,7 +110,7 @@ def masks(*texts: str) -> None:
 
 def check_beat(beat: Heartbeat) -> None:
     """Refuse a beat that no agent sends."""
-    count(beat.number, beat.grace_s, beat.obeyed)
+    count(beat.number, beat.grace_s, beat.obeyed, beat.absences_sum)
     if beat.heard or beat.running or beat.unknown:
         word("an address in a beat", *beat.heard, *beat.running, *beat.unknown)
     if (sets := beat.peers) is not None:
@@ -160,9 +161,16 @@ def _check_request(request: Request) -> None:
         raise InvalidValue("conciliate without a strategy")
 
 
+def check_hosts(hosts: HostSets | None) -> None:
+    """Refuse sets of hosts that no agent writes."""
+    if hosts is not None:
+        masks(hosts.lost, hosts.silent)
+
+
 def check_list(peer_list: PeerSnapshot) -> None:
     """Refuse a list that no agent sends."""
     count(peer_list.tap_seq, peer_list.tap_number or 0, most=PUBLISHED_MAX)
+    check_hosts(peer_list.left_out)
     _check_processes(peer_list.processes)
     for change in peer_list.recent:
         check_record(change)

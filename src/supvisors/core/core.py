@@ -45,6 +45,7 @@ from supvisors.core.inputs import (
     SetAbsence,
     SetFence,
     SetIntent,
+    SnapshotReceived,
     Started,
     StreamRecordReceived,
     SupervisordDied,
@@ -53,7 +54,7 @@ from supvisors.core.inputs import (
     Wake,
     WitnessReport,
 )
-from supvisors.core.messages import CallResult, Digests, HostLost
+from supvisors.core.messages import CallResult, Digests, HostLost, HostSets
 from supvisors.core.orchestrator import Orchestrator, Policy
 from supvisors.core.outbox import Outbox
 from supvisors.core.outputs import Output, Publish
@@ -85,12 +86,15 @@ class CoreOptions:
         quorum: how many addresses must hear each other before one of them leads, None for the
             majority of those that are expected.
         directors: the addresses that may lead and give orders to others, none for every one.
+        is_batched: beats and lists are only taken. One decision about all of them follows at the
+            next other input, and `deadline` asks for a `Wake` at once.
     """
 
     limits: PeerLimits = field(default_factory=PeerLimits)
     quorum: int | None = 1
     directors: Sequence[str] = ()
     policy: Policy = field(default_factory=Policy)
+    is_batched: bool = False
 
 
 NO_DIGESTS: Final = Digests()
@@ -140,7 +144,9 @@ class Core:
         )
         self._sequencer = EventSequencer(shared)
         changes = ProcessChangeHandler(shared, self._sequencer, orchestrator.process_watch)
-        self._streams = PeerStreams(shared, coordinator, changes, intents, orchestrator.plans)
+        self._streams = PeerStreams(
+            shared, coordinator, changes, intents, orchestrator.plans, options.limits
+        )
         self._tap = LocalTap(shared, coordinator.membership, changes)
         self._report = SelfReport(shared, coordinator, self._tap, orchestrator, digests, witness)
         self._turn = Turn(
@@ -148,8 +154,12 @@ class Core:
         )
         self._membership, self._system_state = coordinator.membership, coordinator.system_state
         self._local, self._is_alone = self._addresses.local, not self._addresses.peers
-        self._limits = options.limits
+        self._limits, self._is_batched = options.limits, options.is_batched
+        #: the peers whose facts wait for a decision, and since when
+        self._batch: set[str] = set()
+        self._batch_s = 0.0
         self._refresh_due_s: float | None = None
+        self._due_s: float | None = None
         self._left = False
 
     # --- entry points ----------------------------------------------------------------------
@@ -172,23 +182,44 @@ class Core:
             self._notice_pause(now - before_s)
         self._membership.advance()
         input_ = self._coordinator.directors.filter(input_)
+        if isinstance(input_, HeartbeatReceived) and self._take_if_unchanged(input_):
+            return []  # it puts a deadline off at most, and an early `Wake` does no harm
+        self._due_s = None
+        if self._is_batched and isinstance(input_, HeartbeatReceived | SnapshotReceived):
+            self._add_to_batch(input_)
+            return self._outbox.take()
+        if self._batch and not isinstance(input_, Wake):
+            self._settle()
         change = input_.record if isinstance(input_, StreamRecordReceived) else input_
         if isinstance(change, ProcessChanged):  # it comes in floods, and hardly anything follows
-            if isinstance(input_, StreamRecordReceived):
-                self._hear_peer(input_)
-            else:
-                self._tap.hear(change)
-            if self._orchestrator.is_stirred:
-                self._turn.finish(is_tick=False)
-            else:
-                self._orchestrator.respond()
+            self._take_change(input_ if isinstance(input_, StreamRecordReceived) else change)
             return self._outbox.take()
-        if isinstance(input_, HeartbeatReceived) and self._take_if_unchanged(input_):
-            return []
         self._take(now, input_)
         if not self._left:
-            self._turn.finish(is_tick=isinstance(input_, LocalTick))
+            self._settle(is_tick=isinstance(input_, LocalTick))
         return self._outbox.take()
+
+    def _settle(self, *, is_tick: bool = False) -> None:
+        self._batch.clear()
+        self._turn.finish(is_tick=is_tick)
+
+    def _add_to_batch(self, fact: HeartbeatReceived | SnapshotReceived) -> None:
+        if fact.address in self._batch:  # else its word before would be passed over
+            self._settle()
+        if not self._batch:
+            self._batch_s = self._clock.now
+        self._batch.add(fact.address)
+        self._hear_peer(fact)
+
+    def _take_change(self, change: StreamRecordReceived | ProcessChanged) -> None:
+        if isinstance(change, StreamRecordReceived):
+            self._hear_peer(change)
+        else:
+            self._tap.hear(change)
+        if self._orchestrator.is_stirred:
+            self._settle()
+        else:
+            self._orchestrator.respond()
 
     def _take_if_unchanged(self, received: HeartbeatReceived) -> bool:
         peer = self._addresses.peer(received.address)
@@ -224,6 +255,10 @@ class Core:
         """Return when `Wake` is next wanted, on the clock of `now`; None for never."""
         if self._left:
             return None
+        if self._batch:
+            return self._batch_s
+        if self._due_s is not None:
+            return self._due_s
         due = (
             self._refresh_due_s,
             self._membership.due_s,
@@ -232,15 +267,18 @@ class Core:
             self._sequencer.due_s,
             self._orchestrator.due_s,
         )
-        return min((at_s for at_s in due if at_s is not None), default=None)
+        self._due_s = min((at_s for at_s in due if at_s is not None), default=None)
+        return self._due_s
 
-    def peer_list(self, address: str) -> PeerSnapshot | None:
+    def peer_list(self, address: str, had: HostSets | None = None) -> PeerSnapshot | None:
         """Return what a peer that fetches is answered, None when that is nothing yet.
 
         Args:
             address: ours, or a peer's that we hear.
+            had: the lost and silent hosts that the asker has; it gets one page of the others. None
+                gives all at once.
         """
-        return self._report.peer_list(address)
+        return self._report.peer_list(address, had)
 
     def view(self) -> ClusterView:
         """Return all that is known now. The cost grows with the number of processes."""
@@ -310,8 +348,7 @@ class Core:
         self._clock.set_date(tick.local_ms)
         self._coordinator.absences.be_there(self._clock.wall_ns)
         self._tap.beat(tick)
-        for peer in self._addresses.of(self._membership.relayed):
-            self._streams.fetch(peer)
+        self._streams.tick()
 
     def _hear(self, said: ProcessListLoaded | TapRecord | SupervisordDied | LocalResult) -> None:
         if isinstance(said, LocalResult):

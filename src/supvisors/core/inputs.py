@@ -22,6 +22,7 @@ from supvisors.core.messages import (
     Heartbeat,
     HostLost,
     HostRecovered,
+    HostSets,
     Intent,
     Past,
     PlanStatus,
@@ -218,6 +219,7 @@ class PeerSnapshot:
             of the version before, whose events are numbered like all records.
         silent: the same as `lost` of hosts whose supervisord may live without its agent.
         left_plans: plans of others that the answering agent has heard of, and that are not over.
+        left_out: the hosts that `lost` and `silent` lack, None when the asker wanted all at once.
     """
 
     tap_boot: str
@@ -231,6 +233,7 @@ class PeerSnapshot:
     tap_number: int | None = None
     silent: tuple[HostLost, ...] = ()
     left_plans: tuple[PlanStatus, ...] = ()
+    left_out: HostSets | None = None
 
 
 @dataclass(frozen=True, slots=True)

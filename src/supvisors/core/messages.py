@@ -167,12 +167,14 @@ class Heartbeat:
         follows: it obeys another agent as master, the one that it votes for.
         late: of `heard`, those whose last beats did not come.
         away: as the master, the SILENT and isolated hosts; else those whose witnesses answer it.
-        absences: as the master, every register of absence; else those that this agent wrote.
+        absences: as the master, every register of absence; else those that this agent wrote. None
+            while all peers have its `absences_sum`.
         witness: the secret by which its supervisord proves that it lives, '' when it has none.
         troubles: what is wrong with disk, journal and keys of its host, in sentences.
         ending: as the master, the request by which everything ends; the next master goes on with
             it. None of a master of the version before, whose end is called off when it is lost.
         peers: what it knows of other addresses; None of an agent of version 1.
+        absences_sum: a checksum of all its registers of absence, 0 without any.
     """
 
     number: int
@@ -197,6 +199,7 @@ class Heartbeat:
     troubles: tuple[str, ...] = ()
     ending: Ending | None = None
     peers: PeerSets | None = None
+    absences_sum: int = 0
 
     def repeats(self, other: Heartbeat) -> bool:
         """Tell whether it says what another one does, whatever their numbers."""
@@ -228,6 +231,21 @@ class HostLost:
     processes: tuple[ProcessInfo, ...]
     left: bool = False
     witness: str = ""
+
+
+@dataclass(frozen=True, slots=True)
+class HostSets:
+    """Hosts that a list leaves out, so that it does not grow with their number.
+
+    Each is a set as in `PeerSets`. A request names those that the asker has. The answer names all
+    that the asked agent knows and has not sent; the asker then asks for the next page.
+
+    Attributes:
+        lost, silent: of `PeerSnapshot.lost`, and of `PeerSnapshot.silent`.
+    """
+
+    lost: str = ""
+    silent: str = ""
 
 
 @dataclass(frozen=True, slots=True)

@@ -16,6 +16,7 @@ from supvisors.core.messages import (
     CallResult,
     Fence,
     Heartbeat,
+    HostSets,
     Intent,
     PastWanted,
     Verb,
@@ -140,12 +141,14 @@ class FetchStream:
         incarnation: identity of its agent, as its last beat said it.
         whole: the list is wanted even where the records alone would do.
         via: another peer who hears it, when we do not; None to ask it itself.
+        had: the hosts that a list may leave out, None where the asked agent cannot do that.
     """
 
     address: str
     incarnation: str
     whole: bool
     via: str | None = None
+    had: HostSets | None = None
 
 
 @dataclass(frozen=True, slots=True)

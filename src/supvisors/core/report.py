@@ -14,15 +14,19 @@ from supvisors.core.cluster.coordinator import Coordinator
 from supvisors.core.cluster.diagnosis import diagnose
 from supvisors.core.ingest.local_tap import LocalTap
 from supvisors.core.inputs import PeerSnapshot, RulesRead
-from supvisors.core.messages import Digests, Heartbeat, PeerSets
+from supvisors.core.messages import Digests, Heartbeat, HostLost, HostSets, PeerSets
 from supvisors.core.orchestrator import Orchestrator
 from supvisors.core.process_diagnosis import ProcessDiagnosis
 from supvisors.core.shared import Shared
-from supvisors.core.state.mask import Mask, format_mask
+from supvisors.core.state.address import Address
+from supvisors.core.state.mask import Mask, format_mask, lowest, parse_mask
 from supvisors.core.state.process import ProcessOnAddress
 from supvisors.core.state.process_table import reports_on
 from supvisors.core.view import ClusterView
 from supvisors.model import AddressState, AddressStatus
+
+#: Lost hosts in one list, and as many silent ones; an asker that lacks more asks again.
+PAGE_HOSTS: Final = 16
 
 
 class _Masks(NamedTuple):
@@ -90,6 +94,8 @@ class SelfReport:
         leadership, detector = self._leadership, self._detector
         leads, is_long = leadership.leads, self._membership.unlike != 0
         self._write_sets(leads)
+        vouched = self._membership.vouched  # none: others may hear us all the same
+        tells_absences = is_long or not vouched or vouched & ~self._absences.agreeing
         names = self._long_form() if is_long else _NO_NAMES
         return Heartbeat(
             number,
@@ -107,11 +113,12 @@ class SelfReport:
             follows=leadership.master is not None and not leads,
             late=names.late,
             away=tuple(detector.away(names_all=is_long) if leads else detector.answers()),
-            absences=self._absences.said(leads),
+            absences=self._absences.said(leads) if tells_absences else (),
             witness=self._witness,
             troubles=self._tap.troubles,
             ending=self._orchestrator.ending if leads else None,
             peers=self._sets,
+            absences_sum=self._absences.checksum,
         )
 
     def _write_sets(self, leads: bool) -> None:
@@ -142,41 +149,50 @@ class SelfReport:
         silent, running = map(self._addresses.in_state, (AddressState.SILENT, AddressState.RUNNING))
         return (silent | (running & down)) & self._addresses.others
 
-    def peer_list(self, address: str) -> PeerSnapshot | None:
-        """Return what a peer that fetches is answered, None when that is nothing yet.
-
-        Args:
-            address: ours, or a peer's that we hear.
-        """
+    def peer_list(self, address: str, had: HostSets | None) -> PeerSnapshot | None:
+        """Return what a peer that fetches is answered; see `Core.peer_list`."""
         known = self._addresses.get(address)
         if known is None or known.stream.boot is None:
             return None
-        infos = self._processes.infos_of(known)
-        if known is not self._local:
-            is_heard = self._membership.hears(known) and known.stream.loaded_incarnation is not None
-            said = PeerSnapshot(
-                known.stream.boot,
-                known.stream.seq,
-                infos,
-                tuple(known.claims.lost.values()),
-                intents=self._orchestrator.intents.all(),
-                plans=tuple(known.claims.plans.values()),
-                decided=tuple(known.claims.overrides.values()),
-                tap_number=known.stream.number,
-            )
-            return said if is_heard else None
+        is_ours = known is self._local
+        is_heard = self._membership.hears(known) and known.stream.loaded_incarnation is not None
+        if not is_ours and not is_heard:
+            return None
+        lost, silent, left_out = self._page(known, had)
         return PeerSnapshot(
             known.stream.boot,
             known.stream.seq,
-            infos,
-            tuple(self._losses.known[name] for name in sorted(self._losses.known)),
-            tuple(self._tap.recent),
+            self._processes.infos_of(known),
+            lost,
+            tuple(self._tap.recent) if is_ours else (),
             self._orchestrator.intents.all(),
             tuple(known.claims.plans.values()),
             tuple(known.claims.overrides.values()),
             known.stream.number,
-            self._losses.silent(self._unheard()),
-            self._orchestrator.plans.of_others,
+            silent,
+            self._orchestrator.plans.of_others if is_ours else (),
+            left_out,
+        )
+
+    def _page(
+        self, owner: Address, had: HostSets | None
+    ) -> tuple[tuple[HostLost, ...], tuple[HostLost, ...], HostSets | None]:
+        """Return `lost`, `silent` and `left_out` of the list of an address."""
+        is_ours = owner is self._local
+        verdicts = self._losses.known if is_ours else owner.claims.lost
+        silent = self._losses.silent(self._unheard()) if is_ours else 0
+        if had is None:
+            lost = tuple(verdicts[name] for name in sorted(verdicts))
+            return lost, self._losses.last_words(silent), None
+        # only the master's verdicts count; a list stands for the testimony that it may have missed
+        is_follower = is_ours and not self._leadership.leads
+        known = self._losses.testified if is_follower else self._addresses.mask(verdicts)
+        told = _page_of(known & ~parse_mask(had.lost))
+        told_silent = _page_of(silent & ~parse_mask(had.silent))
+        return (
+            tuple(verdicts[host.name] for host in self._addresses.of(told)),
+            self._losses.last_words(told_silent),
+            HostSets(format_mask(known & ~told), format_mask(silent & ~told_silent)),
         )
 
     def view(self) -> ClusterView:
@@ -232,3 +248,11 @@ class SelfReport:
             if address.state is AddressState.RUNNING:
                 said = self.digests if address.beat is None else address.beat.digests
                 yield address.name, said.rules
+
+
+def _page_of(hosts: Mask) -> Mask:
+    """Return the first `PAGE_HOSTS` of these hosts."""
+    rest = hosts
+    for _ in range(min(PAGE_HOSTS, hosts.bit_count())):
+        rest ^= lowest(rest)
+    return hosts ^ rest

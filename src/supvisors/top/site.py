@@ -20,7 +20,7 @@ from supvisors.wire.sync.cluster import Cluster
 from supvisors.wire.sync.outputs import Event, Gap, Joined, Missed, Notification, Status, Vanished
 
 
-class ProcessIndex:
+class SortedProcesses:
     """Order and counts of the processes.
 
     Attributes:
@@ -92,7 +92,7 @@ class SiteModel:
 
     def __init__(self, reader: PortReader, agent: AgentClient) -> None:
         self.reader, self.agent = reader, agent
-        self.timeline, self.index = Timeline(), ProcessIndex(Cluster())
+        self.timeline, self.index = Timeline(), SortedProcesses(Cluster())
         self.has_joined = False
         self.notice = self._stream = ""
         self._malformed_count = 0
@@ -130,7 +130,7 @@ class SiteModel:
             case Vanished(group, name) if namespec(group, name) in self.index.words:
                 self.index.remove(namespec(group, name))
             case Joined():
-                self.index, self.has_joined = ProcessIndex(self.cluster), True
+                self.index, self.has_joined = SortedProcesses(self.cluster), True
             case Gap() | Missed():
                 # a gap in the journal's past has the date of the event that shows it
                 date_ms = following.t if isinstance(following, Event) else None

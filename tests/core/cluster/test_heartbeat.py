@@ -37,8 +37,15 @@ def test_what_did_not_change_waits_for_the_tick() -> None:
     assert beats.due_s is None
 
 
+def test_a_small_site_spaces_its_beats_less() -> None:
+    beats, _ = made(3)
+    beats.tick(1.0, beat(1))
+    assert not beats.send_if_changed(1.01, beat(2, "beta"))
+    assert beats.send_if_changed(1.04, beat(2, "beta"))
+
+
 def test_a_change_is_told_at_once_but_not_more_often_than_the_spacing() -> None:
-    beats, outbox = made()
+    beats, outbox = made(10)
     beats.tick(1.0, beat(1))
     beats.send_if_changed(1.01, beat(2, "beta"))
     assert len(of(SendHeartbeat, outbox.take())) == 1

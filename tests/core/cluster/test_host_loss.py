@@ -6,7 +6,7 @@ from dataclasses import replace
 from typing import Any
 
 from supvisors.core.inputs import WitnessReport
-from supvisors.core.messages import HostLost, HostRecovered, Vote
+from supvisors.core.messages import HostLost, HostRecovered, HostSets, Vote
 from supvisors.core.outputs import AppendRecord, AttendedWitness, AttendWitnesses, Publish
 from supvisors.core.state.process import LostHostState
 from supvisors.model import ProcessState as S
@@ -218,3 +218,39 @@ def test_why_a_process_is_stopped_with_its_supervisord() -> None:
     why = it.core.why("shop:web")
     assert why is not None
     assert why.transitions[-1].why == "the supervisord of beta was shut down"
+
+
+def test_among_many_followers_the_first_ones_tell_of_a_host_and_the_others_wait() -> None:
+    others = [f"h{number}" for number in range(8)]
+    it = stage("beta", "gamma", *others, is_last=True, met=False)
+    it.elect("beta", 2)
+    it.turn(tap(LOCAL).loaded())
+    it.seconds(1)
+    for peer in it.peers.values():
+        it.turn(peer.fetched())
+    it.peers["gamma"].beats = False
+    it.seconds(8)
+    it.peers["beta"].beat = replace(it.peers["beta"].beat, unknown=("gamma",))
+    assert of(AppendRecord, it.seconds(4)) == []
+    assert [told.record.address for told in of(AppendRecord, it.seconds(2))] == ["gamma"]
+
+
+def test_the_list_of_a_follower_has_a_lost_host_only_while_the_master_lacks_it() -> None:
+    def listed() -> list[str]:
+        peer_list = it.core.peer_list(LOCAL, HostSets())
+        assert peer_list is not None
+        return [lost.address for lost in peer_list.lost]
+
+    it = follower()
+    beta = it.peers["beta"]
+    it.peers["gamma"].beats = False
+    beta.beat = replace(beta.beat, heard=(LOCAL,))
+    it.seconds(8)
+    it.turn(beta.got(loss_of(it, "gamma")))
+    assert listed() == []
+    beta.beat = replace(beta.beat, unknown=("gamma",))
+    it.seconds(1)
+    assert listed() == ["gamma"], "the master may miss the record, and fetch the list"
+    beta.beat = replace(beta.beat, unknown=())
+    it.seconds(1)
+    assert listed() == []

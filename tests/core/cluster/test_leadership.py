@@ -194,3 +194,14 @@ def test_lists_of_another_order_still_give_one_master() -> None:
 def test_an_agent_alone_leads_at_once() -> None:
     it = Stage(Core([LOCAL], LOCAL), {})
     assert it.core.view().master is None
+
+
+def test_a_vote_for_an_address_that_nobody_knows_does_no_harm() -> None:
+    it = stage("beta", "gamma", met=False)
+    it.turn(tap(LOCAL).loaded())
+    beta = it.peers["beta"]
+    beta.beat = replace(beta.beat, vote=Vote(5, "nobody", "x"), follows=True)
+    it.seconds(1)
+    it.turn(beta.fetched())
+    it.seconds(2)
+    assert it.core.view().master is None

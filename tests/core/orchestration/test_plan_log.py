@@ -6,10 +6,11 @@ from dataclasses import replace
 
 from supvisors.core.inputs import ProcessChanged, StreamRecordReceived
 from supvisors.core.messages import PlanStatus, StateOverride, Vote
-from supvisors.core.outputs import LogEntry, Publish
+from supvisors.core.outputs import AppendRecord, LogEntry, Publish
 from supvisors.model import ApplicationState as A
-from supvisors.model import ApplicationStatus, ProcessStatus
+from supvisors.model import ApplicationStatus, ProcessRule, ProcessStatus
 from supvisors.model import ProcessState as S
+from tests.core.managed import Managed
 from tests.core.stage import LOCAL, Stage, changed, of, stage
 
 START = PlanStatus("p1", "start", "shop", waiting=("shop:web",), why="because")
@@ -147,3 +148,26 @@ def test_a_new_master_goes_on_with_the_decisions_that_it_knows() -> None:
     peer_list = it.core.peer_list(LOCAL)
     assert peer_list is not None
     assert [each.namespec for each in peer_list.decided] == ["shop:web"]
+
+
+def test_a_plan_that_is_over_names_the_hosts_that_it_concerned_and_no_others() -> None:
+    it = Managed(
+        {
+            "shop:db": ProcessRule(start_sequence=1, addresses=("beta",)),
+            "shop:web": ProcessRule(start_sequence=1, addresses=("gamma",)),
+        },
+        peers=("beta", "gamma", "delta"),
+    )
+
+    def named() -> list[str]:
+        records = [output.record for output in of(AppendRecord, it.outputs)]
+        plan = [record for record in records if isinstance(record, PlanStatus)][-1]
+        assert plan.over
+        return [name for name, _, _ in plan.heard]
+
+    it.obey()
+    assert named() == ["beta", "gamma"]
+    it.tell("shop:db", "beta", S.STOPPING, S.STOPPED)
+    it.ask_master("stop_application", "shop")
+    assert it.obey() == ["stop shop:web at gamma"]
+    assert named() == ["beta", "gamma"], "the caller is told that shop:db is stopped, too"

@@ -26,6 +26,7 @@ from supvisors.model import AddressState
 SITE_END_NS: Final = 600 * 1_000_000_000
 #: Of fewer addresses no majority is asked for: one of two would never go on alone.
 MAJORITY_ADDRESS_COUNT: Final = 3
+_CHECKSUM_PRIME: Final = 2**31 - 1
 _THERE: Final = frozenset({AddressState.CHECKING, AddressState.RUNNING})
 
 
@@ -34,6 +35,9 @@ class Absences:
 
     Args:
         quorum: how many addresses must be usable, None for the majority of those expected.
+
+    Attributes:
+        checksum: of all registers; agents that have the same need not tell them to each other.
     """
 
     def __init__(self, shared: Shared, quorum: int | None) -> None:
@@ -44,6 +48,8 @@ class Absences:
         self._registers: dict[str, Absence] = {}
         self._all: tuple[Absence, ...] = ()
         self._own: tuple[Absence, ...] = ()
+        self.checksum = 0
+        self._peers_by_checksum: dict[int, Mask] = {}
         #: absent by their registers; shut down with this host; absent when they were looked at last
         self._registered = self._left_with_us = self._were_absent = 0
         self._looked_s = 0.0
@@ -139,6 +145,18 @@ class Absences:
         if register is not None and register.absent:
             self.write(self._local.name, False, wall_ns)
 
+    @property
+    def agreeing(self) -> Mask:
+        """The peers that have all our registers, and no others."""
+        return self._peers_by_checksum.get(self.checksum, 0)
+
+    def compare(self, peer: Address, checksum: int) -> None:
+        """Take the checksum of a peer's new beat; `peer.beat` is still the one before."""
+        groups = self._peers_by_checksum
+        if peer.beat is not None and (others := groups.pop(peer.beat.absences_sum) & ~peer.bit):
+            groups[peer.beat.absences_sum] = others
+        groups[checksum] = groups.get(checksum, 0) | peer.bit
+
     def merge(self, registers: Iterable[Absence]) -> None:
         """Take over what is higher than ours."""
         higher = [register for register in registers if self._is_higher(register)]
@@ -151,6 +169,10 @@ class Absences:
         self._all = tuple(register for _, register in sorted(self._registers.items()))
         self._own = tuple(register for register in self._all if register.by == self._local.name)
         self._registered = self._addresses.mask(r.address for r in self._all if r.absent)
+        listed = ((self._addresses.get(r.address), r.stamp) for r in self._all)
+        self.checksum = (
+            sum((a.index + 1) * stamp for a, stamp in listed if a is not None) % _CHECKSUM_PRIME
+        )
 
     def _is_higher(self, register: Absence) -> bool:
         if self._addresses.get(register.address) is None:

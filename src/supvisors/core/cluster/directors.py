@@ -84,9 +84,8 @@ class Directors:
             case HeartbeatReceived(address=address, beat=beat) if not self.may(address):
                 return replace(input_, beat=_of_itself(address, beat))
             case SnapshotReceived(address=address, peer_list=said) if not self.may(address):
-                said = replace(
-                    said, lost=(), silent=(), intents=(), plans=(), decided=(), left_plans=()
-                )
+                said = replace(said, lost=(), silent=(), left_out=None)
+                said = replace(said, intents=(), plans=(), decided=(), left_plans=())
                 return replace(input_, peer_list=said)
             case PastReceived(address=address, past=past) if not self._tells_of(
                 address, past.address

@@ -63,7 +63,7 @@ class FailureDetector:
         elif self._quorum_s is None:
             self._quorum_s = now
         master = self._leadership.master
-        self._changed |= changed
+        self._changed |= self._witnesses.concerned(changed)
         if is_tick:
             self._witnesses.attend(self._changed, is_due=self._is_to_attend())
             self._changed = 0
@@ -92,7 +92,8 @@ class FailureDetector:
             return not self._membership.is_fresh(peer)
         if self._judged_s < self._quorum_s + self._limits.inactivity_s:
             return False
-        is_heard = self._membership.who_hears(peer) is not None
+        # one that beats is SILENT when its list does not come, and runs all that it ran
+        is_heard = self._membership.hears(peer) or self._membership.who_hears(peer) is not None
         if is_heard or self._witnesses.may_answer(peer):
             return False
         return self._answer_to_others(peer, self._answers_to_others()) is None

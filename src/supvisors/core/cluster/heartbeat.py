@@ -16,7 +16,10 @@ from supvisors.core.outbox import Outbox
 from supvisors.core.outputs import SendHeartbeat
 from supvisors.model import SupvisorsState
 
+#: Least time between two beats, in a site of `SMALL_SITE` addresses or more.
 SPACING_S = 0.1
+#: A smaller site waits less in proportion: an election takes three beats in a row.
+SMALL_SITE = 10
 #: What each further address adds to it: a beat goes to all of them.
 SPACING_PER_ADDRESS_S = 0.002
 
@@ -34,7 +37,8 @@ class HeartbeatSender:
     def __init__(self, address_count: int, outbox: Outbox) -> None:
         self._outbox = outbox
         self._is_alone = address_count == 1
-        self._spacing_s = SPACING_S + SPACING_PER_ADDRESS_S * address_count
+        share = min(1.0, address_count / SMALL_SITE)
+        self._spacing_s = share * SPACING_S + SPACING_PER_ADDRESS_S * address_count
         self._last: Heartbeat | None = None
         self._last_s = float("-inf")
         self.due_s: float | None = None

@@ -12,6 +12,8 @@ may have heard other last records. So the master's word goes into its stream and
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable
+from functools import reduce
+from operator import or_
 from typing import Final
 
 from supvisors.core.cluster.membership import Membership
@@ -26,6 +28,9 @@ from supvisors.model import PRESENT_STATES, AddressState
 
 #: Processes that a note names of a host.
 NAMES_MAX: Final = 20
+#: So many followers tell a master at once what it does not know; after each step twice as many.
+TESTIFY_COUNT: Final = 4
+TESTIFY_STEP_S: Final = 2.0
 _GONE = SHUT_OUT | {AddressState.SILENT}
 
 #: Takes a lost host, the verdict, and the processes that changed with it.
@@ -44,7 +49,7 @@ class HostLosses:
 
     def __init__(self, shared: Shared, membership: Membership, on_loss: LossObserver) -> None:
         self._addresses, self._membership, self._on_loss = shared.addresses, membership, on_loss
-        self._processes = shared.processes
+        self._processes, self._clock = shared.processes, shared.clock
         self._publisher, self._outbox = shared.publisher, shared.outbox
         self.known: dict[str, HostLost] = {}
         #: the hosts of `known`; those whose own lists came; those whose lists came from others
@@ -57,6 +62,8 @@ class HostLosses:
         self._unheeded = 0
         #: by the incarnation of a master, the hosts of which this agent has told it
         self._testified: dict[str, Mask] = {}
+        self._asked_s: float | None = None
+        self._missed_by_master = 0
 
     @property
     def _gone(self) -> Mask:
@@ -72,6 +79,11 @@ class HostLosses:
         """The peers whose processes are not known here, by their own word or another peer's."""
         return self._addresses.others & ~(self._loaded | self._adopted | self._lost)
 
+    @property
+    def testified(self) -> Mask:
+        """The lost hosts of which this agent has told a master, and that the last one lacks."""
+        return self._lost & self._missed_by_master & reduce(or_, self._testified.values(), 0)
+
     # --- what peers announce ---------------------------------------------------------------
 
     def hear(self, peer: Address, record: HostLost | HostRecovered) -> None:
@@ -85,13 +97,15 @@ class HostLosses:
             self._claimed |= host.bit
             self._unheeded |= host.bit
 
-    def listed(self, peer: Address, lost: Iterable[HostLost], leads: bool) -> None:
+    def listed(self, peer: Address, lost: Iterable[HostLost], kept: Mask, leads: bool) -> None:
         """Take the list of a peer: it tells of itself again, and of these lost hosts.
 
         Args:
+            kept: the hosts of earlier pages that are still lost.
             leads: this agent is the master, who tells the others of a host that is back.
         """
-        peer.claims.lost = {}
+        before, names = peer.claims.lost, (host.name for host in self._addresses.of(kept))
+        peer.claims.lost = {name: before[name] for name in names if name in before}
         for record in lost:
             self.hear(peer, record)
         self._loaded |= peer.bit
@@ -147,10 +161,21 @@ class HostLosses:
             self._unheeded &= ~peer.bit
 
     def _testify(self, master: Address, wall_ns: int) -> None:
+        self._missed_by_master = master.report.unknown
         told = self._testified.get(master.incarnation, 0)
         due = master.report.unknown & self._gone & (self._loaded | self._lost) & ~told
+        if not due:
+            self._asked_s = None
+            return
+        if self._asked_s is None:
+            self._asked_s = self._clock.now
+        # every testimony goes to every agent, and one is enough
+        before = self._membership.usable & self._membership.directors & ~master.bit
+        place = (before & (self._addresses.local.bit - 1)).bit_count()
+        if self._clock.now < self._asked_s + (place // TESTIFY_COUNT).bit_length() * TESTIFY_STEP_S:
+            return
+        self._testified[master.incarnation] = told | due
         for peer in self._addresses.of(due):
-            self._testified[master.incarnation] = told | due
             lost = self.known.get(peer.name) or self._loss_of(peer, wall_ns)
             self._outbox.emit(AppendRecord(lost))
 
@@ -164,10 +189,14 @@ class HostLosses:
 
     # --- hosts that may live without their agents ------------------------------------------
 
-    def silent(self, unheard: Mask) -> tuple[HostLost, ...]:
-        """Return what was heard last of those of these hosts that may live without their agents."""
+    def silent(self, unheard: Mask) -> Mask:
+        """Return those of these hosts that may live without their agents, and whose lists came."""
         hosts = self._addresses.of(unheard & ~self._lost & ~self.unlisted)
-        return tuple(self._loss_of(peer, 0) for peer in hosts if peer.secret and not peer.has_left)
+        return sum(peer.bit for peer in hosts if peer.secret and not peer.has_left)
+
+    def last_words(self, hosts: Mask) -> tuple[HostLost, ...]:
+        """Return what was heard last of these hosts, without a date."""
+        return tuple(self._loss_of(peer, 0) for peer in self._addresses.of(hosts))
 
     def adopt(self, silent: tuple[HostLost, ...]) -> None:
         """Show the processes of hosts whose lists never came here, as others heard them last."""

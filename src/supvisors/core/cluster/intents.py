@@ -73,6 +73,7 @@ class Intents:
         self._outbox = outbox
         self._registers: dict[tuple[Kind, str], Intent] = {}
         self._tentative: dict[str, _TentativeStop] = {}
+        self._once_held: set[str] = set()
         self._stamp = 0
         self._is_loaded = False
 
@@ -246,6 +247,10 @@ class Intents:
         """Tell whether nothing but an operator may start a copy of a process."""
         return self.is_held(namespec) or self.wanted(copy_name(namespec, address)) in HELD
 
+    def may_be_held(self, namespec: str) -> bool:
+        """Tell at once whether a process or a copy of it is held, or ever was."""
+        return namespec in self._once_held
+
     def held_copies(self, namespec: str) -> list[str]:
         """Return the names of the registers by which copies of a process are held."""
         begin = copy_name(namespec, "")
@@ -300,7 +305,11 @@ class Intents:
     def _touch(self, intent: Intent) -> None:
         if intent.kind == "address":
             self._processes.touch_all(intent.name)
-        elif (process := self._processes.find(intent.name.partition(_AT)[0])) is not None:
+            return
+        named = intent.name.partition(_AT)[0]
+        if intent.wanted in HELD:
+            self._once_held.add(named)
+        if (process := self._processes.find(named)) is not None:
             self._processes.touch(process)
 
     def _keep(self) -> None:

@@ -209,7 +209,8 @@ class Leadership:
         return Voter(name, self._incarnation, self.vote, self.leads, obeyed, counts=count)
 
     def _index(self, name: str) -> int:
-        return self._addresses[name].index
+        address = self._addresses.get(name)  # a peer may vote for anything
+        return address.index if address is not None else len(self._addresses)
 
     def _master(self, voters: Sequence[Voter]) -> Address | None:
         if self.leads:

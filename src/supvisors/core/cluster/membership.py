@@ -5,6 +5,7 @@ Invariants: nothing but beats, or their absence, says that a host lives or is go
 peers still hear is not gone, and one alone is believed for a time; what an isolated address says
 changes nothing, except that it no longer fences us.
 Tests: tests/core/cluster/test_membership.py, tests/stories/, tests/sim/.
+Longer than 400 lines because all that moves an address stands on one page.
 
 Source: semantics, section 3. Times are those of `Clock.now`, in s.
 """
@@ -182,6 +183,11 @@ class Membership(Reachability):
         peer.introduce(incarnation, secret)
         self._review(peer)
 
+    def await_list(self, peer: Address, *, is_asked: bool) -> None:
+        """Start the clock of CHECKING anew; it stands still while a list waits for its turn."""
+        peer.liveness.asked_s = self._clock.now if is_asked else float("inf")
+        self._review(peer)
+
     def heed(self, away: Mask) -> None:
         """Take the addresses that the master does not hear, or has isolated."""
         self._away = away
@@ -233,7 +239,7 @@ class Membership(Reachability):
                 self.step(peer, AddressTrigger.TOLD)
             case AddressState.CHECKING if now >= live.heard_s + limits.inactivity_s:
                 self.step(peer, AddressTrigger.INACTIVE)
-            case AddressState.CHECKING if now >= live.checking_s + limits.inactivity_s:
+            case AddressState.CHECKING if now >= live.asked_s + limits.inactivity_s:
                 self.step(peer, AddressTrigger.CHECK_FAILED)
             case AddressState.RUNNING if now >= live.heard_s + limits.inactivity_s:
                 self._judge_silence(peer)
@@ -287,6 +293,7 @@ class Membership(Reachability):
             live.hears_us_s = NEVER
         if beat.orphaned and now >= live.heard_s + self._limits.inactivity_s:
             peer.stream.invalidate()  # its state will not say that its list is needed anew
+        self._absences.compare(peer, beat.absences_sum)
         peer.incarnation, peer.beat, peer.secret = received.incarnation, beat, beat.witness
         live.heard_s, live.relay, live.is_forsaken = now, None, False
         self._take_report(peer, report_of(peer, beat, self._addresses, self._digests))
@@ -308,7 +315,7 @@ class Membership(Reachability):
             self.step(peer, AddressTrigger.ORPHANED)
             return
         if self.step(peer, AddressTrigger.BEAT):
-            peer.liveness.checking_s = self._clock.now
+            peer.liveness.checking_s = peer.liveness.asked_s = self._clock.now
             peer.stream.invalidate()
 
     def _say_good_bye(self, peer: Address, beat: Heartbeat) -> None:
@@ -413,7 +420,7 @@ class Membership(Reachability):
             case AddressState.UNKNOWN:
                 return live.unknown_s + limits.synchro_timeout_s
             case AddressState.CHECKING:
-                return min(live.heard_s, live.checking_s) + limits.inactivity_s
+                return min(live.heard_s, live.asked_s) + limits.inactivity_s
             case AddressState.SILENT if peer.is_orphaned:
                 return self._kept_until_s(peer)
             case AddressState.RUNNING:

@@ -97,7 +97,8 @@ class Reachability:
         self.orphaned = self.orphaned | bit if peer.is_orphaned else self.orphaned & rest
         self._renewed = self._renewed | bit if is_renewed else self._renewed & rest
         self._changed |= bit
-        is_steady = is_usable and now < late_s and live.hears_us_s == live.heard_s
+        is_deaf = live.hears_us_s != live.heard_s or peer.report.unheard & self._addresses.local.bit
+        is_steady = is_usable and now < late_s and not is_deaf
         if is_steady and live.heard_s == now:
             self._steady[peer] = None
             self._steady.move_to_end(peer)

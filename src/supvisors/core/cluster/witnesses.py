@@ -65,6 +65,16 @@ class Witnesses:
         self._is_due = False
         self.answering = 0
 
+    def concerned(self, changed: Mask) -> Mask:
+        """Return those of some peers whose witnesses are not attended as is due now.
+
+        A peer that is late later on has changed again then.
+        """
+        if not self._is_due:
+            return 0
+        peers = self._addresses.of(changed)
+        return sum(peer.bit for peer in peers if self._due_for(peer) != self._held[peer.index])
+
     def attend(self, changed: Mask, *, is_due: bool) -> None:
         """Attend the witnesses of all peers, or of nobody.
 
@@ -81,11 +91,14 @@ class Witnesses:
             if self.answer_of(peer) is None:
                 self.answering &= ~peer.bit
 
+    def _due_for(self, peer: Address) -> AttendedWitness | None:
+        if self._is_due and peer.secret and peer.state in _ATTENDED and not peer.has_left:
+            return AttendedWitness(peer.name, peer.secret, self._is_late(peer))
+        return None
+
     def _hold(self, peer: Address) -> bool:
         """Attend a witness as is due now; return whether that is another way than before."""
-        held = None
-        if self._is_due and peer.secret and peer.state in _ATTENDED and not peer.has_left:
-            held = AttendedWitness(peer.name, peer.secret, self._is_late(peer))
+        held = self._due_for(peer)
         if held == self._held[peer.index]:
             return False
         self._held[peer.index] = held

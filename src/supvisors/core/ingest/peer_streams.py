@@ -12,12 +12,15 @@ from typing import assert_never
 
 from supvisors.core.cluster.coordinator import Coordinator
 from supvisors.core.cluster.intents import Intents
+from supvisors.core.cluster.membership import PeerLimits
+from supvisors.core.ingest.list_fetches import ListFetches
 from supvisors.core.ingest.process_changes import ProcessChangeHandler
 from supvisors.core.inputs import (
     GroupAdded,
     GroupRemoved,
     GroupsReset,
     PastReceived,
+    PeerSnapshot,
     ProcessChanged,
     SnapshotReceived,
     StreamGap,
@@ -28,6 +31,7 @@ from supvisors.core.inputs import (
 from supvisors.core.messages import (
     HostLost,
     HostRecovered,
+    HostSets,
     Intent,
     PlanStatus,
     StateOverride,
@@ -36,7 +40,7 @@ from supvisors.core.orchestration.plan_log import PlanLog
 from supvisors.core.outputs import FetchStream
 from supvisors.core.shared import Shared
 from supvisors.core.state.address import SHUT_OUT, Address, AddressTrigger
-from supvisors.core.state.mask import Mask
+from supvisors.core.state.mask import Mask, format_mask, parse_mask
 
 
 class PeerStreams:
@@ -49,6 +53,7 @@ class PeerStreams:
         changes: ProcessChangeHandler,
         intents: Intents,
         plan_log: PlanLog,
+        limits: PeerLimits,
     ) -> None:
         self._membership = coordinator.membership
         self._changes = changes
@@ -57,6 +62,13 @@ class PeerStreams:
         self._plans = plan_log
         self._addresses = shared.addresses
         self._asked_about: dict[Address, Mask] = {}
+        #: the peers of whose lists pages are missing
+        self._paged: Mask = 0
+        #: the lost hosts that the pages of a list had; a page may come again after the last one
+        self._had: dict[Address, Mask] = {}
+        self._lists = ListFetches(
+            shared.clock, self._membership, self._ask_list, limits.inactivity_s
+        )
         self._directors = coordinator.directors
         self._publisher, self._outbox = shared.publisher, shared.outbox
 
@@ -94,18 +106,36 @@ class PeerStreams:
         beat = peer.beat
         if not peer.is_followed or beat is None:
             return
-        if peer.liveness.relay is not None:
-            if self._directors.may(peer.liveness.relay):
-                self._outbox.emit(
-                    FetchStream(peer.name, peer.incarnation, whole=False, via=peer.liveness.relay)
-                )
-        elif beat.ready and peer.stream.loaded_incarnation != peer.incarnation:
-            self._outbox.emit(FetchStream(peer.name, peer.incarnation, whole=True))
-        elif peer.stream.has_hole:
-            self._outbox.emit(FetchStream(peer.name, peer.incarnation, whole=False))
+        is_new = beat.ready and peer.stream.loaded_incarnation != peer.incarnation
+        if self._paged & peer.bit or (is_new and peer.liveness.relay is None):
+            self._lists.want(peer)
+        elif peer.liveness.relay is not None or peer.stream.has_hole:
+            self._ask(peer, whole=False)
         elif unlisted := self._unlisted(peer):
             self._asked_about[peer] = self._asked_about.get(peer, 0) | unlisted
-            self._outbox.emit(FetchStream(peer.name, peer.incarnation, whole=True))
+            self._lists.want(peer)
+
+    def tick(self) -> None:
+        """Ask for what no beat reminds us of: relayed streams, pages, and lists that wait."""
+        self._paged = sum(peer.bit for peer in self._addresses.of(self._paged) if peer.is_followed)
+        self._lists.advance()
+        for peer in self._addresses.of(self._membership.relayed | self._paged):
+            self.fetch(peer)
+
+    def _ask_list(self, peer: Address) -> None:
+        self._ask(peer, whole=True)
+
+    def _ask(self, peer: Address, *, whole: bool) -> None:
+        via, had = peer.liveness.relay, None
+        if via is not None and not self._directors.may(via):
+            return
+        if not self._paged & peer.bit:
+            self._had.pop(peer, None)
+        asked = self._addresses[via] if via is not None else peer
+        if not self._membership.unlike & asked.bit:
+            listed = self._addresses.all & ~self._losses.unlisted
+            had = HostSets(format_mask(self._had.get(peer, 0)), format_mask(listed))
+        self._outbox.emit(FetchStream(peer.name, peer.incarnation, whole, via, had))
 
     def _unlisted(self, peer: Address) -> Mask:
         """Return the hosts whose agents ended before their lists came here, and that a peer knows.
@@ -136,13 +166,31 @@ class PeerStreams:
         peer.stream.number = told.tap_seq if told.tap_number is None else told.tap_number
         self._intents.merge(told.intents)
         self._plans.listed(peer, told.plans, told.decided, told.left_plans)
-        self._losses.listed(peer, told.lost, leads)
-        self._losses.adopt(told.silent)
+        has_news = self._take_hosts(peer, told, leads)
+        is_whole = not self._paged & peer.bit
         self._changes.load(peer, told.processes, is_same_life=is_same_life)
         peer.stream.loaded_incarnation = fetched.incarnation
-        self._membership.step(peer, AddressTrigger.CHECKED)
+        if is_whole:
+            self._membership.step(peer, AddressTrigger.CHECKED)
         self._changes.sequencer.listed(peer, told.tap_boot, peer.stream.number)
         self._publisher.loading(peer)
+        if is_whole:
+            self._lists.done(peer)
+        elif has_news:  # else each page that comes twice would double the requests
+            self._lists.next_page(peer)
+
+    def _take_hosts(self, peer: Address, told: PeerSnapshot, leads: bool) -> bool:
+        """Take what a list says of lost and silent hosts; return whether any of them is new."""
+        left_out = told.left_out or HostSets()
+        lost, before = parse_mask(left_out.lost) & self._addresses.all, self._had.get(peer, 0)
+        self._losses.listed(peer, told.lost, before & lost, leads)
+        unlisted = self._losses.unlisted
+        self._losses.adopt(told.silent)
+        had = self._had[peer] = before | self._addresses.mask(each.address for each in told.lost)
+        lacking = (lost & ~had) | (parse_mask(left_out.silent) & self._losses.unlisted)
+        tells_any = bool(told.lost or told.silent)  # else the peer would be asked for ever
+        self._paged = self._paged | peer.bit if lacking and tells_any else self._paged & ~peer.bit
+        return had != before or self._losses.unlisted != unlisted
 
     def _on_record(self, peer: Address, got: StreamRecordReceived) -> None:
         """Take the next record of a peer's stream."""

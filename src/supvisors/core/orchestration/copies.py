@@ -5,9 +5,9 @@ Invariants: a copy is started where the rule wants it, its host runs and is not 
 operator stopped it there; a start that did nothing is not tried again there until its host changes.
 Tests: tests/core/orchestration/test_copies.py, tests/sim/, tests/live/test_control_copies.py.
 
-Hosts come late, come back, are undrained, added or replaced: nobody tells the master that a copy is
-due, so each tick looks at the programs that lack one. Every agent looks whose copies lack, so that
-all of them show the same failures.
+Hosts come late, come back, are undrained, added or replaced, and nobody tells the master that a
+copy is due. So each tick looks at the programs that lack one. Every agent looks whose copies lack,
+so that all of them show the same failures.
 """
 
 from __future__ import annotations
@@ -92,7 +92,7 @@ class Copies:
         rule = process.rule
         if rule.single or not process.managed or rule.start_sequence <= 0 or rule.wait_exit:
             return []
-        absent = [a for a, info in sorted(process.infos.items()) if not _is_well(info)]
+        absent = [a for a in self._addresses.of(process.absent) if not _is_well(process.infos[a])]
         if not absent:
             return []
         named = set(allowed(rule, process.name, self._addresses.names))

@@ -78,6 +78,8 @@ class DeferredStops:
 
     def _is_unwanted(self, process: Process) -> bool:
         """Tell whether a process runs where an operator has stopped it, or drained the host."""
+        if not process.rule.single and not self._intents.may_be_held(process.namespec):
+            return False
         return any(
             self._stop(process, address) is not None
             or (process.rule.single and self._intents.is_drained(address.name))

@@ -116,6 +116,7 @@ class Plan:
         faults: what went wrong, in words.
         nowhere: namespecs for which no address fitted, or that are disabled.
         started: namespecs that it has started, in order.
+        hosts: the addresses on which it had jobs, or by whose word it needed none.
         known: of one that another master began, what that knew of the loaders of its first step:
             dates in POSIX ns by namespec and address; None of all others.
         is_given_up: a failure ended the starts.
@@ -141,6 +142,7 @@ class Plan:
     faults: list[str] = field(default_factory=list)
     nowhere: list[str] = field(default_factory=list)
     started: list[str] = field(default_factory=list)
+    hosts: set[Address] = field(default_factory=set)
     known: Mapping[tuple[str, str], int] | None = None
     is_given_up: bool = False
     is_cancelled: bool = False
@@ -157,6 +159,16 @@ class Plan:
         """Namespecs of all that it still concerns."""
         names = {name for step in self.steps for name in step.names}
         return names | {job.process.namespec for job in self.jobs}
+
+    def note_hosts(self, jobs: Iterable[Job]) -> None:
+        """Remember where these jobs are placed now."""
+        self.hosts.update(job.placed for job in jobs if job.placed is not None)
+
+    def note_process(self, process: Process) -> None:
+        """Remember the hosts by whose word a process may need no job."""
+        self.hosts.update(process.alive)
+        if process.newest is not None and process.newest_ns:
+            self.hosts.add(process.newest)
 
     def status(self) -> PlanStatus:
         """Return how far it has come."""

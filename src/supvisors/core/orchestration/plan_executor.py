@@ -185,6 +185,9 @@ class PlanExecutor:
             del self._of[name]
 
     def _finish(self, plan: Plan) -> None:
+        plan.note_hosts(plan.jobs)
+        for member in self._processes.members(plan.application) if plan.application else ():
+            plan.note_process(member)
         plan.jobs.clear()
         plan.steps.clear()
         self._release(plan)
@@ -195,7 +198,7 @@ class PlanExecutor:
         self._outbox.note(
             "plan is over", ("plan", plan.plan_id), ("faults", "; ".join(plan.faults) or None)
         )
-        self._plans.tell(plan.end(fault))
+        self._plans.tell(plan.end(fault), plan.hosts)
         if plan.at_end is not None:
             plan.at_end(plan)
 
@@ -205,6 +208,7 @@ class PlanExecutor:
             if step.verb == "start":
                 plan.faults.append(f"{name} is known to no address any more")
             return
+        plan.note_process(process)
         only = step.where.get(name)
         if step.verb == "stop":
             for address in list(process.alive):
@@ -248,6 +252,7 @@ class PlanExecutor:
         for job in jobs:
             if job not in plan.jobs:
                 continue  # what came of another one ended the plan
+            plan.note_hosts([job])
             end = self._jobs.advance(plan, job)
             if end is None:
                 continue

@@ -10,6 +10,7 @@ Source: semantics, sections 5 and 6.
 
 from __future__ import annotations
 
+from collections.abc import Iterable
 from dataclasses import replace
 from typing import Final
 
@@ -73,14 +74,18 @@ class PlanLog:
 
     # --- as the master ---------------------------------------------------------------------
 
-    def tell(self, plan: PlanStatus) -> None:
-        """Tell everybody how far a plan has come."""
+    def tell(self, plan: PlanStatus, hosts: Iterable[Address] = ()) -> None:
+        """Tell everybody how far a plan has come.
+
+        Args:
+            hosts: of a plan that is over, the addresses that it concerned.
+        """
         said = self._local.claims.plans
         if plan.over:
             heard = (
                 (a.name, a.stream.boot, a.stream.seq)
-                for a in self._addresses.peers
-                if a.stream.boot is not None
+                for a in sorted(hosts)
+                if a is not self._local and a.stream.boot is not None
             )
             plan = replace(plan, heard=tuple(heard))
         if said.get(plan.plan_id) == plan:

@@ -90,6 +90,7 @@ class Liveness:
         renewed_s: when its agent was started again, while each of us heard the other.
         unknown_s: since when it is waited for.
         checking_s: since when its list is waited for.
+        asked_s: when that list was asked for; infinite while other lists come first.
         grace_s: until when it is not judged.
         gone_incarnation: of the agent that said good-bye for its supervisord.
         is_forsaken: its supervisord died without an agent to report the programs that it left.
@@ -103,6 +104,7 @@ class Liveness:
     renewed_s: float = NEVER
     unknown_s: float = 0.0
     checking_s: float = NEVER
+    asked_s: float = NEVER
     grace_s: float = NEVER
     gone_incarnation: str | None = None
     is_forsaken: bool = False
@@ -116,6 +118,7 @@ class Liveness:
         self.hears_us_s += pause_s
         self.unknown_s += pause_s
         self.checking_s += pause_s
+        self.asked_s += pause_s
         self.grace_s += pause_s
 
 

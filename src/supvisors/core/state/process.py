@@ -16,6 +16,7 @@ from typing import Final
 from supvisors.core.clock import NS_PER_S
 from supvisors.core.inputs import ProcessChanged
 from supvisors.core.state.address import Address
+from supvisors.core.state.mask import Mask
 from supvisors.model import (
     PRESENT_STATES,
     USUAL_TIMING,
@@ -101,6 +102,7 @@ class Process:
         managed: the rules name its application.
         infos: the last info of each address that knows it.
         present: the addresses where it is present, ascending.
+        absent: the addresses that know it and where it is not present.
         returning: those where it has ended, and its supervisord is about to start it again.
         newest_ns, newest: POSIX date and address of the newest info; None without any.
         forced: for the hosts that are lost, what counts in the place of their
@@ -112,8 +114,8 @@ class Process:
         status: the body that clients know, None before the first.
         counted: as what its application counts it, None for nothing.
 
-    `present`, `returning` and `newest` follow from `infos`. They are kept so that a change costs
-    the same however many addresses know the process.
+    `present`, `absent`, `returning` and `newest` follow from `infos`. They are kept so that a
+    change costs the same however many addresses know the process.
     """
 
     group: str
@@ -122,6 +124,7 @@ class Process:
     managed: bool = False
     infos: dict[Address, ProcessInfo] = field(init=False, default_factory=dict)
     present: list[Address] = field(init=False, default_factory=list)
+    absent: Mask = field(init=False, default=0)
     returning: set[Address] = field(init=False, default_factory=set)
     _names: list[str] = field(init=False, default_factory=list)
     _counts: dict[ProcessState, int] = field(init=False, default_factory=dict)
@@ -160,6 +163,8 @@ class Process:
     @property
     def awake(self) -> list[Address]:
         """The addresses where it is alive and not about to be stopped, ascending."""
+        if not self._counts.get(ProcessState.STOPPING):
+            return list(self.alive)
         infos = self.infos
         return [a for a in self.alive if infos[a].state is not ProcessState.STOPPING]
 
@@ -204,6 +209,8 @@ class Process:
             place = bisect_left(self.present, address.index, key=_INDEX)
             self.present[place : place + was] = [address] * now
             self._names[place : place + was] = [address.name] * now
+        if (before is not None and not was) != (info is not None and not now):
+            self.absent ^= address.bit
         if before is not None:
             self._counts[before.state] -= 1
         if info is not None:

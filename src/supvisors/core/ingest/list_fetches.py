@@ -1,0 +1,108 @@
+"""The whole lists that are asked of peers, a few at a time.
+
+Must not touch: why a list is wanted; what becomes of it.
+Invariants: at most `FETCHES_MAX` lists are under way; a peer waits for its turn in the order in
+which it was wanted; a request is repeated ever more rarely, and hardly while other lists come in.
+Tests: tests/core/ingest/test_list_fetches.py, tests/sim/test_collapse.py.
+
+An agent that asked all peers at once would be too busy for their beats. It would judge them, and
+then ask them again.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from dataclasses import dataclass
+from typing import Final
+
+from supvisors.core.clock import Clock
+from supvisors.core.cluster.membership import Membership
+from supvisors.core.state.address import NEVER, Address
+
+FETCHES_MAX: Final = 16
+#: Beats that waited for a busy agent come all at once, and each would ask again.
+REPEAT_MIN_S: Final = 0.02
+
+
+@dataclass(slots=True)
+class _Fetch:
+    """A list that was asked of one agent, first and last at these times, in s."""
+
+    incarnation: str
+    first_s: float
+    last_s: float
+
+
+class ListFetches:
+    """The lists under way, and those that wait.
+
+    Args:
+        send: asks a peer for its list.
+        timeout_s: after this time without any list, those under way give their places to others.
+    """
+
+    def __init__(
+        self,
+        clock: Clock,
+        membership: Membership,
+        send: Callable[[Address], None],
+        timeout_s: float,
+    ) -> None:
+        self._clock, self._membership = clock, membership
+        self._send, self._timeout_s = send, timeout_s
+        self._under_way: dict[Address, _Fetch] = {}
+        self._waiting: dict[Address, None] = {}
+        #: when the last list came: those that are under way may only have waited behind it
+        self._came_s = NEVER
+
+    def want(self, peer: Address) -> None:
+        """Ask for the list of a peer: now, once more, or when its turn comes."""
+        now, fetch = self._clock.now, self._under_way.get(peer)
+        if fetch is None:
+            self._waiting[peer] = None
+            self._membership.await_list(peer, is_asked=False)
+            self.advance()
+        elif fetch.incarnation != peer.incarnation or fetch.first_s < peer.liveness.checking_s:
+            self._begin(peer)
+        elif now >= self._repeat_s(fetch):
+            fetch.last_s = now
+            self._send(peer)
+
+    def next_page(self, peer: Address) -> None:
+        """Ask for more of a list that has begun to come; it keeps its place."""
+        self._came_s = self._clock.now
+        if peer in self._under_way:
+            self._begin(peer)
+        else:
+            self.want(peer)
+
+    def done(self, peer: Address) -> None:
+        """The list of a peer has come."""
+        self._came_s = self._clock.now
+        self._under_way.pop(peer, None)
+        self._waiting.pop(peer, None)
+        self.advance()
+
+    def advance(self) -> None:
+        """Give the places of lists that will not come to those that wait."""
+        begun_s = self._clock.now - self._timeout_s
+        self._under_way = {
+            peer: fetch
+            for peer, fetch in self._under_way.items()
+            if peer.is_followed and max(fetch.first_s, self._came_s) > begun_s
+        }
+        while self._waiting and len(self._under_way) < FETCHES_MAX:
+            peer = next(iter(self._waiting))
+            del self._waiting[peer]
+            if peer.is_followed:
+                self._begin(peer)
+
+    def _repeat_s(self, fetch: _Fetch) -> float:
+        last_s = max(fetch.last_s, self._came_s)
+        due_s = last_s + max(REPEAT_MIN_S, (last_s - fetch.first_s) / 2)
+        return min(due_s, fetch.last_s + self._timeout_s)  # others may never cease to come
+
+    def _begin(self, peer: Address) -> None:
+        self._under_way[peer] = _Fetch(peer.incarnation, self._clock.now, self._clock.now)
+        self._membership.await_list(peer, is_asked=True)
+        self._send(peer)

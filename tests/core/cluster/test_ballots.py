@@ -1,0 +1,45 @@
+"""A sample of the voters elects as all of them do."""
+
+from __future__ import annotations
+
+from dataclasses import replace
+
+from hypothesis import given, settings
+from hypothesis import strategies as st
+
+from supvisors.core.cluster.ballots import Ballots
+from supvisors.core.cluster.election import Voter, choose, wins
+from supvisors.core.messages import Vote
+from supvisors.core.state.address_table import AddressTable
+
+NAMES = tuple("abcdefgh")
+VOTES = st.none() | st.builds(Vote, st.integers(1, 2), st.sampled_from("bdg"), st.just("1"))
+
+
+def voters(name: str) -> st.SearchStrategy[Voter]:
+    few = st.integers(1, 2)
+    return st.builds(
+        Voter, st.just(name), st.just("1"), VOTES, st.booleans(), few, st.booleans(), few
+    )
+
+
+#: Few kinds of voters, so that groups have several members.
+SITES = st.lists(voters("a"), min_size=1, max_size=3).flatmap(
+    lambda kinds: st.lists(st.sampled_from(kinds), min_size=14, max_size=14)
+)
+
+
+@settings(max_examples=300)
+@given(voters("d"), SITES, st.integers(0, 255), st.integers(1, 2))
+def test_whatever_was_cast_before(me: Voter, cast: list[Voter], usable: int, quorum: int) -> None:
+    table = AddressTable(NAMES, me.address)
+    ballots, usable = Ballots(table), usable & table.others
+    for peer, kind in zip(table.peers * 2, cast, strict=True):
+        ballots.cast(peer, replace(kind, address=peer.name))
+    ballots.require(quorum)
+
+    def outcome(others: list[Voter]) -> tuple[Vote | None, bool]:
+        vote = choose(me, others, rank=NAMES.index, epoch=2, may_elect=True, quorum=quorum)
+        return vote, wins(me, others, quorum)
+
+    assert outcome(ballots.sample(usable, me.vote)) == outcome(ballots.all(usable))

@@ -1,0 +1,27 @@
+"""An agent that is heard, and does not hear."""
+
+from __future__ import annotations
+
+from dataclasses import replace
+
+from supvisors.core.inputs import AgentLeaving
+from supvisors.core.outputs import SendHeartbeat
+from tests.core.stage import LOCAL, of, stage
+from tests.core.taps import tap
+
+
+def test_its_good_bye_says_that_it_is_absent() -> None:
+    it, own = stage("beta", "gamma", met=False), tap(LOCAL)
+    it.turn(own.loaded())
+    it.turn(own.leaving("shutdown"))
+    (last,) = of(SendHeartbeat, it.turn(AgentLeaving(True)))
+    assert [(each.address, each.absent) for each in last.beat.absences] == [(LOCAL, True)]
+
+
+def test_it_is_noticed_when_it_says_so_at_the_instant_of_its_beat_before() -> None:
+    it = stage("beta", "gamma")
+    beta = it.peers["beta"]
+    beta.beat = replace(beta.beat, heard=())
+    it.turn(beta.ticked(2000))
+    it.seconds(10)
+    assert any("does not hear" in warning for warning in it.core.view().warnings)

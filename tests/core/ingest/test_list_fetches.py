@@ -1,0 +1,172 @@
+"""Lists are fetched a few at a time and in pages, and a late one costs no host its programs."""
+
+from __future__ import annotations
+
+from dataclasses import replace
+
+from supvisors.core.ingest.list_fetches import FETCHES_MAX
+from supvisors.core.messages import HostLost, HostSets, PeerSets
+from supvisors.core.outputs import AppendRecord, FetchStream, SendHeartbeat
+from supvisors.core.report import PAGE_HOSTS
+from supvisors.model import AddressState as A
+from supvisors.model import ProcessState as S
+from tests.core.stage import LOCAL, Stage, changed, of, published, stage
+from tests.core.taps import tap
+
+NAMES = [f"h{n:02}" for n in range(40)]
+
+
+def meeting() -> Stage:
+    """Return alpha, which has heard the first beats of forty peers."""
+    it = stage(*NAMES, met=False)
+    it.turn(tap(LOCAL).loaded())
+    it.seconds(1)
+    return it
+
+
+def asked(it: Stage) -> list[str]:
+    return list(dict.fromkeys(fetch.address for fetch in of(FetchStream, it.outputs)))
+
+
+def test_sixteen_are_asked_and_each_list_makes_room_for_the_next() -> None:
+    it = meeting()
+    assert asked(it) == NAMES[:16]
+    it.turn(it.peers[NAMES[3]].fetched())
+    assert asked(it) == NAMES[:17]
+
+
+def test_the_clock_of_checking_starts_when_the_list_is_asked_for() -> None:
+    it = meeting()
+    it.seconds(4)
+    for name in NAMES[:FETCHES_MAX]:
+        it.turn(it.peers[name].fetched())
+    it.seconds(4)
+    assert {it.state(name) for name in NAMES[FETCHES_MAX:]} == {A.CHECKING}
+    assert not any(fetch for fetch in of(FetchStream, it.outputs) if fetch.address in NAMES[32:])
+    assert "SILENT" not in {state for name in NAMES for state in published(it.outputs, name)}
+    assert published(it.seconds(1), NAMES[FETCHES_MAX]) == ["SILENT", "CHECKING"]
+
+
+def test_peers_that_never_answer_keep_no_other_waiting_for_ever() -> None:
+    it = meeting()
+    it.seconds(10)
+    assert asked(it) == NAMES
+
+
+def test_a_flood_of_beats_brings_few_requests() -> None:
+    it = meeting()
+    it.forget()
+    for _ in range(400):
+        it.now += 0.01
+        it.turn(it.peers[NAMES[0]].ticked(1))
+    assert len(of(FetchStream, it.outputs)) < 20
+
+
+def test_a_host_that_beats_is_not_lost_because_its_list_is_late() -> None:
+    it = stage("beta", "gamma")
+    gamma = it.peers["gamma"]
+    it.turn(changed(gamma, "web", S.RUNNING))
+    it.seconds(6)
+    gamma.beats = False
+    it.peers["beta"].beats = False
+    it.seconds(6)  # without the quorum nobody is declared lost
+    gamma.beats = it.peers["beta"].beats = True
+    it.seconds(1)
+    it.turn(it.peers["beta"].fetched())
+    vote = of(SendHeartbeat, it.seconds(1))[-1].beat.vote
+    it.peers["beta"].beat = replace(it.peers["beta"].beat, vote=vote)
+    it.seconds(30)
+    assert it.core.view().master == LOCAL
+    assert published(it.outputs, "gamma").count("SILENT") > 3
+    assert not [o for o in of(AppendRecord, it.outputs) if isinstance(o.record, HostLost)]
+    assert it.process().state is S.RUNNING
+
+
+def bereaved() -> Stage:
+    """Return alpha, which leads and has lost all peers but the first."""
+    it = stage(*NAMES, quorum=2)
+    it.seconds(6)
+    for name in NAMES[1:]:
+        it.peers[name].beats = False
+    it.seconds(6)
+    return it
+
+
+def test_a_list_has_one_page_of_the_lost_and_an_old_asker_gets_all() -> None:
+    it = bereaved()
+    whole, page = it.core.peer_list(LOCAL), it.core.peer_list(LOCAL, HostSets())
+    assert whole is not None
+    assert page is not None
+    assert (len(whole.lost), whole.left_out) == (39, None)
+    assert page.lost == whole.lost[:PAGE_HOSTS]
+
+
+def test_a_joiner_asks_for_page_after_page_until_it_knows_all_that_are_lost() -> None:
+    master, joiner = bereaved(), stage(*NAMES, met=False)
+    for name in NAMES[1:]:
+        joiner.peers[name].beats = False
+    teller = joiner.peers[NAMES[0]]
+    teller.beat = replace(teller.beat, peers=PeerSets())
+    joiner.turn(tap(LOCAL).loaded())
+    outputs, pages = joiner.seconds(1), 0
+    while fetches := of(FetchStream, outputs):
+        assert joiner.state(teller.name) is A.CHECKING
+        page = master.core.peer_list(LOCAL, fetches[0].had)
+        assert page is not None
+        outputs, pages = (
+            joiner.turn(teller.fetched(lost=page.lost, left_out=page.left_out)),
+            pages + 1,
+        )
+    assert (pages, joiner.state(teller.name)) == (3, A.RUNNING)
+    known = joiner.core.peer_list(teller.name)
+    assert known is not None
+    assert [lost.address for lost in known.lost] == NAMES[1:]
+
+
+def test_a_peer_that_promises_pages_and_sends_none_is_not_asked_for_ever() -> None:
+    it = stage("beta", "gamma", met=False)
+    it.seconds(1)
+    outputs = it.turn(it.peers["beta"].fetched(left_out=HostSets("2", "2")))
+    assert (of(FetchStream, outputs), it.state("beta")) == ([], A.RUNNING)
+
+
+def test_a_list_is_not_asked_for_again_while_others_come_in() -> None:
+    it = meeting()
+    it.forget()
+    for name in NAMES[1:12]:
+        it.now += 0.25
+        it.turn(it.peers[name].fetched())
+        it.turn(it.peers[NAMES[0]].ticked(1))
+    assert NAMES[0] not in asked(it)
+    it.seconds(2)
+    assert NAMES[0] in asked(it)
+
+
+def test_a_request_that_was_lost_is_repeated_though_lists_of_others_never_end() -> None:
+    it = stage("beta", "gamma")
+    beta, gamma = it.peers["beta"], it.peers["gamma"]
+    beta.boot, beta.number = "2", 0
+    for life in range(20):
+        it.forget()
+        gamma.boot, gamma.number = f"life {life}", 0
+        it.seconds(2)
+        it.turn(gamma.fetched())
+    it.seconds(4)
+    assert "beta" in asked(it)
+
+
+def test_a_page_that_comes_twice_or_tells_nothing_new_brings_no_request() -> None:
+    master, joiner = bereaved(), stage(*NAMES, met=False)
+    teller = joiner.peers[NAMES[0]]
+    teller.beat = replace(teller.beat, peers=PeerSets())
+    joiner.seconds(1)
+    had, counts = HostSets(), []
+    for _ in range(3):
+        page = master.core.peer_list(LOCAL, had)
+        assert page is not None
+        for _ in range(2):
+            outputs = joiner.turn(teller.fetched(lost=page.lost, left_out=page.left_out))
+            fetches = [f for f in of(FetchStream, outputs) if f.address == teller.name]
+            counts.append(len(fetches))
+            had = fetches[0].had if fetches else had
+    assert (counts, joiner.state(teller.name)) == ([1, 0, 1, 0, 0, 0], A.RUNNING)

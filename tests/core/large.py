@@ -1,0 +1,200 @@
+"""One real core, the master, among any number of peers that do as they are told.
+
+Holds: `LargeSite`, whose steps the tests count and `bench/scale.py` times.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from dataclasses import replace
+from functools import partial
+from typing import Final
+
+from supvisors.bus.codec import Codec, HeartbeatEnvelope
+from supvisors.core import Core, CoreOptions
+from supvisors.core.inputs import (
+    HeartbeatReceived,
+    Input,
+    LocalTick,
+    PeerSnapshot,
+    ProcessChanged,
+    ProcessListLoaded,
+    SnapshotReceived,
+    Started,
+    StreamRecordReceived,
+    Wake,
+)
+from supvisors.core.messages import Digests, Heartbeat, HostLost, PeerSets, Vote
+from supvisors.core.outputs import AppendRecord, Output, SendHeartbeat
+from supvisors.model import ApplicationRule, ProcessInfo, ProcessRule, ProcessState, SupvisorsState
+
+PROCESSES: Final = 30
+WALL_MS: Final = 1_800_000_000_000
+BOOT: Final = "0123456789abcdef"
+SECRET: Final = "5" * 64
+#: As long as those of a real site.
+DIGESTS: Final = Digests(
+    "0123456789ab.0123456789ab",
+    "0123456789ab",
+    "0123456789ab",
+    tuple(f"option_{n} = its value" for n in range(8)),
+    "0.1.0",
+    "",
+)
+
+#: Takes the name of a step and the step, which it calls once.
+Probe = Callable[[str, Callable[[], list[Output]]], list[Output]]
+
+
+class AllManaged:
+    """Rules by which every program is started, once or on every host."""
+
+    def __init__(self, single: bool) -> None:
+        self._rule = ProcessRule(start_sequence=1, single=single)
+
+    def is_managed(self, application: str) -> bool:
+        return True
+
+    def application(self, name: str) -> ApplicationRule:
+        return ApplicationRule(start_sequence=1)
+
+    def process(self, application: str, name: str) -> ProcessRule:
+        return self._rule
+
+
+class LargeSite:
+    """A site in OPERATION whose hosts run `PROCESSES` managed programs each.
+
+    Args:
+        probe: is given every step that is worth a look.
+        is_same: all hosts run the same programs; else each has its own.
+    """
+
+    def __init__(self, size: int, probe: Probe, *, is_same: bool = False) -> None:
+        self.names = [f"host{n:04}" for n in range(size)]
+        self._probe, self._is_same = probe, is_same
+        self.core = Core(
+            self.names,
+            self.names[0],
+            CoreOptions(quorum=None, is_batched=True),
+            rules=AllManaged(single=not is_same),
+            incarnation=BOOT,
+            digests=DIGESTS,
+            witness=SECRET,
+        )
+        self._now, self._number, self._seq = 0.0, 0, 0
+        self._beating = self.names[1:]
+        self._beat = Heartbeat(
+            0,
+            SupvisorsState.OPERATION,
+            vote=Vote(1, self.names[0], BOOT),
+            obeyed=1,
+            ready=True,
+            digests=replace(DIGESTS, options=()),
+            witness=SECRET,
+            peers=PeerSets(),
+        )
+        self.said = self._beat
+        self._start()
+
+    def _start(self) -> None:
+        self._handle(Started())
+        self._handle(ProcessListLoaded(self.names[0], BOOT, 0, self._infos(self.names[0])))
+        self._second()
+        for name in self._beating:
+            listed = PeerSnapshot(BOOT, 0, self._infos(name), tap_number=0)
+            fact = SnapshotReceived(name, BOOT, listed)
+            self._probe("list", partial(self._decide, fact))
+        for _ in range(6):  # a master declares no loss before it had the quorum for so long
+            self._second()
+        assert self.said.leads
+        assert self.said.state is SupvisorsState.OPERATION
+
+    # --- steps -----------------------------------------------------------------------------
+
+    def ticks(self, count: int) -> None:
+        """Let seconds pass in which nothing happens."""
+        for _ in range(count):
+            self._second(tick="tick", beat="unchanged beat")
+
+    def changed_beats(self) -> None:
+        """Let every peer say that the last host is late, then that it is not."""
+        self._beat = replace(self._beat, peers=PeerSets(late=str(len(self.names) - 1)))
+        self._second(beat="changed beat")
+        self._beat = replace(self._beat, peers=PeerSets())
+        self._number += 1
+        for name in self._beating:
+            self._probe("changed beat, decided alone", partial(self._decide, self._beat_of(name)))
+
+    def events(self, count: int) -> None:
+        """Let a process here, and one of a peer, stop and run again."""
+        for _ in range(count):
+            self._seq += 1
+            state = (ProcessState.RUNNING, ProcessState.STOPPING)[self._seq % 2]
+            own, other = (self._change(name, state) for name in self.names[:2])
+            self._probe("own event", partial(self._handle, own))
+            record = StreamRecordReceived(other.address, BOOT, other)
+            self._probe("event of a peer", partial(self._handle, record))
+
+    def loss(self) -> None:
+        """Let the last host that beats fall silent; the step is the tick that declares it lost."""
+        self._beating.pop()
+        for _ in range(3):
+            self._second()
+        unheard = (1 << len(self.names)) - (1 << len(self._beating) + 1)
+        self._beat = replace(self._beat, peers=PeerSets(unheard=f"x{unheard:x}"))
+        self._second()
+        outputs = self._second(tick="loss")
+        records = [output.record for output in outputs if isinstance(output, AppendRecord)]
+        assert [type(record) for record in records] == [HostLost], records
+
+    @property
+    def beat_bytes(self) -> int:
+        """The length of the last beat of the core, as it travels."""
+        return len(Codec().encode(HeartbeatEnvelope(BOOT, 100_000, WALL_MS, self.said)))
+
+    # --- parts -----------------------------------------------------------------------------
+
+    def _second(self, tick: str = "", beat: str = "") -> list[Output]:
+        """Let a second pass; return what came of the tick."""
+        self._now += 1.0
+        self._number += 1
+        ms = WALL_MS + round(self._now * 1000)
+        outputs = self._step(tick, LocalTick(self.names[0], ms, ms))
+        for name in self._beating:
+            self._step(beat, self._beat_of(name))
+        self._handle(Wake())
+        return outputs
+
+    def _step(self, name: str, input_: Input) -> list[Output]:
+        return self._probe(name, partial(self._handle, input_)) if name else self._handle(input_)
+
+    def _handle(self, input_: Input) -> list[Output]:
+        outputs = self.core.handle(self._now, input_)
+        self.core.deadline()  # an agent asks after every turn
+        if outputs and isinstance(outputs[-1], SendHeartbeat):
+            self.said = outputs[-1].beat
+        return outputs
+
+    def _decide(self, fact: Input) -> list[Output]:
+        return self._handle(fact) + self._handle(Wake())
+
+    def _beat_of(self, name: str) -> HeartbeatReceived:
+        ms = WALL_MS + round(self._now * 1000)
+        return HeartbeatReceived(name, ms, ms, BOOT, replace(self._beat, number=self._number))
+
+    def _infos(self, host: str) -> tuple[ProcessInfo, ...]:
+        return tuple(
+            ProcessInfo(*self._process(host, n), ProcessState.RUNNING, pid=n + 1, event_ns=1)
+            for n in range(PROCESSES)
+        )
+
+    def _change(self, host: str, state: ProcessState) -> ProcessChanged:
+        wall_ns = WALL_MS * 1_000_000 + self._seq
+        group, name = self._process(host, 0)
+        return ProcessChanged(
+            host, BOOT, self._seq, wall_ns, group, name, state, pid=1, number=self._seq
+        )
+
+    def _process(self, host: str, number: int) -> tuple[str, str]:
+        return f"app{number % 5}", f"p{number}" if self._is_same else f"{host}-{number}"

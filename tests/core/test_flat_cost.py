@@ -1,0 +1,87 @@
+"""The cost of a step does not grow with the site: lines of Python are counted, not time."""
+
+from __future__ import annotations
+
+import statistics
+import sys
+from collections import defaultdict
+from collections.abc import Callable
+from types import FrameType
+from typing import Any
+
+import pytest
+
+from supvisors.core.outputs import Output
+from tests.core.large import LargeSite
+
+#: Of each kind of step so many are counted: tracing is slow.
+SAMPLES = 9
+
+
+class Visits:
+    """The lines that each step of a site runs through."""
+
+    def __init__(self, size: int, *, is_same: bool) -> None:
+        self._lines = 0
+        self.counts: defaultdict[str, list[int]] = defaultdict(list)
+        site = LargeSite(size, self._count, is_same=is_same)
+        site.ticks(3)
+        self.beat_bytes = site.beat_bytes
+        site.changed_beats()
+        site.events(4)
+        site.loss()
+
+    def _count(self, name: str, step: Callable[[], list[Output]]) -> list[Output]:
+        if len(self.counts[name]) == SAMPLES:
+            return step()
+        self._lines, before = 0, sys.gettrace()
+        sys.settrace(self._trace)
+        try:
+            return step()
+        finally:
+            sys.settrace(before)
+            self.counts[name].append(self._lines)
+
+    def _trace(self, _frame: FrameType, _event: str, _argument: Any) -> Any:
+        self._lines += 1
+        return self._trace
+
+
+@pytest.fixture(scope="module", params=[False, True], ids=["own programs", "the same programs"])
+def is_same(request: pytest.FixtureRequest) -> bool:
+    return bool(request.param)
+
+
+@pytest.fixture(scope="module")
+def small(is_same: bool) -> Visits:
+    return Visits(10, is_same=is_same)
+
+
+@pytest.fixture(scope="module")
+def large(is_same: bool) -> Visits:
+    return Visits(1000, is_same=is_same)
+
+
+@pytest.mark.parametrize(
+    "step",
+    [
+        "list",
+        "tick",
+        "unchanged beat",
+        "changed beat",
+        "changed beat, decided alone",
+        "own event",
+        "event of a peer",
+        "loss",
+    ],
+)
+def test_a_step_visits_no_more_among_1000_than_among_10(
+    small: Visits, large: Visits, step: str
+) -> None:
+    few, many = (statistics.median(visits.counts[step]) for visits in (small, large))
+    assert many <= 1.2 * few
+    assert many - few < 500, "no line is run for each address"
+
+
+def test_a_beat_has_500_bytes_at_most_in_a_site_of_any_size(small: Visits, large: Visits) -> None:
+    assert small.beat_bytes == large.beat_bytes <= 500

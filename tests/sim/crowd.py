@@ -1,0 +1,170 @@
+"""Many real cores on a network in memory, where taking a message takes time.
+
+Holds: `Crowd`; its `CrowdAgent`s have programs that just run, and no supervisord.
+"""
+
+from __future__ import annotations
+
+from collections import Counter
+from dataclasses import dataclass, field
+from functools import partial
+from typing import Final
+
+from supvisors.bus.memory import Network
+from supvisors.core import Core, CoreOptions
+from supvisors.core.inputs import Input, LocalTick, ProcessListLoaded, Started, Wake
+from supvisors.core.messages import HostLost
+from supvisors.core.outputs import AppendRecord, FetchStream, Output, SendHeartbeat
+from supvisors.model import AddressState, ProcessInfo, ProcessState
+from tests.sim.scheduler import Scheduler
+
+PROCESSES: Final = 30
+DELAY_S: Final = 0.001
+
+
+@dataclass
+class Counts:
+    """What all agents did.
+
+    Attributes:
+        list_bytes: of the answers that each agent has sent.
+        longest: the length of the longest answer.
+        lost: the hosts that were declared lost.
+    """
+
+    list_bytes: Counter[str] = field(default_factory=Counter)
+    longest: int = 0
+    lost: set[str] = field(default_factory=set)
+
+
+class SlowNetwork(Network):
+    """Each agent takes its messages one after the other, and lists take it long.
+
+    Attributes:
+        byte_s: how long an agent needs for one byte of an answer, by address.
+    """
+
+    def __init__(self, scheduler: Scheduler, counts: Counts) -> None:
+        super().__init__(scheduler.schedule, self._delay)
+        self.byte_s: dict[str, float] = {}
+        self._scheduler, self._counts = scheduler, counts
+        self._busy_until_s: dict[str, float] = {}
+
+    def answer(self, sender: str, receiver: str, data: bytes) -> None:
+        self._counts.list_bytes[sender] += len(data)
+        self._counts.longest = max(self._counts.longest, len(data))
+        begin_s = max(self._scheduler.now_s, self._busy_until_s.get(receiver, 0.0))
+        self._busy_until_s[receiver] = begin_s + len(data) * self.byte_s.get(receiver, 0.0)
+        super().answer(sender, receiver, data)
+
+    def _delay(self, _sender: str, receiver: str) -> tuple[float]:
+        return (DELAY_S + max(0.0, self._busy_until_s.get(receiver, 0.0) - self._scheduler.now_s),)
+
+
+class CrowdAgent:
+    """One core and its end of the bus."""
+
+    def __init__(self, name: str, crowd: Crowd) -> None:
+        self.name, self._crowd, self._scheduler = name, crowd, crowd.scheduler
+        boot = f"{crowd.scheduler.performed:08x}{name}"
+        options = CoreOptions(quorum=crowd.quorum, is_batched=True)
+        self.core = Core(crowd.names, name, options, incarnation=boot)
+        peers = [other for other in crowd.names if other != name]
+        self.bus = crowd.network.attach(name, boot, peers, self.core.peer_list, self._turn)
+        self.is_paused = False
+        self._due_s: float | None = None
+        infos = tuple(
+            ProcessInfo(f"app{n % 5}", f"{name}-{n}", ProcessState.RUNNING, pid=n + 1)
+            for n in range(PROCESSES)
+        )
+        self._turn(Started())
+        self._turn(ProcessListLoaded(name, "tap", 0, infos))
+        self._tick()
+
+    def running(self) -> int:
+        """Return how many addresses it shows as RUNNING."""
+        return sum(status.state is AddressState.RUNNING for status in self.core.addresses())
+
+    def _tick(self) -> None:
+        ms = round(self._scheduler.now_s * 1000)
+        self._turn(LocalTick(self.name, ms, ms))
+        self._scheduler.schedule(1.0, self._tick)
+
+    def _turn(self, input_: Input) -> None:
+        if self.is_paused:
+            return
+        for output in self.core.handle(self._scheduler.now_s, input_):
+            self._perform(output)
+        due_s = self.core.deadline()
+        if due_s is not None and due_s != self._due_s:
+            self._due_s = due_s
+            delay_s = max(0.0, due_s - self._scheduler.now_s)
+            self._scheduler.schedule(delay_s, partial(self._wake, due_s))
+
+    def _wake(self, due_s: float) -> None:
+        if due_s == self._due_s:
+            self._due_s = None
+            self._turn(Wake())
+
+    def _perform(self, output: Output) -> None:
+        match output:
+            case SendHeartbeat(beat):
+                self.bus.tick(beat)
+            case AppendRecord(record):
+                if isinstance(record, HostLost):
+                    self._crowd.counts.lost.add(record.address)
+                self.bus.record(record)
+            case FetchStream(address, boot, whole, via, had):
+                self.bus.fetch(address, boot, whole, via, had)
+
+
+class Crowd:
+    """A site whose agents start within one second.
+
+    Args:
+        quorum: None for the majority.
+    """
+
+    def __init__(self, size: int, quorum: int | None = None) -> None:
+        self.scheduler, self.counts, self.quorum = Scheduler(), Counts(), quorum
+        self.network = SlowNetwork(self.scheduler, self.counts)
+        self.names = [f"host{n:03}" for n in range(size)]
+        self.agents: dict[str, CrowdAgent] = {}
+        for number, name in enumerate(self.names):
+            self.scheduler.schedule(number / size, partial(self.start, name))
+
+    def start(self, name: str) -> None:
+        """Start the agent of an address, in the place of the one before."""
+        if name in self.agents:
+            self.kill(name)
+        self.agents[name] = CrowdAgent(name, self)
+
+    def kill(self, name: str) -> None:
+        """End an agent and its host."""
+        agent = self.agents.pop(name)
+        agent.is_paused = True
+        agent.bus.close()
+
+    def freeze(self, name: str, for_s: float) -> None:
+        """Stop an agent, as SIGSTOP does, and let it go on later."""
+        agent = self.agents[name]
+        agent.is_paused = True
+        agent.bus.freeze()
+
+        def thaw() -> None:
+            agent.is_paused = False
+            agent.bus.thaw()
+
+        self.scheduler.schedule(for_s, thaw)
+
+    def run(self, for_s: float) -> None:
+        """Let time pass."""
+        self.scheduler.run(self.scheduler.now_s + for_s)
+
+    def run_until_all_run(self, limit_s: float) -> None:
+        """Let time pass until every agent shows every agent as RUNNING."""
+        until_s = self.scheduler.now_s + limit_s
+        self.run(1.0)
+        while any(agent.running() != len(self.agents) for agent in self.agents.values()):
+            assert self.scheduler.now_s < until_s, "they do not all meet"
+            self.run(1.0)
