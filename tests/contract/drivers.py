@@ -41,7 +41,7 @@ from supvisors.core.inputs import (
     StreamRecord,
     StreamRecordReceived,
 )
-from supvisors.core.messages import Call, Heartbeat, Past, PastWanted
+from supvisors.core.messages import Call, Heartbeat, HostSets, Past, PastWanted
 from supvisors.core.messages import CallResult as Outcome
 from supvisors.model import ProcessState, SupvisorsState
 from supvisors.system.log import Log
@@ -79,6 +79,7 @@ class Agent:
         self.facts: list[BusFact] = []
         self.lists: dict[str, PeerSnapshot] = {}
         self.fetches = 0
+        self.had: HostSets | None = None
         self.bus: Counted
         self.run = run
         self._beats = 0
@@ -86,7 +87,8 @@ class Agent:
     def take(self, fact: BusFact) -> None:
         self.facts.append(fact)
 
-    def list_of(self, address: str) -> PeerSnapshot | None:
+    def list_of(self, address: str, had: HostSets | None = None) -> PeerSnapshot | None:
+        self.had = had
         return self.lists.get(address)
 
     def recall(self, wanted: PastWanted, answer: Callable[[Past], None]) -> None:

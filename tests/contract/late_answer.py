@@ -31,6 +31,7 @@ async def main(then: str) -> None:
     own, peer = (Endpoint(name, "127.0.0.1", internal_port()) for name in ("alpha", "beta"))
     with sockets.create_server((peer.host, peer.port)) as server:
         link = PeerLink(LocalEnd(context, own), peer, Resolver(system_lookup), print, print, Log())
+        link.open()
         first, _ = await asyncio.to_thread(server.accept)
         with first:
             first.sendall(GREETING)

@@ -51,7 +51,7 @@ async def main(names: list[str], ports: list[int]) -> None:
             case StreamRecordReceived(address=address, record=ProcessChanged(seq=seq)):
                 print("got", address, seq, flush=True)
 
-    def list_of(address: str) -> PeerSnapshot:
+    def list_of(address: str, _had: object = None) -> PeerSnapshot:
         return PeerSnapshot(address, 0, ())
 
     mesh = ZmqTransport(

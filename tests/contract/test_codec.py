@@ -5,6 +5,7 @@ from __future__ import annotations
 
 import json
 import random
+from dataclasses import replace
 from typing import Any
 
 import msgspec
@@ -14,6 +15,7 @@ from hypothesis import strategies as st
 
 from supvisors.bus.codec import (
     ANSWER_BYTES_MAX,
+    VERSION,
     BadPeer,
     CallEnvelope,
     CallResultEnvelope,
@@ -264,12 +266,12 @@ def test_what_a_newer_version_added_is_skipped() -> None:
 
 
 def test_what_an_older_version_lacked_has_its_default() -> None:
-    data = bent(TICK, "body.beat.digests", ...)
-    assert Codec(2).decode(data) == TICK
+    data = bent(TICK, "body.beat.grace_s", ...)
+    assert CODEC.decode(data) == msgspec.structs.replace(TICK, beat=replace(TICK.beat, grace_s=0))
 
 
 def test_a_version_that_is_too_new() -> None:
-    assert reason(Codec(3).encode(TICK)) == "version"
+    assert reason(Codec(VERSION + 2).encode(TICK)) == "version"
 
 
 def test_a_shape_of_a_version_that_is_too_new_is_told_as_one() -> None:

@@ -36,6 +36,7 @@ from supvisors.core.messages import (
     Heartbeat,
     HostLost,
     HostRecovered,
+    HostSets,
     Past,
     PastWanted,
 )
@@ -384,6 +385,21 @@ def test_an_agent_tells_of_hosts_that_are_lost(driver: Driver, alpha: Agent, oth
     other.say(*told)
     driver.until(lambda: len(alpha.of(StreamRecordReceived)) == 2)
     assert [got.record for got in alpha.of(StreamRecordReceived)] == told
+
+
+def test_the_hosts_that_an_asker_has_travel_with_its_request(
+    driver: Driver, alpha: Agent, beta: Puppet
+) -> None:
+    had = HostSets("1,3", "5")
+    met(driver, alpha, beta)
+    driver.until(
+        lambda: beta.asks,
+        lambda: alpha.run(lambda: alpha.bus.fetch("beta", "b1", True, None, had)),
+    )
+    assert beta.asks[0].had == had
+    beta.ask("alpha", CODEC.encode(StreamRequest(1, "alpha", "b1", None, had)))
+    driver.until(lambda: beta.answers)
+    assert alpha.had == had
 
 
 def test_an_agent_answers_with_its_records_or_with_its_list(driver: Driver, alpha: Agent) -> None:

@@ -547,13 +547,16 @@ def test_closing_leaves_no_reader_in_the_loop() -> None:
     async def test() -> None:
         loop = asyncio.get_running_loop()
         async with hosts() as (alpha, beta):
-            router, port = alpha.bound()
+            _, port = alpha.bound()
             dealer = beta.connected("alpha", port)
-            await said_to(router, dealer)
-            fds = [int(watched.monitor.FD) for watched in beta.security._watched.values()]
-            dealer.close()
-            await until(lambda: not beta.security._watched)
-            assert [loop.remove_reader(fd) for fd in fds] == [False]
+            (watched,) = beta.security._watched.values()
+            assert watched.monitor._pair is not None
+            file = int(watched.monitor._pair.FD)
+            dealer.close()  # before its handshake, after which the monitor would rest
+            watched.monitor.rest()
+            assert watched.monitor.listens, "ZeroMQ would wait for ever to tell the end"
+            await until(lambda: not watched.monitor.listens)
+            assert not loop.remove_reader(file)
 
     run(test)
 

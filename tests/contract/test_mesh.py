@@ -60,6 +60,9 @@ class Open:
     def client(self, _socket: Any, peer: str, _anew: Any = None) -> None:
         self.clients.append(peer)
 
+    def revive(self, _socket: Any) -> None:
+        pass
+
     def sender(self, _frame: zmq.Frame) -> str | None:
         return self.name
 
@@ -85,7 +88,7 @@ def made(
         return ZmqTransport(
             LocalEnd(driver.context, own, security),
             peers,
-            LocalAgent("b1", lambda _: None, lambda _: None),
+            LocalAgent("b1", lambda *_: None, lambda _: None),
             driver.log,
             **how,
         )
@@ -156,7 +159,7 @@ def test_a_host_name_is_looked_up_until_it_is_found(driver: MeshDriver) -> None:
         return ZmqTransport(
             LocalEnd(driver.context, driver.ends["alpha"], security),
             [peer],
-            LocalAgent("b1", lambda _: None, taken.append),
+            LocalAgent("b1", lambda *_: None, taken.append),
             driver.log,
             lookup,
         )
@@ -190,6 +193,7 @@ class Linked:
         names = Resolver(lambda _host: self._ips)
         local = LocalEnd(self._driver.context, self._driver.ends["alpha"], Open())
         self.link = PeerLink(local, peer, names, self._hear, self._hear, self._driver.log, 0.3)
+        self.link.open()
 
     def _hear(self, _name: str, data: bytes) -> None:
         self.heard.append(data)
@@ -229,7 +233,7 @@ def test_who_asks_is_what_the_link_says(driver: MeshDriver) -> None:
         return ZmqTransport(
             LocalEnd(driver.context, driver.ends["alpha"], security),
             peers,
-            LocalAgent("b1", lambda address: asked.append(address), lambda _: None),
+            LocalAgent("b1", lambda address, _=None: asked.append(address), lambda _: None),
             driver.log,
         )
 
@@ -386,7 +390,7 @@ def test_an_error_of_ours_costs_one_message_and_names_its_sender(driver: MeshDri
         return ZmqTransport(
             LocalEnd(driver.context, ends["alpha"]),
             [ends["beta"]],
-            LocalAgent("b1", lambda _: None, take),
+            LocalAgent("b1", lambda *_: None, take),
             driver.log,
         )
 

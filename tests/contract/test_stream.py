@@ -39,7 +39,7 @@ class Reality:
         self.facts: list[BusFact] = []
         self.boots = self.seq = self.number = self.records = 0
         self.heard_boot, self.wants = "", False
-        self.alpha = self.network.attach("alpha", "a", ["beta"], lambda _: None, self.take)
+        self.alpha = self.network.attach("alpha", "a", ["beta"], lambda *_: None, self.take)
         self.restart()
         self.beat()
 
@@ -56,7 +56,7 @@ class Reality:
         self.number = self.seq = 0
         boot = f"b{self.boots}"
         self.beta: MemoryTransport = self.network.attach(
-            "beta", boot, ["alpha"], lambda _: a_list(self.records), lambda _: None
+            "beta", boot, ["alpha"], lambda *_: a_list(self.records), lambda _: None
         )
 
     def record(self) -> None:

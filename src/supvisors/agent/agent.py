@@ -30,6 +30,7 @@ from supvisors.agent.orphan_keeper import OrphanKeeper
 from supvisors.agent.peers import PeerBus
 from supvisors.agent.startup import (
     Refusal,
+    make_room,
     open_events,
     open_log,
     open_peer_bus,
@@ -40,6 +41,7 @@ from supvisors.agent.startup import (
 from supvisors.agent.statistics import LocalStatistics
 from supvisors.agent.tap_frames import CallFrame, HelloFrame
 from supvisors.agent.tap_link import TapLink
+from supvisors.agent.tick_phase import until_next_tick_s
 from supvisors.agent.witness_monitor import WitnessMonitor
 from supvisors.api.desk import AgentMetrics, BoardUpdate
 from supvisors.api.roles import CALLER_NAME
@@ -154,6 +156,7 @@ class Agent:
         measure = LocalStatistics(settings.local.name, settings.statistics, self._local_infos).read
         self._actions = LocalActions(self._link, self._turn, rules, self._read_rules, measure)
         keys = security_of(settings, hello, self._log)
+        make_room(settings, hello, self._context, keys)
         incarnation = secrets.token_hex(8)
         witnesses = WitnessMonitor(settings, hello.witness, self._link, self._from_bus, self._log)
         self._core = Core(
@@ -240,7 +243,8 @@ class Agent:
         wall_ms = time.time_ns() // 1_000_000
         self._peers.look()
         self._turn(LocalTick(settings.local.name, wall_ms, wall_ms, self._troubles()))
-        self._loop.call_later(settings.tick_period_s, self._tick)
+        delay_s = until_next_tick_s(settings.tick_period_s, time.time(), len(settings.addresses))
+        self._loop.call_later(delay_s, self._tick)
 
     def _beat(self) -> None:
         self._link.beat()
@@ -349,6 +353,7 @@ def _core_options(settings: Settings) -> CoreOptions:
         None if settings.quorum_follows else settings.quorum,
         settings.directors,
         Policy(settings.starting_strategy, settings.conciliation_strategy, settings.extra_args),
+        is_batched=True,
     )
 
 

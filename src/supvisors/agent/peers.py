@@ -134,8 +134,8 @@ class PeerBus:
                 self._transport.tick(beat)
             case AppendRecord(record):
                 self._transport.record(record)
-            case FetchStream(address, incarnation, whole, via):
-                self._transport.fetch(address, incarnation, whole, via)
+            case FetchStream(address, incarnation, whole, via, had):
+                self._transport.fetch(address, incarnation, whole, via, had)
             case FetchPast(address, wanted):
                 self._transport.ask_past(address, wanted)
             case SendCall(address, call):

@@ -17,7 +17,7 @@ import zmq
 
 from supvisors.agent.peers import PeerBus
 from supvisors.agent.tap_frames import HelloFrame
-from supvisors.bus.zmq.sockets import BusPortTaken
+from supvisors.bus.zmq.sockets import BusPortTaken, allow_peers
 from supvisors.config import ConfigError, Mistake, Settings, Where, locate_in_files, parse_settings
 from supvisors.journal import Journal, JournalLimits
 from supvisors.keys import Keys
@@ -26,6 +26,7 @@ from supvisors.publisher.service import EventService
 from supvisors.rules import SiteRules, load_rules
 from supvisors.state.directory_check import examine, examine_logfile
 from supvisors.system.atomic_file import make_directory
+from supvisors.system.file_limit import raise_limit, too_many_addresses
 from supvisors.system.host_facts import host_facts
 from supvisors.system.log import Log
 
@@ -119,6 +120,21 @@ def security_of(settings: Settings, hello: HelloFrame, log: Log) -> Keys | None:
     for warning in found.warnings:
         log.write("warn", "configuration", [("what", warning)])
     return found.keys
+
+
+def make_room(
+    settings: Settings, hello: HelloFrame, context: zmq.Context[Any], keys: Keys | None
+) -> None:
+    """Allow the files and sockets that the address list needs; `context` has no socket yet.
+
+    Raises:
+        Refusal: the list does not fit into the limit of open files.
+    """
+    count = len(settings.addresses)
+    faults = too_many_addresses(count, raise_limit(), _where(hello), has_keys=keys is not None)
+    if faults:
+        raise Refusal(str(faults[0]))
+    allow_peers(context, count - 1)
 
 
 async def open_events(

@@ -1,4 +1,4 @@
-"""Warnings of an agent that is near its limit of open files.
+"""The limit of open files: how many addresses fit into it, and warnings near it.
 
 Must not touch: what takes them; places for clients, of which `publisher/port.py` tells.
 Tests: tests/system/test_file_limit.py, tests/publisher/test_hostile.py.
@@ -6,14 +6,58 @@ Tests: tests/system/test_file_limit.py, tests/publisher/test_hostile.py.
 
 from __future__ import annotations
 
+import contextlib
 import os
 import resource
+import sys
 from collections.abc import Sequence
 from typing import Final
 
+from supvisors.config import Mistake, Where
+
 #: A limit is near when this part of it is taken.
 FULL: Final = 0.8
+#: Descriptors of an agent without peers: journal, log, ports, and some dozen clients.
+BASE_FILES: Final = 128
+#: With keys a peer takes two sockets of ZeroMQ, four connections, and one to its witness. One that
+#: does not answer takes two connections and four descriptors for their monitors instead.
+PEER_FILES: Final = 8
+#: Without keys the monitors stay.
+PEER_FILES_WITHOUT_KEYS: Final = 11
 _FILES: Final = "/proc/self/fd"
+
+
+def hard_limit() -> int:
+    """Return up to how many open files this process may raise its limit."""
+    _, hard = resource.getrlimit(resource.RLIMIT_NOFILE)
+    return sys.maxsize if hard == resource.RLIM_INFINITY else hard
+
+
+def raise_limit() -> int:
+    """Raise the soft limit to the hard one; return the limit that is in force."""
+    _, hard = resource.getrlimit(resource.RLIMIT_NOFILE)
+    with contextlib.suppress(OSError, ValueError):  # above `fs.nr_open`: the limit stays as it is
+        resource.setrlimit(resource.RLIMIT_NOFILE, (hard, hard))
+    soft, _ = resource.getrlimit(resource.RLIMIT_NOFILE)
+    return sys.maxsize if soft == resource.RLIM_INFINITY else soft
+
+
+def too_many_addresses(count: int, limit: int, where: Where, *, has_keys: bool) -> list[Mistake]:
+    """Return the mistake of an address list whose agent needs more than `limit` files, or none."""
+    each = PEER_FILES if has_keys else PEER_FILES_WITHOUT_KEYS
+    needed = BASE_FILES + each * (count - 1)
+    if count == 1 or needed <= limit:
+        return []
+    fitting = 1 + max(0, limit - BASE_FILES) // each
+    problem = (
+        f"{count} addresses need {needed} open files, and the agent may have {limit}, "
+        f"which is enough for {fitting}"
+    )
+    cure = (
+        f"Write minfds = {needed} in [supervisord] if that runs as root, else raise its hard limit "
+        f"(LimitNOFILE={needed} of systemd); then restart it"
+    )
+    return [Mistake(*where("address_list"), "address_list", "", problem, cure)]
 
 
 def open_files() -> Sequence[int]:
@@ -27,10 +71,18 @@ def open_files() -> Sequence[int]:
 def near_limits() -> list[str]:
     """Return what an operator should look at. At the limit of files no peer can be connected."""
     most, _ = resource.getrlimit(resource.RLIMIT_NOFILE)
-    count = len(open_files()) - 1  # the directory itself is open meanwhile
+    count = open_count()
     if most == resource.RLIM_INFINITY or count < FULL * most:
         return []
     return [
-        f"the agent has {count} of {most} files open, and each further address takes about ten: "
+        f"the agent has {count} of {most} files open, and each further address takes about eight: "
         "raise minfds of [supervisord], and restart it"
     ]
+
+
+def open_count() -> int:
+    """Return how many descriptors this process has."""
+    with contextlib.suppress(OSError):
+        if count := os.stat(_FILES).st_size:  # 0 before Linux 6.2
+            return count
+    return len(open_files()) - 1  # the directory itself is open meanwhile

@@ -16,7 +16,8 @@ Tests: tests/contract/test_curve.py.
 Without a handler libzmq would accept any key, so the sockets also insist on one
 (`ZAP_ENFORCE_DOMAIN`). libzmq never tries again after it was told that it is refused, or after it
 met a socket that talks in the clear; so a socket that connects is watched and connected anew,
-and a key that is added later is enough.
+and a key that is added later is enough. The watch rests while a connection stands, since its
+descriptors would be two fifths of all; the socket's owner calls `revive` when it is in doubt.
 """
 
 from __future__ import annotations
@@ -32,6 +33,7 @@ import zmq
 from zmq.utils import z85
 
 from supvisors.bus.zmq.handshakes import HandshakeFailure, HandshakeLog, failure_of
+from supvisors.bus.zmq.monitor import HandshakeMonitor, read_always
 from supvisors.keys import Keys
 from supvisors.system.log import Log
 
@@ -57,14 +59,6 @@ CHANGE_S: Final = 10.0
 #: How often a socket is connected anew at once; see `_connect_anew`.
 ANEW_MAX: Final = 3
 
-_EVENTS: Final = (
-    zmq.EVENT_HANDSHAKE_SUCCEEDED
-    | zmq.EVENT_HANDSHAKE_FAILED_NO_DETAIL
-    | zmq.EVENT_HANDSHAKE_FAILED_PROTOCOL
-    | zmq.EVENT_HANDSHAKE_FAILED_AUTH
-    | zmq.EVENT_MONITOR_STOPPED
-)
-
 Socket = zmq.Socket[Any]
 
 
@@ -77,16 +71,16 @@ class _Watched:
         peer: the peer that it connects to, '' for a socket that is bound.
         anew: has its owner take another socket instead; None where the owner does not.
         key: the one of the peer.
-        failures: handshakes in a row that failed.
+        failures: handshakes in a row that failed, None before the first handshake.
         retry: the next try, while one is to come.
     """
 
     socket: Socket
-    monitor: Socket
+    monitor: HandshakeMonitor
     peer: str
     anew: Callable[[], None] | None = None
     key: str = ""
-    failures: int = 0
+    failures: int | None = None
     retry: asyncio.TimerHandle | None = None
 
 
@@ -103,12 +97,12 @@ class CurveSecurity:
     """
 
     def __init__(self, context: zmq.Context[Any], keys: Keys, local: str, log: Log) -> None:
-        self._context = context
         self._local = local
         self._loop = asyncio.get_running_loop()
         self._handshake_log = HandshakeLog(log, self._loop.time)
+        #: by the identity of their sockets; those that are closed stay for a time
         self._watched: dict[int, _Watched] = {}
-        self._count = 0
+        self._prune_at = 0
         self._turned: set[str] = set()
         self._changed_over: dict[str, str] = {}
         self._changed_s = -CHANGE_S
@@ -116,7 +110,7 @@ class CurveSecurity:
         self._zap = context.socket(zmq.REP)
         self._zap.setsockopt(zmq.LINGER, 0)
         self._zap.bind(ZAP_ENDPOINT)
-        self._listen(self._zap, self._answer)
+        read_always(self._zap, self._answer)
 
     @property
     def refused(self) -> int:
@@ -148,6 +142,12 @@ class CurveSecurity:
         socket.setsockopt(zmq.HANDSHAKE_IVL, HANDSHAKE_MS)
         self._watch(socket, peer, anew, self._set_server_key(socket, peer))
 
+    def revive(self, socket: Socket) -> None:
+        """Have a client socket replaced by its owner, if its connection has ended unseen."""
+        watched = self._watched[id(socket)]
+        if watched.anew is not None and watched.monitor.has_missed_an_end:
+            watched.anew()
+
     def sender(self, frame: zmq.Frame) -> str | None:
         """Return which peer sent a frame, None when its key is not in force any more.
 
@@ -177,6 +177,9 @@ class CurveSecurity:
             name for name in {*before, *keys.peers} if before.get(name) != keys.peers.get(name)
         }
         for watched in list(self._watched.values()):
+            if watched.socket.closed:
+                continue
+            self._listen_as_needed(watched)
             if watched.peer not in changed or watched.socket.closed:
                 continue
             if watched.key == keys.peers.get(watched.peer):
@@ -196,10 +199,10 @@ class CurveSecurity:
 
     def close(self) -> None:
         """Let go of everything but the sockets that were armed, which are their owner's."""
-        for watched in list(self._watched.values()):
-            if not watched.socket.closed:
-                watched.socket.disable_monitor()
-            self._unwatch(watched)
+        for watched in self._watched.values():
+            watched.monitor.close()
+            if watched.retry is not None:
+                watched.retry.cancel()
         self._loop.remove_reader(self._zap.FD)
         self._zap.close()
 
@@ -265,32 +268,35 @@ class CurveSecurity:
     def _watch(
         self, socket: Socket, peer: str, anew: Callable[[], None] | None = None, key: str = ""
     ) -> None:
-        self._count += 1
-        endpoint = f"inproc://supvisors.handshakes.{self._count}"
-        socket.monitor(endpoint, _EVENTS)
-        monitor = self._context.socket(zmq.PAIR)
-        monitor.setsockopt(zmq.LINGER, 0)
-        monitor.connect(endpoint)
+        if len(self._watched) >= self._prune_at:
+            for each in list(self._watched.values()):
+                if each.socket.closed and not each.monitor.listens:
+                    del self._watched[id(each.socket)]
+            self._prune_at = 2 * len(self._watched)
+        monitor = HandshakeMonitor(socket, lambda event, value: self._hear(watched, event, value))
         watched = _Watched(socket, monitor, peer, anew, key)
-        self._watched[self._count] = watched
-        self._listen(monitor, lambda: self._hear(watched))
+        monitor.listen()
+        self._watched[id(socket)] = watched
 
-    def _unwatch(self, watched: _Watched) -> None:
-        self._watched = {n: other for n, other in self._watched.items() if other is not watched}
-        if watched.retry is not None:
-            watched.retry.cancel()
-        self._loop.remove_reader(watched.monitor.FD)
-        watched.monitor.close()
-
-    def _hear(self, watched: _Watched) -> None:
-        head = watched.monitor.recv_multipart(zmq.NOBLOCK)[0]
-        event, value = struct.unpack("=HI", head)
-        if event == zmq.EVENT_MONITOR_STOPPED:
-            self._unwatch(watched)
-        elif event == zmq.EVENT_HANDSHAKE_SUCCEEDED:
-            self._succeeded(watched)
+    def _listen_as_needed(self, watched: _Watched) -> None:
+        """Let a monitor rest after a good handshake, unless the peer is about to change its key."""
+        if watched.anew is None:
+            return
+        if watched.peer not in self._keys.coming:
+            if watched.failures == 0:
+                watched.monitor.rest()
+        elif watched.monitor.has_missed_an_end:
+            watched.anew()
         else:
-            watched.failures += 1
+            with contextlib.suppress(zmq.ZMQError):  # without descriptors `revive` does it later
+                watched.monitor.listen()
+
+    def _hear(self, watched: _Watched, event: int, value: int) -> None:
+        if event == zmq.EVENT_HANDSHAKE_SUCCEEDED:
+            self._succeeded(watched)
+            self._listen_as_needed(watched)
+        else:
+            watched.failures = (watched.failures or 0) + 1
             self._failed(watched, event, value)
 
     def _succeeded(self, watched: _Watched) -> None:
@@ -308,7 +314,7 @@ class CurveSecurity:
             if watched.retry is None:
                 watched.retry = self._loop.call_later(TURN_S, self._turn, watched)
             return
-        failure = failure_of(event, value, bool(watched.peer), watched.failures)
+        failure = failure_of(event, value, bool(watched.peer), watched.failures or 0)
         is_late = failure in (HandshakeFailure.OTHER_KEY_OF_OURS, HandshakeFailure.LEFT)
         if is_late and self._loop.time() < self._changed_s + CHANGE_S:
             return
@@ -345,22 +351,6 @@ class CurveSecurity:
             # no time, would never be told of, and nor would those that follow.
             if not int(socket.get(zmq.EVENTS)) & zmq.POLLIN:
                 return
-
-    # --- sockets in the loop ---------------------------------------------------------------
-
-    def _listen(self, socket: Socket, read: Callable[[], None]) -> None:
-        """Call `read` for every message of a socket, now and from now on.
-
-        ZeroMQ's descriptor tells once that something changed, and then no more until all that
-        came was read.
-        """
-
-        def drain() -> None:
-            while not socket.closed and int(socket.get(zmq.EVENTS)) & zmq.POLLIN:
-                read()
-
-        self._loop.add_reader(socket.FD, drain)
-        self._loop.call_soon(drain)
 
 
 def _by_key(keys: Mapping[str, str]) -> dict[str, str]:

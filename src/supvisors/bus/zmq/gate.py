@@ -30,7 +30,7 @@ from supvisors.bus.endpoint import Endpoint
 from supvisors.bus.zmq.curve import ZAP_ENDPOINT, ZAP_VERSION
 from supvisors.bus.zmq.sockets import HANDSHAKE_MS, SocketReader
 from supvisors.system.far_ends import NOBODY_YET, FarEnds, surplus
-from supvisors.system.file_limit import open_files
+from supvisors.system.file_limit import open_count, open_files
 
 #: Connections at once: each peer has two, and two more while it begins again.
 PLACES: Final = 64
@@ -91,6 +91,8 @@ class Gate:
         self._places = PLACES + PLACES_PER_PEER * len(peers)
         self._far = FarEnds()
         self._seen: dict[int, _Seen] = {}
+        #: how many descriptors the last look found, if it could judge them all
+        self._judged_count: int | None = None
         #: inodes of strangers that were cut and are not gone yet
         self._cut: set[int] = set()
         self.cut_counts: Counter[str] = Counter()
@@ -99,6 +101,9 @@ class Gate:
     def look(self) -> bool:
         """Cut strangers and surplus connections; tell whether there is a stranger."""
         if self._is_closed:  # an agent that ends may have a beat left
+            return False
+        count = open_count()
+        if self._users is None and count == self._judged_count:  # with keys only a crowd is cut
             return False
         infos = {file: info for file in open_files() if (info := _info_of(file)) is not None}
         open_ones = (
@@ -109,6 +114,7 @@ class Gate:
         for file in infos.keys() - self._seen.keys():
             self._judge(file, infos[file])
         self._make_room()
+        self._judged_count = count if len(self._seen) == len(infos) else None
         return bool(self._cut)
 
     def close(self) -> None:

@@ -4,7 +4,8 @@ Holds: `PeerLink`: a SUB for its ticks and records, a DEALER for our requests, a
 of where it is.
 Must not touch: what is said. Whether the peer lives is the core's to judge: silence only makes
 a link look the name up again, and connect anew.
-Invariants: the two sockets hear this peer alone, so that the socket says who sent it.
+Invariants: the two sockets hear this peer alone, so that the socket says who sent it. Both are
+there or neither, also when descriptors run out.
 Tests: tests/contract/test_mesh.py.
 """
 
@@ -14,6 +15,7 @@ import asyncio
 import errno
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass
+from functools import partial
 from typing import Any, Final
 
 import zmq
@@ -36,6 +38,8 @@ LOOKUP_RETRY_MAX_S: Final = 30.0
 #: A peer that is not heard for so long may have moved; and libzmq gives a connection up for ever
 #: when something comes over it that it does not take, such as a message that is too long.
 SILENCE_S: Final = 15.0
+#: After this much silence the security is asked whether the connection is still there.
+DOUBT_S: Final = 1.5
 
 Take = Callable[[str, bytes], None]
 
@@ -92,8 +96,13 @@ class PeerLink:
         self._failure = ""
         self._retry_s = LOOKUP_RETRY_S
         self._is_silent = True
+        self._heard_s = 0.0
         self._is_closed = False
-        self._look_up()
+
+    def open(self) -> None:
+        """Look the peer up, and connect to it."""
+        if not self._is_closed:
+            self._look_up()
 
     def ask(self, data: bytes) -> None:
         """Send a request, if there is somebody to send it to."""
@@ -102,8 +111,18 @@ class PeerLink:
         try:
             self._asks.socket.send(data, zmq.NOBLOCK)
         except zmq.Again:  # not connected: no answer, and the core repeats it
-            pass
-        self._asks.wake()
+            self._revive(self._asks)
+        self.wake()
+
+    def look(self) -> None:
+        """Do what is due at each of our beats."""
+        if self._stream is not None and self._loop.time() > self._heard_s + DOUBT_S:
+            self._revive(self._stream)
+        self.wake()
+
+    def _revive(self, reader: SocketReader) -> None:
+        if self._security is not None:
+            self._security.revive(reader.socket)
 
     def wake(self) -> None:
         """Look for messages soon."""
@@ -114,7 +133,7 @@ class PeerLink:
     def connect_anew(self) -> None:
         """Take other sockets, with the keys that are in force now."""
         if self._stream is not None:
-            self._connect()
+            self._try(self._connect)
 
     def close(self) -> None:
         """Hear nothing more."""
@@ -136,23 +155,34 @@ class PeerLink:
         elif not result:
             self._not_found("it has no IP address")
         else:
-            self._retry_s = LOOKUP_RETRY_S
-            try:
-                self._choose(list(result))
-            except zmq.ZMQError as error:
-                if error.errno not in (errno.EMFILE, errno.ENFILE):
-                    raise
-                self._not_found(f"no socket can be made: {error.strerror}")
-                return
-            self._failure = ""
-            self._is_silent = True
-            self._timer = self._loop.call_later(self._silence_s, self._check_silence)
+            self._try(partial(self._choose, list(result)))
+
+    def _try(self, connect: Callable[[], None]) -> None:
+        """Connect; without descriptors let go of what was made, and try again later."""
+        if self._timer is not None:
+            self._timer.cancel()
+        try:
+            connect()
+        except zmq.ZMQError as error:
+            if error.errno not in (errno.EMFILE, errno.ENFILE):
+                raise
+            self._disconnect()
+            why = f"{error.strerror}: raise minfds of [supervisord], and restart it"
+            self._fail("no socket to a peer can be made", why)
+            return
+        self._retry_s, self._failure, self._is_silent = LOOKUP_RETRY_S, "", True
+        self._timer = self._loop.call_later(self._silence_s, self._check_silence)
 
     def _not_found(self, why: str) -> None:
+        self._fail("peer's host name not found", why)
+
+    def _fail(self, reason: str, why: str) -> None:
+        if self._timer is not None:
+            self._timer.cancel()
         if why != self._failure:
             self._failure = why
             facts = [("address", self._peer.name), ("host", self._peer.host), ("why", why)]
-            self._log.write("warn", "peer's host name not found", facts)
+            self._log.write("warn", reason, facts)
         self._timer = self._loop.call_later(self._retry_s, self._look_up)
         self._retry_s = min(self._retry_s * 2, LOOKUP_RETRY_MAX_S)
 
@@ -178,11 +208,9 @@ class PeerLink:
     def _connect(self) -> None:
         self._disconnect()
         stream = made(self._context, zmq.SUB, STREAM_QUEUE, STREAM_BYTES_MAX)
-        try:
-            asks = made(self._context, zmq.DEALER, ANSWER_QUEUE, ANSWER_BYTES_MAX)
-        except zmq.ZMQError:
-            stream.close()
-            raise
+        self._stream = SocketReader(stream, self._take_stream)
+        asks = made(self._context, zmq.DEALER, ANSWER_QUEUE, ANSWER_BYTES_MAX)
+        self._asks = SocketReader(asks, self._take_answer)
         stream.subscribe(b"")
         asks.setsockopt(zmq.SNDHWM, ASK_QUEUE)
         asks.setsockopt(zmq.IMMEDIATE, 1)  # no request waits for an agent that is not there
@@ -191,8 +219,6 @@ class PeerLink:
         else:
             self._security.client(stream, self._peer.name, self.connect_anew)
             self._security.client(asks, self._peer.name, self.connect_anew)
-        self._stream = SocketReader(stream, self._take_stream)
-        self._asks = SocketReader(asks, self._take_answer)
         for reader, port in ((self._stream, self._peer.port), (self._asks, self._peer.ask_port)):
             if self._security is None:
                 self._reconnectors.append(Reconnector(reader, url(self._ip, port)))
@@ -207,7 +233,7 @@ class PeerLink:
         self._stream = self._asks = None
 
     def _take_stream(self, frames: list[zmq.Frame]) -> None:
-        self._is_silent = False
+        self._is_silent, self._heard_s = False, self._loop.time()
         self._heard(self._peer.name, _only(frames))
 
     def _take_answer(self, frames: list[zmq.Frame]) -> None:

@@ -12,18 +12,16 @@ keys a connecting socket asks no such question.
 from __future__ import annotations
 
 import asyncio
-import itertools
 import struct
 from typing import Final
 
 import zmq
 
+from supvisors.bus.zmq.monitor import open_monitor
 from supvisors.bus.zmq.sockets import RECONNECT_MS, RECONNECT_MS_MAX, SocketReader
 
 #: ZeroMQ's own next try is put off for a week. Switched off, it would drop unread messages.
 _NEVER_MS: Final = 7 * 24 * 3600 * 1000
-
-_numbers: Final = itertools.count()
 
 
 class Reconnector:
@@ -45,7 +43,7 @@ class Reconnector:
         reader.socket.setsockopt(zmq.RECONNECT_IVL, _NEVER_MS)
         reader.socket.setsockopt(zmq.RECONNECT_IVL_MAX, 0)
         events = zmq.EVENT_CONNECTED | zmq.EVENT_CONNECT_RETRIED
-        monitor = reader.socket.get_monitor_socket(events, f"inproc://reconnect-{next(_numbers)}")
+        monitor = open_monitor(reader.socket, events)
         self._monitor = SocketReader(monitor, self._take_event)
 
     def close(self) -> None:

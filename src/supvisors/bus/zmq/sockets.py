@@ -21,6 +21,11 @@ from supvisors.system.log import Log
 
 #: Messages taken from one socket in one turn of the loop.
 BATCH: Final = 100
+# Every beat of every peer passes here: enumerations and wrappers cost more than the work.
+_EVENTS: Final = int(zmq.EVENTS)
+_READABLE: Final = int(zmq.POLLIN)
+_NOW: Final = int(zmq.NOBLOCK)
+_get: Final[Callable[[Any, int], Any]] = zmq.backend.Socket.get
 #: How long what was sent last may take to leave.
 LINGER_MS: Final = 500
 #: A peer whose host does not answer this long is connected anew; the core has judged it before.
@@ -31,6 +36,9 @@ KEEPALIVE_S: Final = 2
 HANDSHAKE_MS: Final = 5000
 RECONNECT_MS: Final = 100
 RECONNECT_MS_MAX: Final = 1000
+
+#: Two sockets with two each for their monitors; as many again while closed ones are reaped.
+SOCKETS_PER_PEER: Final = 12
 
 #: With it ZeroMQ asks about connections in the clear, if somebody answers.
 DOMAIN: Final = b"agents"
@@ -59,6 +67,9 @@ class SocketSecurity(Protocol):
             anew: takes another socket instead, which it has prepared.
         """
 
+    def revive(self, socket: Socket) -> None:
+        """Call the `anew` of a socket that brings or takes nothing, if it may have given up."""
+
     def sender(self, frame: zmq.Frame) -> str | None:
         """Return whose key the sender of a message has, None when it is nobody's."""
 
@@ -77,6 +88,12 @@ class BusPortTaken(Exception):
 
     def __str__(self) -> str:
         return f"port {self.port} of {self.host} is taken by another process"
+
+
+def allow_peers(context: zmq.Context[Any], peer_count: int) -> None:
+    """Raise ZeroMQ's limit of sockets for so many peers, before the context has a socket."""
+    wanted = int(context.get(zmq.MAX_SOCKETS)) + SOCKETS_PER_PEER * peer_count
+    context.set(zmq.MAX_SOCKETS, min(wanted, int(context.get(zmq.SOCKET_LIMIT))))
 
 
 def made(context: zmq.Context[Any], kind: int, queue: int, bytes_max: int) -> Socket:
@@ -137,12 +154,14 @@ class SocketReader:
 
     def _drain(self) -> None:
         for _ in range(BATCH):
-            if self.socket.closed:
+            if self.socket.closed or not _get(self.socket, _EVENTS) & _READABLE:
                 return
             try:
-                frames = self.socket.recv_multipart(zmq.NOBLOCK, copy=False)
-            except zmq.Again:
+                frames = [self.socket.recv(_NOW, False)]
+            except zmq.Again:  # a ROUTER has dropped what was there
                 return
+            while frames[-1].more:
+                frames.append(self.socket.recv(_NOW, False))
             self._take(frames)
         self.wake()
 

@@ -36,12 +36,15 @@ from supvisors.bus.zmq.sockets import (
     made,
 )
 from supvisors.core.inputs import BusFact, LinkCut, StreamRecord
-from supvisors.core.messages import Call, CallResult, Heartbeat, PastWanted
+from supvisors.core.messages import Call, CallResult, Heartbeat, HostSets, PastWanted
 from supvisors.system.clock import wall_clock_ms
 from supvisors.system.log import Log
 
 #: Longest thing that a subscriber of our PUB says; its handshake counts as well.
 SUBSCRIPTION_BYTES_MAX: Final = 4096
+#: Links are opened so many at a time, and so far apart: a handshake takes more descriptors.
+LINKS_AT_ONCE: Final = 16
+LINKS_PAUSE_S: Final = 0.05
 
 
 class NotLoopback(Exception):
@@ -111,8 +114,8 @@ class ZmqTransport:
             self._publisher.close()
             raise
         self._reader = SocketReader(self._requests.socket, self._asked)
-        for peer in self._peers.values():
-            self._link(peer)
+        for number, peer in enumerate(self._peers.values()):
+            self._link(peer, number // LINKS_AT_ONCE * LINKS_PAUSE_S)
 
     @property
     def counts(self) -> Mapping[tuple[str, str], int]:
@@ -130,9 +133,16 @@ class ZmqTransport:
         if data is not None:
             self._publish(data)
 
-    def fetch(self, address: str, boot: str, whole: bool, via: str | None = None) -> None:
+    def fetch(
+        self,
+        address: str,
+        boot: str,
+        whole: bool,
+        via: str | None = None,
+        had: HostSets | None = None,
+    ) -> None:
         peer = via or address
-        data = self._session.ask(address, boot, whole, peer)
+        data = self._session.ask(address, boot, whole, peer, had)
         if peer in self._links:
             self._links[peer].ask(data)
 
@@ -196,7 +206,7 @@ class ZmqTransport:
         The `SocketSecurity` uses our sockets too, and may consume the notice of a message for us.
         """
         for link in self._links.values():
-            link.wake()
+            link.look()
         if self._reader is not None:
             self._reader.wake()
 
@@ -222,10 +232,10 @@ class ZmqTransport:
             socket.setsockopt(zmq.ROUTER_HANDOVER, 1)
         return socket
 
-    def _link(self, peer: Endpoint) -> None:
-        self._links[peer.name] = PeerLink(
-            self._local, peer, self._resolver, self._heard, self._answered, self._log
-        )
+    def _link(self, peer: Endpoint, delay_s: float = 0.0) -> None:
+        link = PeerLink(self._local, peer, self._resolver, self._heard, self._answered, self._log)
+        self._links[peer.name] = link
+        self._loop.call_later(delay_s, link.open)
 
     # --- from peers ------------------------------------------------------------------------
 

@@ -37,6 +37,8 @@ SUPERVISOR_SECTIONS: Final = {
 }
 #: From this likeness on a name is taken for a misspelt one (difflib's ratio).
 LIKENESS: Final = 0.75
+#: From so many addresses on an operator is told what the mesh costs, and where it ends.
+LARGE_SITE: Final = 150
 
 
 class Severity(StrEnum):
@@ -88,7 +90,7 @@ def examine(reading: ConfReading) -> ConfFindings:
         section = examine_section(reading)
         infos += _without_keys(reading) if section.lacks_keys else ()
         settings = section.settings
-        infos += _open_site(reading, settings)
+        infos += [*_open_site(reading, settings), *_large_site(reading, settings)]
         has_peers = settings is not None and len(settings.addresses) > 1
         port_faults, port_warnings = examine_ports(
             reading, section.event_port, settings.local if settings and has_peers else None
@@ -231,6 +233,19 @@ def _open_site(reading: ConfReading, settings: Settings | None) -> Iterator[Mist
             "programs of all, though add arguments only to those of its own host",
             "Name the hosts that you operate the site from, for example: directors = "
             f"{settings.addresses[0].name}, {settings.addresses[1].name}",
+        )
+
+
+def _large_site(reading: ConfReading, settings: Settings | None) -> Iterator[Mistake]:
+    if settings is not None and (count := len(settings.addresses)) >= LARGE_SITE:
+        yield mistake_at(
+            reading,
+            SECTION,
+            "address_list",
+            f"every agent hears all {count - 1} others at each tick, and such a mesh is made for "
+            "up to 300 addresses",
+            "For more, raise tick_period or part the hosts into several sites: see 'Large sites' "
+            "in docs/many-hosts.md",
         )
 
 

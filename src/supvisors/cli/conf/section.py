@@ -20,6 +20,7 @@ from supvisors.model import RunningFailureStrategy
 from supvisors.plugin.config_hook import SECTION, user_problem
 from supvisors.rules import SiteRules, against, load_rules
 from supvisors.state import directory_check
+from supvisors.system.file_limit import hard_limit, too_many_addresses
 from supvisors.system.host_facts import host_facts
 
 #: What the entries of an `address_list` are called, as far as a wrong one says it.
@@ -83,6 +84,10 @@ def examine_section(reading: ConfReading) -> SectionFindings:
     ruled = RulesFindings(None, (), ())
     if sound.rules_file is not None:
         ruled = _ruled(sound.rules_file, reading, _names(reading, sound, wrong))
+    # a supervisord that runs as root raises the hard limit to its `minfds`
+    limit = max(hard_limit(), reading.minfds)
+    has_keys = state_dir.keys is not None or bool(state_dir.faults)
+    faults += too_many_addresses(len(sound.addresses), limit, where, has_keys=has_keys)
     return SectionFindings(
         settings,
         None if "event_port" in wrong else sound.event_port,

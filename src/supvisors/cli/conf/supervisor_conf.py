@@ -76,6 +76,7 @@ class ConfReading:
         server_count: number of HTTP servers.
         servers: those that could be made out, as Supervisor keeps them.
         pidfile: where a supervisord that runs says its process id.
+        minfds: the open files that supervisord insists on, 0 when that option is no number.
         has_own_program: whether the user wrote a `[program:supvisors]`.
         warnings: what Supervisor would only log.
     """
@@ -91,6 +92,7 @@ class ConfReading:
     server_count: int
     servers: tuple[Mapping[str, Any], ...]
     pidfile: str
+    minfds: int
     has_own_program: bool
     complaints: tuple[SupervisorComplaint, ...]
     warnings: tuple[str, ...]
@@ -139,6 +141,7 @@ def read(file: str) -> ConfReading:
     """Read a configuration and all that it includes."""
     reader = _Reader(file)
     reader.read()
+    minfds = reader.option("minfds", "1024")
     return ConfReading(
         files=reader.files(),
         parser=reader.parser,
@@ -151,6 +154,7 @@ def read(file: str) -> ConfReading:
         server_count=reader.server_count,
         servers=tuple(reader.servers),
         pidfile=normalize_path(reader.option("pidfile", "supervisord.pid")),
+        minfds=int(minfds) if minfds.isdecimal() else 0,
         has_own_program=reader.has_own_program,
         complaints=tuple(reader.complaints),
         warnings=tuple(reader.parse_warnings),

@@ -1,0 +1,155 @@
+"""One real host among hundreds of peers: real cores and CURVE sockets, in a few processes.
+
+Each peer has the whole address list, and a link to the real host alone. So that host does all the
+work of a member of a full mesh, which would itself need a processor for every twenty hosts.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import json
+import secrets
+import subprocess
+import sys
+import time
+from collections.abc import Iterator
+from contextlib import ExitStack, contextmanager
+from functools import partial
+from pathlib import Path
+from typing import Any, Final
+
+import zmq
+
+from supvisors import __version__
+from supvisors.agent.tick_phase import until_next_tick_s
+from supvisors.bus import LocalAgent
+from supvisors.bus.endpoint import Endpoint
+from supvisors.bus.zmq.curve import CurveSecurity
+from supvisors.bus.zmq.peer_link import LocalEnd
+from supvisors.bus.zmq.transport import ZmqTransport
+from supvisors.cli.conf.section import settings_of
+from supvisors.cli.conf.supervisor_conf import read
+from supvisors.config import Settings, digests
+from supvisors.core import Core, CoreOptions
+from supvisors.core.inputs import Input, LocalTick, ProcessListLoaded, Started, Wake
+from supvisors.core.messages import Digests
+from supvisors.core.outputs import FetchStream, SendHeartbeat
+from supvisors.keys import Keys, KeyStore
+from supvisors.model import ProcessInfo, ProcessState
+from supvisors.system.file_limit import raise_limit
+from supvisors.system.log import Log
+from tests.live.harness import Site
+from tests.ports import free_port
+
+LOCAL: Final = "alpha"
+PROCESSES: Final = 30
+PEER_PROCESSES: Final = 2
+
+
+def write_mesh(site: Site, size: int, files: int) -> None:
+    """Give a site keys, a list of so many addresses, and a hard limit of open files."""
+    store = KeyStore(str(site.directory / "state"))
+    store.init()
+    pairs = {f"peer{n:03}": [key.decode() for key in zmq.curve_keypair()] for n in range(1, size)}
+    (name, (public, _)), *others = pairs.items()
+    store.add(name, public)
+    (file,) = Path(store.directory).rglob(f"{name}.pub")
+    for name, (public, _) in others:  # `add` would read all keys for each, and wait for the disk
+        file.with_stem(name).write_text(f"{public}\n")
+        file.with_stem(name).chmod(file.stat().st_mode)
+    (site.directory / "pairs.json").write_text(json.dumps(pairs))
+    entries = ", ".join(f"<{name}>127.0.0.1:{free_port(5)}" for name in (LOCAL, *pairs))
+    site.write(
+        supvisors=f"address_list = {entries}\nevent_port = {site.event_port}\n"
+        "state_dir = %(here)s/state\n"
+    )
+    site.prefix = ("prlimit", f"--nofile=1024:{files}")
+
+
+@contextmanager
+def peers_of(site: Site) -> Iterator[None]:
+    """Let all peers of a site that `write_mesh` has written run."""
+    with ExitStack() as stack:
+        processes = []
+        for part in range(PEER_PROCESSES):
+            command = [sys.executable, "-m", "tests.live.mesh", str(site.conf), str(part)]
+            process = subprocess.Popen(
+                command, cwd=Path(__file__).parents[2], stdout=subprocess.PIPE
+            )
+            stack.enter_context(process)
+            stack.callback(process.kill)
+            processes.append(process)
+        for process in processes:
+            assert process.stdout is not None
+            assert process.stdout.readline() == b"ready\n"
+        yield
+
+
+def running(site: Site) -> int:
+    """Return how many addresses a site shows as RUNNING."""
+    addresses = site.rpc().supvisors.get_all_addresses_info()
+    return sum(address["statename"] == "RUNNING" for address in addresses)
+
+
+class Peer:
+    """A core on its own transport."""
+
+    def __init__(self, name: str, settings: Settings, keys: Keys) -> None:
+        self._name, self._loop = name, asyncio.get_running_loop()
+        self._size = len(settings.addresses)
+        self._timer: asyncio.TimerHandle | None = None
+        incarnation, context, log = secrets.token_hex(8), zmq.Context(), Log()
+        log.set_level("error")
+        self._core = Core(
+            [entry.name for entry in settings.addresses],
+            name,
+            CoreOptions(quorum=2, is_batched=True),
+            incarnation=incarnation,
+            digests=Digests(*digests(settings), version=__version__, reload=""),
+        )
+        ends = {e.name: Endpoint(e.name, e.host, e.port or 0) for e in settings.addresses}
+        self._bus = ZmqTransport(
+            LocalEnd(context, ends[name], CurveSecurity(context, keys, name, log)),
+            [ends[LOCAL]],
+            LocalAgent(incarnation, self._core.peer_list, self._turn),
+            log,
+        )
+        infos = tuple(
+            ProcessInfo(f"app{n % 5}", f"{name}-{n}", ProcessState.RUNNING, pid=n + 1)
+            for n in range(PROCESSES)
+        )
+        self._turn(Started())
+        self._turn(ProcessListLoaded(name, incarnation, 0, infos))
+        self._loop.call_later(secrets.randbelow(1000) / 1000, self._tick)
+
+    def _tick(self) -> None:
+        ms = time.time_ns() // 1_000_000
+        self._turn(LocalTick(self._name, ms, ms))
+        self._loop.call_later(until_next_tick_s(1.0, time.time(), self._size), self._tick)
+
+    def _turn(self, input_: Input) -> None:
+        for output in self._core.handle(self._loop.time(), input_):
+            match output:
+                case SendHeartbeat(beat):
+                    self._bus.tick(beat)
+                case FetchStream(address, incarnation, whole, None, had):
+                    self._bus.fetch(address, incarnation, whole, None, had)
+        if self._timer is not None:
+            self._timer.cancel()
+        if (due_s := self._core.deadline()) is not None:
+            self._timer = self._loop.call_at(due_s, partial(self._turn, Wake()))
+
+
+async def _run(conf: Path, part: int) -> None:
+    settings, _ = settings_of(read(str(conf)))
+    public = KeyStore(str(conf.parent / "state")).public()
+    pairs: dict[str, Any] = json.loads((conf.parent / "pairs.json").read_text())
+    for name in list(pairs)[part::PEER_PROCESSES]:
+        Peer(name, settings, Keys(pairs[name][0], pairs[name][1], {LOCAL: public}, {}))
+    print("ready", flush=True)
+    await asyncio.Event().wait()
+
+
+if __name__ == "__main__":
+    raise_limit()
+    asyncio.run(_run(Path(sys.argv[1]), int(sys.argv[2])))
