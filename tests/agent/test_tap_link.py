@@ -392,6 +392,22 @@ async def test_calls_are_handed_over_and_early_ones_wait(path: str) -> None:
         assert [bytes(param) for param in agent.calls[0].params] == [b'"a"', b"1"]
 
 
+@story
+async def test_a_record_does_not_wait_for_the_calls_that_came_before_it(path: str) -> None:
+    async with tap_and_agent(path) as (tap, agent):
+        (stream, commands), _ = await asyncio.gather(tap.both(), agent.link.open())
+        calls_before: list[int] = []
+        agent.link.start("alpha", lambda _: calls_before.append(len(agent.calls)))
+        stream.say(snapshot(0))
+        await agent.until(lambda: len(calls_before) == 1)
+        for number in range(50):
+            commands.say({"type": "call", "id": number, "method": "any", "params": []})
+        stream.say(event(1))
+        await agent.until(lambda: len(agent.calls) == 50)
+        assert calls_before[1] < 10
+        assert [call.id for call in agent.calls] == list(range(50))
+
+
 # --- supervisord is gone -------------------------------------------------------------------
 
 #: A parent that ends when it reads its input's end, and the agent that is its child.

@@ -9,6 +9,7 @@ import os
 import re
 import signal
 import time
+from concurrent.futures import ThreadPoolExecutor
 
 from supvisors.model import ProcessState
 from tests.live.harness import Site, wait_for, wait_program
@@ -31,6 +32,35 @@ def from_to_s(probe: Probe, name: str, first: ProcessState, then: ProcessState) 
         for state in (first, then)
     )
     return float(ended_ns - began_ns) / 1e9
+
+
+def test_a_start_is_told_before_supervisord_forks_the_next(site: Site, probe: Probe) -> None:
+    pipe = site.directory / "pipe"
+    os.mkfifo(pipe)  # as a log, it holds supervisord in the second start until somebody reads
+    site.write(
+        f"""
+        [group:pair]
+        programs = first, second
+        [program:first]
+        command = sleep 1000
+        autostart = false
+        priority = 1
+        [program:second]
+        command = sleep 1000
+        autostart = false
+        stdout_logfile = {pipe}
+        stdout_logfile_maxbytes = 0
+        """
+    )
+    site.start()
+    with ThreadPoolExecutor() as pool:
+        started = pool.submit(site.rpc().supervisor.startProcessGroup, "pair", False)
+        try:
+            probe.told.wait("ProcessChanged", name="first", state=STARTING)
+            assert not started.done()
+        finally:
+            with pipe.open("r+b", buffering=0):
+                started.result()
 
 
 def test_running_is_told_right_after_startsecs(site: Site, probe: Probe) -> None:

@@ -47,6 +47,20 @@ def test_a_first_reader_gets_all_there_is_and_then_what_happens(tap: Tap) -> Non
     assert shape(tap.hear(peer)) == [3, 4]
 
 
+def test_the_first_record_of_a_turn_leaves_at_once_and_a_burst_in_few_writes(
+    tap: Tap, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr("supvisors.plugin.tap.server.SEND_SPACING_S", 3600)
+    peer = tap.stream()
+    tap.hear(peer)
+    for first in (1, 4):
+        for _ in range(3):
+            tap.append()
+            tap.listener.send_newest()
+        assert shape(peer.read()) == [first]
+        assert shape(tap.hear(peer)) == [first + 1, first + 2]
+
+
 def test_a_reader_before_any_record_gets_the_list(tap: Tap) -> None:
     assert shape(tap.hear(tap.stream())) == ["hello", (0, 0, None)]
 

@@ -19,6 +19,7 @@ from supvisors.agent.tap_link import TapError
 from supvisors.shared import run_directory
 from supvisors.system.log import Log
 from supvisors.system.mapped_position import MappedPosition
+from supvisors.system.time_slice import shorten_time_slice
 
 TAP_VARIABLE = "SUPVISORS_TAP"
 EXIT_REFUSED, EXIT_ERROR = 3, 70
@@ -33,6 +34,7 @@ def main() -> int:
         return EXIT_GONE
     for number in (signal.SIGHUP, signal.SIGUSR1, signal.SIGUSR2):
         signal.signal(number, signal.SIG_IGN)  # 'supervisorctl signal … all' means the others
+    shorten_time_slice()
     return asyncio.run(_run(tap, log))
 
 

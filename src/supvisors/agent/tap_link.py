@@ -10,6 +10,7 @@ from __future__ import annotations
 
 import asyncio
 import os
+from collections import deque
 from collections.abc import Callable, Sequence
 from typing import Any, Protocol
 
@@ -101,7 +102,8 @@ class TapLink:
         self._take: Callable[[ProcessListLoaded | TapRecord], None] | None = None
         self._address = ""
         self._early: list[SnapshotFrame | Record] = []
-        self._early_calls: list[CallFrame] = []
+        self._calls: deque[CallFrame] = deque()
+        self._next_call: asyncio.Handle | None = None
         self._snapshot: SnapshotFrame | None = None
         self._missed: list[Record] = []
         self._hello: asyncio.Future[HelloFrame] | None = None
@@ -155,14 +157,13 @@ class TapLink:
         early, self._early = self._early, []
         for stream_frame in early:
             self._frame(stream_frame)
-        calls, self._early_calls = self._early_calls, []
-        for call in calls:
-            self._called(call)
+        self._serve_call()
 
     def close(self) -> None:
         """End both connections."""
         if self._reconnecting is not None:
             self._reconnecting.cancel()
+        self._calls.clear()
         self._drop()
 
     # --- towards supervisord ---------------------------------------------------------------
@@ -229,12 +230,18 @@ class TapLink:
     def _command_line(self, line: bytes) -> None:
         command = decode_command(line)
         if isinstance(command, CallFrame):
-            if self._take is None:
-                self._early_calls.append(command)
-            else:
-                self._called(command)
+            self._calls.append(command)
+            if self._take is not None and self._next_call is None:
+                self._serve_call()
         elif (future := self._verbs.pop(command.id, None)) is not None and not future.done():
             future.set_result(command)
+
+    def _serve_call(self) -> None:
+        """Hand on one call in each turn of the loop, so that no record waits for many of them."""
+        self._next_call = None
+        if self._calls:
+            self._next_call = asyncio.get_running_loop().call_soon(self._serve_call)
+            self._called(self._calls.popleft())
 
     def _frame(self, stream_frame: SnapshotFrame | Record) -> None:
         if self._take is None:

@@ -42,7 +42,7 @@ class Assembly:
         self._program = AgentProgram(guard)
         self._door = DoorProgram(guard)
         self._orphans = Takeover(guard)
-        self._tap = Tap(guard, self._admit_spawn, self._orphans.changed)
+        self._tap = Tap(guard, self._admit_spawn, self._orphans.changed, self._send_newest)
         why_absent = guard.wrap(self._program.why_absent, "an error of ours: see supervisord's log")
         self._listener: TapListener | None = None
         self._socket_map: dict[int, Any] = {}
@@ -100,6 +100,7 @@ class Assembly:
         self._actions = SupervisorActions(supervisord, wakeups.soon, self._witness.take)
         self._guard.wrap(self._orphans.adopt, None)(supervisord)
         self._tap.begin(wakeups)
+        wakeups.soon()  # else the first poll waits for a second before anything is started
         self._guard.wrap(self._orphans.watch, None)(socket_map)
         listener = TapListener(
             self._guard,
@@ -124,6 +125,10 @@ class Assembly:
 
     def _commands(self) -> CommandConnection | None:
         return self._listener.commands if self._listener is not None else None
+
+    def _send_newest(self) -> None:
+        if self._listener is not None:
+            self._listener.send_newest()
 
     def _note_servers(self) -> None:
         """Say of each HTTP server what is known of it, before it hears anybody."""

@@ -23,7 +23,7 @@ gone.
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 from dataclasses import dataclass
 from typing import Any, Final
 
@@ -61,6 +61,8 @@ BATCH: Final = 1_000
 # As plain integers: operations of the enumerations cost more than what they ask for.
 _MORE: Final = int(zmq.SNDMORE | zmq.NOBLOCK)
 _LAST: Final = int(zmq.NOBLOCK)
+#: Without the wrapper of `zmq.Socket`, which costs as much as the sending.
+_send: Final[Callable[..., object]] = zmq.backend.Socket.send
 _READABLE: Final = int(zmq.POLLIN)
 
 Socket = zmq.Socket[Any]
@@ -158,10 +160,10 @@ class Port:
         Args:
             copy: False shares the frames with ZeroMQ, which pays for large ones.
         """
-        send = self._socket.send
+        socket = self._socket
         for frame in frames[:-1]:
-            send(frame, _MORE, copy)
-        send(frames[-1], _LAST, copy)
+            _send(socket, frame, _MORE, copy)
+        _send(socket, frames[-1], _LAST, copy)
 
     def close(self) -> None:
         """Stop listening; what is on its way still leaves, for `LINGER_MS` at the most."""

@@ -6,6 +6,7 @@ Must not touch: the meaning of a record or a line; threads.
 Invariants: never blocks; memory of a connection is bounded whatever the agent does; only
 the agent that supervisord started is served.
 Tests: tests/plugin/test_server.py, tests/live/test_tap.py.
+Longer than 400 lines because listener and connections hand each other their sockets.
 
 There are two connections because registering a descriptor for writing takes its reading out of
 Supervisor's poller. On one connection, commands would starve behind a blocked stream.
@@ -13,10 +14,12 @@ Supervisor's poller. On one connection, commands would starve behind a blocked s
 
 from __future__ import annotations
 
+import contextlib
 import errno
 import json
 import socket
 import struct
+import time
 from collections.abc import Callable
 from typing import Any, NamedTuple, Protocol
 
@@ -26,6 +29,8 @@ from supvisors.shared import run_directory
 
 #: Bytes of records taken from the ring at a time; the ring holds the rest.
 CHUNK_BYTES = 256 * 1024
+#: Least time between two writes to a stream within one turn of supervisord's loop.
+SEND_SPACING_S = 0.1
 #: A longer line from the agent ends its connection: nothing it says is that long but the
 #: answer to a call about all processes of a large site.
 LINE_BYTES_MAX = 64 * 1024 * 1024
@@ -172,13 +177,31 @@ class RecordStream(TapConnection):
         self._source = source
         self._next = after + 1
         self._snapshot_due = True
+        self._quiet_until_s = 0.0
 
     def line_received(self, line: dict[str, Any]) -> None:
         """Ignore it: the reader of a stream has nothing to say once it is open."""
 
     def writable(self) -> bool:
+        self._quiet_until_s = 0.0  # a turn of the loop begins
         behind = self._snapshot_due or self._next <= self._source.ring.last
         return (bool(self._out) or behind) and not self.closed
+
+    def send_newest(self) -> None:
+        """Write the first record of a turn of the loop at once, and later ones now and then.
+
+        The next turn comes after supervisord has forked whatever else is due. To wake the agent for
+        each record of a burst would cost it three times as much, and supervisord a tenth more.
+        """
+        now_s = time.monotonic()
+        if now_s < self._quiet_until_s or self._snapshot_due or self.closed:
+            return
+        if self._next < self._source.ring.first:  # a list is made between two turns only
+            return
+        self._quiet_until_s = now_s + SEND_SPACING_S
+        self.fill()
+        with contextlib.suppress(OSError):  # the loop's next turn writes it, or sees the end
+            del self._out[: self._sock.send(self._out)]
 
     def send_first(self, line: bytes) -> None:
         self._out += line
@@ -296,6 +319,12 @@ class TapListener:
             self._sock = None
             self.guard.wrap(run_directory.remove_socket, None)(self._directory)
         self.guard.wrap(self._on_close, None)()
+
+    def send_newest(self) -> None:
+        """Write the record that was just made to the streams that wait for it."""
+        for connection in self._connections:
+            if isinstance(connection, RecordStream):
+                connection.send_newest()
 
     # what supervisord's loop calls
 

@@ -40,6 +40,7 @@ class Tap:
         guard: stands between Supervisor's events and every method here.
         admit_spawn: asked before a process is spawned.
         changed: is told of each new state of a process.
+        recorded: is called when the ring has a new record of a process.
     """
 
     def __init__(
@@ -47,11 +48,13 @@ class Tap:
         guard: Guard,
         admit_spawn: Callable[[Any], bool],
         changed: Callable[[ProcessHooks, int], None],
+        recorded: Callable[[], None],
     ) -> None:
         self.ring = RecordRing()
         self._guard = guard
         self._admit_spawn = admit_spawn
         self._changed = guard.wrap(changed, None)
+        self._recorded = guard.wrap(recorded, None)
         self._autostart_hold = AutostartHold(guard)
         self._removed: set[str] = set()
         self._supervisord: Any = None
@@ -139,6 +142,7 @@ class Tap:
                 "was": _was(was),
             },
         )
+        self._recorded()
 
     def _on_group_added(self, event: Any) -> None:
         if self._wakeups is None:  # before the start or in a reload: `begin` tells them all

@@ -1,0 +1,34 @@
+"""A short time slice, with which a thread that wakes gets a processor at once.
+
+Must not touch: priorities; the share of the processors stays what it is.
+Invariants: nothing fails where the system cannot do it.
+Tests: tests/system/test_time_slice.py.
+
+Linux (EEVDF) lets a running task finish its slice of some ms, unless the woken one has a shorter
+slice. Since Linux 6.12 any task may ask for one (sched_setattr(2)); older kernels ignore the wish.
+"""
+
+from __future__ import annotations
+
+import ctypes
+import os
+import struct
+from typing import Final
+
+#: Below the usual one of any machine (0.7 ms and more), and long enough to publish one change.
+SLICE_NS: Final = 400_000
+#: The number of `sched_setattr`, for which neither Python nor glibc before 2.41 has a function.
+_SYSCALLS: Final = {"x86_64": 314, "aarch64": 274, "riscv64": 274, "ppc64le": 355, "s390x": 345}
+#: `struct sched_attr`: size, policy, flags, nice, priority, runtime, deadline, period.
+_ATTRIBUTES: Final = struct.Struct("=IIQiIQQQ")
+
+
+def shorten_time_slice() -> bool:
+    """Ask for it for this thread and those that it will start; return whether that was accepted."""
+    number = _SYSCALLS.get(os.uname().machine)
+    is_64_bits = ctypes.sizeof(ctypes.c_void_p) == 8  # a program of 32 bits has other numbers
+    if number is None or not is_64_bits or os.sched_getscheduler(0) != os.SCHED_OTHER:
+        return False
+    nice = os.getpriority(os.PRIO_PROCESS, 0)
+    attributes = _ATTRIBUTES.pack(_ATTRIBUTES.size, os.SCHED_OTHER, 0, nice, 0, SLICE_NS, 0, 0)
+    return bool(ctypes.CDLL(None).syscall(number, 0, attributes, 0) == 0)

@@ -1,0 +1,45 @@
+"""The short time slice, as the kernel shows it."""
+
+from __future__ import annotations
+
+import os
+import subprocess
+import sys
+from pathlib import Path
+
+import pytest
+
+PROGRAM = """
+import os, sys, threading
+from supvisors.system.time_slice import shorten_time_slice
+os.nice(3)
+before = os.getpriority(os.PRIO_PROCESS, 0)
+if sys.argv[1] == "batch":
+    os.sched_setscheduler(0, os.SCHED_BATCH, os.sched_param(0))
+print(shorten_time_slice(), os.getpriority(os.PRIO_PROCESS, 0) - before, os.sched_getscheduler(0))
+threading.Thread(target=lambda: print(open("/proc/thread-self/sched").read())).start()
+"""
+SCHED = Path("/proc/self/sched")
+KERNEL = tuple(int(part) for part in os.uname().release.partition("-")[0].split(".")[:2])
+
+pytestmark = pytest.mark.skipif(
+    KERNEL < (6, 12) or not SCHED.exists() or "se.slice" not in SCHED.read_text(),
+    reason="this kernel has no slices to choose, or does not show them",
+)
+
+
+def run(policy: str) -> tuple[list[str], int]:
+    command = [sys.executable, "-c", PROGRAM, policy]
+    first, *lines = subprocess.check_output(command, text=True, timeout=120).splitlines()
+    (slice_ns,) = (int(line.split()[-1]) for line in lines if line.startswith("se.slice"))
+    return first.split(), slice_ns
+
+
+def test_later_threads_have_it_and_the_priority_stays() -> None:
+    assert run("usual") == (["True", "0", str(os.SCHED_OTHER)], 400_000)
+
+
+def test_a_policy_that_an_operator_chose_is_left_alone() -> None:
+    said, slice_ns = run("batch")
+    assert said == ["False", "0", str(os.SCHED_BATCH)]
+    assert slice_ns > 400_000
