@@ -7,7 +7,8 @@ import io
 import pytest
 from rich.console import Console
 
-from supvisors.cli.show.show import BAD, GOOD, line, show
+from supvisors.cli.show.console import BAD, GOOD
+from supvisors.cli.show.show import line, show
 from supvisors.model import (
     AddressState,
     AddressStatus,

@@ -10,7 +10,8 @@ import pytest
 from rich.console import Console
 from rich.text import Text
 
-from supvisors.cli.show.show import BAD, BUSY, GOOD, clock_text
+from supvisors.cli.show.console import BAD, BUSY, GOOD
+from supvisors.cli.show.show import clock_text
 from supvisors.cli.show.streaming import as_since
 from supvisors.cli.show.tables import (
     UNBOUNDED_WIDTH,

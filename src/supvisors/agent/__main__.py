@@ -4,8 +4,10 @@ Must not touch: anything else.
 Tests: tests/live/.
 """
 
+import gc
 import sys
 
 from supvisors.agent.main import main
 
+gc.freeze()  # what the imports made stays, and costs no later collection any time
 sys.exit(main())

@@ -8,6 +8,7 @@ Tests: tests/cli/.
 from __future__ import annotations
 
 import errno
+import gc
 import os
 import sys
 import traceback
@@ -26,6 +27,8 @@ __all__ = ["COMMANDS", "app", "main"]
 
 #: What the system says where a disk takes no more.
 FULL: Final = frozenset({errno.ENOSPC, errno.EDQUOT, errno.EFBIG})
+#: New objects before the collector looks: imports make nearly so many, and no garbage.
+_COLLECT_AFTER: Final = 100_000
 #: Set by the shell that asks for completions.
 _COMPLETE_VARIABLE = "_SUPVISORS_COMPLETE"
 
@@ -85,6 +88,7 @@ def supvisors(
 
 def main() -> None:
     """Run the command that the arguments name, and end with its exit status."""
+    gc.set_threshold(_COLLECT_AFTER)
     if os.environ.get(_COMPLETE_VARIABLE) == "complete_bash":
         rejoin_colons(os.environ)
     status: int | None = SUCCESS
@@ -101,6 +105,7 @@ def main() -> None:
     except Exception as error:  # noqa: BLE001 - the last door: the user gets one line
         is_full = isinstance(error, OSError) and error.errno in FULL
         status = _fail(_no_room(error) if is_full else _own_fault(error))
+    gc.freeze()  # else the end of the interpreter looks through every module for garbage
     sys.exit(status or SUCCESS)
 
 

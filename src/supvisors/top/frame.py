@@ -12,7 +12,7 @@ from typing import Final
 
 from supvisors.cli.commands.plans import plan_line
 from supvisors.cli.remote.names import plan_concerns
-from supvisors.cli.show.show import BAD, BUSY, GOOD, QUIET
+from supvisors.cli.show.console import BAD, BUSY, GOOD, QUIET
 from supvisors.top.controller import Confirmation, Controller, GivenOrder
 from supvisors.top.panels import Panel, TailPanel
 from supvisors.top.site import SiteModel

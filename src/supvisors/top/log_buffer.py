@@ -10,7 +10,7 @@ from __future__ import annotations
 from collections import deque
 from typing import Final
 
-from supvisors.cli.show.show import BUSY
+from supvisors.cli.show.console import BUSY
 from supvisors.top.text import Span
 
 LINES_MAX: Final = 1_000

@@ -18,7 +18,7 @@ from supvisors.cli.commands.plans import plan_line
 from supvisors.cli.commands.why import why_lines
 from supvisors.cli.errors import CommandError
 from supvisors.cli.remote.names import is_named, plan_concerns
-from supvisors.cli.show.show import BUSY, QUIET
+from supvisors.cli.show.console import BUSY, QUIET
 from supvisors.model import ProcessState
 from supvisors.top.agent_client import PAUSE_MIN_S, AgentClient, pause_after
 from supvisors.top.log_buffer import LogBuffer, note_span

@@ -14,7 +14,7 @@ from collections.abc import Collection, Sequence
 from typing import ClassVar, Final, Generic, TypeVar
 
 from supvisors.api.results import PlanBody
-from supvisors.cli.show.show import BAD, BUSY, QUIET
+from supvisors.cli.show.console import BAD, BUSY, QUIET
 from supvisors.model import ProcessFacts
 from supvisors.top.site import SiteModel
 from supvisors.top.text import (

@@ -15,7 +15,7 @@ from typing import Final
 
 from rich.cells import cell_len, chop_cells, set_cell_size
 
-from supvisors.cli.show.show import BAD, BUSY, GOOD, QUIET
+from supvisors.cli.show.console import BAD, BUSY, GOOD, QUIET
 from supvisors.shared.plain_text import printable
 
 #: A text with its style, as Rich spells styles.

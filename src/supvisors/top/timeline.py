@@ -15,7 +15,7 @@ from operator import attrgetter
 from typing import Final
 
 from supvisors.api.results import HappeningBody
-from supvisors.cli.show.show import BAD, BUSY
+from supvisors.cli.show.console import BAD, BUSY
 from supvisors.model import ProcessFacts, ProcessState, namespec
 from supvisors.top.text import Span, state_span
 from supvisors.wire.sync.outputs import Event, Gap, Missed

@@ -13,7 +13,7 @@ from collections.abc import Sequence
 from dataclasses import dataclass
 from typing import Any
 
-from supvisors.cli.show.show import BAD, QUIET
+from supvisors.cli.show.console import BAD, QUIET
 from supvisors.top import tables
 from supvisors.top.site import SiteModel
 from supvisors.top.tables import Row, Subject, ViewTable

@@ -20,7 +20,7 @@ from supvisors.cli.conf import supervisor_conf as conf_files
 from supvisors.cli.conf.config_checks import ConfFindings, Finding, Severity, examine
 from supvisors.cli.conf.supervisor_conf import ConfOption, ConfReading
 from supvisors.cli.errors import FAILURE, SUCCESS
-from supvisors.cli.show.show import EventConsole
+from supvisors.cli.show.console import EventConsole
 from supvisors.config import EVENT_HOST, OPTIONS
 from supvisors.config.http import HTTP_OPTIONS
 

@@ -37,11 +37,12 @@ from supvisors.cli.conf.event_port import (
 from supvisors.cli.conf.supervisor_conf import ConfOption
 from supvisors.cli.errors import CommandError, until_reader_leaves
 from supvisors.cli.remote.reachability import HINT_DELAY_S, EventPortProbe
+from supvisors.cli.show.console import EventConsole
 from supvisors.cli.show.event_history import Emit as EmitPast
 from supvisors.cli.show.event_history import EventQuery, show_past
 from supvisors.cli.show.interrupt import Interrupt, interruptible
 from supvisors.cli.show.missed import MissedEvents
-from supvisors.cli.show.show import EventConsole, clock_text, line
+from supvisors.cli.show.show import clock_text, line
 from supvisors.cli.show.streaming import (
     AddressOption,
     ApplicationOption,

@@ -20,7 +20,7 @@ from supvisors.cli.remote import server
 from supvisors.cli.remote.invoke import confirm
 from supvisors.cli.remote.names import JsonOption, complete_name, is_process
 from supvisors.cli.remote.server import Server
-from supvisors.cli.show.show import QUIET
+from supvisors.cli.show.console import QUIET
 from supvisors.cli.show.tables import Body, open_console, print_table
 
 rules = typer.Typer(add_completion=False, rich_markup_mode=None, invoke_without_command=True)

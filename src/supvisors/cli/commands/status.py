@@ -22,8 +22,8 @@ from supvisors.cli.conf.supervisor_conf import ConfOption
 from supvisors.cli.errors import FAILURE, SUCCESS, until_reader_leaves
 from supvisors.cli.remote import server
 from supvisors.cli.remote.names import complete_address, complete_any
+from supvisors.cli.show.console import BAD, BUSY, QUIET
 from supvisors.cli.show.selection import select
-from supvisors.cli.show.show import BAD, BUSY, QUIET
 from supvisors.cli.show.tables import MS_PER_S, Body, open_console, print_table, state_text
 from supvisors.cli.show.watch import watch
 from supvisors.model import namespec

@@ -18,7 +18,7 @@ from supvisors.cli.conf.supervisor_conf import ConfOption
 from supvisors.cli.errors import until_reader_leaves
 from supvisors.cli.remote import server
 from supvisors.cli.remote.names import JsonOption, ProcessArgument, ProcessesArgument
-from supvisors.cli.show.show import BAD, GOOD, QUIET, STYLES
+from supvisors.cli.show.console import BAD, GOOD, QUIET, STYLES
 from supvisors.cli.show.tables import (
     MS_PER_S,
     Body,

@@ -33,8 +33,9 @@ from supvisors.cli.demo.script import DemoScript, steps_for
 from supvisors.cli.demo.shop import add_token, furnish_shop
 from supvisors.cli.demo.tour import COLLEAGUE, DemoTour
 from supvisors.cli.errors import CommandError, complain, until_reader_leaves
+from supvisors.cli.show.console import EventConsole
 from supvisors.cli.show.interrupt import Interrupt, interruptible
-from supvisors.cli.show.show import EventConsole, clock_text, show
+from supvisors.cli.show.show import clock_text, show
 from supvisors.client.commands import Commands
 from supvisors.web.startup import LIBRARIES
 

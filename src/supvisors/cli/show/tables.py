@@ -16,7 +16,7 @@ from rich.console import Console
 from rich.table import Table
 from rich.text import Text
 
-from supvisors.cli.show.show import BAD, BUSY, QUIET, STYLES, EventConsole
+from supvisors.cli.show.console import BAD, BUSY, QUIET, STYLES, EventConsole
 from supvisors.shared.plain_text import printable
 
 #: Width of an output that is no terminal: nothing is folded there.

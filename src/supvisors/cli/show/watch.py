@@ -18,7 +18,7 @@ from rich.console import Console
 from rich.text import Text
 
 from supvisors.cli.errors import CommandError
-from supvisors.cli.show.show import BAD, QUIET
+from supvisors.cli.show.console import BAD, QUIET
 from supvisors.cli.show.tables import open_console
 
 #: What is shown is at most this old, and the time that an answer takes.

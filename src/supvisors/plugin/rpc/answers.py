@@ -24,7 +24,7 @@ from supvisors.shared.plain_text import printable
 
 #: Characters that XML does not have; a caller could not read an answer that holds one. With them
 #: the control characters that it has, but that steer a terminal: supervisorctl shows all of it.
-UNFIT = re.compile("[^\\t\\n\\r\\x20-\\x7e\\xa0-\\ud7ff\\ue000-\\ufffd\\U00010000-\\U0010ffff]")
+UNFIT = re.compile(r"[\x00-\x08\x0b\x0c\x0e-\x1f\x7f-\x9f\ud800-\udfff\ufffe\uffff]")
 
 
 def in_xml(text: str) -> str:

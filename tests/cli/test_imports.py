@@ -1,0 +1,39 @@
+"""The budget of modules: most of the time of a start is that of imports."""
+
+from __future__ import annotations
+
+import subprocess
+import sys
+
+import pytest
+
+NEVER = ("lxml", "psutil", "starlette", "uvicorn", "textual")
+
+
+def imported(*arguments: str) -> set[str]:
+    """Return the modules that a program imports until it ends for the lack of a supervisord."""
+    command = [sys.executable, "-X", "importtime", "-m", *arguments]
+    done = subprocess.run(command, capture_output=True, text=True, timeout=120, check=False)
+    lines = [line for line in done.stderr.splitlines() if line.startswith("import time:")]
+    return {line.rpartition("|")[2].strip() for line in lines[1:]}
+
+
+@pytest.mark.parametrize(
+    ("arguments", "ours_max", "banned"),
+    [
+        (["supvisors.cli", "--help"], 15, ["rich", "supervisor", "msgspec", "supvisors.model"]),
+        (
+            ["supvisors.cli", "status", "-c", "missing.conf"],
+            75,
+            ["asyncio", "zmq", "msgspec", "sqlite3", "supvisors.wire", "supvisors.core"],
+        ),
+        (["supvisors.agent"], 210, ["rich", "typer", "supervisor", "supvisors.cli"]),
+    ],
+    ids=["help", "status", "agent"],
+)
+def test_a_program_loads_only_what_it_needs(
+    arguments: list[str], ours_max: int, banned: list[str]
+) -> None:
+    modules = imported(*arguments)
+    assert sorted(modules & {*banned, *NEVER}) == []
+    assert 0 < sum(module.startswith("supvisors.") for module in modules) <= ours_max
