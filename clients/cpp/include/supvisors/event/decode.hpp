@@ -48,8 +48,14 @@ inline void fill(std::string& member, Field& field) {
 }
 
 inline void fill(std::vector<std::string>& member, Field& field) {
-    expect(Kind::texts, field, "a list of strings");
-    member = std::move(field.texts);
+    expect(Kind::list, field, "a list of strings");
+    member.reserve(field.items.size());
+    for (Field& item : field.items) {
+        if (item.kind != Kind::text) {
+            throw misfit(Reason::wrong_type, field.key, "a list of strings");
+        }
+        member.push_back(std::move(item.text));
+    }
 }
 
 inline void fill(bool& member, Field& field) {
@@ -152,6 +158,18 @@ std::optional<Event> read_event(std::string_view header, std::string_view raw) {
 // What a WireError keeps of a header: it may be of any length.
 inline std::string shown(std::string_view header) { return std::string(header.substr(0, 64)); }
 
+// The event that a header and the text of its body are. Throws WireError.
+[[nodiscard]] inline Event decode_body(std::string_view header, std::string_view raw) {
+    try {
+        if (std::optional<Event> event = read_event(header, raw)) {
+            return std::move(*event);
+        }
+    } catch (const Fault& fault) {
+        throw WireError(fault.reason, shown(header), fault.detail);
+    }
+    throw WireError(Reason::unknown_header, shown(header), "no header of this release");
+}
+
 }  // namespace supvisors::event::detail
 
 namespace supvisors::event {
@@ -164,14 +182,7 @@ namespace supvisors::event {
         throw WireError(Reason::frame_count, detail::shown(header),
                         std::to_string(frames.size()) + " frames instead of 2");
     }
-    try {
-        if (std::optional<Event> event = detail::read_event(header, frames.back())) {
-            return std::move(*event);
-        }
-    } catch (const detail::Fault& fault) {
-        throw WireError(fault.reason, detail::shown(header), fault.detail);
-    }
-    throw WireError(Reason::unknown_header, detail::shown(header), "no header of this release");
+    return detail::decode_body(header, frames.back());
 }
 
 }  // namespace supvisors::event

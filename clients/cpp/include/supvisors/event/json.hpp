@@ -1,13 +1,14 @@
 // Strict JSON: what RFC 8259 lets readers choose is refused here.
 //
-// Holds: read_object, which reads one JSON object into a list of its fields; is_utf8.
+// Holds: read_value and read_object, which make fields of what nlohmann's parser finds; is_utf8.
 // Must not touch: which keys there should be.
 // Invariants: any bytes give fields or a Fault, in time and memory of the order of their length.
-//     What is nested is read and forgotten, but for lists of strings: nothing recurses.
+//     What is nested deeper than any message is read and forgotten, so recursion is bounded.
 // Tests: clients/cpp/tests/vectors_test.cpp, clients/cpp/fuzz/.
 
 #pragma once
 
+#include <array>
 #include <cstddef>
 #include <cstdint>
 #include <limits>
@@ -34,17 +35,18 @@ enum class Kind {
     beyond,    // an integer that needs more than 64 bits
     fraction,  // a number with a fraction or an exponent
     text,
-    texts,
-    structure,  // an object, or a list of other things than strings
+    list,
+    object,
 };
 
-// A value, in the member that its kind says; a boolean is the integer 0 or 1.
+// A value, in the member that its kind says; a boolean is the integer 0 or 1. A nlohmann::json
+// would not show a key that stands twice, and allocates for each key and each string.
 struct Field {
-    std::string key;
+    std::string key;  // empty outside of an object
     Kind kind = Kind::null;
     std::int64_t integer = 0;
     std::string text;
-    std::vector<std::string> texts;
+    std::vector<Field> items;  // of a list or an object, in the order of the text
 };
 
 // Whether bytes are UTF-8: no overlong forms, no surrogates, nothing above U+10FFFF.
@@ -85,14 +87,11 @@ struct Field {
     return true;
 }
 
-// Takes the events of nlohmann's parser and keeps the fields of the outermost object.
+// Takes the events of nlohmann's parser and keeps the values.
 class FieldReader {
 public:
-    FieldReader() { fields.reserve(usual_count); }
-
-    std::vector<Field> fields;
-    std::string error;      // of the parser
-    bool is_object = false;
+    Field root;
+    std::string error;  // of the parser
 
     bool null() { return take(Kind::null); }
     bool boolean(bool value) { return take(Kind::boolean, value ? 1 : 0); }
@@ -108,29 +107,22 @@ public:
         return take(is_integer ? Kind::beyond : Kind::fraction);
     }
     bool string(std::string& value) {
-        if (is_object && depth_ == 1) {
-            fields.back().text = std::move(value);
-        } else if (is_object && depth_ == list_depth && fields.back().kind == Kind::texts) {
-            fields.back().texts.push_back(std::move(value));
-            return true;
+        if (Field* field = next(Kind::text)) {
+            field->text = std::move(value);
         }
-        return take(Kind::text);
+        return true;
     }
     bool binary(nlohmann::json::binary_t& /*value*/) { return false; }  // JSON has none
 
-    bool start_object(std::size_t /*size*/) {
-        is_object = is_object || depth_ == 0;
-        return open(Kind::structure);
-    }
+    bool start_object(std::size_t /*size*/) { return open(Kind::object); }
     bool key(std::string& name) {
-        if (depth_ == 1) {
-            fields.emplace_back();
-            fields.back().key = std::move(name);
+        if (depth_ <= depth_max) {
+            open_[depth_ - 1]->items.emplace_back().key = std::move(name);
         }
         return true;
     }
     bool end_object() { return close(); }
-    bool start_array(std::size_t /*size*/) { return open(Kind::texts); }
+    bool start_array(std::size_t /*size*/) { return open(Kind::list); }
     bool end_array() { return close(); }
     bool parse_error(std::size_t position, const std::string& /*token*/,
                      const nlohmann::json::exception& /*exception*/) {
@@ -139,20 +131,39 @@ public:
     }
 
 private:
-    static constexpr std::size_t usual_count = 8;  // no body has more keys
-    static constexpr std::size_t list_depth = 2;  // in the object, in a list of it
+    // The deepest list of the protocol holds the addresses of a process in a snapshot.
+    static constexpr std::size_t depth_max = 5;
+    // A live message has no more lists and objects than this, and no more keys in one of them.
+    static constexpr std::size_t usual_count = 8;
 
+    // The field that the value at hand goes into, with its kind; none where it stands too deep.
+    Field* next(Kind kind) {
+        if (depth_ > depth_max) {
+            return nullptr;
+        }
+        Field* field = &root;
+        if (depth_ > 0) {
+            Field& outer = *open_[depth_ - 1];
+            field = outer.kind == Kind::list ? &outer.items.emplace_back() : &outer.items.back();
+        }
+        field->kind = kind;
+        return field;
+    }
     bool take(Kind kind, std::int64_t integer = 0) {
-        if (is_object && depth_ == 1) {
-            fields.back().kind = kind;
-            fields.back().integer = integer;
-        } else if (is_object && depth_ == list_depth) {
-            fields.back().kind = Kind::structure;
+        if (Field* field = next(kind)) {
+            field->integer = integer;
         }
         return true;
     }
     bool open(Kind kind) {
-        take(kind);
+        Field* field = next(kind);
+        if (depth_ < depth_max) {
+            open_[depth_] = field;
+            // Room ahead in every list would let a few bytes take much memory.
+            if (++opened_ <= usual_count) {
+                field->items.reserve(usual_count);
+            }
+        }
         ++depth_;
         return true;
     }
@@ -161,31 +172,34 @@ private:
         return true;
     }
 
+    std::array<Field*, depth_max> open_{};  // they stay in place: only the innermost one grows
     std::size_t depth_ = 0;
+    std::size_t opened_ = 0;
 };
 
-// Throws Fault for what nlohmann's parser takes although it is no JSON in UTF-8: it skips a byte
-// order mark, and a NUL is the end to it.
-inline void refuse_what_parsers_take(std::string_view raw) {
+// The one JSON value that the bytes are. Throws Fault.
+[[nodiscard]] inline Field read_value(std::string_view raw) {
+    FieldReader reader;
+    // The parser would skip a byte order mark, and a NUL is the end to it.
+    if (raw.substr(0, 3) == "\xEF\xBB\xBF" || raw.find('\0') != std::string_view::npos) {
+        reader.error = "a byte order mark or a NUL";
+    } else if (nlohmann::json::sax_parse(raw, &reader)) {
+        return std::move(reader.root);
+    }
+    // The parser takes nothing but UTF-8, so this look is needed only to name the reason.
     if (!is_utf8(raw)) {
         throw Fault{Reason::not_utf8, "bytes that are not UTF-8"};
     }
-    if (raw.substr(0, 3) == "\xEF\xBB\xBF" || raw.find('\0') != std::string_view::npos) {
-        throw Fault{Reason::bad_json, "a byte order mark or a NUL"};
-    }
+    throw Fault{Reason::bad_json, reader.error};
 }
 
 // The fields of the one JSON object that the bytes are, in their order. Throws Fault.
 [[nodiscard]] inline std::vector<Field> read_object(std::string_view raw) {
-    refuse_what_parsers_take(raw);
-    FieldReader reader;
-    if (!nlohmann::json::sax_parse(raw, &reader)) {
-        throw Fault{Reason::bad_json, reader.error};
-    }
-    if (!reader.is_object) {
+    Field value = read_value(raw);
+    if (value.kind != Kind::object) {
         throw Fault{Reason::not_an_object, "another JSON value than an object"};
     }
-    return std::move(reader.fields);
+    return std::move(value.items);
 }
 
 }  // namespace supvisors::event::detail

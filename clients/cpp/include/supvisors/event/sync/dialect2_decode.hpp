@@ -13,7 +13,7 @@
 #include <cstdint>
 #include <iterator>
 #include <limits>
-#include <nlohmann/json.hpp>
+#include <map>
 #include <optional>
 #include <string>
 #include <string_view>
@@ -31,49 +31,58 @@
 
 namespace supvisors::event::detail {
 
-using Json = nlohmann::json;
-
 struct Misfit {
     std::string detail;
 };
 
-[[nodiscard]] inline Json parse_strictly(std::string_view raw) {
-    refuse_what_parsers_take(raw);
-    Json value = Json::parse(raw, nullptr, false);
-    if (value.is_discarded()) {
-        throw Misfit{"no JSON"};
+// The value of a key, if this is an object that has it. Of a key that stands twice the last counts.
+inline const Field* member(const Field& object, std::string_view key) {
+    for (auto item = object.items.rbegin(); item != object.items.rend(); ++item) {
+        if (item->key == key) {
+            return &*item;
+        }
     }
-    return value;
+    return nullptr;
 }
 
-inline const Json& at(const Json& object, const char* key) {
-    const auto found = object.is_object() ? object.find(key) : object.end();
-    if (found == object.end()) {
+// The same for all keys of an object.
+[[nodiscard]] inline std::map<std::string_view, const Field*> members(const Field& object) {
+    std::map<std::string_view, const Field*> found;
+    for (const Field& item : object.items) {
+        found[item.key] = &item;
+    }
+    return found;
+}
+
+inline const Field& at(const Field& object, const char* key) {
+    const Field* found = member(object, key);
+    if (found == nullptr) {
         throw Misfit{std::string(key) + " is missing"};
     }
     return *found;
 }
 
-[[nodiscard]] inline std::int64_t integer(const Json& value, std::int64_t min, std::int64_t max) {
-    const bool fits = value.is_number_integer() &&
-                      (!value.is_number_unsigned() ||
-                       value.get<std::uint64_t>() <= static_cast<std::uint64_t>(max));
-    if (!fits || value.get<std::int64_t>() < min || value.get<std::int64_t>() > max) {
+[[nodiscard]] inline bool is_list_of(const Field& value, std::size_t count) {
+    return value.kind == Kind::list && value.items.size() == count;
+}
+
+[[nodiscard]] inline std::int64_t integer(const Field& value, std::int64_t min, std::int64_t max) {
+    if (value.kind != Kind::integer || value.integer < min || value.integer > max) {
         throw Misfit{"an integer is missing or out of its range"};
     }
-    return value.get<std::int64_t>();
+    return value.integer;
 }
 
-[[nodiscard]] inline std::int64_t number(const Json& value) { return integer(value, 0, time_max); }
+[[nodiscard]] inline std::int64_t number(const Field& value) { return integer(value, 0, time_max); }
 
-[[nodiscard]] inline std::string text(const Json& value) {
-    if (!value.is_string()) {
+[[nodiscard]] inline std::string text(const Field& value) {
+    if (value.kind != Kind::text) {
         throw Misfit{"a string is missing"};
     }
-    return value.get<std::string>();
+    return value.text;
 }
 
-[[nodiscard]] inline std::string identity(const Json& value) {
+[[nodiscard]] inline std::string identity(const Field& value) {
     std::string name = text(value);
     if (!is_identity(name)) {
         throw Misfit{"an identity has 1 to 32 characters of A-Z a-z 0-9 _ -"};
@@ -81,74 +90,77 @@ inline const Json& at(const Json& object, const char* key) {
     return name;
 }
 
-inline void check_version(const Json& object) {
+// The text of a key that may be missing.
+[[nodiscard]] inline std::string text_or_empty(const Field& object, const char* key) {
+    const Field* found = member(object, key);
+    return found == nullptr ? std::string{} : text(*found);
+}
+
+inline void check_version(const Field& object) {
     static_cast<void>(integer(at(object, "v"), sync_version, sync_version));
 }
 
 // The value of a key that may be missing or null, read by a function.
 template <class Read>
-auto optional_at(const Json& object, const char* key, Read&& read)
+auto optional_at(const Field& object, const char* key, Read&& read)
     -> std::optional<decltype(read(object))> {
-    const auto found = object.find(key);
-    if (found == object.end() || found->is_null()) {
+    const Field* found = member(object, key);
+    if (found == nullptr || found->kind == Kind::null) {
         return std::nullopt;
     }
     return read(*found);
 }
 
-[[nodiscard]] inline SourceId read_source(const Json& value) {
-    if (!value.is_array() || value.size() != 3) {
+[[nodiscard]] inline SourceId read_source(const Field& value) {
+    if (!is_list_of(value, 3)) {
         throw Misfit{"an id is a list of three"};
     }
-    return {text(value[0]), text(value[1]), number(value[2])};
+    return {text(value.items[0]), text(value.items[1]), number(value.items[2])};
 }
 
-[[nodiscard]] inline Facts read_facts(const Json& value) {
-    if (!value.is_object()) {
+[[nodiscard]] inline Facts read_facts(const Field& value) {
+    if (value.kind != Kind::object) {
         throw Misfit{"facts are an object"};
     }
-    const auto code = [](const Json& item) {
+    const auto code = [](const Field& item) {
         using Limits = std::numeric_limits<std::int32_t>;
         return static_cast<std::int32_t>(integer(item, Limits::min(), Limits::max()));
-    };
-    const auto text_at = [&](const char* key) {
-        return value.contains(key) ? text(value[key]) : std::string{};
     };
     Facts facts;
     facts.exit_code = optional_at(value, "exit_code", code);
     facts.signal = optional_at(value, "signal", code);
     facts.run_time_ms = optional_at(value, "run_time_ms", number);
-    facts.spawn_error = text_at("spawn_error");
-    facts.restarts = value.contains("restarts") ? number(value["restarts"]) : 0;
-    facts.reason = text_at("reason");
+    facts.spawn_error = text_or_empty(value, "spawn_error");
+    const Field* restarts = member(value, "restarts");
+    facts.restarts = restarts == nullptr ? 0 : number(*restarts);
+    facts.reason = text_or_empty(value, "reason");
     return facts;
 }
 
-[[nodiscard]] inline Position read_position(const Json& value) {
+[[nodiscard]] inline Position read_position(const Field& value) {
     return {identity(at(value, "id")), number(at(value, "seq"))};
 }
 
 // How far the events of each address go; nothing where that is left out.
-[[nodiscard]] inline Sources read_sources(const Json& object) {
+[[nodiscard]] inline Sources read_sources(const Field& object) {
     Sources sources;
-    if (!object.contains("sources")) {
+    const Field* value = member(object, "sources");
+    if (value == nullptr) {
         return sources;
     }
-    const Json& value = object["sources"];
-    if (!value.is_object()) {
+    if (value->kind != Kind::object) {
         throw Misfit{"sources are an object"};
     }
-    for (const auto& item : value.items()) {
-        const Json& life = item.value();
-        if (!life.is_array() || life.size() != 2) {
+    for (const auto& [address, life] : members(*value)) {
+        if (!is_list_of(*life, 2)) {
             throw Misfit{"a source is a list of two"};
         }
-        sources.emplace(item.key(), std::pair(text(life[0]), number(life[1])));
+        sources.emplace(address, std::pair(text(life->items[0]), number(life->items[1])));
     }
     return sources;
 }
 
-[[nodiscard]] inline Meta read_meta(const Json& value) {
+[[nodiscard]] inline Meta read_meta(const Field& value) {
     check_version(value);
     Meta meta;
     meta.stream = identity(at(value, "stream"));
@@ -160,13 +172,13 @@ auto optional_at(const Json& object, const char* key, Read&& read)
     return meta;
 }
 
-[[nodiscard]] inline Positions read_positions(const Json& value) {
+[[nodiscard]] inline Positions read_positions(const Field& value) {
     check_version(value);
     Positions positions;
     positions.stream = identity(at(value, "stream"));
     positions.time_ms = number(at(value, "t"));
-    for (const auto& item : at(value, "seqs").items()) {
-        positions.seqs.emplace(item.key(), number(item.value()));
+    for (const auto& [name, seq] : members(at(value, "seqs"))) {
+        positions.seqs.emplace(name, number(*seq));
     }
     const auto is_told = [&](std::string_view name) { return positions.seqs.count(name) != 0; };
     if (!std::all_of(all_headers.begin(), all_headers.end(), is_told) || !is_told(removed_name)) {
@@ -177,7 +189,7 @@ auto optional_at(const Json& object, const char* key, Read&& read)
     return positions;
 }
 
-[[nodiscard]] inline PageMeta read_page_meta(const Json& value) {
+[[nodiscard]] inline PageMeta read_page_meta(const Field& value) {
     check_version(value);
     PageMeta meta;
     meta.stream = identity(at(value, "stream"));
@@ -199,63 +211,35 @@ auto optional_at(const Json& object, const char* key, Read&& read)
     return meta;
 }
 
-// The field that a JSON value is, for the forms of dialect 1.
-[[nodiscard]] inline Field field_of(const std::string& key, const Json& value) {
-    Field field;
-    field.key = key;
-    if (value.is_boolean()) {
-        field.kind = Kind::boolean;
-        field.integer = value.get<bool>() ? 1 : 0;
-    } else if (value.is_number_integer()) {
-        const auto max = static_cast<std::uint64_t>(std::numeric_limits<std::int64_t>::max());
-        const bool fits = !value.is_number_unsigned() || value.get<std::uint64_t>() <= max;
-        field.kind = fits ? Kind::integer : Kind::beyond;
-        field.integer = fits ? value.get<std::int64_t>() : 0;
-    } else if (value.is_number()) {
-        field.kind = Kind::fraction;
-    } else if (value.is_string()) {
-        field.kind = Kind::text;
-        field.text = value.get<std::string>();
-    } else if (value.is_array() && std::all_of(value.begin(), value.end(), [](const Json& item) {
-                   return item.is_string();
-               })) {
-        field.kind = Kind::texts;
-        field.texts = value.get<std::vector<std::string>>();
-    } else if (!value.is_null()) {
-        field.kind = Kind::structure;
-    }
-    return field;
-}
-
 template <class Body>
-[[nodiscard]] Body body_of(const Json& value) {
-    if (!value.is_object()) {
+[[nodiscard]] Body body_of(const Field& value) {
+    if (value.kind != Kind::object) {
         throw Misfit{"a body is an object"};
     }
     std::vector<Field> fields;
-    fields.reserve(value.size());
-    for (const auto& item : value.items()) {
-        fields.push_back(field_of(item.key(), item.value()));
+    fields.reserve(value.items.size());
+    for (const auto& item : members(value)) {
+        fields.push_back(*item.second);
     }
     return body_of<Body>(fields);
 }
 
 template <class Body>
-void read_statuses(const Json& lists, std::vector<StatusItem>& statuses) {
-    const auto found = lists.find(header_of<Body>);
-    if (found == lists.end()) {
+void read_statuses(const Field& lists, std::vector<StatusItem>& statuses) {
+    const Field* found = member(lists, header_of<Body>);
+    if (found == nullptr) {
         return;
     }
-    if (!found->is_array()) {
+    if (found->kind != Kind::list) {
         throw Misfit{"statuses stand in lists"};
     }
-    for (const Json& item : *found) {
+    for (const Field& item : found->items) {
         // Made where it stays: g++ 12 warns of a variant that is moved there (maybe-uninitialized).
         StatusItem& status = statuses.emplace_back();
         if constexpr (std::is_same_v<Body, ProcessStatus>) {
             status.body.emplace<Body>(body_of<Body>(at(item, "body")));
-            const Json& facts = at(item, "facts");
-            if (!facts.is_null()) {
+            const Field& facts = at(item, "facts");
+            if (facts.kind != Kind::null) {
                 status.facts = read_facts(facts);
             }
         } else {
@@ -266,8 +250,8 @@ void read_statuses(const Json& lists, std::vector<StatusItem>& statuses) {
 
 template <std::size_t... index>
 [[nodiscard]] std::vector<StatusItem> read_all_statuses(
-    const Json& lists, std::index_sequence<index...> /*all*/) {
-    if (!lists.is_object()) {
+    const Field& lists, std::index_sequence<index...> /*all*/) {
+    if (lists.kind != Kind::object) {
         throw Misfit{"statuses are an object"};
     }
     std::vector<StatusItem> statuses;
@@ -281,24 +265,25 @@ template <std::size_t... index>
     return statuses;
 }
 
-[[nodiscard]] inline Record read_record(const Json& value) {
+[[nodiscard]] inline Record read_record(const Field& value) {
     Record record;
     record.seq = number(at(value, "seq"));
     record.time_ms = number(at(value, "t"));
     record.id = read_source(at(value, "id"));
-    const Json& facts = at(value, "facts");
-    record.facts = facts.is_null() ? std::nullopt : std::make_optional(read_facts(facts));
+    const Field& facts = at(value, "facts");
+    record.facts = facts.kind == Kind::null ? std::nullopt : std::make_optional(read_facts(facts));
     record.body = body_of<ProcessEvent>(at(value, "body"));
     return record;
 }
 
-[[nodiscard]] inline std::vector<Record> read_records(const Json& value) {
-    if (!value.is_array() || value.size() > page_records_max) {
+[[nodiscard]] inline std::vector<Record> read_records(const Field& value) {
+    if (value.kind != Kind::list || value.items.size() > page_records_max) {
         throw Misfit{"records are a list of 1,000 at most"};
     }
     std::vector<Record> records;
-    records.reserve(value.size());
-    std::transform(value.begin(), value.end(), std::back_inserter(records), read_record);
+    records.reserve(value.items.size());
+    std::transform(value.items.begin(), value.items.end(), std::back_inserter(records),
+                   read_record);
     return records;
 }
 

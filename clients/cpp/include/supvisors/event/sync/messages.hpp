@@ -37,7 +37,7 @@ inline void check_count(const Frames& frames, std::size_t count) {
 template <class Read>
 auto read_frame(const Frames& frames, std::size_t index, Reason reason, Read&& read) {
     try {
-        return read(parse_strictly(frames[index]));
+        return read(read_value(frames[index]));
     } catch (const Misfit& misfit) {
         throw WireError(reason, shown(frames.front()), misfit.detail);
     } catch (const Fault& fault) {
@@ -52,17 +52,16 @@ auto read_frame(const Frames& frames, std::size_t index, Reason reason, Read&& r
         throw WireError(Reason::bad_meta, std::string(header),
                         "an id belongs to 'event', and to it alone");
     }
-    return Live{header, std::move(meta), decode({header, frames[2]})};
+    return Live{header, std::move(meta), decode_body(header, frames[2])};
 }
 
 [[nodiscard]] inline Message read_removed(const Frames& frames) {
     check_count(frames, 3);
     Meta meta = read_frame(frames, 1, Reason::bad_meta, read_meta);
     return Removed{std::move(meta),
-                   read_frame(frames, 2, Reason::bad_content, [](const Json& value) {
-                       const bool has_process = value.is_object() && value.contains("process");
+                   read_frame(frames, 2, Reason::bad_content, [](const Field& value) {
                        return Vanished{text(at(value, "application")),
-                                       has_process ? text(value["process"]) : std::string{}};
+                                       text_or_empty(value, "process")};
                    })};
 }
 
@@ -71,7 +70,7 @@ auto read_frame(const Frames& frames, std::size_t index, Reason reason, Read&& r
     Positions positions = read_frame(frames, 1, Reason::bad_meta, read_positions);
     constexpr auto all = std::make_index_sequence<std::variant_size_v<Event>>();
     return Snapshot{std::string(frames.front()), std::move(positions),
-                    read_frame(frames, 2, Reason::bad_content, [&](const Json& value) {
+                    read_frame(frames, 2, Reason::bad_content, [&](const Field& value) {
                         return read_all_statuses(value, all);
                     })};
 }

@@ -52,7 +52,7 @@ struct Cursor {
     // every other: start without a cursor then.
     [[nodiscard]] static Cursor decode(std::string_view text) {
         try {
-            return read(detail::parse_strictly(text));
+            return read(detail::read_value(text));
         } catch (const detail::Misfit& misfit) {
             throw std::invalid_argument("not a cursor: " + misfit.detail);
         } catch (const detail::Fault& fault) {
@@ -61,31 +61,31 @@ struct Cursor {
     }
 
 private:
-    static Cursor read(const detail::Json& value) {
+    static Cursor read(const detail::Field& value) {
         Cursor cursor;
         cursor.journal = detail::identity(detail::at(value, "journal"));
         cursor.seq = detail::number(detail::at(value, "seq"));
-        const detail::Json& high = detail::at(value, "high");
-        if (!high.is_object()) {
+        const detail::Field& high = detail::at(value, "high");
+        if (high.kind != detail::Kind::object) {
             throw detail::Misfit{"high is an object"};
         }
-        for (const auto& address : high.items()) {
-            cursor.high.emplace(address.key(), read_lives(address.value()));
+        for (const auto& [address, lives] : detail::members(high)) {
+            cursor.high.emplace(address, read_lives(*lives));
         }
         cursor.told = detail::optional_at(value, "told", detail::number);
         return cursor;
     }
 
-    static Lives::mapped_type read_lives(const detail::Json& value) {
-        if (!value.is_array()) {
+    static Lives::mapped_type read_lives(const detail::Field& value) {
+        if (value.kind != detail::Kind::list) {
             throw detail::Misfit{"lives are a list"};
         }
         Lives::mapped_type lives;
-        for (const detail::Json& life : value) {
-            if (!life.is_array() || life.size() != 2) {
+        for (const detail::Field& life : value.items) {
+            if (!detail::is_list_of(life, 2)) {
                 throw detail::Misfit{"a life is a list of two"};
             }
-            lives.emplace_back(detail::text(life[0]), detail::number(life[1]));
+            lives.emplace_back(detail::text(life.items[0]), detail::number(life.items[1]));
         }
         return lives;
     }
