@@ -76,10 +76,13 @@ public:
     }
 
     // A live event.
-    [[nodiscard]] Outputs take(Instant now, Live live) {
+    [[nodiscard]] Outputs take(Instant now, Live&& live) {
         const std::int64_t seq = live.meta.seq;
         if (!held_ || seq <= *held_) {
             return {};
+        }
+        if (!is_replaying_ && waiting_.empty() && seq == *held_ + 1) {
+            return tell_live(std::move(live));  // as nearly all: it has nothing to wait for
         }
         if (waiting_.size() < waiting_max) {
             waiting_.insert_or_assign(seq, std::move(live));
@@ -240,16 +243,19 @@ private:
             }
             Live live = std::move(waiting_.extract(waiting_.begin()).mapped());
             if (seq > *held_) {
-                held_ = seq;
-                append(outputs, tell({std::move(live.body), std::move(live.meta.facts),
-                                      std::move(live.meta.id), live.meta.time_ms,
-                                      live.meta.record}));
+                append(outputs, tell_live(std::move(live)));
             }
         }
         return outputs;
     }
 
-    Outputs tell(Change change) {
+    Outputs tell_live(Live&& live) {
+        held_ = live.meta.seq;
+        return tell({std::move(live.body), std::move(live.meta.facts), std::move(live.meta.id),
+                     live.meta.time_ms, live.meta.record});
+    }
+
+    Outputs tell(Change&& change) {
         Outputs outputs;
         journal_position_.tell(change.record);
         miss_before(*change.id, outputs);

@@ -100,6 +100,10 @@ using Outputs = std::vector<Output>;
 namespace detail {
 
 inline void append(Outputs& outputs, Outputs more) {
+    if (outputs.empty()) {  // the usual case: one event is handed up through several calls
+        outputs = std::move(more);
+        return;
+    }
     for (Output& output : more) {
         outputs.push_back(std::move(output));
     }

@@ -203,7 +203,7 @@ private:
         return has_events_ ? events_.enter(now) : Outputs{};
     }
 
-    Outputs take(Instant now, detail::Message message) {
+    Outputs take(Instant now, detail::Message&& message) {
         return std::visit([&](auto& kind) { return take(now, kind); }, message);
     }
 
