@@ -38,6 +38,23 @@ final class StrictJson {
         }
     }
 
+    /** An object or a list whose end has not come yet, and the one that it stands in. */
+    private record Open(Object value, Open outer) {
+        boolean has(String key) {
+            return value instanceof LinkedHashMap<?, ?> members && members.containsKey(key);
+        }
+
+        /** A list ignores the key. */
+        @SuppressWarnings("unchecked")
+        void add(String key, Object item) {
+            if (value instanceof LinkedHashMap<?, ?> members) {
+                asObject(members).put(key, item);
+            } else {
+                ((ArrayList<Object>) value).add(item);
+            }
+        }
+    }
+
     static final JsonFactory FACTORY =
             new JsonFactoryBuilder()
                     // names of strangers are not kept for ever
@@ -50,6 +67,8 @@ final class StrictJson {
                                     .maxStringLength(Integer.MAX_VALUE)
                                     .build())
                     .build();
+
+    private static final char REPLACEMENT = '\uFFFD';
 
     private final String header;
 
@@ -90,11 +109,7 @@ final class StrictJson {
     private Object read(byte[] bytes) throws WireException {
         String text = utf8(bytes);
         try (JsonParser parser = FACTORY.createParser(text)) {
-            JsonToken first = parser.nextToken();
-            if (first == null) {
-                throw refusal(WireException.Reason.BAD_JSON, "nothing");
-            }
-            Object value = value(parser, first);
+            Object value = value(parser);
             if (parser.nextToken() != null) {
                 throw refusal(WireException.Reason.BAD_JSON, "more than one value");
             }
@@ -105,6 +120,11 @@ final class StrictJson {
     }
 
     private String utf8(byte[] bytes) throws WireException {
+        // This is faster than a decoder, and leaves a replacement character for what is no UTF-8.
+        String text = new String(bytes, StandardCharsets.UTF_8);
+        if (text.indexOf(REPLACEMENT) < 0) {
+            return text;
+        }
         try {
             return StandardCharsets.UTF_8.newDecoder().decode(ByteBuffer.wrap(bytes)).toString();
         } catch (CharacterCodingException error) {
@@ -112,12 +132,39 @@ final class StrictJson {
         }
     }
 
-    private Object value(JsonParser parser, JsonToken token) throws IOException, WireException {
+    /** One loop, and no recursion: the JIT compiler would unfold that for a whole second. */
+    private Object value(JsonParser parser) throws IOException, WireException {
+        Open open = null;
+        Object root = null;
+        String key = null;
+        do {
+            JsonToken token = parser.nextToken();
+            if (token == null) {
+                throw refusal(WireException.Reason.BAD_JSON, "nothing");
+            } else if (token == JsonToken.FIELD_NAME) {
+                key = newKey(parser.currentName(), open);
+            } else if (token.isStructEnd()) {
+                open = open.outer();
+            } else {
+                Object value = begin(parser, token);
+                if (open == null) {
+                    root = value;
+                } else {
+                    open.add(key, value);
+                }
+                open = token.isStructStart() ? new Open(value, open) : open;
+            }
+        } while (open != null);
+        return root;
+    }
+
+    /** The value that begins with a token; an object or a list is still empty. */
+    private Object begin(JsonParser parser, JsonToken token) throws IOException, WireException {
         return switch (token) {
-            case START_OBJECT -> members(parser);
-            case START_ARRAY -> items(parser);
+            case START_OBJECT -> new LinkedHashMap<String, Object>();
+            case START_ARRAY -> new ArrayList<Object>();
             case VALUE_STRING -> wellFormed(parser.getText());
-            case VALUE_NUMBER_INT -> integer(parser.getText());
+            case VALUE_NUMBER_INT -> integer(parser);
             case VALUE_NUMBER_FLOAT -> new Decimal(parser.getText());
             case VALUE_TRUE -> Boolean.TRUE;
             case VALUE_FALSE -> Boolean.FALSE;
@@ -126,31 +173,18 @@ final class StrictJson {
         };
     }
 
-    private Map<String, Object> members(JsonParser parser) throws IOException, WireException {
-        Map<String, Object> members = new LinkedHashMap<>();
-        while (parser.nextToken() != JsonToken.END_OBJECT) {
-            String key = wellFormed(parser.currentName());
-            if (members.containsKey(key)) {
-                throw refusal(WireException.Reason.DUPLICATE_KEY, key);
-            }
-            members.put(key, value(parser, parser.nextToken()));
+    private String newKey(String key, Open object) throws WireException {
+        if (object.has(wellFormed(key))) {
+            throw refusal(WireException.Reason.DUPLICATE_KEY, key);
         }
-        return members;
+        return key;
     }
 
-    private List<Object> items(JsonParser parser) throws IOException, WireException {
-        List<Object> items = new ArrayList<>();
-        for (JsonToken token = parser.nextToken();
-                token != JsonToken.END_ARRAY;
-                token = parser.nextToken()) {
-            items.add(value(parser, token));
-        }
-        return items;
-    }
-
-    private static Object integer(String text) {
+    private static Object integer(JsonParser parser) throws IOException {
         // 18 characters, with or without a sign, always fit into a long
-        return text.length() <= 18 ? (Object) Long.valueOf(text) : new HugeInteger(text);
+        return parser.getTextLength() <= 18
+                ? (Object) parser.getLongValue()
+                : new HugeInteger(parser.getText());
     }
 
     private String wellFormed(String text) throws WireException {
