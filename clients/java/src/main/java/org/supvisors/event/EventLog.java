@@ -59,6 +59,9 @@ final class EventLog {
 
     /** Sources that are known since the last call, though no event of them was told. */
     List<EventSource> takeNoted() {
+        if (noted.isEmpty()) {
+            return List.of();
+        }
         List<EventSource> taken = noted;
         noted = new ArrayList<>();
         return taken;
@@ -93,6 +96,11 @@ final class EventLog {
     void take(double nowS, SyncMessage.Live message, List<SyncOutput> outputs) {
         long seq = message.meta().seq();
         if (held == NOTHING_HELD || seq <= held) {
+            return;
+        }
+        if (!isReplaying && waiting.isEmpty() && seq == held + 1) {
+            held = seq; // as nearly all: it has nothing to wait for
+            tell(eventOf(message), outputs);
             return;
         }
         if (waiting.size() < WAITING_MAX) {

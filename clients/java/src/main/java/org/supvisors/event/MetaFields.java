@@ -4,7 +4,6 @@ import java.util.ArrayList;
 import java.util.HashMap;
 import java.util.List;
 import java.util.Map;
-import java.util.regex.Pattern;
 
 /**
  * The values of one JSON object of dialect 2 outside the bodies: keys that are not known are
@@ -12,7 +11,6 @@ import java.util.regex.Pattern;
  */
 final class MetaFields {
     private static final long VERSION = 2;
-    private static final Pattern IDENTITY = Pattern.compile(Topics.CLIENT);
 
     /** What makes the exception of a frame, from what is wrong. */
     @FunctionalInterface
@@ -47,10 +45,11 @@ final class MetaFields {
     }
 
     Object value(String key) throws WireException {
-        if (!values.containsKey(key)) {
+        Object value = values.get(key);
+        if (value == null && !values.containsKey(key)) {
             throw refusal.of(key + " is missing");
         }
-        return values.get(key);
+        return value;
     }
 
     long number(String key) throws WireException {
@@ -86,10 +85,11 @@ final class MetaFields {
     }
 
     String identity(String key) throws WireException {
-        if (!IDENTITY.matcher(text(key)).matches()) {
-            throw refusal.of(key + " is no identity: " + values.get(key));
+        String text = text(key);
+        if (!Topics.isIdentity(text)) {
+            throw refusal.of(key + " is no identity: " + text);
         }
-        return text(key);
+        return text;
     }
 
     MetaFields object(String key) throws WireException {

@@ -23,10 +23,9 @@ final class SyncDecoder {
 
     private SyncMessage message() throws WireException {
         String topic = frames.isEmpty() ? "" : Topics.read(frames.get(0));
-        for (EventHeader header : EventHeader.values()) {
-            if (topic.equals(Topics.live(header))) {
-                return live(header);
-            }
+        EventHeader header = Topics.headerOf(topic);
+        if (header != null) {
+            return live(header);
         }
         if (topic.equals(Topics.REMOVED)) {
             checkCount(3);
@@ -92,12 +91,13 @@ final class SyncDecoder {
 
     private SyncMessage.Meta meta() throws WireException {
         MetaFields fields = second();
-        if (fields.number("seq") == 0) {
+        long seq = fields.number("seq");
+        if (seq == 0) {
             throw badMeta("seq is 0: numbers begin with 1");
         }
         return new SyncMessage.Meta(
                 fields.identity("stream"),
-                fields.number("seq"),
+                seq,
                 fields.number("t"),
                 fields.has("id") ? fields.source("id") : null,
                 fields.factsOrNull("facts"),

@@ -4,8 +4,11 @@ import java.nio.charset.StandardCharsets;
 import java.util.ArrayList;
 import java.util.Arrays;
 import java.util.List;
+import java.util.Map;
+import java.util.function.Function;
 import java.util.regex.Matcher;
 import java.util.regex.Pattern;
+import java.util.stream.Collectors;
 import java.util.stream.Stream;
 
 /** The topics of dialect 2. As strings of ISO 8859-1 they hold any bytes. */
@@ -27,8 +30,12 @@ final class Topics {
     /** Slots that a client has for its requests, and uses in turn. */
     static final int SLOTS = 8;
 
-    static final String CLIENT = "[A-Za-z0-9_-]{1,32}";
+    private static final Map<String, EventHeader> LIVE =
+            Stream.of(EventHeader.values())
+                    .collect(Collectors.toUnmodifiableMap(Topics::live, Function.identity()));
 
+    private static final int IDENTITY_MAX = 32;
+    private static final String CLIENT = "[A-Za-z0-9_-]{1," + IDENTITY_MAX + "}";
     private static final String ANY_JOURNAL = "*";
     private static final int BYTES_MAX = 200;
     private static final Pattern SNAPSHOT =
@@ -54,6 +61,23 @@ final class Topics {
 
     static String live(EventHeader header) {
         return MARK + header.getText();
+    }
+
+    /** The header of the live messages that have this topic; null for any other topic. */
+    static EventHeader headerOf(String topic) {
+        return LIVE.get(topic);
+    }
+
+    /** Whether a text matches {@link #CLIENT}. Each message has one, and a matcher is slow. */
+    static boolean isIdentity(String text) {
+        for (int i = 0; i < text.length(); i++) {
+            char unit = text.charAt(i);
+            boolean isLetter = unit >= 'a' && unit <= 'z' || unit >= 'A' && unit <= 'Z';
+            if (!(isLetter || unit >= '0' && unit <= '9' || unit == '_' || unit == '-')) {
+                return false;
+            }
+        }
+        return !text.isEmpty() && text.length() <= IDENTITY_MAX;
     }
 
     static String snapshot(String client, int slot, List<EventHeader> headers) {
