@@ -50,6 +50,7 @@ public final class SupvisorsEventSubscriber implements Runnable, AutoCloseable {
      */
     public SupvisorsEventSubscriber(EventEndpoint endpoint, ZMQ.Context context) {
         loop = new ReceiveLoop(Objects.requireNonNull(context), Objects.requireNonNull(endpoint));
+        WarmUp.plain();
     }
 
     /**

@@ -57,6 +57,7 @@ public final class SupvisorsSyncSubscriber implements Runnable, AutoCloseable {
      */
     public SupvisorsSyncSubscriber(EventEndpoint endpoint, ZMQ.Context context) {
         loop = new ReceiveLoop(Objects.requireNonNull(context), Objects.requireNonNull(endpoint));
+        WarmUp.synchronised();
     }
 
     /**
