@@ -101,7 +101,7 @@ soak: $(DEV)  ## readers that sleep in floods of 200,000 updates, all killed and
 	@sh $(SETUP) zmq41
 	@sh $(SETUP) http
 	SUPVISORS_SOAK=1 $(BIN)/pytest -rP tests/soak tests/live/test_synchronised.py \
-	  tests/clients/test_five_hosts.py tests/web/test_readers.py $(ARGS)
+	  tests/clients/test_five_hosts.py tests/sim/test_collapse.py tests/web/test_readers.py $(ARGS)
 
 fuzz: $(DEV)  ## let any input come through every door: SECONDS=600, ARGS="--doors rules"
 	$(BIN)/python -m tests.fuzz --seconds $(or $(SECONDS),60) $(ARGS)

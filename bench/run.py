@@ -1,7 +1,10 @@
 """What Supvisors costs and how fast it tells, beside a stock supervisord, in one run.
 
     make bench                      all but `scale`, about half an hour
-    make bench ARGS=scale           how the cost of an agent grows, a quarter of an hour
+    make bench ARGS=scale           how the cost of the core grows, a minute
+    make bench ARGS=mesh            one agent among 300 with keys, three minutes
+    make bench ARGS="way start"     an event stage by stage, and the start of three hosts;
+                                    with --against DIR in turn with another checkout
     make bench ARGS=clients         the clients of other languages, a minute; builds them first
     make bench ARGS=publishing      the publisher alone, with journal and keys, five minutes
     make bench ARGS=moving          a program whose supervisord is killed, some minutes
@@ -36,12 +39,14 @@ from bench import (
     idle,
     joining,
     latency,
+    mesh,
     moving,
     page,
     pipeline,
     publishing,
     scale,
     top,
+    way,
 )
 
 ROUNDS = 5
@@ -52,14 +57,18 @@ def main() -> None:
     parser = argparse.ArgumentParser(description="Measure Supvisors beside a stock supervisord.")
     parser.add_argument("--quick", action="store_true", help="a tenth of the samples")
     parser.add_argument("--samples", type=int, default=500, help="of each latency")
+    parser.add_argument("--against", type=Path, help="another checkout, for way and start")
     parser.add_argument("only", nargs="*", help="latency, burst, pipeline, publishing, …")
     arguments = parser.parse_args()
     only = set(arguments.only) or {"latency", "burst", "pipeline", "idle", "commands"}
     divisor = 10 if arguments.quick else 1
     with ExitStack() as stack:
         directory = Path(stack.enter_context(tempfile.TemporaryDirectory(prefix="bench-")))
-        print(f"{os.cpu_count()} cores, Python {sys.version.split()[0]}\n", flush=True)
+        machine = f"{os.uname().machine}, Linux {os.uname().release}"
+        print(f"{os.cpu_count()} cores, {machine}, Python {sys.version.split()[0]}\n", flush=True)
         samples, sizes = arguments.samples // divisor, scale.SIZES
+        sources = {"now": Path(__file__).parents[1]}
+        sources |= {"before": arguments.against.resolve()} if arguments.against else {}
         measures: dict[str, Callable[[], None]] = {
             "latency": lambda: latency.report(directory, samples=samples),
             "burst": lambda: burst.report(directory, rounds=ROUNDS),
@@ -74,6 +83,9 @@ def main() -> None:
             "clients": lambda: clients.report(rounds=ROUNDS, messages=300_000 // divisor),
             "door": lambda: door.report(directory, samples, seconds=30 // divisor),
             "top": lambda: top.report(seconds=30 // divisor),
+            "way": lambda: way.report(directory, sources, samples),
+            "start": lambda: way.report_start(directory, sources, ROUNDS, idle_s=30 / divisor),
+            "mesh": lambda: mesh.report(directory, seconds=20),
             "scale": lambda: scale.report(sizes[:-1] if arguments.quick else sizes),
         }
         for name, measure in measures.items():

@@ -1,0 +1,105 @@
+"""One real agent in a mesh of 300 with keys: its start, its idle cost, and a bad half minute.
+
+    make bench ARGS=mesh            three minutes
+
+The peers are those of `tests/live/mesh.py`.
+"""
+
+from __future__ import annotations
+
+import os
+import signal
+import subprocess
+import sys
+import time
+from collections.abc import Iterator
+from contextlib import ExitStack, contextmanager
+from pathlib import Path
+
+from bench.sites import cpu_s, pss_mib, wait_until
+from bench.table import row
+from tests.live.harness import Site, descriptors, wait_for
+from tests.live.mesh import peers_of, running, write_mesh
+
+SIZE = 300
+FILES = 4096
+#: Supervisord replaces an agent that is silent for 15 s, so it is frozen too.
+FROZEN_S = 20
+
+
+def report(directory: Path, seconds: int) -> None:
+    """Start the host quietly, and once more with the lowest priority beside two busy loops."""
+    print(f"One agent among {SIZE} addresses with keys, at a hard limit of {FILES} files\n")
+    row("", "value")
+    row("---", "---")
+    (directory / "mesh").mkdir()
+    site = Site(directory / "mesh")
+    write_mesh(site, SIZE, FILES)
+    site.conf.write_text(site.conf.read_text().replace("loglevel = debug", "loglevel = warn"))
+    with ExitStack() as stack:
+        stack.callback(site.clean)
+        stack.enter_context(peers_of(site))
+        row("launch to OPERATION with all RUNNING, s", _launch(site))
+        wait_until(seconds / 2)
+        pid = site.agent_pid()
+        before_s = cpu_s(pid)
+        wait_until(seconds)
+        row("idle, % of a core", round((cpu_s(pid) - before_s) / seconds * 100, 1))
+        row("PSS, MiB", round(pss_mib(pid)))
+        row("descriptors", len(descriptors(pid)))
+        _bad_times(site)
+    print()
+
+
+def _bad_times(site: Site) -> None:
+    with _busy_loops():
+        pids = [site.pid, site.agent_pid()]
+        for number in (signal.SIGSTOP, signal.SIGCONT):
+            for pid in pids:
+                os.kill(pid, number)
+            wait_until(FROZEN_S if number == signal.SIGSTOP else 10)
+        _wait_all(site)
+        _row_of_verdicts(f"frozen for {FROZEN_S} s beside two busy loops", site)
+        site.stop()
+        row("launch beside two busy loops, s", _launch(site))
+        _row_of_verdicts("that launch", site)
+        site.stop()
+        site.prefix = ("nice", "-n", "19", *site.prefix)
+        site.launch()
+        wait_until(30)
+    began_s = time.monotonic()
+    _wait_all(site)
+    row("launch with nice 19 beside them: all RUNNING after their end, s", _since(began_s))
+    _row_of_verdicts("that launch", site)
+
+
+def _row_of_verdicts(when: str, site: Site) -> None:
+    log = site.agent_log()
+    counts = [log.count(words) for words in ("to=SILENT", "host lost", "process list loaded")]
+    row(f"{when}: SILENT, lost, lists taken", ", ".join(map(str, counts)))
+
+
+def _launch(site: Site) -> float:
+    began_s = time.monotonic()
+    site.start(ready=False)
+    _wait_all(site)
+    return _since(began_s)
+
+
+def _wait_all(site: Site) -> None:
+    wait_for(site.answers)
+    site.wait_ready()
+    wait_for(lambda: running(site) == SIZE, site.agent_log, every_s=0.2)
+
+
+def _since(began_s: float) -> float:
+    return round(time.monotonic() - began_s, 1)
+
+
+@contextmanager
+def _busy_loops() -> Iterator[None]:
+    with ExitStack() as stack:
+        for _ in range(2):
+            loop = stack.enter_context(subprocess.Popen([sys.executable, "-c", "while True: pass"]))
+            stack.callback(loop.kill)
+        yield

@@ -1,0 +1,275 @@
+"""The way of an event stage by stage, and the start of a site; beside another checkout if given.
+
+    make bench ARGS=way                          two minutes
+    make bench ARGS="way start --against ../old"    the same, in turn with the sources there
+
+Three hosts run. A child on the first one notes the time just before it exits, and is started again.
+"""
+
+from __future__ import annotations
+
+import bisect
+import json
+import statistics
+import subprocess
+import sys
+import time
+from collections import defaultdict
+from collections.abc import Iterator
+from contextlib import ExitStack, contextmanager
+from pathlib import Path
+from typing import Any
+
+import zmq
+
+from bench.latency import CHILD, Callback
+from bench.sites import pss_mib, rpc, wait_until
+from bench.table import percentiles_ms, row
+from supvisors.agent.input_trace import TRACE_VARIABLE
+from supvisors.model import ProcessState
+from tests.live.cluster import Cluster
+from tests.live.harness import Site, listen, wait_for
+from tests.live.pollers import polling
+
+NAMES = ("alpha", "beta", "gamma")
+ROUNDS = 2
+LIFE_S = 0.03
+BURST = 200
+CALLERS = 16
+QUIET = "stdout_logfile = NONE\nstderr_logfile = NONE\nautostart = false\n"
+
+Samples = defaultdict[str, list[int]]
+
+
+class _Hosts(Cluster):
+    """Three hosts that nobody listens to but the clients of a measurement."""
+
+    def _listen(self, name: str) -> Any:
+        return ExitStack()
+
+    def supvisors_of(self, *_: Any, **__: Any) -> list[str]:
+        return ["OPERATION"]  # there is no client to wait for
+
+
+@contextmanager
+def _hosts(directory: Path, source: Path, programs: str, count: int = 3) -> Iterator[Cluster]:
+    place = directory / f"way-{time.monotonic_ns()}"
+    place.mkdir()
+    with ExitStack() as stack:
+        hosts = _Hosts(place, stack, NAMES[:count], "state_dir = %(here)s/state", programs)
+        for site in hosts.sites.values():
+            site.environment["PYTHONPATH"] = str(source / "src")
+            site.conf.write_text(
+                site.conf.read_text().replace("loglevel = debug", "loglevel = warn")
+            )
+            stack.callback(site.clean)
+        yield hosts
+
+
+def report(directory: Path, sources: dict[str, Path], samples: int) -> None:
+    """Measure each of the sources in turn, and print the stages."""
+    (directory / "child.py").write_text(CHILD)
+    child = f"{sys.executable} -I -S {directory}/child.py"
+    programs = (
+        f"[program:child]\ncommand = {child} %(here)s/exits {LIFE_S}\n"
+        f"autorestart = true\nstartsecs = 0\n{QUIET}"
+        f"[program:slow]\ncommand = sleep 1.3\nprocess_name = s%(process_num)d\nnumprocs = 20\n"
+        f"autorestart = true\nstartsecs = 1\n{QUIET}"
+    )
+    found: dict[str, Samples] = {name: defaultdict(list) for name in sources}
+    for _ in range(ROUNDS):
+        for name, source in sources.items():
+            with _hosts(directory, source, programs, 1) as hosts:
+                _alone(hosts, found[name], samples // ROUNDS)
+            with _hosts(directory, source, programs) as hosts:
+                _exits(hosts, found[name], samples // ROUNDS)
+            burst = "[program:burst]\ncommand = sleep 1000\nprocess_name = b%(process_num)d\n"
+            burst += f"numprocs = {BURST}\nstartsecs = 0\n{QUIET}"
+            with _hosts(directory, source, burst) as hosts:
+                _bursts(hosts, found[name])
+    _table("median, 99th percentile and maximum in ms", found)
+
+
+def _table(title: str, found: dict[str, Samples]) -> None:
+    row(title, *found, *(["ratio of medians"] if len(found) > 1 else []))
+    row(*["---"] * (len(found) + 1 + (len(found) > 1)))
+    for stage in next(iter(found.values())):
+        cells = [percentiles_ms(samples[stage]) for samples in found.values()]
+        ratio = [round(cells[0][0] / cells[1][0], 2)] if len(cells) > 1 else []
+        row(stage, *(" / ".join(map(str, cell)) for cell in cells), *ratio)
+    print()
+
+
+@contextmanager
+def _client(site: Site) -> Iterator[Callback]:
+    with zmq.Context() as context:
+        client = Callback(context, site.event_port)
+        client.start()
+        try:
+            yield client
+        finally:
+            client.stop()
+
+
+def _alone(hosts: Cluster, found: Samples, count: int) -> None:
+    site = hosts.sites["alpha"]
+    with _client(site) as client:
+        hosts.start()
+        times = _run(site, client, "child", "EXITED", count)
+        delays = _delays(_exits_of(site), _heard(client, "EXITED"), *times)
+        found["exit → client, one host alone"] += delays
+
+
+def _exits(hosts: Cluster, found: Samples, count: int) -> None:
+    site = hosts.sites["alpha"]
+    site.environment[TRACE_VARIABLE] = str(site.directory / "trace")
+    with _client(site) as near, _client(hosts.sites["beta"]) as far:
+        hosts.start()
+        began_ns, ended_ns = _run(site, far, "child", "EXITED", count)
+        exits = _exits_of(site)
+        stages = _traced(site, "child", ProcessState.EXITED)
+        stages |= {
+            "client": _heard(near, "EXITED"),
+            "client of another host": _heard(far, "EXITED"),
+        }
+        for stage, times in stages.items():
+            found[f"exit → {stage}"] += _delays(exits, times, began_ns, ended_ns)
+        _running(site, {"client": near, "client of another host": far}, found, count)
+        with polling(site, CALLERS):
+            began_ns, ended_ns = _run(site, far, "child", "EXITED", count)
+        delays = _delays(_exits_of(site), _heard(near, "EXITED"), began_ns, ended_ns)
+        found[f"exit → client, beside {CALLERS} callers"] += delays
+
+
+def _running(site: Site, clients: dict[str, Callback], found: Samples, count: int) -> None:
+    for number in range(20):  # each at another time within the second
+        rpc(site).startProcess(f"slow:s{number}", False)
+        wait_until(0.06)
+    _run(site, clients["client"], "slow", "RUNNING", count)
+    due: dict[str, list[int]] = defaultdict(list)
+    for record in _records(site, ProcessState.STARTING):
+        due[record["name"]].append(_monotonic_ns(record["wall_ns"]) + 1_000_000_000)
+    for stage, client in clients.items():
+        for name in (name for name in due if name[1:].isdigit()):
+            heard = [at for at, state, of in client.told if (state, of) == ("RUNNING", name)]
+            causes = [at_ns - 1_000_000 for at_ns in due[name]]  # supervisord dates it earlier
+            found[f"startsecs → {stage}"] += [ns - 1_000_000 for ns in _delays(causes, heard)]
+
+
+def _run(site: Site, client: Callback, group: str, state: str, count: int) -> tuple[int, int]:
+    """Let a group come and go until a client has heard so many events; return from when to when."""
+    began_ns, before = time.monotonic_ns(), len(client.told)
+    rpc(site).startProcessGroup(group, False)
+    wait_for(lambda: sum(e[1] == state for e in client.told[before:]) > count, every_s=0.5)
+    ended_ns = time.monotonic_ns()
+    while any(name.startswith(group) and now != "STOPPED" for name, now in site.states().items()):
+        rpc(site).stopProcessGroup(group)
+    return began_ns, ended_ns
+
+
+def _bursts(hosts: Cluster, found: Samples) -> None:
+    site = hosts.sites["alpha"]
+    site.environment[TRACE_VARIABLE] = str(site.directory / "trace")
+    with _client(site) as client:
+        hosts.start()
+        for _ in range(3):
+            before, began_ns = len(client.told), time.monotonic_ns()
+            rpc(site).startProcessGroup("burst")
+            rpc(site).stopProcessGroup("burst")
+            dates = (_monotonic_ns(r["wall_ns"]) for r in _records(site, ProcessState.STARTING))
+            forked_ns = min(at_ns for at_ns in dates if at_ns > began_ns)
+            heard = (at for at, state, _ in client.told[before:] if state == "STARTING")
+            found[f"first fork of {BURST} → client"].append(next(heard) - forked_ns)
+
+
+def _exits_of(site: Site) -> list[int]:
+    return [int(line) for line in (site.directory / "exits").read_text().split()]
+
+
+def _heard(client: Callback, state: str) -> list[int]:
+    return [at for at, told, name in client.told if (told, name) == (state, "child")]
+
+
+def _records(site: Site, state: ProcessState) -> list[dict[str, Any]]:
+    lines = (site.directory / "trace").read_text().split("\n")[:-1]
+    return [
+        r for r in map(json.loads, lines) if r["input"] == "ProcessChanged" and r["state"] == state
+    ]
+
+
+def _traced(site: Site, name: str, state: ProcessState) -> dict[str, list[int]]:
+    """Return when the tap made each record of a process, and when the agent read it."""
+    records = [record for record in _records(site, state) if record["name"] == name]
+    asleep_ns = time.clock_gettime_ns(time.CLOCK_BOOTTIME) - time.monotonic_ns()
+    return {
+        "tap": [_monotonic_ns(record["wall_ns"]) for record in records],
+        "agent": [round(record["now"] * 1e9) - asleep_ns for record in records],
+    }
+
+
+def _monotonic_ns(wall_ns: int) -> int:
+    return wall_ns - time.time_ns() + time.monotonic_ns()
+
+
+def _delays(
+    causes: list[int], effects: list[int], began_ns: int = 0, ended_ns: int = 2**63
+) -> list[int]:
+    """Return for each effect within a time how long ago the newest cause was."""
+    within = (at for at in effects if began_ns < at < ended_ns)
+    return [at - causes[index - 1] for at in within if (index := bisect.bisect_right(causes, at))]
+
+
+# --- the start -----------------------------------------------------------------------------
+
+
+def report_start(directory: Path, sources: dict[str, Path], rounds: int, idle_s: float) -> None:
+    """Measure the start of three hosts, `supvisors status`, and their idle cost."""
+    found: dict[str, Samples] = {name: defaultdict(list) for name in sources}
+    for _ in range(rounds):
+        for name, source in sources.items():
+            with _hosts(directory, source, "") as hosts:
+                found[name]["launch of three → OPERATION at all"].append(_launch(hosts))
+                for _ in range(3):
+                    found[name]["supvisors status"].append(_status(hosts.sites["alpha"]))
+    _table("median, 99th percentile and maximum in ms", found)
+    row(f"three hosts idle for {idle_s:.0f} s, at the same time", "% of a core", "PSS, MiB")
+    row("---", "---", "---")
+    with ExitStack() as stack:
+        pids = {}
+        for name, source in sources.items():
+            hosts = stack.enter_context(_hosts(directory, source, ""))
+            hosts.start()
+            pids[f"agent, {name}"] = [site.agent_pid() for site in hosts.sites.values()]
+            pids[f"supervisord, {name}"] = [site.pid for site in hosts.sites.values()]
+        wait_until(3)
+        before = {name: sum(map(_cpu_ns, each)) for name, each in pids.items()}
+        wait_until(idle_s)
+        for name, each in sorted(pids.items()):
+            share = (sum(map(_cpu_ns, each)) - before[name]) / len(each) / idle_s / 1e7
+            row(name, round(share, 3), round(statistics.mean(map(pss_mib, each)), 1))
+    print()
+
+
+def _cpu_ns(pid: int) -> int:
+    tasks = Path(f"/proc/{pid}/task").iterdir()
+    return sum(int((task / "schedstat").read_text().split()[0]) for task in tasks)
+
+
+def _launch(hosts: Cluster) -> int:
+    """Return the time until clients of all hosts have heard OPERATION; nobody asks meanwhile."""
+    with ExitStack() as stack:
+        heard = [stack.enter_context(listen(site.event_port)) for site in hosts.sites.values()]
+        began_s = time.monotonic()
+        for site in hosts.sites.values():
+            site.launch()
+        for each in heard:
+            each.wait("supvisors", statename="OPERATION")
+        operates = ("supvisors", {"statecode": 2, "statename": "OPERATION"})
+        return round((max(h.times[h.messages.index(operates)] for h in heard) - began_s) * 1e9)
+
+
+def _status(site: Site) -> int:
+    command = [sys.executable, "-m", "supvisors.cli", "status", "-c", str(site.conf)]
+    began_ns = time.monotonic_ns()
+    subprocess.run(command, env=site.environment, stdout=subprocess.DEVNULL, check=True)
+    return time.monotonic_ns() - began_ns
