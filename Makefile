@@ -54,6 +54,8 @@ setup-%:
 
 setup-http: $(DEV)
 	@sh $(SETUP) http
+	@# once here, or every worker of a fresh clone would compile every test
+	@test -d tests/live/__pycache__ || $(BIN)/pytest --collect-only --quiet >/dev/null || true
 
 setup-java:
 	@sh $(SETUP) java
@@ -69,7 +71,7 @@ test-java:  ## a part of test: those of the Java client, which is built by then
 
 test-pure: $(DEV)  ## a part of test: the C++ builds, then the tests that only compute
 	$(IDLE) $(BIN)/python -m tests.clients.builds
-	$(IDLE) $(BIN)/pytest --numprocesses $(CORES) --timeout 1800 $(PURE) $(CHOSEN)
+	$(IDLE) $(BIN)/pytest --numprocesses $(CORES) --dist worksteal --timeout 1800 $(PURE) $(CHOSEN)
 
 test-real: $(DEV)  ## a part of test: those with real programs, sockets and files
 	$(PARALLEL) $(addprefix --ignore=,$(PURE)) $(CHOSEN)

@@ -124,8 +124,7 @@ def test_ci_calls_make_and_nothing_else() -> None:
     # the third part of `make check` is a part of `make test`
     assert [line.partition("  #")[0] for line in commands] == [
         "make setup PYTHON=/usr/bin/python3",
-        "make --jobs=2 --output-sync=target form types",
-        "make test",
+        "make --jobs=2 --output-sync=target form types test",
     ]
 
 

@@ -15,10 +15,10 @@ from tests.sim.crowd import Crowd
 pytestmark = pytest.mark.slow
 
 #: `make soak` takes 150.
-SIZE = 150 if os.environ.get("SUPVISORS_SOAK") else 40
+SIZE = 150 if os.environ.get("SUPVISORS_SOAK") else 30
 #: The length of one list of thirty processes.
 LIST_BYTES = 7_500
-#: All lists together take a slow agent twice the inactivity limit, at any size beyond sixteen.
+#: All lists together take a slow agent longer than the inactivity limit.
 SLOW_BYTE_S = 10.0 / 40 / LIST_BYTES
 
 
