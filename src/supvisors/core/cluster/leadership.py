@@ -20,7 +20,7 @@ from supvisors.core.cluster.election import Rank, Voter, choose, outnumbers, win
 from supvisors.core.messages import Digests, Vote
 from supvisors.core.shared import Shared
 from supvisors.core.state.address import JUDGED, Address
-from supvisors.core.state.mask import Mask
+from supvisors.core.state.mask import Mask, with_member
 from supvisors.model import AddressState
 
 #: Ticks in which two masters that meet count who follows them, and in which they settle it.
@@ -80,7 +80,7 @@ class Leadership:
             if peer.beat.vote is not None:
                 self._epoch = max(self._epoch, peer.beat.vote.epoch)
             is_alike = peer.beat.digests.addresses == self._list_digest
-            self._unlike = self._unlike & ~peer.bit if is_alike else self._unlike | peer.bit
+            self._unlike = with_member(self._unlike, peer.bit, not is_alike)
 
     def elect(self, usable: Mask, *, may_elect: bool, count: int, quorum: int) -> bool:
         """Vote anew; return whether there is another master, or none any more.

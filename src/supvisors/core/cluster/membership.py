@@ -27,7 +27,7 @@ from supvisors.core.messages import Digests, Fence, Heartbeat
 from supvisors.core.outputs import CutLink, PersistFences, RestoreLink
 from supvisors.core.shared import Shared
 from supvisors.core.state.address import JUDGED, NEVER, SHUT_OUT, Address, AddressTrigger
-from supvisors.core.state.mask import Mask
+from supvisors.core.state.mask import Mask, with_member
 from supvisors.model import AddressState
 
 #: How long an agent that says good-bye may ask not to be judged; ours ask for 15 s.
@@ -301,11 +301,10 @@ class Membership(Reachability):
             live.hears_us_s = now
         bit, ours = peer.bit, self._digests
         is_alike = shares_indexes(beat, ours) and beat.digests.settings == ours.settings
-        self.unlike = self.unlike & ~bit if is_alike else self.unlike | bit
-        self.leaving = self.leaving | bit if beat.leaving else self.leaving & ~bit
-        answers = beat.away and not beat.leads
-        self.answering = self.answering | bit if answers else self.answering & ~bit
-        self._fencing = self._fencing | bit if beat.fences else self._fencing & ~bit
+        self.unlike = with_member(self.unlike, bit, not is_alike)
+        self.leaving = with_member(self.leaving, bit, bool(beat.leaving))
+        self.answering = with_member(self.answering, bit, bool(beat.away) and not beat.leads)
+        self._fencing = with_member(self._fencing, bit, bool(beat.fences))
 
     def _greet(self, peer: Address, beat: Heartbeat) -> None:
         if beat.leaving is not None:

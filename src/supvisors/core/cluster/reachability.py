@@ -20,7 +20,7 @@ from supvisors.core.cluster.peer_reports import ReportIndex
 from supvisors.core.cluster.witnesses import ASK_TICKS
 from supvisors.core.shared import Shared
 from supvisors.core.state.address import SHUT_OUT, Address, PeerReport
-from supvisors.core.state.mask import Mask
+from supvisors.core.state.mask import Mask, with_member
 from supvisors.model import AddressState
 
 #: How long one peer is believed that it hears a host, where another one does not hear it either.
@@ -89,13 +89,12 @@ class Reachability:
         is_usable = runs and now < unheard_s and now < deaf_s
         is_vouched = peer.state not in SHUT_OUT and (now < unheard_s or now < live.grace_s)
         is_renewed = runs and not is_usable and now < settled_s
-        rest = ~bit
-        self.usable = self.usable | bit if is_usable else self.usable & rest
-        self.vouched = self.vouched | bit if is_vouched else self.vouched & rest
-        self.late = self.late | bit if now >= late_s else self.late & rest
-        self.relayed = self.relayed | bit if live.relay is not None else self.relayed & rest
-        self.orphaned = self.orphaned | bit if peer.is_orphaned else self.orphaned & rest
-        self._renewed = self._renewed | bit if is_renewed else self._renewed & rest
+        self.usable = with_member(self.usable, bit, is_usable)
+        self.vouched = with_member(self.vouched, bit, is_vouched)
+        self.late = with_member(self.late, bit, now >= late_s)
+        self.relayed = with_member(self.relayed, bit, live.relay is not None)
+        self.orphaned = with_member(self.orphaned, bit, peer.is_orphaned)
+        self._renewed = with_member(self._renewed, bit, is_renewed)
         self._changed |= bit
         is_deaf = live.hears_us_s != live.heard_s or peer.report.unheard & self._addresses.local.bit
         is_steady = is_usable and now < late_s and not is_deaf

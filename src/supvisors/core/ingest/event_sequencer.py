@@ -24,6 +24,7 @@ from supvisors.core.messages import Past, PastEvent, PastWanted
 from supvisors.core.outputs import EventGap, EventsBegin, FetchPast, Publish
 from supvisors.core.shared import Shared
 from supvisors.core.state.address import SHUT_OUT, Address
+from supvisors.core.state.mask import with_member
 from supvisors.model import AddressState, ProcessEvent, ProcessFacts
 
 #: How long a peer may take to answer: it reads its disk.
@@ -254,7 +255,7 @@ class EventSequencer:
             life = source.wanted()
             source.is_behind = life is not None
             is_watched = source.is_behind or source.asked is not None
-            self._behind = self._behind | address.bit if is_watched else self._behind & ~address.bit
+            self._behind = with_member(self._behind, address.bit, is_watched)
             if life is None or address.state in SHUT_OUT or source.asked is not None:
                 return
             peer = self._next_peer(address, source)

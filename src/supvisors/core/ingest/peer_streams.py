@@ -40,7 +40,7 @@ from supvisors.core.orchestration.plan_log import PlanLog
 from supvisors.core.outputs import FetchStream
 from supvisors.core.shared import Shared
 from supvisors.core.state.address import SHUT_OUT, Address, AddressTrigger
-from supvisors.core.state.mask import Mask, format_mask, parse_mask
+from supvisors.core.state.mask import Mask, format_mask, parse_mask, with_member
 
 
 class PeerStreams:
@@ -189,7 +189,7 @@ class PeerStreams:
         had = self._had[peer] = before | self._addresses.mask(each.address for each in told.lost)
         lacking = (lost & ~had) | (parse_mask(left_out.silent) & self._losses.unlisted)
         tells_any = bool(told.lost or told.silent)  # else the peer would be asked for ever
-        self._paged = self._paged | peer.bit if lacking and tells_any else self._paged & ~peer.bit
+        self._paged = with_member(self._paged, peer.bit, lacking != 0 and tells_any)
         return had != before or self._losses.unlisted != unlisted
 
     def _on_record(self, peer: Address, got: StreamRecordReceived) -> None:

@@ -33,6 +33,11 @@ def lowest(mask: Mask) -> Mask:
     return mask & -mask
 
 
+def with_member(mask: Mask, bit: Mask, is_member: bool) -> Mask:
+    """Return a set with one address in it, or without it."""
+    return mask | bit if is_member else mask & ~bit
+
+
 def format_mask(mask: Mask) -> str:
     """Return a set as messages have it: '', `3,17` or `x1ff0`."""
     if mask.bit_count() > INDEXES_MAX:
