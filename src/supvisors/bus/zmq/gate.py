@@ -102,8 +102,8 @@ class Gate:
         """Cut strangers and surplus connections; tell whether there is a stranger."""
         if self._is_closed:  # an agent that ends may have a beat left
             return False
-        count = open_count()
-        if self._users is None and count == self._judged_count:  # with keys only a crowd is cut
+        count = open_count() if self._users is None else None  # with keys only a crowd is cut
+        if count is not None and count == self._judged_count:
             return False
         infos = {file: info for file in open_files() if (info := _info_of(file)) is not None}
         open_ones = (
