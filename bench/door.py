@@ -17,7 +17,7 @@ from dataclasses import replace
 from pathlib import Path
 from typing import Any
 
-from bench.sites import pss_mib
+from bench.sites import cpu_ns, pss_mib
 from bench.table import percentiles_ms, row
 from supvisors.web.__main__ import NICENESS
 from tests.live.harness import Heard, listen, wait_for
@@ -69,15 +69,11 @@ def _head(*titles: str) -> None:
     row(*["---"] * len(titles))
 
 
-def _cpu_ns(pid: int) -> int:
-    return sum(int(f.read_text().split()[0]) for f in Path(f"/proc/{pid}/task").glob("*/schedstat"))
-
-
 def _cost(pids: dict[str, int], work: Callable[[], None]) -> None:
-    began_ns, before = time.monotonic_ns(), {name: _cpu_ns(pid) for name, pid in pids.items()}
+    began_ns, before = time.monotonic_ns(), {name: cpu_ns(pid) for name, pid in pids.items()}
     work()
     for name, pid in pids.items():
-        share = (_cpu_ns(pid) - before[name]) / (time.monotonic_ns() - began_ns)
+        share = (cpu_ns(pid) - before[name]) / (time.monotonic_ns() - began_ns)
         row(name, f"{100 * share:.2f}", f"{pss_mib(pid):.1f}")
 
 

@@ -66,6 +66,11 @@ def told_to_listener(site: Site) -> Told:
     return [(int(at), state, name) for at, state, name in (line.split() for line in lines)]
 
 
+def cpu_ns(pid: int) -> int:
+    """Return the processor time of the living threads of a process, finer than `cpu_s`."""
+    return sum(int(f.read_text().split()[0]) for f in Path(f"/proc/{pid}/task").glob("*/schedstat"))
+
+
 def cpu_s(pid: int) -> float:
     """Return the CPU time that a process has used."""
     fields = Path(f"/proc/{pid}/stat").read_text().rpartition(")")[2].split()

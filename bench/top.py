@@ -4,9 +4,8 @@ from __future__ import annotations
 
 import sys
 import time
-from pathlib import Path
 
-from bench.sites import pss_mib
+from bench.sites import cpu_ns, pss_mib
 from bench.table import percentiles_ms, row
 from tests.top.harness import Terminal, terminal
 from tests.top.large_site import flood, large_site
@@ -43,9 +42,9 @@ def report(seconds: int) -> None:
         def measure(name: str) -> None:
             time.sleep(2)
             pids, number = [*top.jobs(), reference], agent.number
-            before_ns = {pid: _cpu_ns(pid) for pid in pids}
+            before_ns = {pid: cpu_ns(pid) for pid in pids}
             time.sleep(seconds)
-            shares = [f"{(_cpu_ns(pid) - before_ns[pid]) / seconds / 1e7:.1f}" for pid in pids]
+            shares = [f"{(cpu_ns(pid) - before_ns[pid]) / seconds / 1e7:.1f}" for pid in pids]
             sizes = [f"{pss_mib(pid):.1f}" for pid in pids]
             row(name, round((agent.number - number) / seconds), *shares, *sizes)
 
@@ -61,10 +60,6 @@ def report(seconds: int) -> None:
                         measure(f"{width} x {height}, {name}")
                 p50, p99, _ = percentiles_ms([_key_ns(top, 9_999 - n) for n in range(KEYS)])
         print(f"\nFrom a key to the screen: p50 {p50} ms, p99 {p99} ms")
-
-
-def _cpu_ns(pid: int) -> int:
-    return sum(int(f.read_text().split()[0]) for f in Path(f"/proc/{pid}/task").glob("*/schedstat"))
 
 
 def _key_ns(top: Terminal, number: int) -> int:

@@ -23,7 +23,7 @@ from typing import Any
 import zmq
 
 from bench.latency import CHILD, Callback
-from bench.sites import pss_mib, rpc, wait_until
+from bench.sites import cpu_ns, pss_mib, rpc, wait_until
 from bench.table import percentiles_ms, row
 from supvisors.agent.input_trace import TRACE_VARIABLE
 from supvisors.model import ProcessState
@@ -242,17 +242,12 @@ def report_start(directory: Path, sources: dict[str, Path], rounds: int, idle_s:
             pids[f"agent, {name}"] = [site.agent_pid() for site in hosts.sites.values()]
             pids[f"supervisord, {name}"] = [site.pid for site in hosts.sites.values()]
         wait_until(3)
-        before = {name: sum(map(_cpu_ns, each)) for name, each in pids.items()}
+        before = {name: sum(map(cpu_ns, each)) for name, each in pids.items()}
         wait_until(idle_s)
         for name, each in sorted(pids.items()):
-            share = (sum(map(_cpu_ns, each)) - before[name]) / len(each) / idle_s / 1e7
+            share = (sum(map(cpu_ns, each)) - before[name]) / len(each) / idle_s / 1e7
             row(name, round(share, 3), round(statistics.mean(map(pss_mib, each)), 1))
     print()
-
-
-def _cpu_ns(pid: int) -> int:
-    tasks = Path(f"/proc/{pid}/task").iterdir()
-    return sum(int((task / "schedstat").read_text().split()[0]) for task in tasks)
 
 
 def _launch(hosts: Cluster) -> int:
