@@ -261,6 +261,17 @@ class ConciliationStrategy(StrEnum):
     USER = "USER"
 
 
+class Topology(StrEnum):
+    """The links between the agents of a site, as the option `cluster` chooses them."""
+
+    #: every agent with every other one
+    MESH = "mesh"
+    #: directors with all, members with the directors alone
+    STAR = "star"
+    #: the same roles, and every agent has one connection to a server
+    HUB = "hub"
+
+
 class ExtraArgs(StrEnum):
     """The hosts that may add arguments to the command line of a program."""
 

@@ -33,6 +33,7 @@ from supvisors.core.messages import (
     PastWanted,
     PlanStatus,
     Request,
+    RosterEntry,
     StateOverride,
     Vote,
 )
@@ -57,6 +58,10 @@ NAME_LENGTH_MAX: Final = 1_000
 PEER_TEXT_LENGTH_MAX: Final = 4 * TEXT_LENGTH_MAX
 #: A set of addresses, as `core/state/mask.py` writes it; no list has 100,000 of them.
 _MASK: Final = re.compile(r"[0-9]{1,5}(,[0-9]{1,5}){0,7}|x[0-9a-f]{1,25000}")
+#: The name of an address or a host, as `config/addresslist.py` takes them.
+ADDRESS_NAME: Final = re.compile(r"\w[\w.-]{0,252}|[0-9a-f:.]*:[0-9a-f:.]{1,43}")
+#: The highest `internal_port`: the witness is four above it.
+PORT_MAX: Final = 65_531
 #: Of how many processes, applications or addresses a request is, by its verb; -1 for any number.
 _NAMED: Final = {
     "start_application": 1,
@@ -66,6 +71,8 @@ _NAMED: Final = {
     "restart_process": -1,
     "rolling_restart": -1,
     "drain": 1,
+    "add_address": 1,
+    "remove_address": 1,
 }
 
 
@@ -110,7 +117,10 @@ def masks(*texts: str) -> None:
 
 def check_beat(beat: Heartbeat) -> None:
     """Refuse a beat that no agent sends."""
-    count(beat.number, beat.grace_s, beat.obeyed, beat.absences_sum)
+    count(beat.number, beat.grace_s, beat.obeyed, beat.absences_sum, beat.intents)
+    count(*beat.roster or ())
+    if beat.endpoint is not None:
+        _check_endpoint(*beat.endpoint)
     if beat.heard or beat.running or beat.unknown:
         word("an address in a beat", *beat.heard, *beat.running, *beat.unknown)
     if (sets := beat.peers) is not None:
@@ -159,6 +169,26 @@ def _check_request(request: Request) -> None:
         raise InvalidValue(f"{request.verb} by an unknown strategy")
     if request.verb == "conciliate" and not request.strategy:
         raise InvalidValue("conciliate without a strategy")
+    if (request.verb == "add_address") != (request.entry is not None):
+        raise InvalidValue("an entry without its verb, or a verb without its entry")
+    if request.entry is not None:
+        _check_entry(request.entry)
+        if request.entry.name != request.names[0] or request.entry.removed:
+            raise InvalidValue("an entry that is not the one to add")
+
+
+def _check_entry(entry: RosterEntry) -> None:
+    """Refuse what no operator can write; names become those of files, and of subjects."""
+    count(entry.slot, entry.stamp)
+    word("a key or a writer", entry.key or "none", entry.by or "nobody")
+    _check_endpoint(entry.host, entry.port)
+    if ADDRESS_NAME.fullmatch(entry.name) is None:
+        raise InvalidValue(f"{entry.name[:40]!r} is no name of an address")
+
+
+def _check_endpoint(host: str, port: int) -> None:
+    if ADDRESS_NAME.fullmatch(host) is None or not 0 < port <= PORT_MAX:
+        raise InvalidValue(f"{host[:40]!r} and {port} are no host and port")
 
 
 def check_hosts(hosts: HostSets | None) -> None:
@@ -171,6 +201,8 @@ def check_list(peer_list: PeerSnapshot) -> None:
     """Refuse a list that no agent sends."""
     count(peer_list.tap_seq, peer_list.tap_number or 0, most=PUBLISHED_MAX)
     check_hosts(peer_list.left_out)
+    for entry in peer_list.roster:
+        _check_entry(entry)
     _check_processes(peer_list.processes)
     for change in peer_list.recent:
         check_record(change)

@@ -4,23 +4,26 @@ Must not touch: the rules of the parts it asks.
 Invariants: every decision gives a note that says why; inputs come in the order that the
 adapters promise, else an assertion fails.
 Tests: tests/core/test_core.py, tests/core/test_properties.py, tests/stories/, tests/sim/.
+Longer than 400 lines because the way of every input stands on one page.
 """
 
 from __future__ import annotations
 
 from collections.abc import Sequence
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from functools import partial
 from typing import Final
 
 from supvisors.core.clock import Clock
-from supvisors.core.cluster.coordinator import Coordinator
+from supvisors.core.cluster.coordinator import Coordinator, Mastership
 from supvisors.core.cluster.intent_scope import has_loaded
 from supvisors.core.cluster.intents import Intents
 from supvisors.core.cluster.membership import PeerLimits
+from supvisors.core.cluster.roster import Roster
 from supvisors.core.cluster.system_state import LEAVING, StateTrigger
 from supvisors.core.ingest.event_sequencer import EventSequencer
 from supvisors.core.ingest.local_tap import LocalTap
+from supvisors.core.ingest.member_intents import MemberIntents
 from supvisors.core.ingest.peer_streams import PeerStreams
 from supvisors.core.ingest.process_changes import ProcessChangeHandler
 from supvisors.core.inputs import (
@@ -29,14 +32,18 @@ from supvisors.core.inputs import (
     CallReceived,
     CallResultReceived,
     DirectCommand,
+    GroupAdded,
     GroupRemoved,
     GroupsReset,
     HeartbeatReceived,
+    HubLink,
     Input,
+    LeaseResult,
     LinkCut,
     LocalResult,
     LocalTick,
     MasterRequest,
+    PastReceived,
     PeerSnapshot,
     ProcessChanged,
     ProcessListLoaded,
@@ -67,8 +74,8 @@ from supvisors.core.state.address_table import AddressTable
 from supvisors.core.state.process import Process, ProcessOnAddress
 from supvisors.core.state.process_table import ProcessTable
 from supvisors.core.turn import Turn
-from supvisors.core.view import ClusterView, Why
-from supvisors.model import AddressStatus
+from supvisors.core.view import ClusterView, DirectorHeard, Why
+from supvisors.model import AddressStatus, Topology
 
 #: Time between two publications of the unchanged status of an address.
 ADDRESS_REFRESH_S: Final = 5.0
@@ -88,6 +95,10 @@ class CoreOptions:
         directors: the addresses that may lead and give orders to others, none for every one.
         is_batched: beats and lists are only taken. One decision about all of them follows at the
             next other input, and `deadline` asks for a `Wake` at once.
+        topology: in a star and on a hub, an address that is no director is a member. The core of a
+            member is made with the names of the directors and its own alone.
+        endpoint: host and `internal_port` of this address, which a member on a hub tells.
+        changed_digests: see `Roster`.
     """
 
     limits: PeerLimits = field(default_factory=PeerLimits)
@@ -95,6 +106,9 @@ class CoreOptions:
     directors: Sequence[str] = ()
     policy: Policy = field(default_factory=Policy)
     is_batched: bool = False
+    topology: Topology = Topology.MESH
+    endpoint: tuple[str, int] | None = None
+    changed_digests: Digests | None = None
 
 
 NO_DIGESTS: Final = Digests()
@@ -134,26 +148,31 @@ class Core:
             shared,
             incarnation,
             options.limits,
-            options.quorum,
-            options.directors,
-            digests,
+            Mastership(options.quorum, options.directors, options.topology),
+            Roster(local, digests, options.changed_digests),
             self._host_lost,
         )
         self._orchestrator = orchestrator = Orchestrator(
             shared, coordinator, intents, options.policy, digests.rules
         )
-        self._sequencer = EventSequencer(shared)
+        self._sequencer = EventSequencer(
+            shared, coordinator.membership.judges, has_stream=coordinator.lease is not None
+        )
         changes = ProcessChangeHandler(shared, self._sequencer, orchestrator.process_watch)
         self._streams = PeerStreams(
             shared, coordinator, changes, intents, orchestrator.plans, options.limits
         )
         self._tap = LocalTap(shared, coordinator.membership, changes)
-        self._report = SelfReport(shared, coordinator, self._tap, orchestrator, digests, witness)
+        self._report = SelfReport(
+            shared, coordinator, self._tap, orchestrator, witness, options.endpoint
+        )
+        is_member = coordinator.directors.is_member
+        self._member = MemberIntents(shared, coordinator, intents) if is_member else None
         self._turn = Turn(
             shared, coordinator, self._sequencer, orchestrator, self._tap, self._report
         )
         self._membership, self._system_state = coordinator.membership, coordinator.system_state
-        self._local, self._is_alone = self._addresses.local, not self._addresses.peers
+        self._local, self._lease = self._addresses.local, coordinator.lease
         self._limits, self._is_batched = options.limits, options.is_batched
         #: the peers whose facts wait for a decision, and since when
         self._batch: set[str] = set()
@@ -181,9 +200,14 @@ class Core:
         if started:
             self._notice_pause(now - before_s)
         self._membership.advance()
+        if self._lease is not None and self._lease.has_run_out:  # this agent was frozen
+            self._due_s = None
+            self._settle()
         input_ = self._coordinator.directors.filter(input_)
         if isinstance(input_, HeartbeatReceived) and self._take_if_unchanged(input_):
-            return []  # it puts a deadline off at most, and an early `Wake` does no harm
+            return (
+                self._outbox.take()
+            )  # it puts a deadline off at most; an early `Wake` is harmless
         self._due_s = None
         if self._is_batched and isinstance(input_, HeartbeatReceived | SnapshotReceived):
             self._add_to_batch(input_)
@@ -244,8 +268,8 @@ class Core:
                 self._orchestrator.take(input_)
             case LocalTick():
                 self._tick(input_)
-            case WitnessReport():
-                self._coordinator.witnesses.hear(input_)
+            case WitnessReport() | HubLink() | LeaseResult():
+                self._hear_outside(input_)
             case _ if isinstance(input_, BusFact):
                 self._hear_peer(input_)
             case _:
@@ -264,6 +288,7 @@ class Core:
             self._membership.due_s,
             self._coordinator.heartbeats.due_s,
             self._coordinator.calls.due_s,
+            self._lease.due_s if self._lease is not None else None,
             self._sequencer.due_s,
             self._orchestrator.due_s,
         )
@@ -288,6 +313,10 @@ class Core:
         """Return `view().addresses`, without the cost of a view."""
         return self._report.addresses()
 
+    def directors(self) -> tuple[DirectorHeard, ...]:
+        """Return the directors whose beats come here in time."""
+        return self._report.directors()
+
     def infos(self, named: str) -> tuple[ProcessOnAddress, ...]:
         """Return the part of `view().infos` that is about one process, without that cost."""
         return self._report.infos(named)
@@ -301,7 +330,10 @@ class Core:
     def _start(self, now: float, started: Started) -> None:
         assert not self._left, "the agent started again after it left"
         self._outbox.emit(Publish(self._system_state.status))
+        self._coordinator.enrolment.load(started.roster)
         self._tell_addresses(now)
+        if self._coordinator.topology is Topology.HUB:
+            self._membership.link(HubLink(is_up=False))
         self._membership.start(started.fences)
         self._orchestrator.intents.load(started.intents)
         self._sequencer.load(started.told)
@@ -315,7 +347,7 @@ class Core:
 
     def _notice_pause(self, passed_s: float) -> None:
         """A freeze of ours is nobody's death (semantics, section 3)."""
-        if passed_s <= PAUSE_TICKS * self._limits.tick_period_s or self._is_alone:
+        if passed_s <= PAUSE_TICKS * self._limits.tick_period_s or self._addresses.is_alone:
             return
         pause_s = passed_s - self._limits.tick_period_s
         self._outbox.note("this agent did not run", ("pause_s", round(pause_s, 1)), level="warn")
@@ -332,9 +364,12 @@ class Core:
 
     def _agent_leaves(self, now: float, ends: bool) -> None:
         self._left, self._refresh_due_s = True, None
-        if self._tap.leaving == "shutdown" and not self._is_alone:
+        if self._tap.leaving == "shutdown" and not self._addresses.is_alone:
             self._coordinator.absences.write(self._local.name, True, self._clock.wall_ns)
         beat = self._report.beat(self._coordinator.heartbeats.next_number)
+        if self._lease is not None:
+            self._lease.resign()
+            beat = replace(beat, leads=False)
         self._coordinator.heartbeats.good_bye(
             now, beat, "supervisord" if ends else "agent", 0 if ends else AGENT_GRACE_S
         )
@@ -348,7 +383,7 @@ class Core:
         self._clock.set_date(tick.local_ms)
         self._coordinator.absences.be_there(self._clock.wall_ns)
         self._tap.beat(tick)
-        self._streams.tick()
+        (self._member or self._streams).tick()
 
     def _hear(self, said: ProcessListLoaded | TapRecord | SupervisordDied | LocalResult) -> None:
         if isinstance(said, LocalResult):
@@ -358,6 +393,8 @@ class Core:
             self._coordinator.calls.done(answer)
             return
         self._tap.hear(said)
+        if self._member is not None and isinstance(said, GroupAdded | GroupsReset):
+            self._member.invalidate()
         match said:
             case GroupRemoved():
                 self._orchestrator.process_watch.group_removed(said)
@@ -365,20 +402,45 @@ class Core:
                 self._system_state.move(StateTrigger.RELOADED)
             case SupervisordDied() if self._tap.leaving is not None:
                 self._orchestrator.orphans.finish(self._local)
-            case SupervisordLeaving(mode=mode) if self._is_alone:
+            case SupervisordLeaving(mode=mode) if self._addresses.is_alone:
                 self._system_state.move(LEAVING[mode])
 
     # --- what peers say --------------------------------------------------------------------
 
+    def _hear_outside(self, told: WitnessReport | HubLink | LeaseResult) -> None:
+        if isinstance(told, WitnessReport):
+            self._coordinator.witnesses.hear(told)
+        elif isinstance(told, HubLink):
+            self._membership.link(told)
+        elif self._lease is not None:
+            self._lease.hear(told)
+
+    def _hear_stranger(self, fact: BusFact) -> None:
+        if isinstance(fact, PastReceived) and fact.address == self._local.name:  # from the stream
+            self._sequencer.answered(self._local, fact.past)
+            return
+        is_applicant = (
+            isinstance(fact, HeartbeatReceived)
+            and self._lease is not None
+            and self._coordinator.enrolment.note_applicant(fact.address, fact.beat)
+        )
+        if not is_applicant:
+            self._membership.drop(fact.address, "the address is not in the address list")
+
     def _hear_peer(self, fact: BusFact) -> None:
         peer = self._addresses.peer(fact.address)
         if peer is None:
-            self._membership.drop(fact.address, "the address is not in the address list")
+            self._hear_stranger(fact)
             return
         match fact:
+            case HeartbeatReceived() if self._member is not None:
+                self._membership.beat(peer, fact)
+                self._member.greet(peer)
             case HeartbeatReceived():
                 self._membership.beat(peer, fact)
                 self._streams.fetch(peer)
+            case SnapshotReceived() if self._member is not None:
+                self._member.take(fact)
             case LinkCut():
                 self._membership.step(peer, AddressTrigger.LINK_CUT)
             case CallReceived():

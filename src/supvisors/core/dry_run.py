@@ -12,11 +12,12 @@ from dataclasses import dataclass
 from functools import partial
 
 from supvisors.core.clock import NS_PER_MS, Clock
-from supvisors.core.cluster.coordinator import Coordinator
+from supvisors.core.cluster.coordinator import Coordinator, Mastership
 from supvisors.core.cluster.failure_detector import FailureDetector
 from supvisors.core.cluster.intent_scope import has_loaded
 from supvisors.core.cluster.intents import Intents
 from supvisors.core.cluster.membership import PeerLimits
+from supvisors.core.cluster.roster import Roster
 from supvisors.core.inputs import ProcessChanged, ProcessListLoaded
 from supvisors.core.messages import CallResult, Digests, HostLost, PlanStatus, Request
 from supvisors.core.orchestration.placement import Placer
@@ -128,7 +129,9 @@ class _Copy:
         intents = Intents(view.local, processes, outbox, policy.extra_args)
         publisher = StatusPublisher(processes, outbox, partial(has_loaded, intents=intents))
         self._shared = shared = Shared(addresses, processes, publisher, outbox, Clock())
-        parts = Coordinator(shared, "dry", limits, 1, (), Digests(), self._host_lost)
+        parts = Coordinator(
+            shared, "dry", limits, Mastership(), Roster(view.local, Digests()), self._host_lost
+        )
         self._calls, self._losses = parts.calls, parts.losses
         detector = _CertainDetector(
             shared, limits, parts.membership, parts.leadership, parts.losses, parts.witnesses

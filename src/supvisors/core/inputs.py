@@ -24,9 +24,11 @@ from supvisors.core.messages import (
     HostRecovered,
     HostSets,
     Intent,
+    LeaseValue,
     Past,
     PlanStatus,
     Request,
+    RosterEntry,
     StateOverride,
     Wanted,
 )
@@ -44,12 +46,15 @@ class Started:
         told: the process events that the journal has: of each address its lives, the latest
             first, with the number of the last event; empty without a journal.
         absences: the registers of absence that were saved.
+        roster: an entry for each name that the core was made with; none where the roster cannot
+            change.
     """
 
     fences: tuple[Fence, ...] = ()
     intents: tuple[Intent, ...] = ()
     told: Mapping[str, Sequence[tuple[str, int]]] = field(default_factory=dict)
     absences: tuple[Absence, ...] = ()
+    roster: tuple[RosterEntry, ...] = ()
 
 
 @dataclass(frozen=True, slots=True)
@@ -220,6 +225,7 @@ class PeerSnapshot:
         silent: the same as `lost` of hosts whose supervisord may live without its agent.
         left_plans: plans of others that the answering agent has heard of, and that are not over.
         left_out: the hosts that `lost` and `silent` lack, None when the asker wanted all at once.
+        roster: every entry, if the asker wanted them.
     """
 
     tap_boot: str
@@ -234,6 +240,7 @@ class PeerSnapshot:
     silent: tuple[HostLost, ...] = ()
     left_plans: tuple[PlanStatus, ...] = ()
     left_out: HostSets | None = None
+    roster: tuple[RosterEntry, ...] = ()
 
 
 @dataclass(frozen=True, slots=True)
@@ -320,6 +327,38 @@ class WitnessReport:
     boot: str = ""
     agent: Literal["", "runs", "stopped", "refused", "dies"] = ""
     why: str = ""
+
+
+@dataclass(frozen=True, slots=True)
+class HubLink:
+    """The connection to a server of the hub was made, or has ended.
+
+    An engine with a hub tells its end before the silence of all peers could be judged.
+
+    Attributes:
+        why: the server that answers; or why none does.
+    """
+
+    is_up: bool
+    why: str = ""
+
+
+@dataclass(frozen=True, slots=True)
+class LeaseResult:
+    """The outcome of `ReadLease` or `WriteLease`.
+
+    Attributes:
+        number: of that operation.
+        outcome: `done`; `refused`, since the key has another revision; `failed`, so that a write
+            may have been applied or not.
+        revision: of the key after an operation that was done, 0 while it does not exist.
+        value: what was read, None while the key does not exist.
+    """
+
+    number: int
+    outcome: Literal["done", "refused", "failed"]
+    revision: int = 0
+    value: LeaseValue | None = None
 
 
 # --- from operators ------------------------------------------------------------------------
@@ -473,6 +512,8 @@ Input = (
     | TapRecord
     | BusFact
     | WitnessReport
+    | HubLink
+    | LeaseResult
     | OperatorInput
     | LocalResult
     | Endings

@@ -69,6 +69,43 @@ class Absence:
 
 
 @dataclass(frozen=True, slots=True)
+class RosterEntry:
+    """The register of one address: does it belong to the site? The highest stamp wins, then `by`.
+
+    Attributes:
+        slot: its place in the order of the site, for good.
+        host, port: where its agent and its witness listen.
+        key: its public CURVE key as it was added; '' where keys are handed on in another way.
+        stamp: POSIX ns, and above every stamp that its writer had seen; 0 for an entry that only
+            `address_list` has.
+        by: address whose agent wrote it.
+    """
+
+    name: str
+    slot: int
+    host: str = ""
+    port: int = 0
+    key: str = ""
+    stamp: int = 0
+    by: str = ""
+    removed: bool = False
+
+
+@dataclass(frozen=True, slots=True)
+class LeaseValue:
+    """The content of the key that directors write by compare-and-set.
+
+    Attributes:
+        holder, boot: the address and the identity of its agent; both '' after it has resigned.
+        token: the fencing token, which is the epoch of the holder's orders.
+    """
+
+    holder: str
+    boot: str
+    token: int
+
+
+@dataclass(frozen=True, slots=True)
 class Away:
     """An agent's report on an address that it does not hear, or that is fenced.
 
@@ -175,6 +212,10 @@ class Heartbeat:
             it. None of a master of the version before, whose end is called off when it is lost.
         peers: what it knows of other addresses; None of an agent of version 1.
         absences_sum: a checksum of all its registers of absence, 0 without any.
+        roster: the highest stamp of its roster and a checksum; both 0 before the first change. None
+            of an agent that knows no roster.
+        intents: as the master of members, a number that changes when they may lack an intent.
+        endpoint: as a member on a hub, its host and its `internal_port`, for its witness.
     """
 
     number: int
@@ -200,6 +241,9 @@ class Heartbeat:
     ending: Ending | None = None
     peers: PeerSets | None = None
     absences_sum: int = 0
+    roster: tuple[int, int] | None = None
+    intents: int = 0
+    endpoint: tuple[str, int] | None = None
 
     def repeats(self, other: Heartbeat) -> bool:
         """Tell whether it says what another one does, whatever their numbers."""
@@ -242,10 +286,14 @@ class HostSets:
 
     Attributes:
         lost, silent: of `PeerSnapshot.lost`, and of `PeerSnapshot.silent`.
+        roster: the asker wants the roster too.
+        member: the asker is this member, and wants only the intents that concern it.
     """
 
     lost: str = ""
     silent: str = ""
+    roster: bool = False
+    member: str = ""
 
 
 @dataclass(frozen=True, slots=True)
@@ -298,6 +346,8 @@ RequestVerb = Literal[
     "restart",
     "shutdown",
     "reload_rules",
+    "add_address",
+    "remove_address",
 ]
 
 
@@ -311,6 +361,7 @@ class Request:
         argument: extra arguments of a start.
         at_a_time: how many processes a rolling restart has down at a time.
         by: the author, for reasons: the entry address and the number of the request.
+        entry: of `add_address`, its host, its port and its key.
     """
 
     verb: RequestVerb
@@ -319,6 +370,7 @@ class Request:
     argument: str = ""
     at_a_time: int = 1
     by: str = ""
+    entry: RosterEntry | None = None
 
 
 @dataclass(frozen=True, slots=True)

@@ -86,7 +86,7 @@ class Orchestrator:
         )
         self._local, self._processes = shared.addresses.local, shared.processes
         self._publisher = shared.publisher
-        self._membership = coordinator.membership
+        self._membership, self._enrolment = coordinator.membership, coordinator.enrolment
         self._leadership, self._policy = leadership, policy
         self.intents = intents
         self.plans = PlanLog(shared)
@@ -325,4 +325,9 @@ class Orchestrator:
                 return CallResult(plan_id, "FAILED", "the addresses are still meeting: try again")
             self.ending = Ending(request.verb, plan_id, request.by)
             return CallResult(plan_id)
+        if self._membership.is_cut_off:
+            return CallResult(plan_id, "FAILED", "no server of the hub answers: try again")
+        if request.verb == "add_address" or request.verb == "remove_address":
+            why_not = self._enrolment.take(request)
+            return CallResult(plan_id, "FAILED" if why_not else "", why_not)
         return self._requests.take(request, plan_id, may_act=self._may_act)

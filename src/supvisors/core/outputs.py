@@ -18,7 +18,9 @@ from supvisors.core.messages import (
     Heartbeat,
     HostSets,
     Intent,
+    LeaseValue,
     PastWanted,
+    RosterEntry,
     Verb,
 )
 from supvisors.model import Body, ProcessFacts
@@ -46,7 +48,7 @@ class Publish:
 
 @dataclass(frozen=True, slots=True)
 class PublishRemoval:
-    """A process or an application exists no longer, and its last status was published before."""
+    """A process, an application or an address exists no longer; its last status was published."""
 
     body: Body
 
@@ -115,6 +117,19 @@ class PersistAbsences:
     absences: tuple[Absence, ...]
 
 
+@dataclass(frozen=True, slots=True)
+class RosterChanged:
+    """Keep the roster over restarts; link to the addresses that are new, and let go of the removed.
+
+    Attributes:
+        entries: all of them, by slot.
+        changed: those that are other than before.
+    """
+
+    entries: tuple[RosterEntry, ...]
+    changed: tuple[RosterEntry, ...]
+
+
 # --- for the bus ---------------------------------------------------------------------------
 
 
@@ -153,7 +168,11 @@ class FetchStream:
 
 @dataclass(frozen=True, slots=True)
 class FetchPast:
-    """Ask a peer for process events that were not heard here; answered by `PastReceived`."""
+    """Ask a peer for process events that were not heard here; answered by `PastReceived`.
+
+    Attributes:
+        address: the peer; our own address stands for the durable stream of a hub.
+    """
 
     address: str
     wanted: PastWanted
@@ -187,6 +206,22 @@ class SendCallResult:
 
     address: str
     answer: CallResult
+
+
+@dataclass(frozen=True, slots=True)
+class ReadLease:
+    """Read the key of the lease; answered by `LeaseResult` once, or never."""
+
+    number: int
+
+
+@dataclass(frozen=True, slots=True)
+class WriteLease:
+    """Write the key of the lease if it still has this revision; answered like `ReadLease`."""
+
+    number: int
+    revision: int
+    value: LeaseValue
 
 
 # --- for the supervisords of peers ---------------------------------------------------------
@@ -259,4 +294,15 @@ BusOutput = (
     | SendCall
     | SendCallResult
 )
-Output = EventOutput | LogEntry | Persist | RunLocal | CompleteRequest | AttendWitnesses | BusOutput
+LeaseOutput = ReadLease | WriteLease
+Output = (
+    EventOutput
+    | LogEntry
+    | Persist
+    | RosterChanged
+    | RunLocal
+    | CompleteRequest
+    | AttendWitnesses
+    | BusOutput
+    | LeaseOutput
+)

@@ -16,7 +16,7 @@ from collections.abc import Iterable
 from typing import Final
 
 from supvisors.core.clock import NS_PER_S
-from supvisors.core.messages import Absence, Fence, Intent
+from supvisors.core.messages import Absence, Fence, Intent, RosterEntry
 
 #: How far the clocks of two hosts may be apart for a count, and for a date.
 DAY_NS: Final = 86_400 * NS_PER_S
@@ -49,7 +49,9 @@ def is_wait(seconds: int) -> bool:
     return seconds <= WAIT_MAX_S
 
 
-def are_plausible(registers: Iterable[Fence | Absence | Intent], wall_ns: int) -> bool:
+def are_plausible(
+    registers: Iterable[Fence | Absence | Intent | RosterEntry], wall_ns: int
+) -> bool:
     """Tell whether registers leave room for newer ones.
 
     Args:

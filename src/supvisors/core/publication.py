@@ -119,6 +119,11 @@ class StatusPublisher:
         address.status = address.body(self._processes.loading(address))
         self._outbox.emit(Publish(address.status))
 
+    def removed(self, address: Address) -> None:
+        """Publish that an address belongs to the site no longer."""
+        if address.status is not None:
+            self._outbox.emit(PublishRemoval(address.status))
+
     def _process(self, process: Process) -> bool:
         """Publish the status of a process if it changed; return whether its application may."""
         before = process.status

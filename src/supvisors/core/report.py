@@ -19,10 +19,10 @@ from supvisors.core.orchestrator import Orchestrator
 from supvisors.core.process_diagnosis import ProcessDiagnosis
 from supvisors.core.shared import Shared
 from supvisors.core.state.address import Address
-from supvisors.core.state.mask import Mask, format_mask, lowest, parse_mask
+from supvisors.core.state.mask import EVERY, Mask, format_mask, lowest, parse_mask
 from supvisors.core.state.process import ProcessOnAddress
 from supvisors.core.state.process_table import reports_on
-from supvisors.core.view import ClusterView
+from supvisors.core.view import ClusterView, DirectorHeard, LeaseState
 from supvisors.model import AddressState, AddressStatus
 
 #: Lost hosts in one list, and as many silent ones; an asker that lacks more asks again.
@@ -56,9 +56,7 @@ class SelfReport:
 
     Args:
         witness: the secret by which our supervisord proves that it lives, '' when it has none.
-
-    Attributes:
-        digests: of the options and the rules that are in force here.
+        endpoint: see `CoreOptions`.
     """
 
     def __init__(
@@ -67,36 +65,49 @@ class SelfReport:
         coordinator: Coordinator,
         tap: LocalTap,
         orchestrator: Orchestrator,
-        digests: Digests,
         witness: str,
+        endpoint: tuple[str, int] | None,
     ) -> None:
         self._addresses, self._local = shared.addresses, shared.addresses.local
         self._processes, self._publisher = shared.processes, shared.publisher
         self._clock, self._system_state = shared.clock, coordinator.system_state
         self._membership, self._absences = coordinator.membership, coordinator.absences
-        self._leadership, self._directors = coordinator.leadership, coordinator.directors.names
+        self._leadership, self._directors = coordinator.leadership, coordinator.directors
+        self._coordinator, self._roster, self._endpoint = coordinator, coordinator.roster, endpoint
         self._losses, self._detector = coordinator.losses, coordinator.detector
         self._tap, self._orchestrator, self._witness = tap, orchestrator, witness
         self._process_diagnosis = ProcessDiagnosis(shared, orchestrator)
-        self.digests = digests
-        self._short_digests = replace(digests, options=())
+        #: the roster's digests; the same with the rules in force; those without their options
+        self._compared = self._digests = self._roster.digests
+        self._short_digests = replace(self._digests, options=())
         self._masks = _Masks()
         self._sets = PeerSets()
         self._named, self._names = (0, 0, 0, 0), _NO_NAMES
 
     def take_rules(self, read: RulesRead) -> None:
         """Report from now on that these rules are in force."""
-        self.digests = replace(self.digests, rules=read.digest, reload=read.reload)
-        self._short_digests = replace(self.digests, options=())
+        self._digests = replace(self.digests, rules=read.digest, reload=read.reload)
+        self._short_digests = replace(self._digests, options=())
+
+    @property
+    def digests(self) -> Digests:
+        """Those of the addresses, the options and the rules that are in force here."""
+        if (compared := self._roster.digests) is not self._compared:
+            ours, self._compared = self._digests, compared
+            self._digests = replace(compared, rules=ours.rules, reload=ours.reload)
+            self._short_digests = replace(self._digests, options=())
+        return self._digests
 
     def beat(self, number: int) -> Heartbeat:
         """Return the heartbeat of this number."""
-        leadership, detector = self._leadership, self._detector
-        leads, is_long = leadership.leads, self._membership.unlike != 0
+        leadership, detector, membership = self._leadership, self._detector, self._membership
+        leads, digests, is_member = leadership.leads, self.digests, self._directors.is_member
+        vouched = membership.vouched & membership.judges  # none: others may hear us all the same
+        # a host that is gone keeps the roster that it had, and must not keep all beats long
+        is_long = membership.unlike & (vouched if self._roster.has_changed else EVERY) != 0
         self._write_sets(leads)
-        vouched = self._membership.vouched  # none: others may hear us all the same
-        tells_absences = is_long or not vouched or vouched & ~self._absences.agreeing
-        names = self._long_form() if is_long else _NO_NAMES
+        tells_absences = is_long or is_member or not vouched or vouched & ~self._absences.agreeing
+        names = self._long_form() if is_long or is_member else _NO_NAMES
         return Heartbeat(
             number,
             self._system_state.state,
@@ -108,7 +119,7 @@ class SelfReport:
             names.heard,
             names.running,
             self._membership.fences.all(),
-            self.digests if is_long else self._short_digests,
+            digests if is_long else self._short_digests,
             orphaned=self._tap.is_orphaned,
             follows=leadership.master is not None and not leads,
             late=names.late,
@@ -117,8 +128,13 @@ class SelfReport:
             witness=self._witness,
             troubles=self._tap.troubles,
             ending=self._orchestrator.ending if leads else None,
-            peers=self._sets,
+            peers=None if is_member else self._sets,
             absences_sum=self._absences.checksum,
+            roster=self._roster.mark,
+            intents=self._orchestrator.intents.version
+            if leads and self._directors.has_members
+            else 0,
+            endpoint=self._endpoint if is_member else None,
         )
 
     def _write_sets(self, leads: bool) -> None:
@@ -158,7 +174,10 @@ class SelfReport:
         is_heard = self._membership.hears(known) and known.stream.loaded_incarnation is not None
         if not is_ours and not is_heard:
             return None
-        lost, silent, left_out = self._page(known, had)
+        if had is not None and had.member:
+            return self._intents_of(had.member) if is_ours else None
+        has_roster = had is not None and had.roster
+        lost, silent, left_out = self._page(known, None if has_roster else had)
         return PeerSnapshot(
             known.stream.boot,
             known.stream.seq,
@@ -172,7 +191,16 @@ class SelfReport:
             silent,
             self._orchestrator.plans.of_others if is_ours else (),
             left_out,
+            self._roster.all() if has_roster else (),
         )
+
+    def _intents_of(self, name: str) -> PeerSnapshot | None:
+        """Return what a member is answered, None until its processes are known here."""
+        member, ours = self._addresses.peer(name), self._local.stream
+        if member is None or member.state is not AddressState.RUNNING or ours.boot is None:
+            return None
+        intents = self._orchestrator.intents.concerning(member)
+        return PeerSnapshot(ours.boot, ours.seq, (), intents=intents)
 
     def _page(
         self, owner: Address, had: HostSets | None
@@ -199,14 +227,12 @@ class SelfReport:
         """Return all that is known. The cost grows with the number of processes."""
         now = self._clock.now
         master, vote = self._leadership.master, self._leadership.vote
+        is_member = self._directors.is_member
         warnings = diagnose(
-            self._membership,
-            self._leadership,
+            self._coordinator,
             self._local,
             digests=self.digests,
-            absences=self._absences,
-            away=self._detector.known_away(),
-            has_witness=self._witness != "",
+            has_witness=self._witness != "" and not is_member,
             now=now,
         )
         return ClusterView(
@@ -219,23 +245,40 @@ class SelfReport:
             (
                 *warnings,
                 *self._orchestrator.orphans.warnings(),
-                *self._process_diagnosis.warnings(),
+                *(() if is_member else self._process_diagnosis.warnings()),
             ),
             self._membership.fences.all(),
             vote.epoch if vote is not None else 0,
             self._local.name,
             self._orchestrator.plans.shown,
             self._orchestrator.intents.all(),
-            self._membership.count >= self._absences.quorum,
+            master is not None if is_member else self._membership.count >= self._absences.quorum,
             self._absences.all(),
             tuple(self._rules()),
             quorum=self._absences.quorum,
-            directors=self._directors,
+            directors=self._directors.names,
+            lease=self._lease(),
         )
+
+    def _lease(self) -> LeaseState | None:
+        lease = self._coordinator.lease
+        if lease is None or lease.seen is None:
+            return None
+        return LeaseState(lease.seen.holder, lease.seen.token, self._clock.now - lease.seen_s)
 
     def addresses(self) -> tuple[AddressStatus, ...]:
         """Return the published statuses of the addresses, in list order."""
         return tuple(a.status for a in self._addresses if a.status is not None)
+
+    def directors(self) -> tuple[DirectorHeard, ...]:
+        """Return the directors whose beats come here in time; see `Core.directors`."""
+        membership = self._membership
+        heard = membership.usable & membership.directors & ~(membership.late | membership.leaving)
+        return tuple(
+            DirectorHeard(each.name, each.incarnation, each.remote_time_ms, each.beat.state)
+            for each in self._addresses.of(heard)
+            if each.beat is not None
+        )
 
     def infos(self, named: str) -> tuple[ProcessOnAddress, ...]:
         """Return what each address says of one process."""

@@ -29,7 +29,7 @@ class Turn:
         tap: LocalTap,
         report: SelfReport,
     ) -> None:
-        self._clock, self._is_alone = shared.clock, not shared.addresses.peers
+        self._clock, self._addresses = shared.clock, shared.addresses
         self._coordinator, self._orchestrator = coordinator, orchestrator
         self._system_state, self._heartbeats = coordinator.system_state, coordinator.heartbeats
         self._sequencer, self._tap, self._report = sequencer, tap, report
@@ -40,13 +40,15 @@ class Turn:
         Args:
             is_tick: our own timer beats.
         """
+        if is_tick:
+            self._coordinator.enrolment.admit(self._coordinator.leadership.leads)
         self._coordinator.membership.judge()
         self._coordinator.calls.expire()
         self._sequencer.retry(is_tick=is_tick)
         self._coordinator.agree(is_tick=is_tick)
         self._orchestrate(is_tick)
         self._orchestrator.respond()
-        if not self._is_alone:
+        if not self._addresses.is_alone:
             self._beat(is_tick)
 
     def _beat(self, is_tick: bool) -> None:
@@ -57,9 +59,10 @@ class Turn:
 
     def _orchestrate(self, is_tick: bool) -> None:
         """Let the master act, and its acts move the Supvisors state."""
+        parts = self._coordinator
         trigger = self._orchestrator.advance(
             self._system_state.state,
-            may_act=not self._coordinator.leadership.has_rival,
+            may_act=not (parts.leadership.has_rival or parts.membership.is_cut_off),
             stays=self._tap.leaving is None,
             is_tick=is_tick,
         )
@@ -71,6 +74,6 @@ class Turn:
         is_over = trigger is StateTrigger.CONFLICTS_OVER
         return (
             is_over
-            and not self._is_alone
+            and not self._addresses.is_alone
             and self._heartbeats.said_state is not self._system_state.state
         )

@@ -16,9 +16,38 @@ from supvisors.model import (
     ApplicationStatus,
     ProcessRule,
     ProcessStatus,
+    SupvisorsState,
     SupvisorsStatus,
     Transition,
 )
+
+
+@dataclass(frozen=True, slots=True)
+class DirectorHeard:
+    """A director, as its last beat shows it.
+
+    Attributes:
+        sent_ms: date of that beat on its own clock, in POSIX ms.
+    """
+
+    name: str
+    incarnation: str
+    sent_ms: int
+    state: SupvisorsState
+
+
+@dataclass(frozen=True, slots=True)
+class LeaseState:
+    """The lease of a hub, as a director has last seen it.
+
+    Attributes:
+        holder: '' after it was given back.
+        age_s: since its last renewal was seen.
+    """
+
+    holder: str
+    token: int
+    age_s: float
 
 
 @dataclass(frozen=True, slots=True)
@@ -44,6 +73,7 @@ class ClusterView:
         notes: facts that an operator should know and that need no cure, in sentences.
         quorum: how many addresses a master needs.
         directors: the addresses that may lead, none for every one.
+        lease: None but at a director on a hub that has seen one.
     """
 
     supvisors: SupvisorsStatus
@@ -66,6 +96,7 @@ class ClusterView:
     notes: tuple[str, ...] = ()
     quorum: int = 1
     directors: tuple[str, ...] = ()
+    lease: LeaseState | None = None
 
 
 @dataclass(frozen=True, slots=True)

@@ -16,7 +16,7 @@ def beat(number: int, *heard: str) -> Heartbeat:
 
 def made(address_count: int = 3) -> tuple[HeartbeatSender, Outbox]:
     outbox = Outbox()
-    return HeartbeatSender(address_count, outbox), outbox
+    return HeartbeatSender(range(address_count), outbox), outbox
 
 
 def test_each_tick_is_a_beat_and_they_are_numbered() -> None:

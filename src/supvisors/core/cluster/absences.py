@@ -56,6 +56,8 @@ class Absences:
         #: those that are back and do not count yet, and when they were absent last
         self._returning = 0
         self._absent_s: dict[Address, float] = {}
+        #: those that were added to the site, and were never usable since
+        self._newcomers = 0
 
     def load(self, saved: Iterable[Absence]) -> None:
         """Take what was saved when the agent ended."""
@@ -67,6 +69,19 @@ class Absences:
                 for name, register in self._registers.items()
                 if register.by == name and abs(ours.stamp - register.stamp) <= SITE_END_NS
             )
+
+    def welcome(self, peer: Address) -> None:
+        """Let no quorum count a new address before it is usable: it would unseat the master."""
+        self._newcomers |= peer.bit
+
+    def recount(self) -> None:
+        """Take note that addresses were added or removed."""
+        self._take(())
+
+    def expect(self, peers: Mask, wall_ns: int) -> None:
+        """Say for members that they are there: they do not hear what operators have written."""
+        for peer in self._addresses.of(self._registered & peers):
+            self.write(peer.name, False, wall_ns)
 
     def all(self) -> tuple[Absence, ...]:
         """Return every register, by address."""
@@ -105,6 +120,7 @@ class Absences:
             patience_s: how long it may take.
         """
         absent = self._absent
+        self._newcomers &= ~usable
         for address in self._addresses.of(self._were_absent & ~absent):
             self._absent_s[address] = self._looked_s
         self._were_absent, self._looked_s = absent, now
@@ -123,8 +139,8 @@ class Absences:
             return self._asked
         if len(self._addresses) < MAJORITY_ADDRESS_COUNT:
             return 1
-        uncounted = self._absent | self._were_absent | self._returning
-        return (len(self._addresses) - uncounted.bit_count()) // 2 + 1
+        uncounted = self._absent | self._were_absent | self._returning | self._newcomers
+        return (self._addresses.all & ~uncounted).bit_count() // 2 + 1
 
     def write(self, name: str, absent: bool, wall_ns: int) -> None:
         """Say that an address is absent, or expected.

@@ -6,12 +6,14 @@ Tests: tests/core/cluster/test_diagnosis.py.
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator
+from collections.abc import Iterator
+from dataclasses import replace
 from math import isfinite
 from typing import Final
 
 from supvisors.core.cluster.absences import Absences
-from supvisors.core.cluster.leadership import Leadership
+from supvisors.core.cluster.coordinator import Coordinator
+from supvisors.core.cluster.lease import TTL_S
 from supvisors.core.cluster.membership import Membership
 from supvisors.core.messages import Away, Digests
 from supvisors.core.state.address import NEVER, Address
@@ -38,32 +40,38 @@ def lasting(seconds: float) -> str:
 
 
 def diagnose(
-    membership: Membership,
-    leadership: Leadership,
-    local: Address,
-    *,
-    digests: Digests,
-    absences: Absences,
-    away: Iterable[Away],
-    has_witness: bool,
-    now: float,
+    coordinator: Coordinator, local: Address, *, digests: Digests, has_witness: bool, now: float
 ) -> Iterator[str]:
     """Yield what is not as it should be, the most serious first.
 
     Args:
         digests: ours.
-        absences: the addresses that are away on purpose, and the quorum.
-        away: what became of agents that are not heard, where their supervisords say it.
         has_witness: our supervisord proves to peers that it lives, as all should.
         now: time of the last input, in s.
     """
-    if leadership.master is None:
-        yield leadership.why_no_master(1 + membership.usable.bit_count(), absences.quorum)
+    if coordinator.roster.has_left:
+        yield (
+            f"{local.name} was removed from the site, and starts nothing by itself: run "
+            "'supvisors site leave' here, or 'supvisors site add' at a director"
+        )
+        return
+    if coordinator.leadership.master is None:
+        yield _why_no_master(coordinator)
+    if (
+        not coordinator.membership.is_cut_off
+    ):  # else the engine says why nothing is known of any peer
+        yield from _about_peers(coordinator, digests, has_witness, now)
+
+
+def _about_peers(
+    coordinator: Coordinator, digests: Digests, has_witness: bool, now: float
+) -> Iterator[str]:
+    membership, absences = coordinator.membership, coordinator.absences
     names = {p.name for p in membership.peers if p.state is AddressState.RUNNING}
-    agents = {agent.address: agent for agent in away if agent.agent}
+    agents = {agent.address: agent for agent in coordinator.detector.known_away() if agent.agent}
     for peer in membership.peers:
         if peer.state is AddressState.RUNNING:
-            yield from _about(peer, membership, names, digests, now)
+            yield from _about(peer, membership, names, _comparable(peer, coordinator, digests), now)
         elif peer.state is AddressState.SILENT and peer.name in agents:
             yield _about_agent(agents[peer.name], peer.liveness.heard_s, now)
         elif not (peer.is_orphaned or peer.liveness.is_forsaken):  # of those `Orphans` tells
@@ -77,6 +85,47 @@ def diagnose(
     for name, count in sorted(membership.dropped.items()):
         if now < membership.dropped_s[name] + RECENT_S:
             yield f"{count} messages of {name} were dropped: it is isolated, or not in address_list"
+
+
+def _why_no_master(coordinator: Coordinator) -> str:
+    membership, directors, lease = coordinator.membership, coordinator.directors, coordinator.lease
+    count, quorum = 1 + membership.usable.bit_count(), coordinator.absences.quorum
+    if membership.is_cut_off:
+        return (
+            "no master: no server of the hub answers, so nothing is started or repaired by itself"
+        )
+    if directors.is_member and membership.usable:
+        return "no master: no director that is heard here leads; 'supvisors status' there says why"
+    if directors.is_member:
+        return f"no master: none of the directors is heard here: {directors.words}"
+    if not coordinator.has_directors and membership.assembled:
+        return (
+            f"no master: {membership.director_count} of the directors {directors.words} hear each "
+            "other here, and a master needs more than half of them"
+        )
+    if lease is None or count < quorum or not membership.assembled:
+        return coordinator.leadership.why_no_master(count, quorum)
+    if lease.seen is not None and lease.seen.holder:
+        return (
+            f"no master: {lease.seen.holder} had the lease last, and another director takes it "
+            f"{TTL_S:.0f} s after its last renewal, if most of the servers answer"
+        )
+    return "no master: no director holds the lease; it needs most of the servers, with JetStream"
+
+
+def _comparable(peer: Address, coordinator: Coordinator, ours: Digests) -> Digests:
+    """Return our digests; as the peer's that of the addresses, where lists differ by design."""
+    knows_less = coordinator.directors.is_member or not coordinator.membership.judges & peer.bit
+    if peer.beat is None:
+        return ours
+    theirs = peer.beat.digests
+    if coordinator.roster.is_changing(peer.beat):  # the default of the quorum changes with it
+        ours = (
+            ours if coordinator.directors.has_members else replace(ours, settings=theirs.settings)
+        )
+        return replace(ours, addresses=theirs.addresses)
+    is_free = knows_less or coordinator.roster.has_changed
+    return replace(ours, addresses=theirs.addresses) if is_free else ours
 
 
 def _about(

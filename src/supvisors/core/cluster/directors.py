@@ -34,6 +34,7 @@ from supvisors.core.messages import (
 )
 from supvisors.core.outbox import Outbox
 from supvisors.core.outputs import CompleteRequest, SendCallResult
+from supvisors.model import Topology
 
 
 class Directors:
@@ -42,10 +43,18 @@ class Directors:
     Args:
         names: none for every address.
         local: the address whose agent this is.
+
+    Attributes:
+        has_members: the other addresses are members, which know only themselves and the directors.
+        is_member: this address is one of those.
     """
 
-    def __init__(self, names: Iterable[str], local: str, outbox: Outbox) -> None:
+    def __init__(
+        self, names: Iterable[str], local: str, outbox: Outbox, topology: Topology = Topology.MESH
+    ) -> None:
         self.names = tuple(names)
+        self.has_members = topology is not Topology.MESH
+        self.is_member = self.has_members and local not in self.names
         self._local = local
         self._outbox = outbox
 
@@ -84,7 +93,7 @@ class Directors:
             case HeartbeatReceived(address=address, beat=beat) if not self.may(address):
                 return replace(input_, beat=_of_itself(address, beat))
             case SnapshotReceived(address=address, peer_list=said) if not self.may(address):
-                said = replace(said, lost=(), silent=(), left_out=None)
+                said = replace(said, lost=(), silent=(), left_out=None, roster=())
                 said = replace(said, intents=(), plans=(), decided=(), left_plans=())
                 return replace(input_, peer_list=said)
             case PastReceived(address=address, past=past) if not self._tells_of(
@@ -94,12 +103,12 @@ class Directors:
         return input_
 
     def _tells_of(self, teller: str, address: str) -> bool:
-        return teller == address or self.may(teller)
+        return teller in (address, self._local) or self.may(teller)
 
 
 def _of_itself(address: str, beat: Heartbeat) -> Heartbeat:
     """Return what a beat says of its own address."""
     absences = tuple(each for each in beat.absences if each.address == address)
     peers = replace(beat.peers, silent="", unknown="") if beat.peers is not None else None
-    said = replace(beat, leads=False, obeyed=0, fences=(), away=(), unknown=(), ending=None)
+    said = replace(beat, leads=False, fences=(), away=(), unknown=(), ending=None)
     return replace(said, absences=absences, peers=peers)

@@ -4,7 +4,7 @@ Must not touch: what is shown of a lost host's processes (`host_loss.py`).
 Invariants: only a master declares a loss. Four conditions hold when it is declared, and again when
 something is started because of it. The master has the quorum, and had it all the time in which the
 host was silent; no usable peer hears the host; no beat of it has come since; its supervisord
-does not answer.
+does not answer. A master by lease declares only after a renewal that it sent after all that held.
 Tests: tests/core/cluster/test_failure_detector.py, tests/core/cluster/test_host_loss.py,
 tests/sim/.
 
@@ -17,6 +17,7 @@ from collections.abc import Iterator, Mapping
 
 from supvisors.core.cluster.host_loss import HostLosses
 from supvisors.core.cluster.leadership import Leadership
+from supvisors.core.cluster.lease import Lease
 from supvisors.core.cluster.membership import Membership, PeerLimits
 from supvisors.core.cluster.reachability import ONE_AGAINST_TWO_S
 from supvisors.core.cluster.witnesses import Witnesses
@@ -39,10 +40,14 @@ class FailureDetector:
         leadership: Leadership,
         losses: HostLosses,
         witnesses: Witnesses,
+        lease: Lease | None = None,
     ) -> None:
         self._clock, self._local, self._limits = shared.clock, shared.addresses.local, limits
         self._membership, self._leadership = membership, leadership
         self._losses, self._witnesses = losses, witnesses
+        self._lease = lease
+        #: the hosts whose loss waits for a renewal: since when, and when they were heard last
+        self._suspects: dict[Address, tuple[float, float]] = {}
         self._quorum_s: float | None = None
         self._judged_s = 0.0
         self._addresses = shared.addresses
@@ -69,13 +74,31 @@ class FailureDetector:
             self._changed = 0
         self._membership.heed(master.report.silent if master is not None else 0)
         if master is self._local:
-            for peer in self._losses.declare(wall_ns, is_new, self.is_certain):
+            for peer in self._losses.declare(wall_ns, is_new, self._confirm):
                 if self._witnesses.is_dead(peer) and not peer.has_left:
                     self._membership.mark_forsaken(peer)
                 if self._limits.auto_fence and not peer.has_left:
                     self._membership.order(peer, True, auto=True)
         elif master is not None:
             self._losses.heed(master, wall_ns)
+
+    def _confirm(self, peer: Address) -> bool:
+        """Return whether a loss may be declared now; have the lease renewed where only that lacks.
+
+        A master that is cut off with a lone server hears nobody, and its lease still runs.
+        """
+        suspected = self._suspects.pop(peer, None)
+        if not self.is_certain(peer):
+            return False
+        if self._lease is None or peer.state in SHUT_OUT or peer.has_left:
+            return True
+        if suspected is None or suspected[1] != peer.liveness.heard_s:
+            suspected = self._clock.now, peer.liveness.heard_s
+            self._lease.renew_soon()
+        if self._lease.renewed_s >= suspected[0]:
+            return True
+        self._suspects[peer] = suspected
+        return False
 
     # --- what is asked before something is done --------------------------------------------
 
@@ -87,6 +110,8 @@ class FailureDetector:
         if peer.state in SHUT_OUT or peer.has_left:
             return True
         if peer.state is not AddressState.SILENT or self._quorum_s is None:
+            return False
+        if self._membership.is_held:
             return False
         if self._witnesses.is_dead(peer):
             return not self._membership.is_fresh(peer)
@@ -169,4 +194,4 @@ class FailureDetector:
         if master is None or master is self._local:
             return True
         before = self._membership.usable & (self._local.bit - 1) & ~master.bit
-        return not before & ~self._membership.late
+        return not before & self._membership.judges & ~self._membership.late

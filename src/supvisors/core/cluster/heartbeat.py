@@ -8,6 +8,7 @@ Tests: tests/core/cluster/test_heartbeat.py, tests/sim/.
 
 from __future__ import annotations
 
+from collections.abc import Sized
 from dataclasses import replace
 from typing import Literal
 
@@ -27,21 +28,25 @@ SPACING_PER_ADDRESS_S = 0.002
 class HeartbeatSender:
     """The beats of one agent.
 
-    Args:
-        address_count: length of the address list.
-
     Attributes:
         due_s: when a beat is due besides those of the ticks, None for never.
     """
 
-    def __init__(self, address_count: int, outbox: Outbox) -> None:
-        self._outbox = outbox
-        self._is_alone = address_count == 1
-        share = min(1.0, address_count / SMALL_SITE)
-        self._spacing_s = share * SPACING_S + SPACING_PER_ADDRESS_S * address_count
+    def __init__(self, addresses: Sized, outbox: Outbox) -> None:
+        self._addresses, self._outbox = addresses, outbox
         self._last: Heartbeat | None = None
         self._last_s = float("-inf")
         self.due_s: float | None = None
+
+    @property
+    def _is_alone(self) -> bool:
+        """An agent that has beaten goes on: the last peer learns from it that it was removed."""
+        return len(self._addresses) == 1 and self._last is None
+
+    @property
+    def _spacing_s(self) -> float:
+        count = len(self._addresses)
+        return min(1.0, count / SMALL_SITE) * SPACING_S + SPACING_PER_ADDRESS_S * count
 
     def tick(self, now: float, beat: Heartbeat) -> bool:
         """Say it at a tick of the local address; return whether it was said."""

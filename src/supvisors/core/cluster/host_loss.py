@@ -114,6 +114,17 @@ class HostLosses:
         if self.known.pop(peer.name, None) is not None and leads:
             self._outbox.emit(AppendRecord(HostRecovered(peer.name)))
 
+    def forget(self, peer: Address) -> None:
+        """Know nothing of the loss of an address that was removed."""
+        self.known.pop(peer.name, None)
+        for claimant in self._addresses.of(self._claimants.pop(peer, 0)):
+            claimant.claims.lost.pop(peer.name, None)
+        self._lost &= ~peer.bit
+        self._loaded &= ~peer.bit
+        self._adopted &= ~peer.bit
+        self._claimed &= ~peer.bit
+        self._unheeded &= ~peer.bit
+
     # --- verdicts --------------------------------------------------------------------------
 
     def declare(

@@ -25,6 +25,7 @@ from supvisors.core import refusals
 from supvisors.core.messages import Intent, Wanted
 from supvisors.core.outbox import Outbox
 from supvisors.core.outputs import AppendRecord, PersistIntents
+from supvisors.core.state.address import Address
 from supvisors.core.state.process_table import ProcessTable
 from supvisors.model import BY_COMMAND, ExtraArgs
 
@@ -62,6 +63,9 @@ class Intents:
 
     Args:
         extra_args: the option; it holds for programs whose rules say nothing.
+
+    Attributes:
+        version: rises whenever a register changes that outlives a restart.
     """
 
     def __init__(
@@ -74,7 +78,7 @@ class Intents:
         self._registers: dict[tuple[Kind, str], Intent] = {}
         self._tentative: dict[str, _TentativeStop] = {}
         self._once_held: set[str] = set()
-        self._stamp = 0
+        self._stamp = self.version = 0
         self._is_loaded = False
 
     def load(self, saved: Iterable[Intent]) -> None:
@@ -277,6 +281,12 @@ class Intents:
         """Return every register, by kind and name."""
         return tuple(intent for _, intent in sorted(self._registers.items()))
 
+    def concerning(self, address: Address) -> tuple[Intent, ...]:
+        """Return the registers of the processes that an address has, and of its copies of them."""
+        named = (process.namespec for process in self._processes.known_to(address))
+        names = (each for name in named for each in (name, copy_name(name, address.name)))
+        return tuple(filter(None, (self.get("process", name) for name in names)))
+
     def _take_all(self, intents: Iterable[Intent]) -> bool:
         """Take registers; return whether what has to be kept is another one now."""
         taken = [self._take(intent) for intent in intents]  # all of them, not up to the first
@@ -300,7 +310,9 @@ class Intents:
                 ("by", intent.by),
                 level="debug",
             )
-        return _lasts(intent) or (before is not None and _lasts(before))
+        is_lasting = _lasts(intent) or (before is not None and _lasts(before))
+        self.version += is_lasting
+        return is_lasting
 
     def _touch(self, intent: Intent) -> None:
         if intent.kind == "address":

@@ -17,7 +17,8 @@ from typing import Final
 from supvisors.core.cluster.ballots import Ballots
 from supvisors.core.cluster.directors import Directors
 from supvisors.core.cluster.election import Rank, Voter, choose, outnumbers, wins
-from supvisors.core.messages import Digests, Vote
+from supvisors.core.cluster.roster import Roster
+from supvisors.core.messages import Vote
 from supvisors.core.shared import Shared
 from supvisors.core.state.address import JUDGED, Address
 from supvisors.core.state.mask import Mask, with_member
@@ -26,6 +27,8 @@ from supvisors.model import AddressState
 #: Ticks in which two masters that meet count who follows them, and in which they settle it.
 COUNT_TICKS: Final = 1.2
 MEETING_TICKS: Final = 3.0
+#: Addresses that one sentence names.
+NAMES_MAX: Final = 20
 
 
 class Leadership:
@@ -34,7 +37,6 @@ class Leadership:
     Args:
         tick_s: time between two beats.
         directors: the addresses that may lead; nobody else is voted for, or has a vote that counts.
-        digests: ours; that of the addresses holds for the life of the agent.
 
     Attributes:
         vote: the last one, None before the first.
@@ -50,10 +52,10 @@ class Leadership:
         incarnation: str,
         tick_s: float,
         directors: Directors,
-        digests: Digests,
+        roster: Roster,
     ) -> None:
         self._addresses, self._clock = shared.addresses, shared.clock
-        self._list_digest = digests.addresses
+        self._roster = roster
         self._ballots = Ballots(shared.addresses)
         #: the peers whose address list is not ours
         self._unlike = 0
@@ -65,6 +67,8 @@ class Leadership:
         self._doubted_s: float | None = None
         self._outbox = shared.outbox
         self._epoch = 0
+        #: the highest epoch that an address without a vote has obeyed, and those that were believed
+        self._floor = self._believed = 0
         self.vote: Vote | None = None
         self.leads = False
         self.master: Address | None = None
@@ -79,8 +83,39 @@ class Leadership:
             self._ballots.cast(peer, _voter(peer))
             if peer.beat.vote is not None:
                 self._epoch = max(self._epoch, peer.beat.vote.epoch)
-            is_alike = peer.beat.digests.addresses == self._list_digest
+            is_alike = peer.beat.digests.addresses == self._roster.digests.addresses
             self._unlike = with_member(self._unlike, peer.bit, not is_alike)
+
+    def hear_obeyed(self, peers: Mask) -> None:
+        """Learn from addresses that are no directors which epoch they would refuse.
+
+        They may have outlived all directors. Each is believed once: else one of them could have the
+        master begin an epoch at every beat.
+        """
+        for peer in self._addresses.of(peers & ~self._believed):
+            if peer.beat is not None and peer.beat.obeyed > self.highest_epoch:
+                self._floor, self._believed = peer.beat.obeyed, self._believed | peer.bit
+
+    @property
+    def highest_epoch(self) -> int:
+        """The highest epoch that was heard of."""
+        return max(self._epoch, self._floor, self.highest_epoch_obeyed)
+
+    def follow(self, usable: Mask, held: Vote | None) -> bool:
+        """Obey the highest claim, without an election; return whether there is another master.
+
+        Args:
+            usable: the usable directors.
+            held: the mastership of this agent by its lease, None without one.
+        """
+        voters = self._ballots.all(usable)
+        claims = [c for c in (held, *(voter.claim for voter in voters)) if c is not None]
+        claims = [claim for claim in claims if claim.epoch >= self.highest_epoch_obeyed]
+        vote = max(claims, key=lambda claim: claim.epoch, default=None)
+        if vote != self.vote:
+            self._note_vote(vote)
+        self.vote, self.leads = vote, vote is not None and vote == held
+        return self._obey(voters)
 
     def elect(self, usable: Mask, *, may_elect: bool, count: int, quorum: int) -> bool:
         """Vote anew; return whether there is another master, or none any more.
@@ -99,6 +134,7 @@ class Leadership:
         # whose supervisord is dead does what the master of the others says, and is none of them
         is_orphaned = self._local.state is AddressState.SILENT
         may_lead = self._directors.may(self._local.name) and not is_orphaned
+        may_lead = may_lead and not self._roster.has_left
         me, vote = self._me(count if may_lead else 0), None
         if self._local.state is AddressState.RUNNING or is_orphaned:
             rank: Rank = self._index if alike else str
@@ -112,8 +148,11 @@ class Leadership:
             self._note_vote(vote)
             self.leads = self.leads and _is_of_one(self.vote, vote)
             self.vote = vote
-        before = self.master
         self.leads = wins(self._me(me.counts), voters, quorum)
+        return self._obey(voters)
+
+    def _obey(self, voters: Sequence[Voter]) -> bool:
+        before, vote = self.master, self.vote
         self.master = self._master(voters)
         if self.master is not None and vote is not None:
             highest = self.highest_epoch_obeyed
@@ -183,6 +222,8 @@ class Leadership:
             count: how many addresses are usable, ours included.
         """
         waited = [a.name for a in self._addresses if a.state not in JUDGED]
+        if len(waited) > NAMES_MAX:
+            waited[NAMES_MAX:] = [f"{len(waited) - NAMES_MAX} more"]
         if self.vote is None and count < quorum and not waited:
             return (
                 f"no quorum: {count} of {len(self._addresses)} addresses hear each other here and "
@@ -205,7 +246,8 @@ class Leadership:
         return f"no master: this address votes for {voted}, which does not lead yet"
 
     def _me(self, count: int) -> Voter:
-        name, obeyed = self._local.name, self.highest_epoch_obeyed
+        name = self._local.name
+        obeyed = max(self.highest_epoch_obeyed, self._floor if self.leads else 0)
         return Voter(name, self._incarnation, self.vote, self.leads, obeyed, counts=count)
 
     def _index(self, name: str) -> int:

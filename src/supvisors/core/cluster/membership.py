@@ -19,19 +19,31 @@ from supvisors.core.cluster.absences import Absences
 from supvisors.core.cluster.deadlines import Deadlines
 from supvisors.core.cluster.directors import Directors
 from supvisors.core.cluster.fences import Fences
-from supvisors.core.cluster.peer_reports import report_of, shares_indexes
+from supvisors.core.cluster.peer_reports import member_report, report_of, shares_indexes
 from supvisors.core.cluster.reachability import Reachability
+from supvisors.core.cluster.roster import Roster
 from supvisors.core.cluster.witnesses import Witnesses
-from supvisors.core.inputs import HeartbeatReceived
-from supvisors.core.messages import Digests, Fence, Heartbeat
+from supvisors.core.inputs import HeartbeatReceived, HubLink
+from supvisors.core.messages import Fence, Heartbeat
 from supvisors.core.outputs import CutLink, PersistFences, RestoreLink
 from supvisors.core.shared import Shared
-from supvisors.core.state.address import JUDGED, NEVER, SHUT_OUT, Address, AddressTrigger
+from supvisors.core.state.address import (
+    JUDGED,
+    NEVER,
+    SHUT_OUT,
+    Address,
+    AddressTrigger,
+    PeerReport,
+)
 from supvisors.core.state.mask import Mask, with_member
 from supvisors.model import AddressState
 
 #: How long an agent that says good-bye may ask not to be judged; ours ask for 15 s.
 GRACE_S_MAX: Final = 60
+#: When more hosts than both of these fall silent together, a server of the hub is the likely cause.
+MASS_COUNT: Final = 5
+MASS_SHARE: Final = 0.02
+_FOREVER_S: Final = float("inf")
 
 
 @dataclass(frozen=True, slots=True)
@@ -56,9 +68,6 @@ class PeerLimits:
 class Membership(Reachability):
     """The peers of one agent.
 
-    Args:
-        digests: ours; those of addresses and of options hold for the life of the agent.
-
     Attributes:
         unlike: the peers that need the long form of a beat.
         leaving: those whose last beat was a good-bye.
@@ -78,16 +87,19 @@ class Membership(Reachability):
         absences: Absences,
         witnesses: Witnesses,
         directors: Directors,
-        digests: Digests,
+        roster: Roster,
     ) -> None:
         super().__init__(shared, limits.tick_period_s, limits.inactivity_s, directors)
-        self._local, self._limits, self._digests = shared.addresses.local, limits, digests
+        self._local, self._limits, self._roster = shared.addresses.local, limits, roster
         self._absences, self._witnesses = absences, witnesses
         self._publisher, self._outbox = shared.publisher, shared.outbox
         self.fences = Fences()
         self._expiries = Deadlines()
         self._away = self._fencing = self.unlike = self.leaving = self.answering = 0
         self._start_s = 0.0
+        #: until when nobody is judged; when a mass silence may be waited for again, None in a mesh
+        self._held_s = NEVER
+        self._mass_s: float | None = None
         self.dropped: dict[str, int] = {}
         self.dropped_s: dict[str, float] = {}
         self.assembled = False
@@ -108,6 +120,51 @@ class Membership(Reachability):
         for peer in self.peers:
             peer.liveness.postpone(pause_s)
             self._review(peer)
+
+    def link(self, hub: HubLink) -> None:
+        """Judge nobody while the hub is away, and for a whole limit after it is back."""
+        self._held_s = self._clock.now + self._limits.inactivity_s if hub.is_up else _FOREVER_S
+        self._mass_s = NEVER
+
+    @property
+    def is_held(self) -> bool:
+        """Whether silence says nothing of a peer just now."""
+        return self._clock.now < self._held_s
+
+    @property
+    def is_cut_off(self) -> bool:
+        """Whether no server of the hub answers."""
+        return self._held_s == _FOREVER_S
+
+    # --- addresses that come and go --------------------------------------------------------
+
+    def add(self, name: str) -> Address:
+        """Wait for an address that was added to the site."""
+        peer = self._addresses.add(name)
+        peer.liveness.unknown_s = self._clock.now
+        for judge in self._addresses.of(self._addresses.others & self.judges & ~peer.bit):
+            self._take_report(judge, judge.report._replace(unheard=judge.report.unheard | peer.bit))
+        self._review(peer)
+        self._publisher.address(peer)
+        return peer
+
+    def remove(self, peer: Address) -> None:
+        """Hear an address no more that was removed from the site."""
+        self.step(peer, AddressTrigger.REMOVED)
+        self._publisher.removed(peer)
+        self._addresses.remove(peer)
+        self._take_report(peer, PeerReport())
+        peer.forget()
+        self._review(peer)
+        self.late &= ~peer.bit
+        self.unlike &= ~peer.bit
+
+    def compare_lists(self) -> None:
+        """Find the peers anew that have another address list than ours, which has changed."""
+        for peer in self._addresses.of(self._addresses.others & self.judges):
+            if peer.beat is not None:
+                self.unlike = with_member(self.unlike, peer.bit, self._differs(peer, peer.beat))
+                self._review(peer)
 
     # --- what happens ----------------------------------------------------------------------
 
@@ -214,18 +271,39 @@ class Membership(Reachability):
     def judge(self) -> None:
         """Take note of what did not come; set `due_s` to when to look again."""
         now, limits, in_state = self._clock.now, self._limits, self._addresses.in_state
-        unexpected = in_state(AddressState.UNKNOWN) & (self._away | self._absences.unawaited)
-        doubted = unexpected | (in_state(AddressState.RUNNING) & self.late)
-        for peer in self._addresses.of((self._expiries.take_due(now) | doubted) & ~self._local.bit):
-            self._judge(peer, now)
-            self._review(peer)
+        self._wait_for_mass()
+        if not self.is_held:
+            unexpected = in_state(AddressState.UNKNOWN) & (self._away | self._absences.unawaited)
+            doubted = unexpected | (in_state(AddressState.RUNNING) & self.late)
+            due = (self._expiries.take_due(now) | doubted) & self._addresses.others
+            for peer in self._addresses.of(due):
+                self._judge(peer, now)
+                self._review(peer)
         assembled_s = self._start_s + limits.synchro_timeout_s
         self.assembled = self.assembled or now >= assembled_s or self._has_met_all()
         dues = [self._expiries.next_s, None if self.assembled else assembled_s]
+        if self.is_held:
+            dues[0] = None if self.is_cut_off else self._held_s
         if self._steady:
             dues.append(next(iter(self._steady)).liveness.heard_s + limits.inactivity_s)
         self.due_s = min([due_s for due_s in dues if due_s is not None], default=None)
         self._absences.count_returned(self.usable, now, limits.inactivity_s)
+
+    def _wait_for_mass(self) -> None:
+        """Give hosts one more limit that fall silent together: they look for another server."""
+        now, next_s, limit_s = self._clock.now, self._expiries.next_s, self._limits.inactivity_s
+        if (
+            self._mass_s is None
+            or now < self._mass_s
+            or self.is_held
+            or now < (next_s or _FOREVER_S)
+        ):
+            return
+        count = (self._addresses.in_state(AddressState.RUNNING) & self.late).bit_count()
+        if count > max(MASS_COUNT, MASS_SHARE * len(self._addresses)):
+            self._held_s, self._mass_s = now + limit_s, now + 3 * limit_s
+            reason = "many hosts fell silent together: nobody is judged for one more limit"
+            self._outbox.note(reason, ("hosts", count), level="warn")
 
     def _judge(self, peer: Address, now: float) -> None:
         """Times are compared as `_expiry_s` adds them: a difference may round otherwise."""
@@ -296,15 +374,33 @@ class Membership(Reachability):
         self._absences.compare(peer, beat.absences_sum)
         peer.incarnation, peer.beat, peer.secret = received.incarnation, beat, beat.witness
         live.heard_s, live.relay, live.is_forsaken = now, None, False
-        self._take_report(peer, report_of(peer, beat, self._addresses, self._digests))
+        self._read_report(peer, beat)
         if not peer.report.unheard & self._local.bit:
             live.hears_us_s = now
-        bit, ours = peer.bit, self._digests
-        is_alike = shares_indexes(beat, ours) and beat.digests.settings == ours.settings
-        self.unlike = with_member(self.unlike, bit, not is_alike)
+        bit = peer.bit
+        self.unlike = with_member(self.unlike, bit, self._differs(peer, beat))
         self.leaving = with_member(self.leaving, bit, bool(beat.leaving))
         self.answering = with_member(self.answering, bit, bool(beat.away) and not beat.leads)
         self._fencing = with_member(self._fencing, bit, bool(beat.fences))
+
+    def _are_judges(self, peer: Address) -> bool:
+        """Tell whether a peer and this address both know the whole site."""
+        return self.judges & peer.bit != 0 and not self._roles.is_member
+
+    def _read_report(self, peer: Address, beat: Heartbeat) -> None:
+        ours = self._roster.digests
+        if not self._are_judges(peer):
+            self._take_report(peer, member_report(peer, beat, self._addresses, self.directors))
+        elif not self._roster.is_changing(beat) or shares_indexes(beat, ours) or beat.running:
+            self._take_report(peer, report_of(peer, beat, self._addresses, ours))
+        # else its indexes are of another roster, and it names addresses as soon as it hears us
+
+    def _differs(self, peer: Address, beat: Heartbeat) -> bool:
+        """Tell whether a peer needs the long form of our beats."""
+        ours = self._roster.digests
+        if not self._are_judges(peer):
+            return self._roles.is_member and beat.digests.settings != ours.settings
+        return not shares_indexes(beat, ours) or beat.digests.settings != ours.settings
 
     def _greet(self, peer: Address, beat: Heartbeat) -> None:
         if beat.leaving is not None:
@@ -351,6 +447,8 @@ class Membership(Reachability):
         if fence.address == self._local.name:
             return False
         peer = self._addresses.get(fence.address)
+        if peer is None and self._roles.is_member:
+            return False
         runs = peer is not None and peer.state is AddressState.RUNNING
         return not (fence.fenced and fence.auto and runs)
 

@@ -8,6 +8,8 @@ Tests: tests/core/cluster/test_peer_reports.py, tests/sim/.
 
 from __future__ import annotations
 
+from collections import defaultdict
+
 from supvisors.core.messages import Digests, Heartbeat
 from supvisors.core.state.address import Address, PeerReport
 from supvisors.core.state.address_table import AddressTable
@@ -45,15 +47,20 @@ def report_of(
     )
 
 
+def member_report(
+    sender: Address, beat: Heartbeat, addresses: AddressTable, directors: Mask
+) -> PeerReport:
+    """Return what a beat between a member and a director says: only who hears a director."""
+    if sender.bit & directors:  # it has left the sets out
+        return PeerReport(directors & ~sender.bit)
+    return PeerReport(directors & ~addresses.mask(beat.heard))
+
+
 class ReportIndex:
-    """For each address the peers that say one thing of it.
+    """For each address the peers that say one thing of it."""
 
-    Args:
-        address_count: length of the address list.
-    """
-
-    def __init__(self, address_count: int) -> None:
-        self._sayers = [0] * address_count
+    def __init__(self) -> None:
+        self._sayers: defaultdict[int, Mask] = defaultdict(int)
 
     def update(self, sayer: Address, before: Mask, after: Mask) -> None:
         """Take note of which addresses a peer says it now."""

@@ -20,7 +20,7 @@ from supvisors.core.cluster.peer_reports import ReportIndex
 from supvisors.core.cluster.witnesses import ASK_TICKS
 from supvisors.core.shared import Shared
 from supvisors.core.state.address import SHUT_OUT, Address, PeerReport
-from supvisors.core.state.mask import Mask, with_member
+from supvisors.core.state.mask import EVERY, Mask, with_member
 from supvisors.model import AddressState
 
 #: How long one peer is believed that it hears a host, where another one does not hear it either.
@@ -43,6 +43,7 @@ class Reachability:
 
     Attributes:
         directors: the addresses that may lead.
+        judges: those that hear everybody, so that their word on others counts.
         usable: the peers that are RUNNING, while each of us hears the other.
         vouched: those that others shall not judge: we hear them, or their agents will be back.
         late: those whose last beats did not come.
@@ -58,10 +59,10 @@ class Reachability:
         self._steady_s = min(self._late_s, inactivity_s)
         self._steady: OrderedDict[Address, None] = OrderedDict()
         self._reviews = Deadlines()
-        self._deaf, self._missing, self._unlisting = (
-            ReportIndex(len(shared.addresses)) for _ in range(3)
-        )
-        self.directors = shared.addresses.mask(filter(directors.may, shared.addresses.names))
+        self._deaf, self._missing, self._unlisting = (ReportIndex() for _ in range(3))
+        self._roles = directors
+        self.directors = shared.addresses.mask(directors.names) if directors.names else EVERY
+        self.judges = self.directors if directors.has_members else EVERY
         self.usable = self.vouched = self.late = self.relayed = self.orphaned = 0
         self._renewed = self._changed = 0
 
@@ -128,6 +129,12 @@ class Reachability:
         """
         return 1 + (self.usable | self._renewed).bit_count()
 
+    @property
+    def director_count(self) -> int:
+        """How many directors count in the same way, ours included if it is one."""
+        counted = self.usable | self._renewed | self._addresses.local.bit
+        return (counted & self.directors).bit_count()
+
     def hears(self, peer: Address) -> bool:
         """Tell whether a peer's beats arrive here."""
         is_recent = self._clock.now < peer.liveness.heard_s + self._inactivity_s
@@ -162,7 +169,7 @@ class Reachability:
         """Return until when it counts that others hear an address; for ever from two of them."""
         if self.is_shared(peer):
             return float("inf")
-        is_outvoted = self.usable.bit_count() > 1
+        is_outvoted = (self.usable & self.judges).bit_count() > 1
         since_s = max(peer.liveness.heard_s, peer.liveness.shared_s, peer.liveness.unknown_s)
         return since_s + (ONE_AGAINST_TWO_S if is_outvoted else ONE_AGAINST_ONE_S)
 
@@ -171,4 +178,4 @@ class Reachability:
         return vouching if vouching and self._clock.now < self.believed_until_s(peer) else 0
 
     def _vouching(self, peer: Address) -> Mask:
-        return self.usable & ~self._deaf.of(peer) & ~peer.bit
+        return self.usable & self.judges & ~self._deaf.of(peer) & ~peer.bit

@@ -61,7 +61,7 @@ class Witnesses:
         self._tick_s = tick_s
         self._inactivity_s = inactivity_s
         self._known: dict[str, _Witness] = {}
-        self._held: list[AttendedWitness | None] = [None] * len(shared.addresses)
+        self._held: dict[int, AttendedWitness] = {}
         self._is_due = False
         self.answering = 0
 
@@ -73,7 +73,7 @@ class Witnesses:
         if not self._is_due:
             return 0
         peers = self._addresses.of(changed)
-        return sum(peer.bit for peer in peers if self._due_for(peer) != self._held[peer.index])
+        return sum(peer.bit for peer in peers if self._due_for(peer) != self._held.get(peer.index))
 
     def attend(self, changed: Mask, *, is_due: bool) -> None:
         """Attend the witnesses of all peers, or of nobody.
@@ -83,10 +83,12 @@ class Witnesses:
             is_due: it is for this agent to do so.
         """
         if is_due != self._is_due:
-            self._is_due, changed = is_due, self._addresses.others
+            self._is_due, changed = is_due, changed | self._addresses.others
         news = [peer for peer in self._addresses.of(changed) if self._hold(peer)]
         if news:
-            self._outbox.emit(AttendWitnesses(tuple(filter(None, self._held))))
+            self._outbox.emit(
+                AttendWitnesses(tuple(map(self._held.__getitem__, sorted(self._held))))
+            )
         for peer in self._addresses.of(self.answering):
             if self.answer_of(peer) is None:
                 self.answering &= ~peer.bit
@@ -99,15 +101,22 @@ class Witnesses:
     def _hold(self, peer: Address) -> bool:
         """Attend a witness as is due now; return whether that is another way than before."""
         held = self._due_for(peer)
-        if held == self._held[peer.index]:
+        if held == self._held.get(peer.index):
             return False
-        self._held[peer.index] = held
+        if held is None:
+            del self._held[peer.index]
+        else:
+            self._held[peer.index] = held
         witness = self._known.setdefault(peer.name, _Witness())
         if held is None or not held.ask:
             witness.asked_s = None
         elif witness.asked_s is None:
             witness.asked_s = self._clock.now
         return True
+
+    def forget(self, peer: Address) -> None:
+        """Know nothing of the witness of an address that was removed."""
+        self._known.pop(peer.name, None)
 
     def hear(self, told: WitnessReport) -> None:
         """Take note of what a witness said."""

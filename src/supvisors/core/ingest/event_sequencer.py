@@ -24,7 +24,7 @@ from supvisors.core.messages import Past, PastEvent, PastWanted
 from supvisors.core.outputs import EventGap, EventsBegin, FetchPast, Publish
 from supvisors.core.shared import Shared
 from supvisors.core.state.address import SHUT_OUT, Address
-from supvisors.core.state.mask import with_member
+from supvisors.core.state.mask import EVERY, Mask, with_member
 from supvisors.model import AddressState, ProcessEvent, ProcessFacts
 
 #: How long a peer may take to answer: it reads its disk.
@@ -115,9 +115,15 @@ class _Source:
 
 
 class EventSequencer:
-    """The events of all addresses, on their way to clients."""
+    """The events of all addresses, on their way to clients.
 
-    def __init__(self, shared: Shared) -> None:
+    Args:
+        keepers: the addresses that hear all events, and so may have those of others.
+        has_stream: a durable stream has the events too; it is asked under our own address.
+    """
+
+    def __init__(self, shared: Shared, keepers: Mask = EVERY, *, has_stream: bool = False) -> None:
+        self._keepers, self._has_stream = keepers, has_stream
         self._clock = shared.clock
         self._addresses = shared.addresses
         self._local = shared.addresses.local
@@ -275,10 +281,12 @@ class EventSequencer:
         if address is self._local:  # what our own tap has lost nobody was told
             return None
         running = self._addresses.in_state(AddressState.RUNNING) & self._addresses.others
-        first = [p for name in (source.helper, address.name) if (p := self._addresses.peer(name))]
+        first = [p for name in (source.helper, address.name) if (p := self._addresses.get(name))]
+        first += [self._local] if self._has_stream else []
         best = None
-        for peer in chain(first, self._addresses.each(running)):
+        for peer in chain(first, self._addresses.each(running & self._keepers)):
             is_able = peer.bit & running and peer.stream.keeps_past and peer.liveness.relay is None
+            is_able = is_able or peer is self._local
             tries = source.had[peer.name]
             if is_able and tries < (TRIES_MAX if best is None else source.had[best.name]):
                 best = peer
@@ -290,7 +298,7 @@ class EventSequencer:
         """Tell whether somebody is still to come who may have what all others lack."""
         if address is self._local:
             return False
-        if self._addresses.in_state(*_EXPECTED):
+        if self._addresses.in_state(*_EXPECTED) & (self._keepers | address.bit):
             return True
         if address.state is not AddressState.SILENT:
             source.gone_until_s = None

@@ -44,8 +44,7 @@ class LocalTap:
     def __init__(
         self, shared: Shared, membership: Membership, changes: ProcessChangeHandler
     ) -> None:
-        self._local = shared.addresses.local
-        self._is_alone = not shared.addresses.peers
+        self._addresses, self._local = shared.addresses, shared.addresses.local
         self._membership = membership
         self._changes = changes
         self._publisher, self._outbox = shared.publisher, shared.outbox
@@ -107,7 +106,7 @@ class LocalTap:
         self._publisher.loading(local)
 
     def _record(self, record: TapRecord) -> None:
-        if not self._is_alone:
+        if not self._addresses.is_alone:
             if isinstance(record, ProcessChanged):
                 self.recent.append(record)
             self._outbox.emit(AppendRecord(record))

@@ -70,6 +70,9 @@ class PeerStreams:
             shared.clock, self._membership, self._ask_list, limits.inactivity_s
         )
         self._directors = coordinator.directors
+        self._roster, self._enrolment = coordinator.roster, coordinator.enrolment
+        #: the directors whose rosters may have what ours lacks
+        self._ahead: Mask = 0
         self._publisher, self._outbox = shared.publisher, shared.outbox
 
     def hear(
@@ -107,7 +110,9 @@ class PeerStreams:
         if not peer.is_followed or beat is None:
             return
         is_new = beat.ready and peer.stream.loaded_incarnation != peer.incarnation
-        if self._paged & peer.bit or (is_new and peer.liveness.relay is None):
+        is_ahead = self._roster.lacks(beat) and self._directors.may(peer.name)
+        self._ahead = with_member(self._ahead, peer.bit, is_ahead)
+        if self._paged & peer.bit or ((is_new or is_ahead) and peer.liveness.relay is None):
             self._lists.want(peer)
         elif peer.liveness.relay is not None or peer.stream.has_hole:
             self._ask(peer, whole=False)
@@ -119,7 +124,7 @@ class PeerStreams:
         """Ask for what no beat reminds us of: relayed streams, pages, and lists that wait."""
         self._paged = sum(peer.bit for peer in self._addresses.of(self._paged) if peer.is_followed)
         self._lists.advance()
-        for peer in self._addresses.of(self._membership.relayed | self._paged):
+        for peer in self._addresses.of(self._membership.relayed | self._paged | self._ahead):
             self.fetch(peer)
 
     def _ask_list(self, peer: Address) -> None:
@@ -135,6 +140,8 @@ class PeerStreams:
         if not self._membership.unlike & asked.bit:
             listed = self._addresses.all & ~self._losses.unlisted
             had = HostSets(format_mask(self._had.get(peer, 0)), format_mask(listed))
+        if self._ahead & peer.bit:  # sets of indexes say nothing while the rosters differ
+            had = HostSets(roster=True)
         self._outbox.emit(FetchStream(peer.name, peer.incarnation, whole, via, had))
 
     def _unlisted(self, peer: Address) -> Mask:
@@ -159,6 +166,9 @@ class PeerStreams:
                 return
             self._membership.introduce(peer, fetched.incarnation, peer.secret)
         told = fetched.peer_list
+        self._enrolment.merge(told.roster)
+        if self._addresses.get(peer.name) is None:  # it has removed itself
+            return
         self._catch_up(peer, told.recent)
         is_same_life = peer.stream.boot == told.tap_boot
         peer.stream.boot, peer.stream.seq, peer.stream.has_hole = told.tap_boot, told.tap_seq, False

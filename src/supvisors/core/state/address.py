@@ -42,6 +42,7 @@ class AddressTrigger(Enum):
     NAMES_US = "it has fenced this address, and isolation is mutual"
     UNFENCED = "its fence was lifted"
     FORGIVES_US = "it no longer fences this address"
+    REMOVED = "it was removed from the site"
 
 
 def _rows(
@@ -69,6 +70,7 @@ TRANSITIONS: Final[Mapping[tuple[AddressState, AddressTrigger], AddressState]] =
     **_rows(AddressTrigger.NAMES_US, _ISOLATED, _UNKNOWN, _CHECKING, _RUNNING, _SILENT, _ISOLATING),
     **_rows(AddressTrigger.UNFENCED, _UNKNOWN, _ISOLATING, _ISOLATED),
     **_rows(AddressTrigger.FORGIVES_US, _UNKNOWN, _ISOLATED),
+    **_rows(AddressTrigger.REMOVED, _ISOLATED, _UNKNOWN, _CHECKING, _RUNNING, _SILENT, _ISOLATING),
 }
 
 #: States in which nothing that an address says changes anything.
@@ -244,6 +246,12 @@ class Address:
     def date(self, remote_ms: int, local_ms: int) -> None:
         """Remember the dates of its newest beat, by its clock and by ours, in POSIX ms."""
         self.remote_time_ms, self.local_time_ms = remote_ms, local_ms
+
+    def forget(self) -> None:
+        """Know nothing of its agent any more: the next one under this name is another host's."""
+        self.remote_time_ms = self.local_time_ms = 0
+        self.status, self.incarnation, self.secret, self.beat = None, "", "", None
+        self.liveness, self.stream, self.claims = Liveness(), StreamPosition(), Claims()
 
     def introduce(self, incarnation: str, secret: str) -> None:
         """Take from a peer the identity of an agent whose beats were not heard here."""

@@ -1,6 +1,7 @@
-"""All addresses of the address list.
+"""All addresses of the site.
 
-Must not touch: why an address changes its state.
+Must not touch: why an address changes its state, comes or goes.
+Invariants: an address keeps its index for the life of the agent, also while it is removed.
 Tests: tests/core/test_core.py.
 """
 
@@ -17,10 +18,9 @@ class AddressTable:
     """The addresses in list order. Names come from outside; inside, the `Address` is the key.
 
     Attributes:
-        names: of all addresses.
         local: the address whose agent this is.
-        peers: all others.
         all, others: the sets of all addresses, and of the peers.
+        is_alone: there has never been a peer.
 
     Raises:
         AssertionError: a name is listed twice, or `local` is not listed.
@@ -29,14 +29,51 @@ class AddressTable:
     def __init__(self, names: Sequence[str], local: str) -> None:
         assert len(set(names)) == len(names), f"an address is listed twice: {names}"
         assert local in names, f"{local} is not in the address list: {names}"
-        self._by_name = {name: Address(name, index) for index, name in enumerate(names)}
-        self.names = tuple(names)
+        self._by_index = [Address(name, index) for index, name in enumerate(names)]
+        self._by_name = {address.name: address for address in self._by_index}
+        #: with those that were removed: an answer or a plan may still name one
+        self._ever = dict(self._by_name)
         self.local = self._by_name[local]
-        self.peers = tuple(address for address in self if address is not self.local)
         self.all: Mask = (1 << len(names)) - 1
         self.others: Mask = self.all & ~self.local.bit
-        self._by_index = tuple(self)
+        self.is_alone = not self.others
         self._by_state = [self.all if s is AddressState.UNKNOWN else 0 for s in AddressState]
+
+    @property
+    def names(self) -> tuple[str, ...]:
+        """The names of all addresses."""
+        return tuple(self._by_name)
+
+    @property
+    def peers(self) -> tuple[Address, ...]:
+        """The addresses that are not ours."""
+        return tuple(address for address in self if address is not self.local)
+
+    @property
+    def slots(self) -> Sequence[Address]:
+        """The addresses by index, removed ones included."""
+        return self._by_index
+
+    def add(self, name: str) -> Address:
+        """List an address as UNKNOWN: at the end, or where it stood before it was removed."""
+        assert name not in self._by_name, f"{name} is listed already"
+        address = self._ever.get(name)
+        if address is None:
+            address = self._ever[name] = self._by_name[name] = Address(name, len(self._by_index))
+            self._by_index.append(address)
+        else:
+            address.forget()
+            self._by_name = {a.name: a for a in self.of(self.all | address.bit)}
+        self.all, self.others = self.all | address.bit, self.others | address.bit
+        self.is_alone = False
+        self.put(address, AddressState.UNKNOWN)
+        return address
+
+    def remove(self, peer: Address) -> None:
+        """List a peer no more; no set has it from now on."""
+        del self._by_name[peer.name]
+        self.all, self.others = self.all & ~peer.bit, self.others & ~peer.bit
+        self._by_state[peer.state] &= ~peer.bit
 
     def __iter__(self) -> Iterator[Address]:
         return iter(self._by_name.values())
@@ -45,7 +82,7 @@ class AddressTable:
         return len(self._by_name)
 
     def __getitem__(self, name: str) -> Address:
-        return self._by_name[name]
+        return self._ever[name]
 
     def get(self, name: str) -> Address | None:
         """Return an address by its name, None when it is not listed."""
@@ -86,7 +123,7 @@ class AddressTable:
     def fire(self, address: Address, trigger: AddressTrigger) -> bool:
         """Move an address by its table; return whether its state changed."""
         state = address.after(trigger)
-        if state is address.state:
+        if state is address.state or not address.bit & self.all:
             return False
         self.put(address, state)
         return True

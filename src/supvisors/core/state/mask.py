@@ -16,6 +16,9 @@ from typing import Final
 
 Mask = int
 
+#: The set of every address, also of those that come later; only to be cut with another one.
+EVERY: Final = -1
+
 #: So many members are written as their indexes; more of them as one hexadecimal number.
 INDEXES_MAX: Final = 8
 

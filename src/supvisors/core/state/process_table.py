@@ -8,6 +8,7 @@ Tests: tests/core/state/test_process_table.py, tests/core/test_properties.py.
 
 from __future__ import annotations
 
+from collections import defaultdict
 from collections.abc import Iterable, Iterator
 from dataclasses import replace
 from operator import attrgetter
@@ -60,8 +61,8 @@ class ProcessTable:
         self._rules = rules
         self._groups: dict[str, dict[str, Process]] = {}
         self._overrides: dict[str, Override] = {}
-        self._loadings = dict.fromkeys(self._addresses, 0)
-        self._known: dict[Address, set[Process]] = {address: set() for address in addresses}
+        self._loadings: defaultdict[Address, int] = defaultdict(int)
+        self._known: defaultdict[Address, set[Process]] = defaultdict(set)
         self._feeds: list[ChangeFeed] = []
         self.conflicts: set[Process] = set()
 
@@ -137,7 +138,7 @@ class ProcessTable:
     def reread(self, rules: RuleBook) -> None:
         """Let other rules be in force. Callers that keep counters must recount."""
         self._rules = rules
-        self._loadings = dict.fromkeys(self._addresses, 0)
+        self._loadings.clear()
         self.conflicts.clear()
         for process in self:
             self.touch(process)  # it may be managed no longer

@@ -1,0 +1,167 @@
+"""Adds addresses to the site and removes them, while all agents run.
+
+Must not touch: the rule by which registers merge (`roster.py`); links, keys and files.
+Invariants: only a master changes the roster. No address is removed on which a managed process may
+run, since the master would start it a second time. A new address never unseats the master.
+Tests: tests/core/cluster/test_roster.py, tests/live/test_site_roster.py.
+
+Source: semantics, section 3.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Sequence
+from dataclasses import replace
+
+from supvisors.core.cluster.absences import Absences
+from supvisors.core.cluster.directors import Directors
+from supvisors.core.cluster.host_loss import HostLosses
+from supvisors.core.cluster.membership import Membership
+from supvisors.core.cluster.roster import ENTRIES_MAX, Roster
+from supvisors.core.cluster.witnesses import Witnesses
+from supvisors.core.messages import Heartbeat, Request, RosterEntry
+from supvisors.core.outputs import RosterChanged
+from supvisors.core.shared import Shared
+from supvisors.core.state.address import Address
+from supvisors.model import AddressState
+
+
+class Enrolment:
+    """The changes of the roster, and what follows from them in the other parts."""
+
+    def __init__(
+        self,
+        shared: Shared,
+        roster: Roster,
+        directors: Directors,
+        membership: Membership,
+        absences: Absences,
+        losses: HostLosses,
+        witnesses: Witnesses,
+    ) -> None:
+        self._addresses, self._processes = shared.addresses, shared.processes
+        self._clock, self._outbox, self._publisher = shared.clock, shared.outbox, shared.publisher
+        self._roster, self._directors, self._membership = roster, directors, membership
+        self._absences, self._losses, self._witnesses = absences, losses, witnesses
+        #: the members that beat on the hub and are not in the roster, with their endpoints
+        self._applicants: dict[str, tuple[str, int]] = {}
+
+    def load(self, entries: Iterable[RosterEntry]) -> None:
+        """Take the roster with which the agent begins, before anything is published."""
+        for entry in self._roster.merge(entries):
+            if entry.removed and (peer := self._addresses.peer(entry.name)) is not None:
+                self._addresses.remove(peer)
+        self._roster.seal([address.name for address in self._addresses.slots])
+
+    def merge(self, entries: Sequence[RosterEntry]) -> None:
+        """Take the roster of a director."""
+        changed = self._roster.merge(entry for entry in entries if entry.stamp)
+        if not changed:
+            return
+        for entry in changed:
+            self._apply(entry)
+        self._roster.seal([address.name for address in self._addresses.slots])
+        self._absences.recount()
+        self._membership.compare_lists()
+        self._outbox.emit(RosterChanged(self._roster.all(), tuple(changed)))
+
+    # --- members that come by their credentials --------------------------------------------
+
+    def note_applicant(self, name: str, beat: Heartbeat) -> bool:
+        """Remember a member that the hub has let in; return whether it is one that may join."""
+        is_new = self._roster.get(name) is None and beat.endpoint is not None
+        if is_new and beat.endpoint is not None and len(self._applicants) < ENTRIES_MAX:
+            self._applicants[name] = beat.endpoint
+        return is_new
+
+    def admit(self, leads: bool) -> None:
+        """As the master: add the members that have beaten since the last tick, all at once."""
+        applicants, self._applicants = self._applicants, {}
+        new = [name for name in sorted(applicants) if self._roster.get(name) is None]
+        if leads and new:
+            self._write(RosterEntry(name, 0, *applicants[name]) for name in new)
+
+    # --- what operators ask of the master --------------------------------------------------
+
+    def take(self, request: Request) -> str:
+        """Add or remove an address; return why not, '' when it was done."""
+        (name,) = request.names
+        entry, peer = request.entry, self._addresses.get(name)
+        why_not = self._why_not_now() or (
+            self._why_not_add(peer, entry) if entry is not None else self._why_not_remove(name)
+        )
+        if why_not:
+            return why_not
+        if entry is None:
+            before = self._roster.get(name)
+            assert before is not None, "every address has an entry"
+            entry = replace(before, removed=True)
+        self._write([entry])
+        if peer is None:  # it may be days until it is started
+            self._absences.write(name, True, self._clock.wall_ns)
+        return ""
+
+    def _why_not_now(self) -> str:
+        peers = self._addresses.running_peers()
+        old = [p.name for p in peers if p.beat is not None and p.beat.roster is None]
+        if old:
+            return f"the Supvisors of {', '.join(old)} knows only address_list: upgrade it first"
+        return ""
+
+    def _why_not_add(self, peer: Address | None, entry: RosterEntry) -> str:
+        if peer is None and len(self._roster) >= ENTRIES_MAX:
+            return f"a site has {ENTRIES_MAX} addresses at most, removed ones included"
+        before = self._roster.get(entry.name)
+        if peer is not None and before is not None:
+            is_same = (before.host, before.port) == (entry.host, entry.port)
+            if not is_same and peer.state in (AddressState.CHECKING, AddressState.RUNNING):
+                return (
+                    f"the name {entry.name} is taken by {before.host}, which runs: choose another "
+                    f"name, or run 'supvisors site remove {entry.name}' first"
+                )
+        for other in self._roster.all():
+            is_there = (other.host, other.port) == (entry.host, entry.port)
+            if is_there and not other.removed and other.name != entry.name:
+                return f"{other.name} has port {entry.port} of {entry.host}: choose another port"
+        return ""
+
+    def _why_not_remove(self, name: str) -> str:
+        address = self._addresses.get(name)
+        if address is None:
+            return f"{name} does not belong to the site: 'supvisors status' names the addresses"
+        if name in self._directors.names:
+            return f"{name} is a director: take it out of the option directors on all hosts first"
+        if len(self._addresses) == 1:
+            return f"{name} is the last address of the site"
+        known = self._processes.known_to(address)
+        alive = [p.namespec for p in known if p.managed and p.is_alive_at(address)]
+        if alive:
+            return (
+                f"{', '.join(alive)} may run on {name}, and would be started a second time: "
+                f"run 'supvisors drain {name}' first"
+            )
+        return ""
+
+    # --- parts -----------------------------------------------------------------------------
+
+    def _write(self, entries: Iterable[RosterEntry]) -> None:
+        self.merge(self._roster.stamp(entries, self._clock.wall_ns))
+
+    def _apply(self, entry: RosterEntry) -> None:
+        address = self._addresses.get(entry.name)
+        facts = ("address", entry.name), ("by", entry.by)
+        if address is None and not entry.removed:
+            self._outbox.note("an address is added", *facts)
+            self._absences.welcome(self._membership.add(entry.name))
+        elif address is None and entry.name not in (a.name for a in self._addresses.slots):
+            self._addresses.remove(self._addresses.add(entry.name))  # its index stays free
+        elif address is not None and entry.removed:
+            self._outbox.note("an address is removed", *facts)
+            if address is not self._addresses.local:
+                self._remove(address)
+
+    def _remove(self, peer: Address) -> None:
+        self._publisher.processes(self._processes.replace(peer, ()))
+        self._losses.forget(peer)
+        self._witnesses.forget(peer)
+        self._membership.remove(peer)

@@ -1,0 +1,211 @@
+"""The lease by which a director becomes master on a hub: one key, written by compare-and-set.
+
+Must not touch: the store of the key; who obeys the holder (`leadership.py`).
+Invariants: a holder steps down `HOLD_S` after it *sent* its last accepted write. Another director
+takes the key only after it has seen one revision for `TTL_S`, by its own clock. So no two hold at
+once while clocks run within a third of each other. Every token is above all that its writer knew.
+Tests: tests/core/cluster/test_lease.py, tests/sim/test_hub.py.
+
+Source: semantics, section 4. Times are those of `Clock.now`, in s. The token stands in the value,
+and is not the revision: a bucket that is made anew counts its revisions from 1 again.
+"""
+
+from __future__ import annotations
+
+from dataclasses import dataclass
+from typing import Final
+
+from supvisors.core.inputs import LeaseResult
+from supvisors.core.messages import LeaseValue, Vote
+from supvisors.core.outputs import ReadLease, WriteLease
+from supvisors.core.shared import Shared
+from supvisors.core.state.address import NEVER
+
+TTL_S: Final = 10.0
+HOLD_S: Final = TTL_S * 2 / 3
+RENEW_S: Final = TTL_S / 4
+#: From the write that takes the key to the one that confirms it: old servers accepted two takers.
+CONFIRM_S: Final = 0.1
+#: Between two reads of a director that does not hold the key.
+POLL_S: Final = 0.5
+#: What each director waits longer than the one before it, so that they do not all write at once.
+RANK_S: Final = 0.2
+ANSWER_TIMEOUT_S: Final = 1.5
+
+
+@dataclass(frozen=True, slots=True)
+class _Operation:
+    """A read or a write that is under way.
+
+    Attributes:
+        value: what is written, None for a read.
+    """
+
+    number: int
+    sent_s: float
+    value: LeaseValue | None
+
+
+class Lease:
+    """The lease, as one director sees it and takes it.
+
+    Args:
+        incarnation: identity of this life of the agent.
+        rank: place of this address among the directors, from 0.
+
+    Attributes:
+        held: our mastership, None without one.
+        seen: the value of the key as it was last read or written, None while there is none.
+        seen_s: since when it has its revision, as far as is known here.
+        renewed_s: when the last write was sent by which we hold.
+        due_s: when `advance` is wanted.
+    """
+
+    def __init__(self, shared: Shared, incarnation: str, rank: int) -> None:
+        self._clock, self._outbox = shared.clock, shared.outbox
+        self._own = shared.addresses.local.name, incarnation
+        self._rank_s = rank * RANK_S
+        self._under_way: _Operation | None = None
+        self._count = self._revision = self._highest = 0
+        #: the revision may be another one: nothing was read yet, or a write has no outcome
+        self._is_unsure = True
+        #: the token that we hold, or that we have written and not confirmed; else None
+        self._token: int | None = None
+        self._next_s = NEVER
+        self._is_hurried = False
+        self.held: Vote | None = None
+        self.seen: LeaseValue | None = None
+        self.seen_s = self.renewed_s = NEVER
+        self.due_s: float | None = None
+
+    @property
+    def has_run_out(self) -> bool:
+        """Whether `held` is over, and `advance` has not said so yet."""
+        return self.held is not None and self._clock.now >= self.renewed_s + HOLD_S
+
+    def advance(self, *, may_hold: bool, epoch: int) -> None:
+        """Step down, read or write, as is due.
+
+        Args:
+            may_hold: this agent is fit to lead.
+            epoch: the highest one that was heard of.
+        """
+        now = self._clock.now
+        self._highest = max(self._highest, epoch)
+        if self.has_run_out:
+            self._step_down("it was not renewed in time")
+        elif self._token is not None and not may_hold:
+            self._step_down("this address is not fit to lead")
+        elif self._token is not None and self._highest > self._token:
+            self._step_down("a higher token was heard of")
+        if self._under_way is not None and now >= self._under_way.sent_s + ANSWER_TIMEOUT_S:
+            self._under_way, self._is_unsure = None, True
+        if self._under_way is None and now >= self._turn_s(may_hold):
+            self._operate(may_hold)
+        self._set_due(may_hold)
+
+    def hear(self, result: LeaseResult) -> None:
+        """Take the outcome of an operation; one that comes too late says nothing."""
+        operation = self._under_way
+        if operation is None or operation.number != result.number:
+            return
+        now, self._under_way = self._clock.now, None
+        if result.outcome != "done":
+            self._is_unsure = True
+            self._next_s = now + (POLL_S / 2 if result.outcome == "failed" else 0.0)
+        elif operation.value is None:
+            self._see(result.revision, result.value)
+            self._next_s = now if self._is_ours else now + POLL_S
+        else:
+            self._written(operation, operation.value, result.revision)
+
+    def renew_soon(self) -> None:
+        """Have a renewal sent after this instant, as soon as can be."""
+        self._is_hurried = True
+        if self._under_way is None and not self._is_unsure:
+            self._next_s = self.due_s = self._clock.now
+
+    def resign(self) -> None:
+        """Give the key back as the agent ends, so that nobody waits for it to run out."""
+        if self._token is not None:
+            self._step_down("the agent ends")
+        if self._is_ours:
+            self._write(LeaseValue("", "", self._highest))
+
+    # --- parts -----------------------------------------------------------------------------
+
+    @property
+    def _is_ours(self) -> bool:
+        return self.seen is not None and (self.seen.holder, self.seen.boot) == self._own
+
+    @property
+    def _free_s(self) -> float:
+        """When the key may be taken. Where it is gone, a holder may not know that yet."""
+        is_free = self._highest == 0 if self.seen is None else not self.seen.holder
+        return self.seen_s + self._rank_s + (0.0 if is_free else TTL_S)
+
+    def _turn_s(self, may_hold: bool) -> float:
+        """Return when the next operation is due."""
+        if self._is_unsure:
+            return self._next_s
+        if self._is_ours:
+            return self._next_s if self._token is not None else NEVER
+        return min(self._next_s, self._free_s) if may_hold else self._next_s
+
+    def _operate(self, may_hold: bool) -> None:
+        if self._is_unsure:
+            self._read()
+        elif self._is_ours and not may_hold:
+            self._write(LeaseValue("", "", self._highest))
+        elif self._is_ours or (may_hold and self._clock.now >= self._free_s):
+            if self._token is None:
+                self._token = self._highest = self._highest + 1
+            self._is_hurried = False
+            self._write(LeaseValue(*self._own, self._token))
+        else:
+            self._read()
+
+    def _set_due(self, may_hold: bool) -> None:
+        under_way = self._under_way
+        due_s = self._turn_s(may_hold) if under_way is None else under_way.sent_s + ANSWER_TIMEOUT_S
+        self.due_s = due_s if self.held is None else min(due_s, self.renewed_s + HOLD_S)
+
+    def _read(self) -> None:
+        self._outbox.emit(ReadLease(self._begin(None)))
+
+    def _write(self, value: LeaseValue) -> None:
+        self._outbox.emit(WriteLease(self._begin(value), self._revision, value))
+
+    def _begin(self, value: LeaseValue | None) -> int:
+        self._count += 1
+        self._under_way = _Operation(self._count, self._clock.now, value)
+        return self._count
+
+    def _written(self, operation: _Operation, value: LeaseValue, revision: int) -> None:
+        is_second = value == self.seen
+        self._see(revision, value)
+        if value.token != self._token or not value.holder:
+            self._next_s = self._clock.now + POLL_S
+        elif not is_second:
+            self._next_s = self._clock.now + CONFIRM_S
+        else:
+            if self.held is None:
+                self._outbox.note("the lease is taken", ("token", value.token))
+            self.held, self.renewed_s = Vote(value.token, *self._own), operation.sent_s
+            self._next_s = operation.sent_s + (0.0 if self._is_hurried else RENEW_S)
+
+    def _see(self, revision: int, value: LeaseValue | None) -> None:
+        if (revision, value) != (self._revision, self.seen) or self.seen_s == NEVER:
+            self.seen_s = self._clock.now
+        if value is None and self.seen is not None:
+            self._outbox.note("the key of the lease is gone: its bucket is another", level="warn")
+        self._revision, self.seen, self._is_unsure = revision, value, False
+        if self._token is not None and not self._is_ours:
+            self._step_down("the key is gone" if value is None else "another director has it")
+        self._highest = max(self._highest, value.token if value is not None else 0)
+
+    def _step_down(self, why: str) -> None:
+        if self.held is not None:
+            facts = ("token", self.held.epoch), ("why", why)
+            self._outbox.note("the lease is given up", *facts, level="warn")
+        self.held = self._token = None
