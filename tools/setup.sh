@@ -158,7 +158,7 @@ install_page_tools() {
 
 case ${1:-} in
 run) install '.[http,top]' ;;
-dev) install '.[http,top,dev]' --no-compile ;; # most files of the tools are never imported
+dev) install '.[http,top,nats,dev]' --no-compile ;; # most files of the tools are never imported
 cpp)
     packages="g++ cmake make pkg-config libzmq3-dev cppzmq-dev nlohmann-json3-dev doctest-dev"
     # shellcheck disable=SC2086

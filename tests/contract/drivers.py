@@ -297,7 +297,9 @@ class MemoryDriver:
         agent = Agent(name, lambda action: action())
         self._deaf |= {frozenset((name, other)) for other in deaf_to}
         peers = [other for other in NAMES if other != name]
-        bus = self.network.attach(name, boot, peers, agent.list_of, agent.take, recall=agent.recall)
+        bus = self.network.attach(
+            name, peers, LocalAgent(boot, agent.list_of, agent.take, agent.recall)
+        )
         agent.bus = bus
         self._buses.append(bus)
         return agent

@@ -10,6 +10,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
+from supvisors.bus import LocalAgent
 from supvisors.bus.memory import WAITING_MAX, MemoryTransport
 from supvisors.bus.stream import StreamOutbox
 from supvisors.core.inputs import (
@@ -39,7 +40,9 @@ class Reality:
         self.facts: list[BusFact] = []
         self.boots = self.seq = self.number = self.records = 0
         self.heard_boot, self.wants = "", False
-        self.alpha = self.network.attach("alpha", "a", ["beta"], lambda *_: None, self.take)
+        self.alpha = self.network.attach(
+            "alpha", ["beta"], LocalAgent("a", lambda *_: None, self.take)
+        )
         self.restart()
         self.beat()
 
@@ -56,7 +59,7 @@ class Reality:
         self.number = self.seq = 0
         boot = f"b{self.boots}"
         self.beta: MemoryTransport = self.network.attach(
-            "beta", boot, ["alpha"], lambda *_: a_list(self.records), lambda _: None
+            "beta", ["alpha"], LocalAgent(boot, lambda *_: a_list(self.records), lambda _: None)
         )
 
     def record(self) -> None:

@@ -10,6 +10,7 @@ from dataclasses import dataclass, field
 from functools import partial
 from typing import Final
 
+from supvisors.bus import LocalAgent
 from supvisors.bus.memory import Network
 from supvisors.core import Core, CoreOptions
 from supvisors.core.inputs import Input, LocalTick, ProcessListLoaded, Started, Wake
@@ -70,7 +71,9 @@ class CrowdAgent:
         options = CoreOptions(quorum=crowd.quorum, is_batched=True)
         self.core = Core(crowd.names, name, options, incarnation=boot)
         peers = [other for other in crowd.names if other != name]
-        self.bus = crowd.network.attach(name, boot, peers, self.core.peer_list, self._turn)
+        self.bus = crowd.network.attach(
+            name, peers, LocalAgent(boot, self.core.peer_list, self._turn)
+        )
         self.is_paused = False
         self._due_s: float | None = None
         infos = tuple(

@@ -15,7 +15,7 @@ from functools import partial
 from random import Random
 from typing import Final, Literal, Protocol
 
-from supvisors.bus import PeerLists, Recall
+from supvisors.bus import LocalAgent
 from supvisors.bus.memory import MemoryTransport
 from supvisors.core import ClusterView, Core, CoreOptions
 from supvisors.core.cluster.intents import HELD
@@ -91,16 +91,7 @@ TakeFact = Callable[[BusFact], None]
 class Net(Protocol):
     """What a host wants of the network."""
 
-    def attach(
-        self,
-        address: str,
-        boot: str,
-        peers: Sequence[str],
-        lists: PeerLists,
-        take: TakeFact,
-        *,
-        recall: Recall,
-    ) -> MemoryTransport: ...
+    def attach(self, address: str, peers: Sequence[str], agent: LocalAgent) -> MemoryTransport: ...
 
 
 class Listener(Protocol):
@@ -248,7 +239,7 @@ class Agent:
         self._view: ClusterView | None = None
         peers = [name for name in host.setting.addresses if name != host.address]
         self.bus = net.attach(
-            host.address, boot, peers, self.core.peer_list, self.turn, recall=self._recall
+            host.address, peers, LocalAgent(boot, self.core.peer_list, self.turn, self._recall)
         )
 
     @property

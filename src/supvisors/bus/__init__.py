@@ -10,6 +10,8 @@ Invariants, held by one suite for all transports:
   - nothing of a stream is told before its list was fetched once;
   - memory is bounded, whatever a peer does or fails to do;
   - the link names the sender of a message, never the message itself;
+  - a member is told the short beats of its peers, and nothing of their streams but by a fetch;
+  - an engine with a hub tells `HubLink` when its own connection ends, and when it is made;
   - no fact is told and no request answered from within a verb. The agent has done what follows
     from a fact when its `take` returns: what `PeerLists` then gives is true at that record.
 Tests: tests/contract/.
@@ -17,12 +19,28 @@ Tests: tests/contract/.
 
 from __future__ import annotations
 
-from collections.abc import Callable
+from collections.abc import Callable, Mapping
 from dataclasses import dataclass
+from enum import Enum
 from typing import Protocol
 
-from supvisors.core.inputs import BusFact, PeerSnapshot, StreamRecord
+from supvisors.core.inputs import BusFact, HubLink, LeaseResult, PeerSnapshot, StreamRecord
 from supvisors.core.messages import Call, CallResult, Heartbeat, HostSets, Past, PastWanted
+
+
+class StoreError(Exception):
+    """The servers of a hub did not keep or give something; the text says why, for operators."""
+
+
+class Interest(Enum):
+    """The broadcasts that an agent hears, by its role."""
+
+    #: in a mesh: all beats and all records
+    ALL = "all"
+    #: the same; and it beats a second time, in the short form for members
+    DIRECTOR = "director"
+    #: those short beats alone
+    MEMBER = "member"
 
 
 class PeerLists(Protocol):
@@ -48,6 +66,20 @@ def recall_nothing(wanted: PastWanted, answer: Callable[[Past], None]) -> None:
     answer(Past(wanted.number, wanted.address))
 
 
+#: Takes an answer as JSON.
+Answered = Callable[[bytes], None]
+#: Takes a peer, its request as JSON, and the way to answer it: at once or later, or never.
+Serve = Callable[[str, bytes, Answered], None]
+
+
+def serve_nothing(_peer: str, _request: bytes, _answer: Answered) -> None:
+    """Answer no request."""
+
+
+def _ignore(_fact: HubLink | LeaseResult) -> None:
+    """Have nothing to do with a hub."""
+
+
 @dataclass(frozen=True, slots=True)
 class LocalAgent:
     """The agent that a transport serves.
@@ -57,16 +89,29 @@ class LocalAgent:
         lists: asked when a peer fetches.
         take: gets the facts, on the loop; when it returns, `lists` knows of the fact.
         recall: asked when a peer wants events of the past.
+        serve: asked when a peer makes a `request`.
+        take_hub: gets the facts of an engine with a hub, on the loop.
     """
 
     incarnation: str
     lists: PeerLists
     take: Callable[[BusFact], None]
     recall: Recall = recall_nothing
+    serve: Serve = serve_nothing
+    take_hub: Callable[[HubLink | LeaseResult], None] = _ignore
+    interest: Interest = Interest.ALL
 
 
 class Bus(Protocol):
     """One agent's end of the bus."""
+
+    @property
+    def counts(self) -> Mapping[tuple[str, str], int]:
+        """Counts of dropped messages, by peer ('' for a stranger) and reason."""
+
+    @property
+    def bytes_max(self) -> int:
+        """Length of the longest beat or record that leaves; a longer one is dropped and counted."""
 
     def tick(self, beat: Heartbeat) -> None:
         """Tell every peer that we live; with it goes the number of our last record."""
@@ -106,6 +151,9 @@ class Bus(Protocol):
     def answer(self, address: str, answer: CallResult) -> None:
         """Bring the outcome of a call to the peer whose call it was: `CallResultReceived` there."""
 
+    def request(self, address: str, request: bytes, answered: Answered) -> None:
+        """Bring JSON to the `serve` of a peer; `answered` is called once, or never."""
+
     def cut(self, address: str) -> None:
         """Take nothing from a peer and answer nothing that it asks, until `join`.
 
@@ -118,4 +166,7 @@ class Bus(Protocol):
         """Make the link to a peer anew."""
 
     def close(self) -> None:
-        """Let go of everything; a good-bye that was ticked before still leaves."""
+        """Begin to let go of everything; a good-bye that was ticked before still leaves."""
+
+    async def closed(self) -> None:
+        """Return when that has left, or after half a second; the loop may end then."""

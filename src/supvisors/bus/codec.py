@@ -172,10 +172,36 @@ class PastReply(msgspec.Struct, frozen=True, tag_field="kind", tag="past"):
     past: Past
 
 
+class RelayRequest(msgspec.Struct, frozen=True, tag_field="kind", tag="relay"):
+    """A request of a member to a director; `relay/messages.py` reads it.
+
+    Attributes:
+        number: comes back in the answer.
+    """
+
+    number: int
+    data: msgspec.Raw
+
+
+class RelayReply(msgspec.Struct, frozen=True, tag_field="kind", tag="relayed"):
+    """Answer: what the director has for that request."""
+
+    number: int
+    data: msgspec.Raw
+
+
 Answer = RecordsReply | SnapshotReply | NothingYet
 Directed = CallEnvelope | CallResultEnvelope
 Envelope = (
-    HeartbeatEnvelope | RecordEnvelope | StreamRequest | PastRequest | Answer | PastReply | Directed
+    HeartbeatEnvelope
+    | RecordEnvelope
+    | StreamRequest
+    | PastRequest
+    | RelayRequest
+    | Answer
+    | PastReply
+    | RelayReply
+    | Directed
 )
 
 
@@ -236,6 +262,8 @@ _Form = (
     | CallResultEnvelope
     | PastRequest
     | PastReply
+    | RelayRequest
+    | RelayReply
 )
 
 
@@ -388,6 +416,9 @@ def _opened(form: _Form) -> Envelope:
             return form
         case PastReply(past):
             check_past(past)
+            return form
+        case RelayRequest() | RelayReply():
+            count(form.number)
             return form
         case _:
             return _opened_fetch(form)

@@ -12,8 +12,9 @@ from collections.abc import Callable, Mapping, Sequence
 from functools import partial
 from typing import Final, Protocol
 
-from supvisors.bus import PeerLists, Recall, recall_nothing
+from supvisors.bus import Answered, Interest, LocalAgent
 from supvisors.bus.codec import (
+    STREAM_BYTES_MAX,
     BadPeer,
     CallEnvelope,
     CallResultEnvelope,
@@ -21,10 +22,11 @@ from supvisors.bus.codec import (
     Directed,
     Envelope,
     PastRequest,
+    RelayRequest,
 )
 from supvisors.bus.session import BusSession
 from supvisors.core.inputs import BusFact, LinkCut, StreamRecord
-from supvisors.core.messages import Call, CallResult, Heartbeat, HostSets, Past, PastWanted
+from supvisors.core.messages import Call, CallResult, Heartbeat, HostSets, PastWanted
 
 Schedule = Callable[[float, Callable[[], None]], None]
 DeliveryRule = Callable[[str, str], Sequence[float]]
@@ -36,10 +38,14 @@ _CODEC: Final = Codec()
 
 
 class Message:
-    """A message: encoded once, and decoded once however many get it."""
+    """A message: encoded once, and decoded once however many get it.
 
-    def __init__(self, data: bytes) -> None:
-        self.data = data
+    Attributes:
+        is_short: it is a beat for members.
+    """
+
+    def __init__(self, data: bytes, *, is_short: bool = False) -> None:
+        self.data, self.is_short = data, is_short
         self._codec: Codec | None = None
         self._result: Envelope | BadPeer = BadPeer("not an envelope", "not read yet")
 
@@ -89,19 +95,11 @@ class Network:
         self._attached: dict[str, NetworkEnd] = {}
 
     def attach(
-        self,
-        address: str,
-        boot: str,
-        peers: Sequence[str],
-        lists: PeerLists,
-        take: Callable[[BusFact], None],
-        codec: Codec = _CODEC,
-        recall: Recall = recall_nothing,
+        self, address: str, peers: Sequence[str], agent: LocalAgent, codec: Codec = _CODEC
     ) -> MemoryTransport:
         """Return the end of a new agent; that of its predecessor was closed."""
-        bus = MemoryTransport(
-            self, BusSession(address, boot, peers, lists, codec), peers, take, recall
-        )
+        session = BusSession(address, agent.incarnation, peers, agent.lists, codec)
+        bus = MemoryTransport(self, session, peers, agent)
         self.plug(address, bus)
         return bus
 
@@ -126,9 +124,11 @@ class Network:
         for delay_s in self._rule(sender, receiver):
             self._schedule(delay_s, partial(end.arrive, sender, deliver))
 
-    def tell(self, sender: str, receivers: Sequence[str], data: bytes) -> None:
-        """Bring a tick or a record to every receiver."""
-        message = Message(data)
+    def tell(
+        self, sender: str, receivers: Sequence[str], data: bytes, *, is_short: bool = False
+    ) -> None:
+        """Bring a tick or a record to every receiver; each takes what is of its interest."""
+        message = Message(data, is_short=is_short)
         for receiver in receivers:
             self.carry(sender, receiver, lambda end: end.heard(sender, message))
 
@@ -146,19 +146,15 @@ class Network:
 class MemoryTransport:
     """One agent's end of a `Network`. Made by `Network.attach`."""
 
+    bytes_max = STREAM_BYTES_MAX
+
     def __init__(
-        self,
-        network: Network,
-        session: BusSession,
-        peers: Sequence[str],
-        take: Callable[[BusFact], None],
-        recall: Recall,
+        self, network: Network, session: BusSession, peers: Sequence[str], agent: LocalAgent
     ) -> None:
-        self._recall = recall
         self._network = network
         self._session = session
         self._peers = tuple(peers)
-        self._take = take
+        self._agent = agent
         self._is_closed = False
         self._is_frozen = False
         self._waiting: list[tuple[str, Callable[[NetworkEnd], None]]] = []
@@ -172,7 +168,10 @@ class MemoryTransport:
     # --- verbs -----------------------------------------------------------------------------
 
     def tick(self, beat: Heartbeat) -> None:
-        self._tell(self._session.tick(beat, self._network.wall_ms(self._session.address)))
+        wall_ms = self._network.wall_ms(self._session.address)
+        self._tell(self._session.tick(beat, wall_ms))
+        if self._agent.interest is Interest.DIRECTOR:
+            self._tell(self._session.short_tick(beat, wall_ms), is_short=True)
 
     def record(self, record: StreamRecord) -> None:
         data = self._session.record(record)
@@ -207,6 +206,17 @@ class MemoryTransport:
             data = self._session.codec.encode(envelope)
             self._network.ask(self._session.address, address, data)
 
+    def request(self, address: str, request: bytes, answered: Answered) -> None:
+        if not self._is_closed and not self._session.is_cut(address):
+            data = self._session.request(address, request, answered)
+            self._network.ask(self._session.address, address, data)
+
+    def add(self, address: str) -> None:
+        """Talk with an address that is new."""
+        self._session.add(address)
+        self._peers = tuple(dict.fromkeys((*self._peers, address)))
+        self._waiting_count[address] = 0
+
     def cut(self, address: str) -> None:
         self._session.cut(address)
         self._network.later(partial(self._tell_facts, address, [LinkCut(address)]))
@@ -219,9 +229,12 @@ class MemoryTransport:
             self._is_closed = True
             self._network.detach(self._session.address)
 
-    def _tell(self, data: bytes) -> None:
+    async def closed(self) -> None:
+        """Return at once: what was sent is on its way."""
+
+    def _tell(self, data: bytes, *, is_short: bool = False) -> None:
         if not self._is_closed:
-            self._network.tell(self._session.address, self._peers, data)
+            self._network.tell(self._session.address, self._peers, data, is_short=is_short)
 
     # --- what becomes of the process that holds this end --------------------------------------
 
@@ -254,6 +267,8 @@ class MemoryTransport:
 
     def heard(self, sender: str, message: Message) -> None:
         """Take a tick or a record."""
+        if message.is_short != (self._agent.interest is Interest.MEMBER):
+            return
         envelope = self._open(sender, message)
         if envelope is not None:
             local_ms = self._network.wall_ms(self._session.address)
@@ -266,15 +281,24 @@ class MemoryTransport:
             self._tell_facts(sender, [self._session.take_directed(sender, envelope)])
             return
         if isinstance(envelope, PastRequest):
-            self._recall(envelope.wanted, partial(self._tell_past, sender))
+            self._agent.recall(
+                envelope.wanted, lambda past: self._reply(sender, self._session.past(past))
+            )
+            return
+        if isinstance(request := envelope, RelayRequest):
+            self._agent.serve(
+                sender,
+                bytes(request.data),
+                lambda answer: self._reply(sender, self._session.reply(request, answer)),
+            )
             return
         answer = None if envelope is None else self._session.take_request(sender, envelope)
         if answer is not None:
-            self._network.answer(self._session.address, sender, answer)
+            self._reply(sender, answer)
 
-    def _tell_past(self, receiver: str, past: Past) -> None:
+    def _reply(self, receiver: str, data: bytes) -> None:
         if not self._is_closed:
-            self._network.answer(self._session.address, receiver, self._session.past(past))
+            self._network.answer(self._session.address, receiver, data)
 
     def answered(self, sender: str, message: Message) -> None:
         """Take an answer."""
@@ -297,4 +321,4 @@ class MemoryTransport:
             gone = self._session.is_cut(fact.address) or self._session.is_cut(sender)
             if self._is_closed or (gone and not isinstance(fact, LinkCut)):
                 return
-            self._take(fact)
+            self._agent.take(fact)

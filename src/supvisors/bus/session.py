@@ -9,10 +9,13 @@ Tests: tests/contract/.
 from __future__ import annotations
 
 from collections.abc import Callable, Mapping, Sequence
+from dataclasses import replace
 from functools import partial
 from types import MappingProxyType
 
-from supvisors.bus import PeerLists
+import msgspec
+
+from supvisors.bus import Answered, PeerLists
 from supvisors.bus.allowance import Allowance
 from supvisors.bus.authors import is_own
 from supvisors.bus.codec import (
@@ -31,6 +34,8 @@ from supvisors.bus.codec import (
     PastRequest,
     RecordEnvelope,
     RecordsReply,
+    RelayReply,
+    RelayRequest,
     SnapshotReply,
     StreamRequest,
 )
@@ -61,6 +66,8 @@ UNKNOWN = ""
 #: peer says: it lives. The rest is not even read when a peer has said too much.
 _BEAT_MARK = b'"kind":"tick"'
 _HEAD_BYTES = 100
+#: Requests whose answers are waited for; the oldest one is given up for a new one.
+REQUESTS_MAX = 256
 
 
 def _no_line(_peer: str, _reason: str, _total: int) -> None:
@@ -98,6 +105,7 @@ class BusSession:
         self._allowances = {peer: Allowance() for peer in peers}
         self._cut: set[str] = set()
         self._asks = 0
+        self._requests: dict[int, tuple[str, Answered]] = {}
         self._counts: dict[tuple[str, str], int] = {}
 
     # --- what was dropped ------------------------------------------------------------------
@@ -165,6 +173,12 @@ class BusSession:
             HeartbeatEnvelope(self._outbox.boot, self._outbox.seq, sent_ms, beat)
         )
 
+    def short_tick(self, beat: Heartbeat, sent_ms: int) -> bytes:
+        """Return our beat as members get it: without our stream, and without other members."""
+        said = replace(beat, heard=(), running=(), late=(), unknown=(), peers=None, away=())
+        said = replace(said, absences=(), absences_sum=0, roster=None, troubles=(), witness="")
+        return self.codec.encode(HeartbeatEnvelope(self._outbox.boot, 0, sent_ms, said))
+
     def record(self, record: StreamRecord) -> bytes | None:
         """Append to our stream; return what every peer gets.
 
@@ -195,6 +209,18 @@ class BusSession:
     def past(self, past: Past) -> bytes:
         """Return the answer to such a request."""
         return self.codec.encode(PastReply(past))
+
+    def request(self, peer: str, request: bytes, answered: Answered) -> bytes:
+        """Return a request for the `serve` of a peer, and wait for its answer."""
+        self._asks += 1
+        self._requests[self._asks] = peer, answered
+        if len(self._requests) > REQUESTS_MAX:
+            del self._requests[next(iter(self._requests))]
+        return self.codec.encode(RelayRequest(self._asks, msgspec.Raw(request)))
+
+    def reply(self, request: RelayRequest, answer: bytes) -> bytes:
+        """Return the answer to such a request."""
+        return self.codec.encode(RelayReply(request.number, msgspec.Raw(answer)))
 
     # --- in --------------------------------------------------------------------------------
 
@@ -242,6 +268,9 @@ class BusSession:
         """Take an answer of a peer that we hear; return the facts."""
         if isinstance(envelope, PastReply):
             return [PastReceived(peer, envelope.past)]
+        if isinstance(envelope, RelayReply):
+            self._take_relayed(peer, envelope)
+            return []
         if not isinstance(envelope, Answer):
             self.drop(peer, "wrong kind")
             return []
@@ -259,6 +288,12 @@ class BusSession:
                     return inbox.take_records(number, peer, boot, after, records)
                 self.drop(peer, "foreign record")
         return []
+
+    def _take_relayed(self, peer: str, reply: RelayReply) -> None:
+        if reply.number in self._requests and self._requests[reply.number][0] == peer:
+            self._requests.pop(reply.number)[1](bytes(reply.data))
+        else:
+            self.drop(peer, "late answer")
 
     def _answer(self, ask: StreamRequest) -> bytes:
         for answer_for in (self._records_for, self._list_for):
@@ -292,6 +327,18 @@ class BusSession:
 
     # --- links -----------------------------------------------------------------------------
 
+    def __contains__(self, peer: str) -> bool:
+        return peer in self._inboxes
+
+    def __len__(self) -> int:
+        return len(self._inboxes)
+
+    def add(self, peer: str) -> None:
+        """Take what an address sends that is new, as if nothing was ever heard under its name."""
+        self._inboxes[peer] = StreamInbox(peer, partial(self.drop, peer))
+        self._allowances[peer] = Allowance()
+        self._cut.discard(peer)
+
     def cut(self, peer: str) -> None:
         """Take nothing of `peer`, nor of its stream from others, until `join`."""
         self._cut.add(peer)
@@ -323,7 +370,7 @@ def _is_plausible(envelope: Envelope, wall_ns: int) -> bool:
         case CallEnvelope(call):
             return are_plausible(call.intents, wall_ns) and is_wait(call.timeout_s)
         case SnapshotReply(peer_list=peer_list):
-            return are_plausible(peer_list.intents, wall_ns)
+            return are_plausible((*peer_list.intents, *peer_list.roster), wall_ns)
         case RecordEnvelope(record=Intent() as intent):
             return are_plausible((intent,), wall_ns)
         case RecordsReply(records=records):

@@ -98,6 +98,11 @@ class Gate:
         self.cut_counts: Counter[str] = Counter()
         self._is_closed = False
 
+    def add(self, peer: Endpoint) -> None:
+        """Make room for the connections of an address that is new."""
+        self._theirs.update(_ports_of(peer))
+        self._places += PLACES_PER_PEER
+
     def look(self) -> bool:
         """Cut strangers and surplus connections; tell whether there is a stranger."""
         if self._is_closed:  # an agent that ends may have a beat left

@@ -52,11 +52,13 @@ class LocalEnd:
         context: ZeroMQ context; the caller ends it.
         endpoint: where we listen. A peer learns our name from it where no key says it.
         security: None on the loopback network.
+        topic: the first bytes of the broadcasts that we want.
     """
 
     context: zmq.Context[Any]
     endpoint: Endpoint
     security: SocketSecurity | None = None
+    topic: bytes = b""
 
 
 class PeerLink:
@@ -78,7 +80,7 @@ class PeerLink:
         log: Log,
         silence_s: float = SILENCE_S,
     ) -> None:
-        self._context = local.context
+        self._context, self._topic = local.context, local.topic
         self._own = local.endpoint.name
         self._peer = peer
         self._resolver = resolver
@@ -211,7 +213,7 @@ class PeerLink:
         self._stream = SocketReader(stream, self._take_stream)
         asks = made(self._context, zmq.DEALER, ANSWER_QUEUE, ANSWER_BYTES_MAX)
         self._asks = SocketReader(asks, self._take_answer)
-        stream.subscribe(b"")
+        stream.subscribe(self._topic)
         asks.setsockopt(zmq.SNDHWM, ASK_QUEUE)
         asks.setsockopt(zmq.IMMEDIATE, 1)  # no request waits for an agent that is not there
         if self._security is None:

@@ -1,4 +1,4 @@
-"""The transport for real hosts: ZeroMQ between every two agents.
+"""The transport for real hosts: ZeroMQ between an agent and each of its peers.
 
 Holds: `ZmqTransport`, with one PUB for our broadcasts, one ROUTER for the requests of peers, and a
 link to each peer.
@@ -10,23 +10,18 @@ Tests: tests/contract/.
 
 from __future__ import annotations
 
-import asyncio
-from collections.abc import Mapping, Sequence
+from collections.abc import Sequence
+from dataclasses import replace
+from functools import partial
 from typing import Final
 
 import zmq
 
-from supvisors.bus import LocalAgent
-from supvisors.bus.codec import (
-    ASK_BYTES_MAX,
-    CallEnvelope,
-    CallResultEnvelope,
-    Codec,
-    Directed,
-    PastRequest,
-)
+from supvisors.bus import Interest, LocalAgent
+from supvisors.bus.codec import ASK_BYTES_MAX, Codec
 from supvisors.bus.endpoint import Endpoint, Lookup, Resolver, system_lookup
-from supvisors.bus.session import UNKNOWN, BusSession
+from supvisors.bus.network_transport import Broadcast, NetworkTransport
+from supvisors.bus.session import UNKNOWN
 from supvisors.bus.zmq.peer_link import ANSWER_QUEUE, ASK_QUEUE, STREAM_QUEUE, LocalEnd, PeerLink
 from supvisors.bus.zmq.sockets import (
     LINGER_MS,
@@ -35,11 +30,14 @@ from supvisors.bus.zmq.sockets import (
     SocketReader,
     made,
 )
-from supvisors.core.inputs import BusFact, LinkCut, StreamRecord
-from supvisors.core.messages import Call, CallResult, Heartbeat, HostSets, PastWanted
-from supvisors.system.clock import wall_clock_ms
+from supvisors.core.messages import Heartbeat
 from supvisors.system.log import Log
 
+#: A SUB chooses by the first bytes. JSON may begin with a blank, and only short beats do.
+_SHORT: Final = b" "
+_TOPICS: Final = {Interest.ALL: b"", Interest.DIRECTOR: b"{", Interest.MEMBER: _SHORT}
+#: Answers that wait for one member: it may have some commands under way beside its events.
+MEMBER_ANSWER_QUEUE: Final = 16
 #: Longest thing that a subscriber of our PUB says; its handshake counts as well.
 SUBSCRIPTION_BYTES_MAX: Final = 4096
 #: Links are opened so many at a time, and so far apart: a handshake takes more descriptors.
@@ -62,7 +60,7 @@ class NotLoopback(Exception):
         return f"no keys, and not on the loopback network: {', '.join(self.hosts)}"
 
 
-class ZmqTransport:
+class ZmqTransport(NetworkTransport):
     """One agent's end of the bus.
 
     Args:
@@ -86,17 +84,11 @@ class ZmqTransport:
         elsewhere = [end.host for end in (own, *peers) if not end.is_loopback]
         if peers and security is None and elsewhere:
             raise NotLoopback(elsewhere)
-        self._local = local
+        super().__init__(own.name, [peer.name for peer in peers], agent, log, codec)
+        self._local = replace(local, topic=_TOPICS[agent.interest])
         self._peers = {peer.name: peer for peer in peers}
-        self._agent = agent
-        self._log = log
         self._security = security
-        self._loop = asyncio.get_running_loop()
         self._resolver = Resolver(lookup)
-        self._session = BusSession(
-            own.name, agent.incarnation, list(self._peers), agent.lists, codec, self._dropped
-        )
-        self._is_closed = False
         self._links: dict[str, PeerLink] = {}
         self._publisher: SocketListener | None = None
         self._requests: SocketListener | None = None
@@ -113,64 +105,52 @@ class ZmqTransport:
         except Exception:
             self._publisher.close()
             raise
-        self._reader = SocketReader(self._requests.socket, self._asked)
+        self._reader = SocketReader(self._requests.socket, self._take_frames)
         for number, peer in enumerate(self._peers.values()):
             self._link(peer, number // LINKS_AT_ONCE * LINKS_PAUSE_S)
-
-    @property
-    def counts(self) -> Mapping[tuple[str, str], int]:
-        """Counts of dropped messages, by peer ('' for a stranger) and reason."""
-        return self._session.counts
 
     # --- verbs -----------------------------------------------------------------------------
 
     def tick(self, beat: Heartbeat) -> None:
-        self._publish(self._session.tick(beat, wall_clock_ms()))
+        super().tick(beat)
         self._wake()
 
-    def record(self, record: StreamRecord) -> None:
-        data = self._session.record(record)
-        if data is not None:
-            self._publish(data)
-
-    def fetch(
-        self,
-        address: str,
-        boot: str,
-        whole: bool,
-        via: str | None = None,
-        had: HostSets | None = None,
-    ) -> None:
-        peer = via or address
-        data = self._session.ask(address, boot, whole, peer, had)
-        if peer in self._links:
-            self._links[peer].ask(data)
-
-    def ask_past(self, address: str, wanted: PastWanted) -> None:
-        if address in self._links:
-            self._links[address].ask(self._session.ask_past(wanted))
-
-    def call(self, address: str, call: Call) -> None:
-        self._direct(address, CallEnvelope(call))
-
-    def answer(self, address: str, answer: CallResult) -> None:
-        self._direct(address, CallResultEnvelope(answer))
-
-    def _direct(self, address: str, envelope: Directed) -> None:
-        if address in self._links:
-            self._links[address].ask(self._session.codec.encode(envelope))
-
     def cut(self, address: str) -> None:
-        self._session.cut(address)
+        super().cut(address)
+        self._unlink(address)
+
+    def join(self, address: str) -> None:
+        super().join(address)
+        if address not in self._links and not self._is_closed:
+            self._link(self._peers[address])
+
+    def add(self, peer: Endpoint) -> None:
+        """Talk with an address that is new, or listens elsewhere now.
+
+        Raises:
+            NotLoopback, BusPortTaken: as the constructor does.
+        """
+        if self._security is None and not (peer.is_loopback and self._local.endpoint.is_loopback):
+            raise NotLoopback([peer.host])
+        if self._is_closed or self._peers.get(peer.name) == peer:
+            return
+        if self._requests is None:
+            self._open()
+        self._unlink(peer.name)
+        self._session.add(peer.name)
+        self._peers[peer.name] = peer
+        self._link(peer)
+
+    def remove(self, address: str) -> None:
+        """Talk with an address no more."""
+        if self._peers.pop(address, None) is not None:
+            self._session.cut(address)
+            self._unlink(address)
+
+    def _unlink(self, address: str) -> None:
         link = self._links.pop(address, None)
         if link is not None:
             link.close()
-        self._loop.call_soon(self._tell, address, [LinkCut(address)])
-
-    def join(self, address: str) -> None:
-        self._session.join(address)
-        if address not in self._links and not self._is_closed:
-            self._link(self._peers[address])
 
     def close(self) -> None:
         self._is_closed = True
@@ -182,6 +162,9 @@ class ZmqTransport:
         for listener in (self._requests, self._publisher):
             if listener is not None:
                 listener.close()
+
+    async def closed(self) -> None:
+        """Return at once: the end of the ZeroMQ context waits for the good-bye."""
 
     def rebind_publisher(self) -> None:
         """Disconnect all our subscribers; those with a key in force connect again."""
@@ -196,7 +179,7 @@ class ZmqTransport:
         if self._reader is not None:
             self._reader.close()
         self._requests.rebind()
-        self._reader = SocketReader(self._requests.socket, self._asked)
+        self._reader = SocketReader(self._requests.socket, self._take_frames)
         for link in self._links.values():
             link.connect_anew()
 
@@ -210,9 +193,14 @@ class ZmqTransport:
         if self._reader is not None:
             self._reader.wake()
 
-    def _publish(self, data: bytes) -> None:
+    def _broadcast(self, kind: Broadcast, data: bytes) -> None:
         if self._publisher is not None and not self._is_closed:
-            self._publisher.socket.send(data, zmq.NOBLOCK)  # a PUB drops, and never refuses
+            frame = _SHORT + data if kind is Broadcast.SHORT_BEAT else data
+            self._publisher.socket.send(frame, zmq.NOBLOCK)  # a PUB drops, and never refuses
+
+    def _send(self, peer: str, data: bytes) -> None:
+        if peer in self._links:
+            self._links[peer].ask(data)
 
     # --- sockets ---------------------------------------------------------------------------
 
@@ -224,7 +212,8 @@ class ZmqTransport:
         return socket
 
     def _make_router(self) -> Socket:
-        socket = made(self._local.context, zmq.ROUTER, ANSWER_QUEUE, ASK_BYTES_MAX)
+        queue = MEMBER_ANSWER_QUEUE if self._agent.interest is Interest.DIRECTOR else ANSWER_QUEUE
+        socket = made(self._local.context, zmq.ROUTER, queue, ASK_BYTES_MAX)
         socket.setsockopt(zmq.RCVHWM, ASK_QUEUE)
         if self._security is not None:
             self._security.server(socket)
@@ -239,36 +228,12 @@ class ZmqTransport:
 
     # --- from peers ------------------------------------------------------------------------
 
-    def _heard(self, peer: str, data: bytes) -> None:
-        now_ms = wall_clock_ms()
-        envelope = self._session.open(peer, data, now_ms)
-        if envelope is not None:
-            self._tell(peer, self._session.take_broadcast(peer, envelope, now_ms))
-
-    def _answered(self, peer: str, data: bytes) -> None:
-        envelope = self._session.open(peer, data, wall_clock_ms())
-        if envelope is not None:
-            self._tell(peer, self._session.take_reply(peer, envelope))
-
-    def _asked(self, frames: list[zmq.Frame]) -> None:
+    def _take_frames(self, frames: list[zmq.Frame]) -> None:
         if len(frames) != 2:
             self._session.drop(UNKNOWN, "not an envelope")
             return
         sender, data = frames
-        peer = self._sender(sender, data)
-        envelope = self._session.open(peer, data.bytes, wall_clock_ms())
-        if isinstance(envelope, Directed):
-            self._tell(peer, [self._session.take_directed(peer, envelope)])
-            return
-        if isinstance(envelope, PastRequest):
-            answer_to = sender.bytes
-            self._agent.recall(
-                envelope.wanted, lambda past: self._reply(answer_to, self._session.past(past))
-            )
-            return
-        answer = None if envelope is None else self._session.take_request(peer, envelope)
-        if answer is not None:
-            self._reply(sender.bytes, answer)
+        self._asked(self._sender(sender, data), data.bytes, partial(self._reply, sender.bytes))
 
     def _reply(self, routing_id: bytes, answer: bytes) -> None:
         if self._requests is not None and not self._is_closed:
@@ -278,22 +243,3 @@ class ZmqTransport:
         if self._security is not None:
             return self._security.sender(data) or UNKNOWN
         return routing_id.bytes.decode("utf-8", "replace")
-
-    def _tell(self, peer: str, facts: Sequence[BusFact]) -> None:
-        """Tell facts, as long as those told before have not ended the link."""
-        for fact in facts:
-            gone = self._session.is_cut(fact.address) or self._session.is_cut(peer)
-            if self._is_closed or (gone and not isinstance(fact, LinkCut)):
-                return
-            try:
-                self._agent.take(fact)
-            except Exception:  # noqa: BLE001 - whatever it is
-                # what one peer says must not end an agent: its successor would hear it again
-                self._log.exception("a message of a peer caused an error of ours", [("peer", peer)])
-                self._session.drop(peer, "they caused an error of ours, which is in the log")
-
-    def _dropped(self, peer: str, reason: str, total: int) -> None:
-        """Say the first of each kind, then each time that there are ten times as many."""
-        if total == 10 ** (len(str(total)) - 1):
-            facts = [("peer", peer or "unknown"), ("why", reason), ("total", total)]
-            self._log.write("info", "message of a peer dropped", facts)

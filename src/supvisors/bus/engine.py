@@ -1,0 +1,47 @@
+"""The engine of the bus: a transport together with its security, as the agent uses it.
+
+Must not touch: any one engine; `agent/engines.py` chooses one by the settings.
+Tests: tests/live/test_cluster.py, tests/live/test_hub.py.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from typing import Protocol
+
+from supvisors.bus import Bus
+from supvisors.core.messages import RosterEntry
+from supvisors.core.outputs import LeaseOutput
+
+
+class Engine(Protocol):
+    """The links of one agent to all others."""
+
+    @property
+    def bus(self) -> Bus:
+        """The transport."""
+
+    @property
+    def server(self) -> str:
+        """The server of the hub that is connected; '' without a hub, and while none answers."""
+
+    def look(self) -> None:
+        """Do what is due at each beat."""
+
+    def change(self, entries: Sequence[RosterEntry]) -> None:
+        """Talk with the addresses that were added, and no more with those that were removed."""
+
+    def lease(self, operation: LeaseOutput) -> None:
+        """Read or write the lease; only an engine with a hub is asked."""
+
+    def troubles(self) -> Sequence[str]:
+        """Return what is wrong on this host, for the operators of all."""
+
+    def warnings(self) -> Sequence[str]:
+        """Return what else an operator here should look at."""
+
+    def notes(self) -> Sequence[str]:
+        """Return the facts that an operator should know and that need no cure."""
+
+    def close(self) -> None:
+        """Begin to let go of everything; `bus.closed` waits for the good-bye."""

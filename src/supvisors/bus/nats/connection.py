@@ -1,0 +1,404 @@
+"""The one connection to a server of the hub: made in the background, and again for ever.
+
+Must not touch: what is said.
+Invariants: nothing waits for a server. What is sent without one is lost, not kept: old news would
+come first. A connection that is silent is ended within 0.7 of the inactivity limit. An agent speaks
+only while no older one uses its name.
+Tests: tests/contract/test_hub.py, tests/live/test_hub.py.
+
+The library's own reconnection is not used. It ends for good at a refused credential, keeps what was
+sent meanwhile, and notices a dead line only after minutes.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import contextlib
+import random
+import socket
+import ssl
+from collections import deque
+from collections.abc import Awaitable, Callable, Mapping, Sequence
+from dataclasses import dataclass
+from typing import Any, Final
+
+import msgspec
+from nats import errors
+from nats.aio.client import Client
+from nats.aio.msg import Msg
+
+from supvisors.bus.nats.refusals import HubTroubles, why_no_connection
+from supvisors.core.inputs import HubLink
+from supvisors.system.log import Log
+
+#: The connection is looked at so often in one inactivity limit.
+LOOKS: Final = 10
+#: After so many looks without a message it is probed, and after as many more it is ended.
+QUIET_LOOKS: Final = 3
+CONNECT_TIMEOUT_S: Final = 2
+#: Longest pause between two tries; each is drawn at random, so that hosts do not come together.
+RETRY_S: Final = 0.5
+#: The same once every server has failed.
+ROUND_S: Final = 1.5
+#: How long a new agent listens for an older one under its name, before it speaks.
+HUSH_S: Final = 0.2
+CLAIM_PERIOD_S: Final = 10.0
+#: A refused agent asks so often whether the other one is still there, and gives it so long.
+RIVAL_PERIOD_S: Final = 1.0
+RIVAL_GONE_S: Final = 3.0
+CLOSE_TIMEOUT_S: Final = 0.5
+#: What may wait for a slow server, and for a busy agent, in bytes.
+PENDING_BYTES_MAX: Final = 48 * 1024 * 1024
+#: What a server takes unless it is told otherwise.
+USUAL_BYTES_MAX: Final = 1024 * 1024
+
+_CLOSED: Final = "the agent ends"
+
+Take = Callable[[Msg], None]
+
+
+@dataclass(frozen=True, slots=True)
+class HubOptions:
+    """The servers, and how this agent proves who it is.
+
+    Attributes:
+        servers: as `nats://host:port` or `tls://host:port`.
+        site: the option `cluster_name`.
+        credentials: path of an nkey seed or of a `.creds` file; it is read at each connection.
+        cert, key, ca: paths of our certificate, of its key, and of the authority of the servers.
+        inactivity_s: after this silence the core judges a peer.
+    """
+
+    servers: Sequence[str]
+    site: str
+    credentials: str | None = None
+    cert: str | None = None
+    key: str | None = None
+    ca: str | None = None
+    inactivity_s: float = 5.0
+
+
+class _Claim(msgspec.Struct, frozen=True):
+    """An agent uses a name. Its own claim comes back to it, which shows that the line works."""
+
+    boot: str
+    host: str
+    age_ms: int
+
+
+@dataclass(frozen=True, slots=True)
+class HubIdentity:
+    """The agent on the hub.
+
+    Attributes:
+        claim, inbox: its subjects for its name and for the answers of JetStream.
+    """
+
+    name: str
+    boot: str
+    claim: str
+    inbox: str
+
+
+class HubConnection:
+    """The connection of one agent. Made inside the running loop.
+
+    Args:
+        subscriptions: by subject, the taker of its messages.
+        changed: is told when the connection is made and when it ends.
+
+    Attributes:
+        server: the one that is connected, '' while none is.
+        troubles: what an operator should look at.
+    """
+
+    def __init__(
+        self,
+        options: HubOptions,
+        identity: HubIdentity,
+        subscriptions: Mapping[str, Take],
+        changed: Callable[[HubLink], None],
+        log: Log,
+    ) -> None:
+        self._options, self._identity, self._changed, self._log = options, identity, changed, log
+        self._subscriptions = {**subscriptions, identity.claim: self._hear_claim}
+        self._loop = asyncio.get_running_loop()
+        self._began_s = self._down_s = self._loop.time()
+        self._servers = deque(random.sample(list(options.servers), len(options.servers)))
+        self._client: Client | None = None
+        self._outbox: deque[tuple[str, bytes, dict[str, str] | None]] = deque()
+        self._work = asyncio.Event()
+        #: why the present connection is to be ended, '' while it is not
+        self._ending = ""
+        self._quiet_looks = 0
+        self._claimed_s = self._rival_s = -CLAIM_PERIOD_S
+        self._rival = ""
+        self._has_echo = self._has_spoken = self._is_closed = False
+        self._connected_s = 0.0
+        self._failures: dict[str, str] = {}
+        self.server = ""
+        self.troubles = HubTroubles(log)
+        self._task = self._loop.create_task(self._run())
+        self._task.add_done_callback(lambda task: task.cancelled() or task.result())
+        self._looking = self._loop.call_later(options.inactivity_s / LOOKS, self._look)
+
+    @property
+    def bytes_max(self) -> int:
+        """The `max_payload` of the server."""
+        return self._client.max_payload if self._client is not None else USUAL_BYTES_MAX
+
+    @property
+    def version(self) -> tuple[int, int]:
+        """The first two numbers of the release of the server; zeros without one."""
+        if self._client is None:
+            return 0, 0
+        version = self._client.connected_server_version
+        return version.major or 0, version.minor or 0
+
+    @property
+    def is_encrypted(self) -> bool:
+        """Whether the connection has TLS, be it because the server wants that."""
+        writer = _writer_of(self._client) if self._client is not None else None
+        return writer is not None and writer.get_extra_info("ssl_object") is not None
+
+    @property
+    def server_count(self) -> int:
+        """How many servers the option names, or the server has named."""
+        return max(len(self._servers), len(self._client.servers) if self._client else 0)
+
+    @property
+    def outage(self) -> str:
+        """Since when and why this agent is not on the hub; '' while it is."""
+        if self.server:
+            return ""
+        since = f"since {self._loop.time() - self._down_s:.0f} s"
+        if self._rival:
+            return (
+                f"an older agent at {self._rival} uses the name {self._identity.name}, so the one "
+                f"at {socket.gethostname()} is refused {since}: give one of them another identifier"
+            )
+        whys = dict.fromkeys(self._failures.values())
+        servers = ",".join(self._options.servers)
+        return f"no server of {servers} answers {since} ({'; '.join(whys) or 'connecting'})"
+
+    def publish(self, subject: str, data: bytes, headers: dict[str, str] | None = None) -> bool:
+        """Send a message, or lose it without a server; return False when that is too slow."""
+        if not self.server or self._client is None or self._is_closed:
+            return True
+        if self._client.pending_data_size > PENDING_BYTES_MAX:
+            return False
+        self._outbox.append((subject, data, headers))
+        self._work.set()
+        return True
+
+    async def request(
+        self, subject: str, data: bytes, timeout_s: float, headers: dict[str, str] | None = None
+    ) -> bytes:
+        """Return the answer of JetStream.
+
+        Raises:
+            errors.Error: no server, nobody who answers, or no answer in time.
+        """
+        if not self.server or self._client is None:
+            raise errors.ConnectionClosedError
+        return (await self._client.request(subject, data, timeout_s, headers=headers)).data
+
+    def turn_away(self, why: str) -> None:
+        """End the connection, and try the next server."""
+        self._ending = self._ending or why
+        self._work.set()
+
+    def close(self) -> None:
+        """Send what waits, and end."""
+        self._is_closed = True
+        self._looking.cancel()
+        if self.server:
+            self.turn_away(_CLOSED)
+        else:
+            self._task.cancel()
+
+    async def closed(self) -> None:
+        """Return when that is done, or takes too long."""
+        await asyncio.wait([self._task], timeout=CLOSE_TIMEOUT_S)
+        self._task.cancel()
+
+    # --- one connection after the other ----------------------------------------------------
+
+    async def _run(self) -> None:
+        while not self._is_closed:
+            self._servers.rotate()
+            url, client = self._servers[0], Client()
+            try:
+                async with asyncio.timeout(CONNECT_TIMEOUT_S):
+                    await self._connect(client, url)
+                why = await self._serve(client)
+            except (OSError, ValueError, errors.Error) as error:
+                why = why_no_connection(client.last_error or error)
+            finally:
+                self._client = None
+                await _abort(client)
+            self._note_end(url, why)
+            pause_s = ROUND_S if len(self._failures) == len(self._servers) else RETRY_S
+            await asyncio.sleep((why != _CLOSED) * random.uniform(0, pause_s))
+
+    async def _connect(self, client: Client, url: str) -> None:
+        await client.connect(
+            url,
+            name=self._identity.name,
+            error_cb=self._error,
+            allow_reconnect=False,
+            max_reconnect_attempts=1,
+            reconnect_time_wait=0,
+            connect_timeout=CONNECT_TIMEOUT_S,
+            inbox_prefix=self._identity.inbox,
+            pending_size=2 * PENDING_BYTES_MAX,
+            **_proof(self._options),
+        )
+        for subject, take in self._subscriptions.items():
+            await client.subscribe(
+                subject, cb=self._taker(take), pending_bytes_limit=PENDING_BYTES_MAX
+            )
+
+    async def _serve(self, client: Client) -> str:
+        """Send what is queued until the connection is to be ended; return why it is."""
+        self._client, self._ending, self._quiet_looks, self._has_echo = client, "", 0, False
+        self._connected_s = self._loop.time()
+        self._outbox.clear()
+        self._claim()
+        while True:
+            self._work.clear()
+            while self._outbox:
+                subject, data, headers = self._outbox.popleft()
+                await client.publish(subject, data, headers=headers)
+            if self._ending:
+                break
+            await self._work.wait()
+        if self._ending == _CLOSED:
+            await asyncio.sleep(0)  # else the ping of `flush` overtakes what was published
+            await client.flush()
+        return self._ending
+
+    def _note_end(self, url: str, why: str) -> None:
+        is_new = self._failures.get(url) != why
+        self._failures[url] = why
+        if is_new and not self._is_closed:
+            self._log.write("warn", "no connection to a server", [("server", url), ("why", why)])
+        self._go_down(why)
+
+    def _go_down(self, why: str) -> None:
+        if self.server:
+            self.server, self._down_s = "", self._loop.time()
+            if not self._is_closed:
+                self._changed(HubLink(False, why))
+
+    def _come_up(self) -> None:
+        """Speak, once our own claim has come back and no older agent has answered it."""
+        if self.server or self._rival or self._ending or not self._has_echo or not self._client:
+            return
+        wait_s = 0 if self._has_spoken else self._connected_s + HUSH_S - self._loop.time()
+        if wait_s > 0:
+            self._loop.call_later(wait_s, self._come_up)
+            return
+        self.server, self._has_spoken = self._servers[0], True
+        self._failures.clear()
+        self._log.write("info", "connected to a server", [("server", self.server)])
+        self._changed(HubLink(True, self.server))
+
+    def _taker(self, take: Take) -> Callable[[Msg], Awaitable[None]]:
+        async def taker(message: Msg) -> None:
+            self._quiet_looks = 0
+            take(message)
+
+        return taker
+
+    async def _error(self, error: Exception) -> None:
+        if isinstance(error, errors.UnexpectedEOF | ConnectionError) and self._client is not None:
+            self.turn_away(why_no_connection(error))
+        elif isinstance(error, errors.Error):
+            self.troubles.take(error)
+        elif not isinstance(error, OSError):  # those end in `_run`
+            self._loop.call_exception_handler({"message": "on the hub", "exception": error})
+
+    def _look(self) -> None:
+        """Looks are counted, not timed: an agent that was frozen has not read its socket yet."""
+        self._looking = self._loop.call_later(self._options.inactivity_s / LOOKS, self._look)
+        client, now = self._client, self._loop.time()
+        if client is None:
+            return
+        self._quiet_looks += 1
+        if not client.is_connected:
+            self.turn_away(why_no_connection(client.last_error or errors.UnexpectedEOF()))
+        elif self._quiet_looks > 2 * QUIET_LOOKS:
+            self.turn_away(self.troubles.denied or "the server is silent")
+        elif self._quiet_looks == QUIET_LOOKS or now >= self._claimed_s + self._claim_period_s:
+            self._claim()
+        if self._rival and now > self._rival_s + RIVAL_GONE_S:
+            self._rival = ""
+            self._come_up()
+
+    # --- one agent for each name -----------------------------------------------------------
+
+    @property
+    def _claim_period_s(self) -> float:
+        return RIVAL_PERIOD_S if self._rival else CLAIM_PERIOD_S
+
+    def _claim(self) -> None:
+        self._claimed_s = self._loop.time()
+        claim = _Claim(self._identity.boot, socket.gethostname(), self._age_ms)
+        self._outbox.append((self._identity.claim, msgspec.json.encode(claim), None))
+        self._work.set()
+
+    @property
+    def _age_ms(self) -> int:
+        return round((self._loop.time() - self._began_s) * 1000)
+
+    def _hear_claim(self, message: Msg) -> None:
+        try:
+            claim = msgspec.json.decode(message.data, type=_Claim)
+        except (msgspec.MsgspecError, UnicodeError, RecursionError):
+            self.troubles.say("claim", f"something that is no agent speaks on {message.subject}")
+            return
+        name, host = self._identity.name, " ".join(claim.host.split())[:100] or "another host"
+        if claim.boot == self._identity.boot:
+            self._has_echo = True
+            self._come_up()
+        elif (claim.age_ms, claim.boot) > (self._age_ms, self._identity.boot):
+            is_new, self._rival, self._rival_s = not self._rival, host, self._loop.time()
+            self._go_down("an older agent uses this name")
+            if is_new:
+                self._log.write("warn", "the name is taken", [("why", self.outage)])
+        else:
+            self.troubles.say(
+                "rival",
+                f"a later agent at {host} uses the name {name} too, and is refused; the one at "
+                f"{socket.gethostname()} goes on: give one of them another identifier",
+            )
+            if self._loop.time() >= self._claimed_s + HUSH_S / 4:
+                self._claim()
+
+
+def _proof(options: HubOptions) -> dict[str, Any]:
+    """Return the arguments by which the library proves who we are, and checks the server."""
+    proof: dict[str, Any] = {}
+    if options.credentials is not None:
+        with open(options.credentials, encoding="ascii") as file:
+            is_jwt = "BEGIN NATS USER JWT" in file.read(1 << 16)
+        proof["user_credentials" if is_jwt else "nkeys_seed"] = options.credentials
+    if options.cert is not None or options.ca is not None:
+        context = proof["tls"] = ssl.create_default_context(cafile=options.ca)
+        if options.cert is not None:
+            context.load_cert_chain(options.cert, options.key)
+    return proof
+
+
+def _writer_of(client: Client) -> asyncio.StreamWriter | None:
+    """Return the stream of a connection, which the library does not show."""
+    return getattr(client._transport, "_io_writer", None)
+
+
+async def _abort(client: Client) -> None:
+    """End a connection at once: the library would wait until a frozen server has read all."""
+    if (writer := _writer_of(client)) is not None:
+        writer.transport.abort()
+    with contextlib.suppress(OSError, errors.Error):
+        await asyncio.wait_for(client.close(), CLOSE_TIMEOUT_S)

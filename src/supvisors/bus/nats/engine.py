@@ -1,0 +1,112 @@
+"""The engine on NATS, as the agent uses it: the transport, the lease and the stream of events.
+
+Must not touch: what is said, and what becomes of it.
+Invariants: it is made, and the agent supervises, whether a server answers or not.
+Tests: tests/live/test_hub.py, tests/contract/test_hub.py.
+"""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Sequence
+from dataclasses import replace
+from typing import Final
+
+from supvisors.bus import Interest, LocalAgent
+from supvisors.bus.nats.connection import HubOptions
+from supvisors.bus.nats.jetstream import EventStream, LeaseStore
+from supvisors.bus.nats.subjects import Subjects
+from supvisors.bus.nats.transport import NatsTransport
+from supvisors.core.inputs import HubLink, LeaseResult
+from supvisors.core.messages import RosterEntry
+from supvisors.core.outputs import LeaseOutput
+from supvisors.system.log import Log
+
+_ANONYMOUS: Final = (
+    "this host shows the servers no credential, so they cannot check who speaks: set "
+    "cluster_credentials, and give them the output of 'supvisors keys nats'"
+)
+_UNENCRYPTED: Final = "the connection to the servers is not encrypted; tls:// in cluster does that"
+
+
+class NatsEngine:
+    """The connection of one agent to its hub. Made inside the running loop.
+
+    Args:
+        address: our own.
+        peers: the other addresses that are known now.
+
+    Attributes:
+        events: the durable stream.
+    """
+
+    def __init__(
+        self,
+        options: HubOptions,
+        address: str,
+        peers: Sequence[str],
+        directors: Sequence[str],
+        agent: LocalAgent,
+        log: Log,
+    ) -> None:
+        self._options, self._address, self._take = options, address, agent.take_hub
+        self.bus = NatsTransport(
+            options, address, peers, directors, replace(agent, take_hub=self._changed), log
+        )
+        self._connection, subjects = self.bus.connection, Subjects(options.site)
+        self.events = EventStream(self._connection, subjects)
+        is_director = agent.interest is Interest.DIRECTOR
+        self._store = LeaseStore(self._connection, subjects) if is_director else None
+        self._tasks: set[asyncio.Task[LeaseResult]] = set()
+
+    @property
+    def server(self) -> str:
+        """The server that is connected, '' while none answers."""
+        return self._connection.server
+
+    def look(self) -> None:
+        """Do nothing: the connection has its own timer, whatever `tick_period` is."""
+
+    def change(self, entries: Sequence[RosterEntry]) -> None:
+        """Hear the addresses that were added. The servers' users shut a removed one out."""
+        for entry in entries:
+            if entry.name != self._address:
+                self.bus.add(entry.name)
+
+    def lease(self, operation: LeaseOutput) -> None:
+        """Begin to read or write the lease."""
+        assert self._store is not None, "a member has nothing to do with the lease"
+        task = asyncio.get_running_loop().create_task(self._store.perform(operation))
+        self._tasks.add(task)
+        task.add_done_callback(self._performed)
+
+    def troubles(self) -> list[str]:
+        """Return what the servers refuse, or lack."""
+        return self._connection.troubles.lines()
+
+    def warnings(self) -> list[str]:
+        """Return why this host is not on the hub, if it is not."""
+        outage = self._connection.outage
+        alone = [f"{outage}; this host goes on alone, and others are shown as last heard"]
+        is_anonymous = self._options.credentials is None and self._options.cert is None
+        return alone * bool(outage) + [_ANONYMOUS] * is_anonymous
+
+    def notes(self) -> list[str]:
+        """Return that the connection is in the clear, if it is."""
+        return [_UNENCRYPTED] if self.server and not self._connection.is_encrypted else []
+
+    def close(self) -> None:
+        """Let the resignation and the good-bye leave, and end."""
+        if self._store is not None:
+            self._store.close()
+        self.bus.close()
+
+    def _changed(self, link: HubLink | LeaseResult) -> None:
+        if self._store is not None:
+            self._store.check_soon()
+        self._take(link)
+
+    def _performed(self, task: asyncio.Task[LeaseResult]) -> None:
+        self._tasks.discard(task)
+        if not task.cancelled():
+            self._take(task.result())

@@ -1,0 +1,275 @@
+"""The two things that a site keeps on its servers: the key of the lease, and the process events.
+
+Must not touch: when the lease is taken (`core/cluster/lease.py`); what an event is.
+Invariants: no lease is read or written on a server before 2.11, or in a bucket that is not on file.
+Directors make what is missing; a stream that is there stays as its operator has it.
+Tests: tests/contract/test_hub.py, tests/live/test_hub.py.
+
+Source: the JetStream API of NATS. Before 2.11 several writers won one compare-and-set. A bucket in
+memory forgets its revisions when its servers restart.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import contextlib
+import time
+from typing import Any, Final, NamedTuple
+
+import msgspec
+from nats import errors
+
+from supvisors.bus import StoreError
+from supvisors.bus.nats.connection import HubConnection
+from supvisors.bus.nats.subjects import Subjects, api, token_of
+from supvisors.core.inputs import LeaseResult
+from supvisors.core.messages import LeaseValue
+from supvisors.core.outputs import LeaseOutput, WriteLease
+from supvisors.core.plausibility import is_count
+
+VERSION_MIN: Final = (2, 11)
+REPLICAS: Final = 3
+TIMEOUT_S: Final = 1.5
+#: To make a stream, its servers elect a leader.
+CREATE_TIMEOUT_S: Final = 5.0
+#: How often a director looks at the streams: while they are well, and while they are not.
+CHECK_PERIOD_S: Final = 10.0
+CHECK_AGAIN_S: Final = 0.5
+#: JetStream takes up to nine seconds for a new leader; longer failures are told.
+PATIENCE_S: Final = 10.0
+EVENT_BYTES_MAX: Final = 512 * 1024 * 1024
+_NS_PER_S: Final = 1_000_000_000
+EVENT_AGE_MAX_NS: Final = 7 * 86_400 * _NS_PER_S
+DUPLICATE_WINDOW_NS: Final = 120 * _NS_PER_S
+
+_NO_MESSAGE: Final = 10037
+_NO_STREAM: Final = 10059
+_OTHER_REVISION: Final = (10071, 10164)
+_NO_JETSTREAM: Final = "the servers have no JetStream for this account, or it has no leader"
+
+
+class _Fault(msgspec.Struct):
+    err_code: int = 0
+    description: str = ""
+
+
+class _Stored(msgspec.Struct):
+    seq: int
+    data: bytes = b""
+
+
+class _Config(msgspec.Struct):
+    storage: str = "file"
+    num_replicas: int = 1
+
+
+class _Answer(msgspec.Struct):
+    """Any answer of JetStream."""
+
+    error: _Fault | None = None
+    seq: int = 0
+    message: _Stored | None = None
+    config: _Config | None = None
+
+
+class StoredMessage(NamedTuple):
+    """A message of a stream, with its number there."""
+
+    seq: int
+    data: bytes
+
+
+class _Refused(StoreError):
+    """JetStream has answered with an error."""
+
+    def __init__(self, fault: _Fault) -> None:
+        super().__init__(" ".join(fault.description.split())[:200])
+        self.code = fault.err_code
+
+
+async def _ask(
+    connection: HubConnection,
+    subject: str,
+    body: object,
+    headers: dict[str, str] | None = None,
+    timeout_s: float = TIMEOUT_S,
+) -> _Answer:
+    """Return the answer of JetStream; raise `StoreError` for all but success."""
+    data = body if isinstance(body, bytes) else msgspec.json.encode(body)
+    try:
+        raw = await connection.request(subject, data, timeout_s, headers)
+        answer = msgspec.json.decode(raw, type=_Answer)
+    except errors.NoRespondersError as error:
+        raise StoreError(_NO_JETSTREAM) from error
+    except errors.TimeoutError as error:
+        raise StoreError("JetStream does not answer: most of its servers must run") from error
+    except (errors.Error, OSError, msgspec.MsgspecError, UnicodeError, RecursionError) as error:
+        raise StoreError(str(error).removeprefix("nats: ")) from error
+    if answer.error is not None:
+        raise _Refused(answer.error)
+    return answer
+
+
+async def _get(connection: HubConnection, stream: str, **which: object) -> StoredMessage | None:
+    """Return one message, as the leader of its stream has it; None when there is none."""
+    try:
+        found = (await _ask(connection, api("MSG.GET", stream), which)).message
+    except _Refused as refused:
+        if refused.code == _NO_MESSAGE:
+            return None
+        raise
+    return StoredMessage(found.seq, found.data) if found is not None else None
+
+
+class EventStream:
+    """The process events of all hosts; see `journal/outbox.py`. Its methods raise `StoreError`."""
+
+    def __init__(self, connection: HubConnection, subjects: Subjects) -> None:
+        self._connection, self._subjects = connection, subjects
+
+    async def append(self, source: tuple[str, str, int], data: bytes) -> None:
+        """Return when an event is stored; one that was stored a moment ago is not stored again."""
+        address, boot, number = source
+        identity = {"Nats-Msg-Id": f"{token_of(address)}.{token_of(boot)}.{number}"}
+        await _ask(self._connection, self._subject(address, boot), data, identity)
+
+    async def last(self, address: str, boot: str) -> StoredMessage | None:
+        """Return the last event of one life of a supervisord."""
+        stream, subject = self._subjects.event_stream, self._subject(address, boot)
+        return await _get(self._connection, stream, last_by_subj=subject)
+
+    async def first_from(self, address: str, boot: str, seq: int) -> StoredMessage | None:
+        """Return its first event that has this number in the stream, or a higher one."""
+        stream, subject = self._subjects.event_stream, self._subject(address, boot)
+        return await _get(self._connection, stream, seq=seq, next_by_subj=subject)
+
+    def _subject(self, address: str, boot: str) -> str:
+        return self._subjects.event(token_of(address), token_of(boot))
+
+
+class LeaseStore:
+    """The key of the lease, and the care for both streams. Made inside the running loop."""
+
+    def __init__(self, connection: HubConnection, subjects: Subjects) -> None:
+        self._connection, self._subjects = connection, subjects
+        self._key = subjects.key("master")
+        self._is_sound = False
+        self._failing_s: dict[str, float] = {}
+        self._again = asyncio.Event()
+        self._task = asyncio.get_running_loop().create_task(self._keep())
+        self._task.add_done_callback(lambda task: task.cancelled() or task.result())
+
+    async def perform(self, operation: LeaseOutput) -> LeaseResult:
+        """Read or write the key; whatever goes wrong is an outcome."""
+        number = operation.number
+        if not self._is_sound or self._connection.version < VERSION_MIN:
+            return LeaseResult(number, "failed")
+        try:
+            if isinstance(operation, WriteLease):
+                expected = {"Nats-Expected-Last-Subject-Sequence": str(operation.revision)}
+                written = await _ask(self._connection, self._key, operation.value, expected)
+                return LeaseResult(number, "done", written.seq)
+            found = await _get(
+                self._connection, self._subjects.lease_stream, last_by_subj=self._key
+            )
+        except StoreError as error:
+            if isinstance(error, _Refused) and error.code in _OTHER_REVISION:
+                return LeaseResult(number, "refused")
+            self._again.set()
+            if isinstance(error, _Refused) and error.code == _NO_STREAM:
+                self._is_sound = False  # the next one may be in memory
+            return LeaseResult(number, "failed")
+        if found is None:
+            return LeaseResult(number, "done")
+        return LeaseResult(number, "done", found.seq, _value_of(found.data))
+
+    def check_soon(self) -> None:
+        """Have the streams looked at: the connection is a new one."""
+        self._again.set()
+
+    def close(self) -> None:
+        """Look at the streams no more."""
+        self._task.cancel()
+
+    async def _keep(self) -> None:
+        while True:
+            with contextlib.suppress(TimeoutError):
+                async with asyncio.timeout(CHECK_PERIOD_S):
+                    await self._again.wait()
+            self._again.clear()
+            if self._connection.server:
+                if not await self._check():
+                    self._again.set()
+                await asyncio.sleep(CHECK_AGAIN_S)
+
+    async def _check(self) -> bool:
+        """Make the streams that are missing, say what is wrong; return whether both are there."""
+        troubles, subjects = self._connection.troubles, self._subjects
+        if (version := self._connection.version) < VERSION_MIN:
+            line = f"the server is NATS {version[0]}.{version[1]}, which gives one lease to several"
+            troubles.say("version", f"{line}, so there is no master: upgrade it to 2.11 or newer")
+            return True
+        troubles.end("version")
+        bucket = await self._find("the lease", self._bucket_config())
+        if bucket is not None:
+            self._is_sound = bucket.storage == "file"
+            self._judge(bucket)
+        events = await self._find("the events", self._event_config()) if bucket else None
+        if events is not None and events.storage != "file":
+            troubles.say("events", f"the stream {subjects.event_stream} is in memory: delete it")
+        return events is not None
+
+    def _judge(self, bucket: _Config) -> None:
+        troubles, name = self._connection.troubles, self._subjects.lease_stream.removeprefix("KV_")
+        if not self._is_sound:
+            line = (
+                f"the bucket {name} is in memory, where a restart of the servers forgets the lease"
+            )
+            troubles.say("bucket", f"{line}, so there is no master: delete it, and it is made anew")
+        elif bucket.num_replicas < REPLICAS:
+            line = f"the lease has {bucket.num_replicas} of {REPLICAS} replicas"
+            cure = f"run three servers, then 'nats kv edit {name} --replicas 3'"
+            troubles.say("bucket", f"{line}, so the loss of one server ends all mastership: {cure}")
+        else:
+            troubles.end("bucket")
+
+    async def _find(self, what: str, config: dict[str, Any]) -> _Config | None:
+        """Return a stream as it is, made if need be; None, and in time a line, when that fails."""
+        connection, name = self._connection, config["name"]
+        try:
+            try:
+                found = await _ask(connection, api("INFO", name), b"")
+            except _Refused as refused:
+                if refused.code != _NO_STREAM:
+                    raise
+                found = await _ask(connection, api("CREATE", name), config, None, CREATE_TIMEOUT_S)
+        except StoreError as error:
+            since_s = self._failing_s.setdefault(what, time.monotonic())
+            if time.monotonic() >= since_s + PATIENCE_S:
+                connection.troubles.say(what, f"the servers do not keep {what} ({error})")
+            return None
+        self._failing_s.pop(what, None)
+        connection.troubles.end(what)
+        return found.config or _Config()
+
+    def _config(self, name: str, subject: str) -> dict[str, Any]:
+        replicas = min(REPLICAS, self._connection.server_count)
+        return {"name": name, "subjects": [subject], "storage": "file", "num_replicas": replicas}
+
+    def _bucket_config(self) -> dict[str, Any]:
+        config = self._config(self._subjects.lease_stream, self._subjects.key(">"))
+        return {**config, "max_msgs_per_subject": 1, "discard": "new", "allow_rollup_hdrs": True}
+
+    def _event_config(self) -> dict[str, Any]:
+        config = self._config(self._subjects.event_stream, self._subjects.event("*", "*"))
+        limits = {"max_bytes": EVENT_BYTES_MAX, "max_age": EVENT_AGE_MAX_NS}
+        return {**config, **limits, "discard": "old", "duplicate_window": DUPLICATE_WINDOW_NS}
+
+
+def _value_of(data: bytes) -> LeaseValue | None:
+    """Return the value of the key; None for a deletion, and for what no director has written."""
+    try:
+        value = msgspec.json.decode(data, type=LeaseValue)
+    except (msgspec.MsgspecError, UnicodeError, RecursionError):
+        return None
+    return value if value.token >= 0 and is_count(value.token, time.time_ns()) else None

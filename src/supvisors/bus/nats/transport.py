@@ -1,0 +1,203 @@
+"""The transport on core NATS: beats, records, requests and answers as messages on subjects.
+
+Must not touch: JetStream; liveness and meaning.
+Invariants: the subject names the sender, and the server has checked it. A director hears a new name
+from its first beat on. An answer may be longer than the server's `max_payload`; nothing else may.
+Tests: tests/contract/test_contract.py, tests/contract/test_hub.py.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from functools import partial
+from typing import Final
+
+from nats.aio.msg import Msg
+
+from supvisors.bus import Interest, LocalAgent
+from supvisors.bus.codec import ANSWER_BYTES_MAX, ASK_BYTES_MAX, STREAM_BYTES_MAX, Codec
+from supvisors.bus.nats.connection import HubConnection, HubIdentity, HubOptions
+from supvisors.bus.nats.subjects import Subjects, name_of, token_of
+from supvisors.bus.network_transport import Broadcast, NetworkTransport
+from supvisors.bus.session import UNKNOWN
+from supvisors.bus.validation import ADDRESS_NAME
+from supvisors.core.inputs import HubLink
+from supvisors.core.messages import Heartbeat
+from supvisors.system.log import Log
+
+#: Names that a director hears at most.
+PEERS_MAX: Final = 10_000
+#: The header of a part of a long answer: how many bytes came before it, and how many are there.
+PART: Final = "Sv-Part"
+HEADER_BYTES: Final = 128
+#: Long answers of which parts are held at a time.
+PARTIAL_MAX: Final = 4
+#: An agent that hears no director for this share of the inactivity limit tries another server: its
+#: own may be cut off from the others. The time doubles up to the second number, in s.
+DEAF_SHARE: Final = 0.6
+DEAF_MAX_S: Final = 120.0
+
+
+class NatsTransport(NetworkTransport):
+    """One agent's end of the bus.
+
+    Args:
+        directors: the peers whose beats every agent hears.
+
+    Attributes:
+        connection: to the hub.
+    """
+
+    def __init__(
+        self,
+        options: HubOptions,
+        address: str,
+        peers: Sequence[str],
+        directors: Sequence[str],
+        agent: LocalAgent,
+        log: Log,
+        codec: Codec | None = None,
+    ) -> None:
+        super().__init__(address, peers, agent, log, codec)
+        self._subjects = subjects = Subjects(options.site)
+        self._own = own = token_of(address)
+        self._tokens = {peer: token_of(peer) for peer in peers}
+        self._names = {token: peer for peer, token in self._tokens.items()}
+        self._partial: dict[str, bytearray] = {}
+        self._directors = frozenset(directors) - {address} if len(options.servers) > 1 else ()
+        self._least_patience_s = self._patience_s = DEAF_SHARE * options.inactivity_s
+        self._director_s = self._ticked_s = self._loop.time()
+        is_member = agent.interest is Interest.MEMBER
+        subscriptions = {
+            subjects.lead("*") if is_member else subjects.say("*", "*"): self._take_broadcast,
+            subjects.ask(own, "*"): self._take_request,
+            subjects.answer(own, "*"): self._take_answer,
+        }
+        identity = HubIdentity(address, agent.incarnation, subjects.claim(own), subjects.inbox(own))
+        self.connection = HubConnection(options, identity, subscriptions, self._changed, log)
+
+    @property
+    def bytes_max(self) -> int:
+        """Length of the longest beat or record that leaves."""
+        return min(STREAM_BYTES_MAX, self.connection.bytes_max)
+
+    def tick(self, beat: Heartbeat) -> None:
+        super().tick(beat)
+        now = self._loop.time()
+        if beat.leads or not self._directors or not self.connection.server:
+            self._director_s = now
+        elif now > self._ticked_s + self._least_patience_s:  # this agent did not run
+            self._director_s = now
+        elif now > self._director_s + self._patience_s:
+            self._patience_s = min(2 * self._patience_s, DEAF_MAX_S)
+            self.connection.turn_away("no director is heard through this server")
+        self._ticked_s = now
+
+    def add(self, peer: str) -> None:
+        """Talk with an address that is new."""
+        if peer not in self._session:
+            self._session.add(peer)
+            self._tokens[peer] = token_of(peer)
+            self._names[self._tokens[peer]] = peer
+
+    def close(self) -> None:
+        self._is_closed = True
+        self.connection.close()
+
+    async def closed(self) -> None:
+        await self.connection.closed()
+
+    # --- out -------------------------------------------------------------------------------
+
+    def _broadcast(self, kind: Broadcast, data: bytes) -> None:
+        if kind is Broadcast.SHORT_BEAT:
+            self._publish(self._subjects.lead(self._own), data)
+        else:
+            self._publish(self._subjects.say(self._own, kind.value), data)
+
+    def _send(self, peer: str, data: bytes) -> None:
+        if not self._session.is_cut(peer):
+            self._publish(self._subjects.ask(self._tokens[peer], self._own), data)
+
+    def _reply(self, peer: str, data: bytes) -> None:
+        subject = self._subjects.answer(self._tokens[peer], self._own)
+        if len(data) <= self.connection.bytes_max:
+            self._publish(subject, data)
+            return
+        size = self.connection.bytes_max - HEADER_BYTES
+        for begin in range(0, len(data), size):
+            self._publish(subject, data[begin : begin + size], {PART: f"{begin} {len(data)}"})
+
+    def _publish(self, subject: str, data: bytes, headers: dict[str, str] | None = None) -> None:
+        most = self.connection.bytes_max
+        if len(data) > most:
+            self._session.drop(self._session.address, "too long for the server")
+            line = f"a message of {len(data)} bytes is over the server's max_payload of {most}"
+            self.connection.troubles.say("payload", f"{line}: raise that, and reload the servers")
+        elif not self.connection.publish(subject, data, headers):
+            self._session.drop(self._session.address, "the server is too slow")
+
+    # --- in --------------------------------------------------------------------------------
+
+    def _changed(self, link: HubLink) -> None:
+        self._partial.clear()
+        self._director_s = self._loop.time()
+        self._agent.take_hub(link)
+
+    def _take_broadcast(self, message: Msg) -> None:
+        token = message.subject.split(".", 4)[3]
+        if token == self._own or not self._is_wanted(message, STREAM_BYTES_MAX, token):
+            return
+        peer = self._names.get(token) or self._admit(token)
+        if peer in self._directors:
+            self._director_s, self._patience_s = self._loop.time(), self._least_patience_s
+        self._heard(peer, message.data)
+
+    def _admit(self, token: str) -> str:
+        """Return the name of a sender that is new, `UNKNOWN` where it cannot be a member."""
+        name = name_of(token)
+        is_open = self._agent.interest is Interest.DIRECTOR and len(self._session) < PEERS_MAX
+        if not is_open or ADDRESS_NAME.fullmatch(name) is None:
+            return UNKNOWN
+        self.add(name)
+        return name
+
+    def _take_request(self, message: Msg) -> None:
+        token = message.subject.rpartition(".")[2]
+        if self._is_wanted(message, ASK_BYTES_MAX, token):
+            peer = self._names.get(token, UNKNOWN)
+            self._asked(peer, message.data, partial(self._reply, peer))
+
+    def _take_answer(self, message: Msg) -> None:
+        token = message.subject.rpartition(".")[2]
+        if not self._is_wanted(message, ANSWER_BYTES_MAX, token):
+            return
+        peer = self._names.get(token, UNKNOWN)
+        place = message.headers.get(PART) if message.headers and peer else None
+        data = message.data if place is None else self._join(peer, place, message.data)
+        if data is not None:
+            self._answered(peer, data)
+
+    def _is_wanted(self, message: Msg, bytes_max: int, token: str) -> bool:
+        if len(message.data) > bytes_max:
+            self._session.drop(self._names.get(token, UNKNOWN), "too long")
+            return False
+        return not self._is_closed and self.connection.server != ""
+
+    def _join(self, peer: str, place: str, part: bytes) -> bytes | None:
+        """Take a part of a long answer; return the whole with the last one."""
+        begin, _, length = place.partition(" ")
+        held = self._partial.pop(peer, None)
+        whole = bytearray() if begin == "0" or held is None else held
+        if begin != str(len(whole)) or len(whole) + len(part) > ANSWER_BYTES_MAX:
+            self._session.drop(peer, "late answer")
+            return None
+        whole += part
+        if length == str(len(whole)):
+            return bytes(whole)
+        self._partial[peer] = whole
+        if len(self._partial) > PARTIAL_MAX:
+            oldest = next(iter(self._partial))
+            del self._partial[oldest]
+            self._session.drop(oldest, "held too many")
+        return None

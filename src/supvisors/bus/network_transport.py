@@ -1,0 +1,175 @@
+"""The verbs and the arrivals that are the same for every transport with real sockets.
+
+Must not touch: sockets; liveness and meaning.
+Invariants: no message of a peer ends the agent. What is dropped is said once, and again each time
+that there are ten times as many.
+Tests: tests/contract/.
+"""
+
+from __future__ import annotations
+
+import asyncio
+from abc import ABC, abstractmethod
+from collections.abc import Callable, Mapping, Sequence
+from enum import Enum
+
+from supvisors.bus import Answered, Interest, LocalAgent
+from supvisors.bus.codec import (
+    STREAM_BYTES_MAX,
+    CallEnvelope,
+    CallResultEnvelope,
+    Codec,
+    Directed,
+    PastRequest,
+    RelayRequest,
+)
+from supvisors.bus.session import BusSession
+from supvisors.core.inputs import BusFact, LinkCut, StreamRecord
+from supvisors.core.messages import Call, CallResult, Heartbeat, HostSets, PastWanted
+from supvisors.system.clock import wall_clock_ms
+from supvisors.system.log import Log
+
+
+class Broadcast(Enum):
+    """The kinds of messages that go to everybody with an interest in them."""
+
+    BEAT = "beat"
+    RECORD = "rec"
+    SHORT_BEAT = "lead"
+
+
+class NetworkTransport(ABC):
+    """One agent's end of the bus, but for the way of its bytes. Made inside the running loop.
+
+    Args:
+        address: our own.
+        peers: the other addresses.
+    """
+
+    def __init__(
+        self, address: str, peers: Sequence[str], agent: LocalAgent, log: Log, codec: Codec | None
+    ) -> None:
+        self._agent, self._log = agent, log
+        self._loop = asyncio.get_running_loop()
+        self._session = BusSession(
+            address, agent.incarnation, peers, agent.lists, codec, self._dropped
+        )
+        self._is_closed = False
+
+    @property
+    def counts(self) -> Mapping[tuple[str, str], int]:
+        """Counts of dropped messages, by peer ('' for a stranger) and reason."""
+        return self._session.counts
+
+    @property
+    def bytes_max(self) -> int:
+        """Length of the longest beat or record that leaves."""
+        return STREAM_BYTES_MAX
+
+    @abstractmethod
+    def _broadcast(self, kind: Broadcast, data: bytes) -> None:
+        """Send to all that have an interest in it, or lose it."""
+
+    @abstractmethod
+    def _send(self, peer: str, data: bytes) -> None:
+        """Send a request or a call to one peer, or lose it."""
+
+    # --- verbs -----------------------------------------------------------------------------
+
+    def tick(self, beat: Heartbeat) -> None:
+        now_ms = wall_clock_ms()
+        self._broadcast(Broadcast.BEAT, self._session.tick(beat, now_ms))
+        if self._agent.interest is Interest.DIRECTOR:
+            self._broadcast(Broadcast.SHORT_BEAT, self._session.short_tick(beat, now_ms))
+
+    def record(self, record: StreamRecord) -> None:
+        data = self._session.record(record)
+        if data is not None:
+            self._broadcast(Broadcast.RECORD, data)
+
+    def fetch(
+        self,
+        address: str,
+        boot: str,
+        whole: bool,
+        via: str | None = None,
+        had: HostSets | None = None,
+    ) -> None:
+        peer = via or address
+        self._send(peer, self._session.ask(address, boot, whole, peer, had))
+
+    def ask_past(self, address: str, wanted: PastWanted) -> None:
+        self._send(address, self._session.ask_past(wanted))
+
+    def call(self, address: str, call: Call) -> None:
+        self._send(address, self._session.codec.encode(CallEnvelope(call)))
+
+    def answer(self, address: str, answer: CallResult) -> None:
+        self._send(address, self._session.codec.encode(CallResultEnvelope(answer)))
+
+    def request(self, address: str, request: bytes, answered: Answered) -> None:
+        self._send(address, self._session.request(address, request, answered))
+
+    def cut(self, address: str) -> None:
+        self._session.cut(address)
+        self._loop.call_soon(self._tell, address, [LinkCut(address)])
+
+    def join(self, address: str) -> None:
+        self._session.join(address)
+
+    # --- from peers ------------------------------------------------------------------------
+
+    def _heard(self, peer: str, data: bytes) -> None:
+        now_ms = wall_clock_ms()
+        envelope = self._session.open(peer, data, now_ms)
+        if envelope is not None:
+            self._tell(peer, self._session.take_broadcast(peer, envelope, now_ms))
+
+    def _answered(self, peer: str, data: bytes) -> None:
+        envelope = self._session.open(peer, data, wall_clock_ms())
+        if envelope is not None:
+            self._guarded(peer, lambda: self._tell(peer, self._session.take_reply(peer, envelope)))
+
+    def _asked(self, peer: str, data: bytes, reply: Callable[[bytes], None]) -> None:
+        session, agent = self._session, self._agent
+        envelope = session.open(peer, data, wall_clock_ms())
+        if isinstance(envelope, Directed):
+            self._tell(peer, [session.take_directed(peer, envelope)])
+        elif isinstance(envelope, PastRequest):
+            agent.recall(envelope.wanted, lambda past: reply(session.past(past)))
+        elif isinstance(asked := envelope, RelayRequest):
+            self._guarded(
+                peer,
+                lambda: agent.serve(
+                    peer, bytes(asked.data), lambda answer: reply(session.reply(asked, answer))
+                ),
+            )
+        elif envelope is not None and (answer := session.take_request(peer, envelope)):
+            reply(answer)
+
+    def _tell(self, peer: str, facts: Sequence[BusFact]) -> None:
+        """Tell facts, as long as those told before have not ended the link."""
+        for fact in facts:
+            gone = self._session.is_cut(fact.address) or self._session.is_cut(peer)
+            if self._is_closed or (gone and not isinstance(fact, LinkCut)):
+                return
+            try:
+                self._agent.take(fact)
+            except Exception:  # noqa: BLE001 - whatever it is
+                self._survive(peer)
+
+    def _guarded(self, peer: str, take: Callable[[], None]) -> None:
+        try:
+            take()
+        except Exception:  # noqa: BLE001 - whatever it is
+            self._survive(peer)
+
+    def _survive(self, peer: str) -> None:
+        """What one peer says must not end an agent: its successor would hear it again."""
+        self._log.exception("a message of a peer caused an error of ours", [("peer", peer)])
+        self._session.drop(peer, "they caused an error of ours, which is in the log")
+
+    def _dropped(self, peer: str, reason: str, total: int) -> None:
+        if total == 10 ** (len(str(total)) - 1):
+            facts = [("peer", peer or "unknown"), ("why", reason), ("total", total)]
+            self._log.write("info", "message of a peer dropped", facts)

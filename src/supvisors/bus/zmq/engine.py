@@ -1,0 +1,245 @@
+"""The engine that needs nothing installed: ZeroMQ as a mesh or a star, with its keys and its gate.
+
+Must not touch: what is said, and what becomes of it.
+Invariants: a key that was removed acts soon after the next beat: nothing is taken from its holder
+any more, and nothing is told to it. Other keys cost no peer a beat.
+Tests: tests/live/test_cluster.py, tests/live/test_netns.py, tests/live/test_site_roster.py.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import os
+from collections.abc import Sequence
+from typing import Any, Final
+
+import zmq
+
+from supvisors.bus import LocalAgent
+from supvisors.bus.endpoint import Endpoint
+from supvisors.bus.recent import RecentCounts
+from supvisors.bus.zmq.curve import CurveSecurity
+from supvisors.bus.zmq.gate import Gate, OwnUsers
+from supvisors.bus.zmq.peer_link import LocalEnd
+from supvisors.bus.zmq.sockets import BusPortTaken
+from supvisors.bus.zmq.transport import NotLoopback, ZmqTransport
+from supvisors.core.messages import RosterEntry
+from supvisors.core.outputs import LeaseOutput
+from supvisors.keys import Keys, KeysError, KeyStore
+from supvisors.system.far_ends import knows_users
+from supvisors.system.log import Log
+
+_REFUSED: Final = "refused for their key"
+_CUT: Final = "connections cut"
+_IN_THE_CLEAR: Final = (
+    "agents talk in the clear, and this system does not say whose a connection is: any user of "
+    "this host can give orders; run 'supvisors keys init' and exchange keys"
+)
+_WITHOUT_KEYS: Final = (
+    "agents talk without keys, on this machine and with root and their own user alone; "
+    "to encrypt that, run 'supvisors keys init' and exchange keys"
+)
+#: From a beat to the look at the keys: it has left by then, and until the next one those connect
+#: again whom other keys disconnect.
+AFTER_BEAT_S: Final = 0.1
+#: How long a removed address is still answered, so that it learns of its removal.
+FAREWELL_S: Final = 5.0
+
+
+class ZmqEngine:
+    """The ZeroMQ links of one agent.
+
+    Args:
+        context: the caller ends it.
+        own, peers: where this address and the others listen.
+        keys: those in force and their store; None to talk in the clear, on loopback only.
+
+    Raises:
+        BusPortTaken: another process listens on `internal_port`.
+    """
+
+    server = ""
+
+    def __init__(
+        self,
+        context: zmq.Context[Any],
+        own: Endpoint,
+        peers: Sequence[Endpoint],
+        keys: tuple[Keys, KeyStore] | None,
+        agent: LocalAgent,
+        log: Log,
+    ) -> None:
+        self._context, self._own, self._log = context, own, log
+        self._loop = asyncio.get_running_loop()
+        self._key_look: asyncio.TimerHandle | None = None
+        self._recent = RecentCounts()
+        self._keys = keys[0] if keys else None
+        self._store = keys[1] if keys else None
+        self._peers = dict.fromkeys(peer.name for peer in peers)
+        self._farewells: dict[str, asyncio.TimerHandle] = {}
+        #: by address, why it cannot be talked with
+        self._unlinked: dict[str, str] = {}
+        self._security = CurveSecurity(context, keys[0], own.name, log) if keys else None
+        self._own_users: OwnUsers | None = None
+        self._gate = Gate(own, peers, _users() if keys is None and knows_users() else None)
+        try:
+            if peers:
+                self._guard()
+            self.bus = ZmqTransport(LocalEnd(context, own, self._security), peers, agent, log)
+        except Exception:
+            self._close_security()
+            raise
+        if peers:
+            self._tell_of_users()
+
+    def _guard(self) -> None:
+        """Without keys, have the user of every connection checked."""
+        if self._keys is None and self._own_users is None and knows_users():
+            self._own_users = OwnUsers(self._context, self._gate)
+
+    def _tell_of_users(self) -> None:
+        """Say who may speak where no keys say it."""
+        if self._own_users is not None:
+            facts = [("users", ", ".join(map(str, sorted(_users()))))]
+            reason = "without keys agents talk to programs of these users alone"
+            self._log.write("info", reason, facts)
+        elif self._keys is None:
+            self._log.write("warn", _IN_THE_CLEAR)
+
+    def lease(self, operation: LeaseOutput) -> None:
+        """Be asked never: directors that ZeroMQ links elect their master."""
+        raise AssertionError(f"{operation} without a hub")
+
+    def look(self) -> None:
+        """Take note of connections that were refused or cut since, and of other keys."""
+        refused = self._security.refused if self._security is not None else 0
+        if self._peers:
+            self._gate.look()
+        cuts = {(whose, _CUT): count for whose, count in self._gate.cut_counts.items()}
+        self._recent.take({("", _REFUSED): refused, **cuts})
+        if self._key_look is not None:
+            self._key_look.cancel()
+        self._key_look = self._loop.call_later(AFTER_BEAT_S, self._look_at_keys)
+
+    def _look_at_keys(self) -> None:
+        """Put the keys in force that are there now."""
+        if self._store is None or self._keys is None or self._security is None:
+            return
+        try:
+            for name, key in self._security.changed_over().items():
+                self._store.settle(name, key)
+            keys = self._store.reload(self._keys)
+        except KeysError as error:
+            self._log.write("warn", "the keys stay as they were", [("why", error)])
+            return
+        if keys is None:
+            return
+        is_ours = keys.public != self._keys.public
+        self._keys = keys
+        gone = self._security.reload(keys)
+        facts = [("peers", len(keys.peers)), ("gone", len(gone)), ("own", keys.public)]
+        self._log.write("info", "other keys are in force", facts)
+        if is_ours:
+            self.bus.renew()
+        elif gone:
+            self.bus.rebind_publisher()
+
+    # --- addresses that come and go --------------------------------------------------------
+
+    def change(self, entries: Sequence[RosterEntry]) -> None:
+        """Take the keys of new addresses and link to them; let removed ones go in a moment."""
+        others = [entry for entry in entries if entry.name != self._own.name]
+        for entry in others:
+            self._unlinked.pop(entry.name, None)
+            if (farewell := self._farewells.pop(entry.name, None)) is not None:
+                farewell.cancel()
+                self.bus.remove(entry.name)
+            if entry.removed:
+                self._peers.pop(entry.name, None)
+                farewell = self._loop.call_later(FAREWELL_S, self._let_go, entry.name)
+                self._farewells[entry.name] = farewell
+            elif entry.key and self._store is not None:
+                self._take_key(entry, self._store)
+        self._look_at_keys()
+        for entry in others:
+            if not entry.removed:
+                self._link(Endpoint(entry.name, entry.host, entry.port))
+
+    def _take_key(self, entry: RosterEntry, store: KeyStore) -> None:
+        try:
+            store.add(entry.name, entry.key)
+        except KeysError as error:
+            self._fail(entry.name, str(error))
+
+    def _link(self, peer: Endpoint) -> None:
+        if peer.name not in self._peers:
+            self._peers[peer.name] = None
+        self._gate.add(peer)
+        self._guard()
+        try:
+            self.bus.add(peer)
+        except NotLoopback:
+            self._fail(peer.name, "it is on another machine: give every agent keys, and restart it")
+        except BusPortTaken as error:
+            self._fail(peer.name, f"another process has port {error.port}: restart the agent")
+
+    def _fail(self, name: str, why: str) -> None:
+        self._unlinked[name] = f"{name} was added to the site, and is not heard here: {why}"
+        self._log.write("warn", "no link to a new address", [("address", name), ("why", why)])
+
+    def _let_go(self, name: str) -> None:
+        del self._farewells[name]
+        self.bus.remove(name)
+        if self._store is not None and self._keys is not None and name in self._keys.peers:
+            try:
+                self._store.remove(name)
+            except KeysError as error:
+                self._log.write("warn", "the key of a removed address stays", [("why", error)])
+
+    # --- for operators ---------------------------------------------------------------------
+
+    def troubles(self) -> list[str]:
+        """Return whose key is not known here, and what to do."""
+        known = self._keys.peers if self._keys is not None else self._peers
+        lacking = (
+            f"no key of {name} is known here, so it is not heard: run "
+            f"'supvisors keys show' there and 'supvisors keys add {name} KEY' here"
+            for name in self._peers
+            if name not in known
+        )
+        return [*lacking, *self._unlinked.values()]
+
+    def notes(self) -> tuple[str, ...]:
+        """Return that agents talk without keys, if they do."""
+        return (_WITHOUT_KEYS,) if self._own_users is not None else ()
+
+    def warnings(self) -> list[str]:
+        """Return the connections that were refused or cut lately."""
+        is_open = self._peers and self._keys is None and self._own_users is None
+        return [_IN_THE_CLEAR] * bool(is_open) + [
+            f"{count} connections were {_REFUSED}: the log says which and the cure"
+            if what == _REFUSED
+            else f"{count} connections of {whose} to the ports between agents were cut: "
+            "if that is an agent, give all agents keys or the same user"
+            for whose, what, count in self._recent
+        ]
+
+    def close(self) -> None:
+        """Let go of everything; the last beat still leaves."""
+        for timer in (self._key_look, *self._farewells.values()):
+            if timer is not None:
+                timer.cancel()
+        self.bus.close()
+        self._close_security()
+
+    def _close_security(self) -> None:
+        if self._own_users is not None:
+            self._own_users.close()
+        self._gate.close()
+        if self._security is not None:
+            self._security.close()
+
+
+def _users() -> frozenset[int]:
+    """Return the users that may speak for an agent of this machine without a key."""
+    return frozenset((0, os.geteuid()))
