@@ -8,7 +8,7 @@ from pathlib import Path
 
 import pytest
 
-from supvisors.system.exposure import exposed
+from supvisors.shared.exposure import exposed
 from tests.intruder import NOBODY, needs_root
 
 

@@ -26,6 +26,7 @@ from supervisor.options import ServerOptions
 
 from supvisors.plugin.guard import Guard
 from supvisors.shared.run_directory import DESK_NAME, DESK_VARIABLE, DOOR_VARIABLE, SOCKET_NAME
+from supvisors.shared.state_dir import default_state_dir
 
 SECTION = "supvisors"
 PROGRAM_SECTION = "program:supvisors"
@@ -79,7 +80,7 @@ def collect(
     environ_expansions: Mapping[str, str],
     section: str = SECTION,
 ) -> ExpandedOptions:
-    """Return what a section says.
+    """Return what a section says; `[supvisors]` with the default of `state_dir`, if there is one.
 
     Args:
         parser: Supervisor's parser (`UnhosedConfigParser`) after it read all files.
@@ -88,19 +89,36 @@ def collect(
         environ_expansions: `ENV_NAME` -> value, for `%(ENV_NAME)s`.
     """
     file = parser.section_to_file.get(section, configfile) or ""
-    if not parser.has_section(section):
-        return ExpandedOptions(file=file)
     expansions = {"host_node_name": platform.node(), **environ_expansions, "here": here}
     options: dict[str, str] = {}
     problems: dict[str, str] = {}
-    for option in parser.options(section):
+    for option in parser.options(section) if parser.has_section(section) else ():
         try:
             value = parser.saneget(section, option, expansions=expansions)
         except Exception as error:  # Supervisor raises what its formatting raises
             value = parser.saneget(section, option, do_expand=False)
             problems[option] = str(error)
         options[option] = str(value)
+    if section == SECTION and "state_dir" not in options and isinstance(configfile, str):
+        user = options.get("user", "").strip()
+        if (found := _default_state_dir(parser, configfile, user, expansions)) is not None:
+            options["state_dir"] = found
     return ExpandedOptions(file, options, problems)
+
+
+def _default_state_dir(
+    parser: Any, configfile: str, user: str, expansions: Mapping[str, object]
+) -> str | None:
+    """Return the default for the user of the agent; None also where Supervisor refuses the file."""
+    try:
+        identifier, own = (
+            parser.saneget("supervisord", option, default, expansions=dict(expansions))
+            for option, default in (("identifier", "supervisor"), ("user", ""))
+        )
+        uid = name_to_uid(user or own) if user or own else os.geteuid()
+    except ValueError:
+        return None
+    return default_state_dir(configfile, identifier, uid)
 
 
 def collect_for_door(

@@ -3,7 +3,7 @@
 Must not touch: anything; it only looks.
 Invariants: root, whoever owns the root directory, and the users that are named count as no others.
 Every directory counts in which a name of the path is looked up, those behind a link too.
-Tests: tests/system/test_exposure.py.
+Tests: tests/shared/test_exposure.py.
 """
 
 from __future__ import annotations

@@ -24,6 +24,8 @@ BASE_FILES: Final = 128
 PEER_FILES: Final = 8
 #: Without keys the monitors stay.
 PEER_FILES_WITHOUT_KEYS: Final = 11
+#: On a hub it takes the connection to its witness alone.
+PEER_FILES_ON_HUB: Final = 1
 _FILES: Final = "/proc/self/fd"
 
 
@@ -42,9 +44,12 @@ def raise_limit() -> int:
     return sys.maxsize if soft == resource.RLIM_INFINITY else soft
 
 
-def too_many_addresses(count: int, limit: int, where: Where, *, has_keys: bool) -> list[Mistake]:
+def too_many_addresses(
+    count: int, limit: int, where: Where, *, has_keys: bool, has_hub: bool = False
+) -> list[Mistake]:
     """Return the mistake of an address list whose agent needs more than `limit` files, or none."""
     each = PEER_FILES if has_keys else PEER_FILES_WITHOUT_KEYS
+    each = PEER_FILES_ON_HUB if has_hub else each
     needed = BASE_FILES + each * (count - 1)
     if count == 1 or needed <= limit:
         return []

@@ -16,7 +16,7 @@ from dataclasses import dataclass
 from typing import Final
 
 from supvisors.config import Settings
-from supvisors.system.exposure import exposed
+from supvisors.shared.exposure import exposed
 
 _DIRECTORY: Final = os.O_RDONLY | os.O_DIRECTORY | os.O_NOFOLLOW | os.O_CLOEXEC
 
