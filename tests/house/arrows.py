@@ -93,12 +93,21 @@ ROOMS = {
         "msgspec",
     ),
     # between agents
-    "bus.zmq": _room("bus core.inputs core.messages keys system", "zmq"),
-    "bus": _room("model core.inputs core.messages core.plausibility", "msgspec"),
+    "bus.zmq": _room("bus core.inputs core.messages core.outputs keys system", "zmq"),
+    "bus.nats": _room(
+        "bus core.inputs core.messages core.outputs core.plausibility system", "msgspec nats"
+    ),
+    "bus": _room(
+        "model core.inputs core.messages core.outputs core.plausibility system", "msgspec"
+    ),
     # for clients
     "journal": _room("utils model core.messages core.outputs system wire", "msgspec"),
+    "journal.outbox": _room("model core.messages bus journal system wire"),
     "publisher": _room(
         "utils model core.messages core.outputs wire bus.zmq.curve journal keys state system", "zmq"
+    ),
+    "relay": _room(
+        "model api bus core.messages core.outputs core.view journal system wire", "msgspec"
     ),
     "commands": _room("api model core journal wire", "msgspec"),
     # inside supervisord, and inside supervisorctl
@@ -110,15 +119,16 @@ ROOMS = {
     "agent.tap_link": _room("core.inputs system agent.tap_frames", "msgspec"),
     "agent.orphan_keeper": _room("model core.inputs shared system agent.tap_frames"),
     "agent.witness_monitor": _room(
-        "bus.endpoint config core.inputs core.outputs shared system agent.tap_frames "
-        "agent.tap_link",
+        "bus.endpoint config core.inputs core.messages core.outputs shared system "
+        "agent.tap_frames agent.tap_link",
         "msgspec",
     ),
     "agent.peers": _room(
-        "bus config core.inputs core.outputs keys system agent.witness_monitor", "zmq"
+        "bus core.inputs core.messages core.outputs journal.outbox agent.witness_monitor"
     ),
+    "agent.engines": _room("model bus config journal.outbox keys system", "zmq"),
     "agent.startup": _room(
-        "bus.zmq config journal keys publisher rules state system agent.tap_frames agent.peers",
+        "bus.zmq config core.messages journal keys publisher rules state system agent.tap_frames",
         "zmq",
     ),
     "agent.local_actions": _room(
@@ -127,9 +137,11 @@ ROOMS = {
     ),
     "agent.forked": _room("api commands"),
     "agent.command_runner": _room("commands core.inputs core.outputs agent.forked"),
-    "agent.desk": _room("api core.outputs agent.command_runner", "msgspec"),
+    "agent.lane": _room(),
+    "agent.desk": _room("api core.outputs agent.command_runner agent.lane", "msgspec"),
     "agent": _room(
-        "api model core config rules shared system state bus publisher commands", "msgspec zmq"
+        "api model core config rules shared system state bus journal publisher relay commands wire",
+        "msgspec zmq",
     ),
     # what runs at its clients
     "client": _room("utils model shared wire", "zmq"),
@@ -149,7 +161,7 @@ ROOMS = {
     "recording": _room("model core.outputs journal publisher system wire", "msgspec zmq"),
     "cli": _room(
         "utils model shared config rules system keys state wire client publisher recording "
-        "plugin.config_hook plugin.witness plugin.rpc api web.startup",
+        "bus.nats.server_conf plugin.config_hook plugin.witness plugin.rpc api web.startup",
         "rich supervisor typer zmq",
     ),
     # the screen in a terminal; one module knows Textual

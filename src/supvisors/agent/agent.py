@@ -4,6 +4,7 @@ Holds: `Agent`, which composes tap link, bus, core and publisher into the ring. 
 the core decides, its outputs are performed, one timer is set to the core's deadline.
 Must not touch: rules. This is the only file that knows everyone.
 Tests: tests/live/.
+Longer than 400 lines because the whole ring stands on one page.
 
 `agent/startup.py` turns the options into what is composed here.
 """
@@ -24,16 +25,19 @@ import zmq
 from supvisors import __version__, commands
 from supvisors.agent.command_runner import CommandRunner, Invocation
 from supvisors.agent.desk import Desk, DeskServices, order_facts
+from supvisors.agent.engines import interest_of, make_engine
 from supvisors.agent.input_trace import InputTrace
 from supvisors.agent.local_actions import LocalActions
 from supvisors.agent.orphan_keeper import OrphanKeeper
+from supvisors.agent.outlet import Outlet, OutletServices
 from supvisors.agent.peers import PeerBus
 from supvisors.agent.startup import (
     Refusal,
     make_room,
+    open_engine,
     open_events,
     open_log,
-    open_peer_bus,
+    read_roster,
     read_rules,
     read_settings,
     security_of,
@@ -43,17 +47,19 @@ from supvisors.agent.tap_frames import CallFrame, HelloFrame
 from supvisors.agent.tap_link import TapLink
 from supvisors.agent.tick_phase import until_next_tick_s
 from supvisors.agent.witness_monitor import WitnessMonitor
-from supvisors.api.desk import AgentMetrics, BoardUpdate
+from supvisors.api.desk import AgentMetrics, Board, BoardUpdate
 from supvisors.api.roles import CALLER_NAME
 from supvisors.api.table import ROUTED
-from supvisors.bus import LocalAgent
+from supvisors.bus import Answered, LocalAgent
 from supvisors.commands.queries import board, metrics
 from supvisors.config import Settings, digests, shared_options
 from supvisors.core import ClusterView, Core, CoreOptions, PeerLimits, Policy
 from supvisors.core.inputs import (
     AgentLeaving,
     BusFact,
+    HubLink,
     Input,
+    LeaseResult,
     LocalTick,
     ProcessChanged,
     ProcessListLoaded,
@@ -62,11 +68,20 @@ from supvisors.core.inputs import (
     WitnessReport,
 )
 from supvisors.core.messages import Digests
-from supvisors.core.outputs import CompleteRequest, EventOutput, LogEntry, Output, Persist, RunLocal
-from supvisors.model import ProcessInfo, ProcessState
+from supvisors.core.outputs import (
+    CompleteRequest,
+    EventOutput,
+    LogEntry,
+    Output,
+    Persist,
+    RosterChanged,
+    RunLocal,
+)
+from supvisors.model import ProcessInfo, ProcessState, Topology
 from supvisors.publisher import HOST
 from supvisors.rules import SiteRules
 from supvisors.state.registers import Registers
+from supvisors.state.roster_file import with_roster
 from supvisors.system.file_limit import near_limits
 from supvisors.system.log import Log
 from supvisors.system.mapped_position import MappedPosition
@@ -100,6 +115,8 @@ class Agent:
         self._timer: asyncio.TimerHandle | None = None
         self._due_s: float | None = None
         self._is_started = self._leaving = False
+        #: what the engine has said of its hub before the core could hear it
+        self._early_link: HubLink | None = None
         self._keeper: OrphanKeeper | None = None
         self._desk = Desk(
             DeskServices(self._name, self._run, self._board, self._metrics, self._perform)
@@ -142,50 +159,72 @@ class Agent:
         self._beat()
         await asyncio.sleep(FIRST_PUBLICATION_DELAY_S)
         self._is_started = True
-        self._turn(self._registers.load(self._events.told))
+        started = self._registers.load(self._events.told)
+        self._turn(dataclasses.replace(started, roster=self._roster))
+        if self._early_link is not None:
+            self._turn(self._early_link)
         self._tick()
         self._link.start(settings.local.name, self._from_tap)
         if desk is not None:
             await self._desk.open(desk)
 
     async def _compose(self, hello: HelloFrame) -> None:
-        settings = self._settings_in_use = read_settings(hello, self._log)
+        settings = read_settings(hello, self._log)
         open_log(settings, hello, self._log)
         self._hello = hello
+        self._registers = Registers(settings.state_dir, self._log, self._link.disabled)
+        security_of(settings, hello, None)  # before anything in `state_dir` is believed
+        settings, self._roster = read_roster(settings, hello, self._registers, self._log)
+        self._settings_in_use, name = settings, settings.local.name
         rules = self._read_rules()
-        measure = LocalStatistics(settings.local.name, settings.statistics, self._local_infos).read
+        measure = LocalStatistics(name, settings.statistics, self._local_infos).read
         self._actions = LocalActions(self._link, self._turn, rules, self._read_rules, measure)
         keys = security_of(settings, hello, self._log)
         make_room(settings, hello, self._context, keys)
         incarnation = secrets.token_hex(8)
         witnesses = WitnessMonitor(settings, hello.witness, self._link, self._from_bus, self._log)
         self._core = Core(
-            [entry.name for entry in settings.addresses],
-            settings.local.name,
+            [entry.name for entry in self._roster],
+            name,
             _core_options(settings),
             incarnation=incarnation,
-            digests=Digests(
-                *digests(settings), rules.digest, shared_options(settings), __version__, reload=""
-            ),
+            digests=dataclasses.replace(_digests(settings), rules=rules.digest),
             rules=rules,
             witness=witnesses.secret,
         )
-        self._registers = Registers(settings.state_dir, self._log, self._link.disabled)
-        self._events = await open_events(settings, hello, self._context, keys, self._log)
-        agent = LocalAgent(incarnation, self._core.peer_list, self._from_bus, self._events.recall)
-        self._peers = await open_peer_bus(
-            settings,
-            hello,
-            lambda: PeerBus(self._context, settings, keys, agent, witnesses, self._log),
+        self._events = events = await open_events(settings, hello, self._context, keys, self._log)
+        agent = LocalAgent(
+            incarnation,
+            self._core.peer_list,
+            self._from_bus,
+            events.recall,
+            self._serve_member,
+            self._from_hub,
+            interest_of(settings),
         )
+        engine, store = await open_engine(
+            settings, hello, lambda: make_engine(settings, self._context, keys, agent, self._log)
+        )
+        self._peers = PeerBus(name, engine, store, agent, witnesses)
+        services = OutletServices(
+            self._core,
+            events,
+            self._commands.run,
+            self._own_board,
+            self._perform,
+            self._desk.has_door,
+            self._desk.changed,
+        )
+        self._outlet = Outlet(settings, services, self._peers, store, self._log)
 
     def _read_rules(self) -> SiteRules:
         return read_rules(self._settings_in_use, self._hello, self._log)
 
-    def close(self) -> None:
+    async def close(self) -> None:
         """Let the last messages leave and close everything."""
         self._link.close()
-        self._peers.close()
+        self._outlet.close()
+        await self._peers.close()
         self._events.close()
         self._context.term()
         self._desk.close()
@@ -206,7 +245,7 @@ class Agent:
     def _perform(self, output: Output) -> None:
         match output:
             case _ if isinstance(output, EventOutput):
-                self._events.publish(output)
+                self._outlet.publish(output)
                 self._desk.changed()
             case LogEntry():
                 self._log.write(output.level, output.reason, output.facts)
@@ -215,6 +254,11 @@ class Agent:
                     self._desk.changed()
             case _ if isinstance(output, Persist):
                 self._registers.keep(output)
+            case RosterChanged(entries):
+                self._registers.keep(output)
+                self._roster = entries
+                self._settings_in_use = with_roster(self._settings_in_use, entries)
+                self._peers.perform(output)
             case RunLocal():
                 self._actions.perform(output)
             case CompleteRequest():
@@ -242,8 +286,9 @@ class Agent:
         settings = self._settings_in_use
         wall_ms = time.time_ns() // 1_000_000
         self._peers.look()
+        self._outlet.look()
         self._turn(LocalTick(settings.local.name, wall_ms, wall_ms, self._troubles()))
-        delay_s = until_next_tick_s(settings.tick_period_s, time.time(), len(settings.addresses))
+        delay_s = until_next_tick_s(settings.tick_period_s, time.time(), len(settings.known))
         self._loop.call_later(delay_s, self._tick)
 
     def _beat(self) -> None:
@@ -259,15 +304,31 @@ class Agent:
         if self._is_started:  # what comes before is told again at the next beat
             self._turn(fact)
 
+    def _from_hub(self, fact: HubLink | LeaseResult) -> None:
+        if self._is_started:
+            self._turn(fact)
+        elif isinstance(fact, HubLink):
+            self._early_link = fact
+
+    def _serve_member(self, member: str, request: bytes, answer: Answered) -> None:
+        if self._is_started and not self._end.done():
+            self._outlet.serve(member, request, answer)
+
     def _view(self) -> ClusterView:
         view = self._core.view()
-        warnings = (*view.warnings, *self._troubles(), *self._peers.warnings())
-        return dataclasses.replace(view, warnings=warnings, notes=self._peers.notes())
+        warnings = (*self._outlet.warnings(), *view.warnings, *self._troubles())
+        warnings = (*warnings, *self._peers.warnings())
+        return dataclasses.replace(view, warnings=warnings, notes=tuple(self._peers.engine.notes()))
 
     def _troubles(self) -> tuple[str, ...]:
         """Return what is wrong on this very host, for the operators of all."""
         found = (*self._registers.warnings(), *self._events.warnings(), *near_limits())
-        return (*found, *self._peers.lacking_keys(), *self._desk.warnings)
+        return (
+            *found,
+            *self._peers.engine.troubles(),
+            *self._outlet.troubles(),
+            *self._desk.warnings,
+        )
 
     def _command_context(self) -> commands.CommandContext:
         settings = self._settings_in_use
@@ -285,6 +346,7 @@ class Agent:
                 settings.extra_args,
             ),
             self._events.stream,
+            self._outlet.cluster() if settings.topology is not Topology.MESH else None,
         )
 
     def _called(self, call: CallFrame) -> None:
@@ -296,15 +358,16 @@ class Agent:
         self._run(asked)
 
     def _run(self, call: Invocation) -> None:
-        self._commands.run(call)
+        self._outlet.run(call)
 
     def _name(self) -> str:
         return self._settings_in_use.local.name
 
     def _board(self) -> BoardUpdate:
-        return BoardUpdate(
-            board(self._view(), self._events.stream), self._settings_in_use.event_port
-        )
+        return BoardUpdate(self._outlet.board(), self._settings_in_use.event_port)
+
+    def _own_board(self) -> Board:
+        return board(self._view(), self._events.stream)
 
     def _metrics(self) -> AgentMetrics:
         return metrics(self._local_infos(), self._events.journal_counts())
@@ -354,7 +417,16 @@ def _core_options(settings: Settings) -> CoreOptions:
         settings.directors,
         Policy(settings.starting_strategy, settings.conciliation_strategy, settings.extra_args),
         is_batched=True,
+        topology=settings.topology,
+        endpoint=(settings.local.host, settings.internal_port) if settings.servers else None,
+        changed_digests=_digests(settings, is_growing=True),
     )
+
+
+def _digests(settings: Settings, *, is_growing: bool = False) -> Digests:
+    hashes = digests(settings, is_growing=is_growing)
+    options = shared_options(settings, is_growing=is_growing)
+    return Digests(*hashes, options=options, version=__version__, reload="")
 
 
 def _now_s() -> float:

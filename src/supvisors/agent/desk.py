@@ -1,7 +1,7 @@
 """The agent's end of the desk: the unix socket on which the door asks, and gets the board.
 
 Must not touch: HTTP, roles; what a command means.
-Invariants: orders, questions and metrics each take at most `TIME_SHARE` of the agent's time, and
+Invariants: orders, questions and metrics each take at most a `Lane`'s share of the time, and
 bounded memory. Only the agent's user and root are heard, and no line ends the agent.
 Tests: tests/agent/test_desk.py, tests/web/test_process.py.
 """
@@ -16,7 +16,6 @@ import secrets
 import socket
 import struct
 import time
-from collections import deque
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass
 from functools import partial
@@ -25,21 +24,15 @@ from typing import Final
 import msgspec
 
 from supvisors.agent.command_runner import Invocation, Reply
+from supvisors.agent.lane import BURST_S, WAITING_MAX, Lane
 from supvisors.api import desk
 from supvisors.api.desk import BoardUpdate, DeskAnswer, DeskCall, DoorWarnings
 from supvisors.api.table import ROUTED
 from supvisors.core.outputs import LogEntry
 
-#: The share of the agent's time for calls, and the work that may come at once after a pause.
-TIME_SHARE: Final = 0.1
-BURST_S: Final = 0.02
-#: The least that a call counts for: some of its work comes later, or is supervisord's.
-CALL_COST_S: Final = 0.0005
 #: The share for the board, and the shortest time between two of them.
 BOARD_SHARE: Final = 0.01
 BOARD_PERIOD_S: Final = 0.2
-#: Calls that may wait, of each kind.
-WAITING_MAX: Final = 512
 LINE_BYTES_MAX: Final = 4 * 1024 * 1024
 #: A door that leaves so much unread is cut; it connects again when it goes on.
 UNREAD_BYTES_MAX: Final = 32 * 1024 * 1024
@@ -67,36 +60,6 @@ class DeskServices:
     note: Callable[[LogEntry], None]
 
 
-class _Lane:
-    """Calls of one kind, performed in order and within their share of the time."""
-
-    def __init__(self) -> None:
-        self._loop = asyncio.get_running_loop()
-        self._waiting: deque[Callable[[], None]] = deque()
-        self._serving: asyncio.TimerHandle | None = None
-        self._free_s = 0.0
-
-    def add(self, perform: Callable[[], None]) -> bool:
-        """Queue a call; return False when too many wait."""
-        if len(self._waiting) >= WAITING_MAX:
-            return False
-        self._waiting.append(perform)
-        self._serving = self._serving or self._loop.call_at(self._free_s, self._serve)
-        return True
-
-    def clear(self) -> None:
-        self._waiting.clear()
-
-    def _serve(self) -> None:
-        began_s = time.thread_time()
-        if self._waiting:
-            self._waiting.popleft()()
-        cost_s = max(CALL_COST_S, time.thread_time() - began_s)
-        self._free_s = max(self._free_s, self._loop.time() - BURST_S / TIME_SHARE)
-        self._free_s += cost_s / TIME_SHARE
-        self._serving = self._loop.call_at(self._free_s, self._serve) if self._waiting else None
-
-
 class Desk:
     """Serves one door at a time; a new connection replaces the one before.
 
@@ -109,7 +72,7 @@ class Desk:
         self._loop = asyncio.get_running_loop()
         self._server: asyncio.Server | None = None
         self._door: asyncio.StreamWriter | None = None
-        self._orders, self._questions, self._metrics = _Lane(), _Lane(), _Lane()
+        self._orders, self._questions, self._metrics = Lane(), Lane(), Lane()
         self._asked: dict[int, Reply] = {}
         self._ids = itertools.count(1)
         self._telling: asyncio.TimerHandle | None = None
@@ -131,6 +94,10 @@ class Desk:
         if self._server is not None:
             self._server.close()
         self._drop()
+
+    def has_door(self) -> bool:
+        """Tell whether a door is connected."""
+        return self._door is not None
 
     def changed(self) -> None:
         """Have the board told soon, if it is another one."""
@@ -192,7 +159,7 @@ class Desk:
 
     # --- calls and the board ---------------------------------------------------------------
 
-    def _lane_of(self, method: str) -> _Lane:
+    def _lane_of(self, method: str) -> Lane:
         if method not in ROUTED:
             return self._metrics
         return self._orders if ROUTED[method].acts else self._questions

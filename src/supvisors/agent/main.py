@@ -56,7 +56,7 @@ async def _run(tap: str, log: Log) -> int:
         log.write("critical", "refused", [("why", refusal)])
         return EXIT_REFUSED
     status = await end
-    agent.close()
+    await agent.close()
     if status == EXIT_GONE:
         run_directory.remove(directory)
     return status

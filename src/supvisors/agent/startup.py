@@ -11,20 +11,23 @@ import contextlib
 import os
 import sqlite3
 from collections.abc import Callable
-from typing import Any
+from typing import Any, TypeVar
 
 import zmq
 
-from supvisors.agent.peers import PeerBus
 from supvisors.agent.tap_frames import HelloFrame
 from supvisors.bus.zmq.sockets import BusPortTaken, allow_peers
 from supvisors.config import ConfigError, Mistake, Settings, Where, locate_in_files, parse_settings
+from supvisors.core.messages import RosterEntry
 from supvisors.journal import Journal, JournalLimits
 from supvisors.keys import Keys
 from supvisors.publisher import HOST, ClientAuth, EventPortTaken, Port
 from supvisors.publisher.service import EventService
 from supvisors.rules import SiteRules, load_rules
+from supvisors.state.credentials import hub_faults
 from supvisors.state.directory_check import examine, examine_logfile
+from supvisors.state.registers import Registers
+from supvisors.state.roster_file import first_roster, overruled, with_roster
 from supvisors.system.atomic_file import make_directory
 from supvisors.system.file_limit import raise_limit, too_many_addresses
 from supvisors.system.host_facts import host_facts
@@ -33,7 +36,11 @@ from supvisors.system.log import Log
 #: A port that the last agent held may take a moment to be free.
 BIND_TIMEOUT_S = 2.0
 BIND_RETRY_S = 0.1
+#: Addresses that can be added while an agent runs; ZeroMQ fixes its number of sockets at once.
+GROWTH = 300
 _BYTES_PER_MB = 1024**2
+
+Made = TypeVar("Made")
 
 
 class Refusal(Exception):
@@ -61,6 +68,16 @@ def read_settings(hello: HelloFrame, log: Log) -> Settings:
     return settings
 
 
+def read_roster(
+    settings: Settings, hello: HelloFrame, registers: Registers, log: Log
+) -> tuple[Settings, tuple[RosterEntry, ...]]:
+    """Return the roster with which the agent begins, after the settings with its addresses."""
+    roster = first_roster(settings, () if settings.is_member else registers.load_roster())
+    for warning in overruled(settings, roster, _where(hello)):
+        log.write("warn", "configuration", [("what", warning)])
+    return with_roster(settings, roster), roster
+
+
 def read_rules(settings: Settings, hello: HelloFrame, log: Log) -> SiteRules:
     """Return the rules in force, none without a file; what to look at goes to the log.
 
@@ -69,9 +86,8 @@ def read_rules(settings: Settings, hello: HelloFrame, log: Log) -> SiteRules:
     """
     if settings.rules_file is None:
         return SiteRules()
-    names = [entry.name for entry in settings.addresses]
     try:
-        rules, warnings = load_rules(settings.rules_file, names, _where(hello))
+        rules, warnings = load_rules(settings.rules_file, settings.rule_names, _where(hello))
     except ConfigError as error:
         raise Refusal(" ".join(map(str, error.mistakes))) from error
     for warning in warnings:
@@ -102,10 +118,13 @@ def open_log(settings: Settings, hello: HelloFrame, log: Log) -> None:
         ) from error
 
 
-def security_of(settings: Settings, hello: HelloFrame, log: Log) -> Keys | None:
+def security_of(settings: Settings, hello: HelloFrame, log: Log | None) -> Keys | None:
     """Return the keys for the bus, None when its agents may talk in the clear.
 
     With a key of our own it is never in the clear, on loopback neither.
+
+    Args:
+        log: for the warnings, None to say none.
 
     Raises:
         Refusal: agents leave loopback and there is no key, or it is not as it must be; or others
@@ -115,9 +134,11 @@ def security_of(settings: Settings, hello: HelloFrame, log: Log) -> Keys | None:
         with contextlib.suppress(OSError):  # which is told: nothing can be written there
             make_directory(settings.state_dir)  # before somebody else does, under /tmp
     found = examine(settings, _where(hello), os.geteuid())
-    if found.faults:
-        raise Refusal(" ".join(map(str, found.faults)))
-    for warning in found.warnings:
+    faults = (*found.faults, *(hub_faults(settings, _where(hello)) if settings.servers else ()))
+    if faults:
+        raise Refusal(" ".join(map(str, faults)))
+    for warning in found.warnings if log is not None else ():
+        assert log is not None
         log.write("warn", "configuration", [("what", warning)])
     return found.keys
 
@@ -130,11 +151,12 @@ def make_room(
     Raises:
         Refusal: the list does not fit into the limit of open files.
     """
-    count = len(settings.addresses)
-    faults = too_many_addresses(count, raise_limit(), _where(hello), has_keys=keys is not None)
+    count, has_hub = len(settings.known), bool(settings.servers)
+    limit, has_keys = raise_limit(), keys is not None
+    faults = too_many_addresses(count, limit, _where(hello), has_keys=has_keys, has_hub=has_hub)
     if faults:
         raise Refusal(str(faults[0]))
-    allow_peers(context, count - 1)
+    allow_peers(context, 0 if has_hub else count - 1 + GROWTH)
 
 
 async def open_events(
@@ -199,7 +221,7 @@ async def _open_port(
 def open_journal(settings: Settings, log: Log) -> Journal | None:
     """Return the journal, None where none is kept, which the log then says."""
     if settings.journal_max_mb == 0 or settings.state_dir is None:
-        option = "journal_max_mb is 0" if settings.journal_max_mb == 0 else "state_dir is not set"
+        option = "journal_max_mb is 0" if settings.journal_max_mb == 0 else "there is no state_dir"
         log.write("info", "no journal of events is kept", [("why", option)])
         return None
     limits = JournalLimits(settings.journal_max_mb * _BYTES_PER_MB, settings.journal_max_days)
@@ -212,10 +234,8 @@ def open_journal(settings: Settings, log: Log) -> Journal | None:
         return None
 
 
-async def open_peer_bus(
-    settings: Settings, hello: HelloFrame, make: Callable[[], PeerBus]
-) -> PeerBus:
-    """Return the bus, once the ports of a predecessor are free.
+async def open_engine(settings: Settings, hello: HelloFrame, make: Callable[[], Made]) -> Made:
+    """Return the engine of the bus, once the ports of a predecessor are free.
 
     Raises:
         Refusal: another process listens on them.

@@ -6,6 +6,7 @@ Must not touch: what follows from an answer.
 Invariants: only a right proof says that a supervisord lives. Only a port that has answered here,
 and refuses again and again, says that it is gone: a firewall refuses too.
 Tests: tests/agent/test_witness_monitor.py, tests/live/test_cluster_witness.py.
+Longer than 400 lines because the three classes have one protocol, and no other user.
 
 The other side is `plugin/witness.py`, which also describes the protocol.
 """
@@ -26,6 +27,7 @@ from supvisors.agent.tap_link import TapError
 from supvisors.bus.endpoint import Endpoint, Resolver
 from supvisors.config import WITNESS_PORT_OFFSET, AddressEntry, Settings
 from supvisors.core.inputs import WitnessReport
+from supvisors.core.messages import RosterEntry
 from supvisors.core.outputs import AttendedWitness, AttendWitnesses
 from supvisors.shared.witness_proof import proof
 from supvisors.system.log import Log
@@ -45,6 +47,7 @@ SECRET_BYTES: Final = 32
 HAND_OVER_PERIOD_S: Final = 10.0
 #: How long a witness may be out of reach, while its agent is heard, until an operator is told.
 UNREACHED_S: Final = 15.0
+WARNINGS_MAX: Final = 10
 
 
 Fate = Literal["runs", "stopped", "refused", "dies"]
@@ -161,6 +164,14 @@ class WitnessAttendant:
         self._is_told_gone = False
         self._reloads_until_s = 0.0
         self._unreached_since_s = self._loop.time()
+
+    def move(self, entry: AddressEntry) -> None:
+        """Ask at another host or port from now on, if the entry says so."""
+        assert entry.port is not None, f"the roster leaves {entry} without a port"
+        place = entry.host, entry.port + WITNESS_PORT_OFFSET
+        if place != (self._host, self._port):
+            self.close()
+            (self._host, self._port), self._proven_ip = place, ""
 
     def attend(self, attended: AttendedWitness) -> None:
         """Hold a connection, and ask on it if the core wants to know."""
@@ -302,7 +313,7 @@ class WitnessMonitor:
         take: gets what the core is to know.
 
     Attributes:
-        secret: the same, or a new one; '' on a host without peers.
+        secret: the same, or a new one.
     """
 
     def __init__(
@@ -313,23 +324,40 @@ class WitnessMonitor:
         take: Callable[[WitnessReport], None],
         log: Log,
     ) -> None:
-        is_alone = len(settings.addresses) == 1  # nobody asks then, and no port is needed
-        self.secret = "" if is_alone else secret or secrets.token_hex(SECRET_BYTES)
-        self._local = settings.local
+        self.secret = secret or secrets.token_hex(SECRET_BYTES)
+        self._local, self._tap, self._take = settings.local, tap, take
         self._log = log
         self._tick_s = settings.tick_period_s
         self._problem = ""
-        resolver = Resolver()
+        self._resolver = Resolver()
         self._peers = {
-            entry.name: WitnessAttendant(entry, resolver, take)
-            for entry in settings.addresses
+            entry.name: WitnessAttendant(entry, self._resolver, take)
+            for entry in settings.known
             if entry.name != settings.local.name
         }
         self._attended: list[WitnessAttendant] = []
+        #: a host without peers needs no port: nobody asks
+        self._is_asked = bool(self._peers or settings.servers)
         loop = asyncio.get_running_loop()
         self._tasks = [loop.create_task(self._look())]
-        if self.secret != secret or not is_alone:
-            self._tasks.append(loop.create_task(self._hand_over(tap)))
+        self._handing: asyncio.Task[None] | None = None
+        if self._is_asked or secret:
+            self._handing = loop.create_task(self._hand_over())
+
+    def change(self, entries: Sequence[RosterEntry]) -> None:
+        """Know where the witnesses of new addresses are; the core attends them when it is time."""
+        for entry in entries:
+            if entry.name != self._local.name and not entry.removed:
+                where = AddressEntry(entry.name, entry.host, entry.port)
+                if entry.name in self._peers:
+                    self._peers[entry.name].move(where)
+                else:
+                    self._peers[entry.name] = WitnessAttendant(where, self._resolver, self._take)
+        if self._peers and not self._is_asked:
+            self._is_asked = True
+            if self._handing is not None:
+                self._handing.cancel()
+            self._handing = asyncio.get_running_loop().create_task(self._hand_over())
 
     def attend(self, output: AttendWitnesses) -> None:
         """Attend these witnesses and no others."""
@@ -343,12 +371,14 @@ class WitnessMonitor:
 
     def warnings(self) -> list[str]:
         """Return what an operator should look at."""
-        found = [self._problem, *(attendant.warning() for attendant in self._attended)]
-        return [warning for warning in found if warning]
+        found = [line for attendant in self._attended if (line := attendant.warning())]
+        if len(found) > WARNINGS_MAX:
+            found[WARNINGS_MAX:] = [f"the same holds for {len(found) - WARNINGS_MAX} more hosts"]
+        return [self._problem] * bool(self._problem) + found
 
     def close(self) -> None:
         """Let go of everything; our supervisord goes on answering."""
-        for task in self._tasks:
+        for task in filter(None, (*self._tasks, self._handing)):
             task.cancel()
         for attendant in self._peers.values():
             attendant.close()
@@ -359,13 +389,14 @@ class WitnessMonitor:
             for attendant in self._attended:
                 attendant.look()
 
-    async def _hand_over(self, tap: WitnessTap) -> None:
+    async def _hand_over(self) -> None:
         assert self._local.port is not None, f"settings leave {self._local} without a port"
         host = Endpoint(self._local.name, self._local.host, self._local.port).bind_host
         port = self._local.port + WITNESS_PORT_OFFSET
         while True:
             try:
-                done = await tap.do("witness", secret=self.secret, host=host, port=port)
+                secret = self.secret if self._is_asked else ""
+                done = await self._tap.do("witness", secret=secret, host=host, port=port)
             except TapError:
                 pass  # it reloads, or is gone; the link says which
             else:

@@ -7,7 +7,7 @@ Tests: tests/web/test_roles.py.
 
 from __future__ import annotations
 
-from typing import TypedDict
+from typing import NotRequired, TypedDict
 
 
 class StateBody(TypedDict):
@@ -76,6 +76,27 @@ class IntentBody(TypedDict):
     date_ms: int
 
 
+class LeaseBody(TypedDict):
+    """The lease of a hub. `holder` is empty after a resignation; `age_ms` is its last renewal's."""
+
+    holder: str
+    token: int
+    age_ms: int
+
+
+class ClusterBody(TypedDict):
+    """The place of the asked agent in a star or on a hub.
+
+    `server` is empty without one. `through` names the director that has answered for a member.
+    """
+
+    topology: str
+    role: str
+    server: str
+    through: str
+    lease: NotRequired[LeaseBody]
+
+
 class StatusBody(TypedDict):
     """The whole site at one instant."""
 
@@ -90,6 +111,7 @@ class StatusBody(TypedDict):
     rules: dict[str, str]
     notes: list[str]
     warnings: list[str]
+    cluster: NotRequired[ClusterBody]
 
 
 class BoardBody(TypedDict):

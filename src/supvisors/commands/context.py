@@ -6,7 +6,7 @@ Tests: tests/commands/test_commands.py.
 
 from __future__ import annotations
 
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass
 from functools import cached_property
 
@@ -65,6 +65,7 @@ class CommandContext:
         rules: those in force.
         history: POSIX time in ms -> what happened since.
         stream: the identity of this agent's publisher.
+        cluster: topology, role and server of this agent; None in a mesh.
     """
 
     make_view: Callable[[], ClusterView]
@@ -75,6 +76,7 @@ class CommandContext:
     history: Callable[[int], Sequence[HistoryEntry]]
     strategies: Strategies
     stream: str = ""
+    cluster: Mapping[str, object] | None = None
 
     @cached_property
     def view(self) -> ClusterView:

@@ -139,7 +139,16 @@ def status(context: CommandContext) -> object:
         "rules": dict(context.view.rules),
         "notes": list(context.view.notes),
         "warnings": list(context.view.warnings),
+        **({"cluster": {**context.cluster, **_lease(context.view)}} if context.cluster else {}),
     }
+
+
+def _lease(view: ClusterView) -> dict[str, object]:
+    lease = view.lease
+    if lease is None:
+        return {}
+    age_ms = round(lease.age_s * 1000)
+    return {"lease": {"holder": lease.holder, "token": lease.token, "age_ms": age_ms}}
 
 
 def board(view: ClusterView, stream: str) -> Board:

@@ -62,6 +62,11 @@ class HostFacts:
         return ", ".join((*self.names, *self.addresses))
 
 
+def is_name(text: str) -> bool:
+    """Tell whether an address may be called so."""
+    return _WORD.fullmatch(text) is not None
+
+
 def is_loopback(host: str) -> bool:
     """Tell whether `host` is an IP address of the loopback network."""
     try:

@@ -13,6 +13,7 @@ from enum import Enum
 from typing import Final
 
 from supvisors.config.settings import Settings
+from supvisors.model import Topology
 
 HEX_DIGITS: Final = 12
 #: Settings on which all agents of a system have to agree.
@@ -28,21 +29,34 @@ SHARED: Final = (
 )
 
 
-def digests(settings: Settings) -> tuple[str, str]:
+def digests(settings: Settings, *, is_growing: bool = False) -> tuple[str, str]:
     """Return hashes of the addresses and of the settings that all agents must share.
 
     The first is two hashes with a dot between them: of the addresses, with host and
     port, whatever their order; then their order. So a look tells which of the two differs.
+
+    Args:
+        is_growing: the roster has changed, so that lists of other lengths give no other quorum.
     """
     entries = [f"{entry.name} {entry.host} {entry.port}" for entry in settings.addresses]
     order = [entry.name for entry in settings.addresses]
-    shared = [f"{name} {getattr(settings, name)}" for name in _said(settings)]
+    shared = [f"{name} {_value(settings, name, is_growing)}" for name in _said(settings)]
     return f"{_hash(sorted(entries))}.{_hash(order)}", _hash(shared)
 
 
-def shared_options(settings: Settings) -> tuple[str, ...]:
-    """Return the options that all agents must share, as `option = value`."""
-    return tuple(f"{name.removesuffix('_s')} = {_word(settings, name)}" for name in _said(settings))
+def shared_options(settings: Settings, *, is_growing: bool = False) -> tuple[str, ...]:
+    """Return the options that all agents must share, as `option = value`; see `digests`."""
+    return tuple(
+        f"{name.removesuffix('_s')} = {_word(_value(settings, name, is_growing))}"
+        for name in _said(settings)
+    )
+
+
+def _value(settings: Settings, name: str, is_growing: bool) -> object:
+    is_open = is_growing or settings.topology is not Topology.MESH
+    if name == "quorum" and settings.quorum_follows and is_open:
+        return "majority"
+    return getattr(settings, name)
 
 
 def _said(settings: Settings) -> list[str]:
@@ -50,8 +64,7 @@ def _said(settings: Settings) -> list[str]:
     return [name for name in SHARED if getattr(settings, name) != ()]
 
 
-def _word(settings: Settings, name: str) -> str:
-    value = getattr(settings, name)
+def _word(value: object) -> str:
     if isinstance(value, tuple):
         return ", ".join(value)
     if isinstance(value, Enum):

@@ -11,15 +11,28 @@ from collections.abc import Mapping
 from dataclasses import dataclass, replace
 from typing import Any, Final
 
-from supvisors.config.addresslist import AddressEntry, HostFacts, find_local, leaves_loopback
+from supvisors.config.addresslist import (
+    AddressEntry,
+    HostFacts,
+    find_local,
+    is_name,
+    leaves_loopback,
+)
+from supvisors.config.cluster import ClusterOption
 from supvisors.config.locate import Where
 from supvisors.config.mistake import ConfigError, Mistake
 from supvisors.config.reading import SectionReading
 from supvisors.config.table import BUS_PORT_OFFSETS, HTTP_PREFIX, OPTIONS
-from supvisors.model import ConciliationStrategy, ExtraArgs, StartingStrategy
+from supvisors.model import ConciliationStrategy, ExtraArgs, StartingStrategy, Topology
+from supvisors.shared.state_dir import SYSTEM_DIRECTORY
 
 #: From this number of addresses on a quorum is the majority, else 1 (semantics, section 4).
 MAJORITY_ADDRESS_COUNT: Final = 3
+#: Each of them hears every member, and more of them survive no more.
+DIRECTORS_MAX: Final = 7
+#: What a supervisord is called that nobody has given an identifier.
+UNNAMED: Final = "supervisor"
+_HUB_OPTIONS: Final = ("name", "credentials", "cert", "key", "ca")
 
 
 @dataclass(frozen=True, slots=True)
@@ -45,6 +58,9 @@ class Settings:
         loglevel: critical, error, warn, info or debug.
         user: as whom a root supervisord runs the agent, None for itself.
         statistics: the agent measures its host when it is asked.
+        cluster_name, cluster_credentials, cluster_cert, cluster_key, cluster_ca: of a hub.
+        consoles: the members whose orders this director does.
+        removed: names of the addresses that the roster has no longer; see `state/roster_file.py`.
     """
 
     addresses: tuple[AddressEntry, ...]
@@ -71,6 +87,42 @@ class Settings:
     loglevel: str
     user: str | None
     statistics: bool
+    cluster: ClusterOption
+    cluster_name: str
+    cluster_credentials: str | None
+    cluster_cert: str | None
+    cluster_key: str | None
+    cluster_ca: str | None
+    consoles: tuple[str, ...]
+    removed: tuple[str, ...] = ()
+
+    @property
+    def topology(self) -> Topology:
+        return self.cluster.topology
+
+    @property
+    def servers(self) -> tuple[str, ...]:
+        """Those of the hub, none without one."""
+        return self.cluster.servers
+
+    @property
+    def is_member(self) -> bool:
+        """Whether this host knows only itself and the directors."""
+        return self.topology is not Topology.MESH and self.local.name not in self.directors
+
+    @property
+    def known(self) -> tuple[AddressEntry, ...]:
+        """The addresses with which this agent talks, and its own."""
+        if not self.is_member:
+            return self.addresses
+        return tuple(e for e in self.addresses if e == self.local or e.name in self.directors)
+
+    @property
+    def rule_names(self) -> list[str] | None:
+        """The addresses that rules may name; None where this host cannot know them all."""
+        if self.is_member or self.topology is Topology.HUB:
+            return None
+        return list(dict.fromkeys([*(entry.name for entry in self.addresses), *self.removed]))
 
     @property
     def is_open(self) -> bool:
@@ -106,10 +158,14 @@ def parse_settings(
     ours = {name: value for name, value in options.items() if not name.startswith(HTTP_PREFIX)}
     reading = SectionReading(OPTIONS, ours, problems, where)
     values = reading.values()
+    if not reading.is_wrong("cluster", "directors"):
+        _check_cluster(reading, values)
+    if not reading.is_wrong("address_list", "directors", "cluster"):
+        if values["cluster"].servers:
+            _complete_list(values, identifier, host)
+        _check_directors(reading, values)
     if not reading.is_wrong("address_list", "quorum"):
         _set_quorum(reading, values)
-    if not reading.is_wrong("address_list", "directors"):
-        _check_directors(reading, values)
     if not reading.is_wrong("address_list", "internal_port"):
         _set_local(reading, values, identifier, host)
     if not reading.is_wrong("event_port", "internal_port"):
@@ -129,12 +185,44 @@ def _set_quorum(reading: SectionReading, values: dict[str, Any]) -> None:
     values["quorum_follows"] = values["quorum"] is None
     if values["quorum"] is None:
         values["quorum"] = default_quorum(count)
-    elif values["quorum"] > count:
+    elif values["quorum"] > count and values["cluster"].topology is Topology.MESH:
         reading.refuse(
             "quorum",
             f"more than the number of addresses, which is {count}",
             f"Write a number up to {count}, for example: quorum = {default_quorum(count)}",
         )
+
+
+def _check_cluster(reading: SectionReading, values: Mapping[str, Any]) -> None:
+    cluster, count = values["cluster"], len(values["directors"])
+    for option in (f"cluster_{name}" for name in _HUB_OPTIONS):
+        if reading.is_written(option) and not cluster.servers:
+            reading.refuse(option, "it is for servers, and cluster names none", "Remove it")
+    if (values["cluster_cert"] is None) != (values["cluster_key"] is None):
+        has = "cluster_key" if values["cluster_cert"] is None else "cluster_cert"
+        if not reading.is_wrong("cluster_cert", "cluster_key"):
+            reading.refuse(has, "it is half of a pair", "Write cluster_cert and cluster_key")
+    if cluster.topology is Topology.MESH:
+        if values["consoles"]:
+            reading.refuse("consoles", "a mesh has no members", "Name those hosts in directors")
+    elif not count:
+        cure = "Name three hosts that may lead, for example: directors = h1, h2, h3"
+        reading.refuse("cluster", "it needs directors, and none are named", cure)
+    elif count % 2 == 0 or count > DIRECTORS_MAX:
+        problem = f"{count} are named, and cluster needs an odd number up to {DIRECTORS_MAX}"
+        reading.refuse("directors", problem, "Name three, or five")
+
+
+def _complete_list(values: dict[str, Any], identifier: str, host: HostFacts) -> None:
+    """On a hub a list needs no more than this host, and a host needs no list."""
+    name = identifier if identifier != UNNAMED and is_name(identifier) else host.names[0]
+    own = values["addresses"] or (AddressEntry(name, host.names[0]),)
+    local = find_local(own, identifier, values["internal_port"], host)
+    if values["addresses"] is None or not any(e.name in values["directors"] for e in local):
+        names = {entry.name for entry in own}
+        others = (name for name in values["directors"] if name not in names and is_name(name))
+        own = (*own, *(AddressEntry(name, name.lower()) for name in others))
+    values["addresses"] = own
 
 
 def _check_directors(reading: SectionReading, values: Mapping[str, Any]) -> None:
@@ -168,7 +256,8 @@ def _set_local(
     if len(entries) > 1 and not reading.is_written("state_dir"):
         reading.warn(
             "state_dir",
-            "it is not set, so fences do not outlive a restart of the agent",
+            "it is not set, and the agent may write neither beside this file nor in "
+            f"{SYSTEM_DIRECTORY}, so fences do not outlive a restart of the agent",
             "Write an absolute path, for example: state_dir = %(here)s/state",
         )
 

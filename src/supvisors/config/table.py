@@ -15,7 +15,9 @@ from dataclasses import dataclass
 from typing import Any, Final
 
 from supvisors.config.addresslist import AddressEntry, parse_address_list
+from supvisors.config.cluster import ClusterOption, read_cluster, read_cluster_name
 from supvisors.model import ConciliationStrategy, StartingStrategy
+from supvisors.shared.state_dir import NONE
 
 PORT_MAX: Final = 65535
 #: Options that begin so are the door's (`http.py`): a mistake in them never stops the agent.
@@ -182,6 +184,17 @@ BOOLEAN = OptionKind(_read_boolean, "true or false", "true")
 _BYTE_SIZE = OptionKind(_read_byte_size, "a number of bytes, which may end in KB, MB or GB", "50MB")
 _USER = OptionKind(_read_word, "the name or the number of a user of this host", "nobody")
 _EVENT_HOST = OptionKind(_read_event_host, "one IP address of this host", "192.0.2.1")
+_STATE_DIR = OptionKind(
+    lambda text: None if text.lower() == NONE else _read_path(text),
+    f"{NONE}, or {path_kind('').allowed}",
+    "%(here)s/state",
+)
+_CLUSTER = OptionKind(
+    read_cluster,
+    "mesh, star, or servers as nats://host:port or tls://host:port, separated by commas",
+    "nats://n1:4222,nats://n2:4222,nats://n3:4222",
+)
+_CLUSTER_NAME = OptionKind(read_cluster_name, "1 to 32 of a-z, 0-9, _ and -", "plant7")
 _STARTING = one_of(dict(StartingStrategy.__members__), "LESS_LOADED")
 _CONCILIATION = one_of(dict(ConciliationStrategy.__members__), "SENICIDE")
 _LOG_LEVEL = one_of(_LOG_LEVELS, "debug")
@@ -236,7 +249,7 @@ OPTIONS: Final = (
     ),
     Option(
         "state_dir",
-        path_kind("state"),
+        _STATE_DIR,
         None,
         "Directory of the keys and of what outlives a restart.",
     ),
@@ -261,4 +274,11 @@ OPTIONS: Final = (
     Option("user", _USER, None, "As whom a root supervisord runs the agent; else as itself."),
     Option("directors", _NAMES, (), "Addresses that may order others; by default every one."),
     Option("statistics", BOOLEAN, True, "Tell CPU, memory, disks and network when asked."),
+    Option("cluster", _CLUSTER, ClusterOption(), "How agents are linked; by default as a mesh."),
+    Option("cluster_name", _CLUSTER_NAME, "supvisors", "The name of the site on its servers."),
+    Option("cluster_credentials", path_kind("nats.nk"), None, "This host's nkey seed or .creds."),
+    Option("cluster_cert", path_kind("host.pem"), None, "This host's certificate for the servers."),
+    Option("cluster_key", path_kind("host.key"), None, "The private key of that certificate."),
+    Option("cluster_ca", path_kind("ca.pem"), None, "The authority that signed the servers."),
+    Option("consoles", _NAMES, (), "Members whose orders a director does; by default none."),
 )

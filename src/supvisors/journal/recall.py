@@ -73,13 +73,14 @@ def recall(journal: Journal, wanted: PastWanted, answer: Callable[[Past], None])
         latest = journal.lives().get(wanted.address, [])
         known = {boot for boot, _ in latest}
         lives = (*latest, *(life for life in written if life[0] not in known))
-        events = map(_event_of, decode_records(b",".join(records)))
+        events = map(event_of, decode_records(b",".join(records)))
         answer(Past(wanted.number, wanted.address, lives, tuple(events)[:PAGE_EVENTS]))
 
     after = min(wanted.after, NUMBER_MAX)  # a peer may ask for what SQLite cannot count
     journal.recall(read, wanted.address, wanted.boot, after, PAGE_EVENTS)
 
 
-def _event_of(record: RecordMessage) -> PastEvent:
+def event_of(record: RecordMessage) -> PastEvent:
+    """Return a record of a journal as peers get it."""
     facts = record.facts or ProcessFacts()
     return PastEvent(record.id[2], record.body, facts.exit, facts.restarts, facts.reason)

@@ -56,6 +56,11 @@ TEXTS: Final[Mapping[str, _Words]] = {
     "other rules are in force": _Words("operator", "", "other rules are in force", "{digest}"),
     "an order through the door": _Words("operator", "{by}", "asks for {command}", "#{request}"),
     "an order at the unix socket": _Words("operator", "{by}", "asks for {command}", "#{request}"),
+    "an order through a member": _Words("operator", "{by}", "asks for {command}", "#{request}"),
+    "an address is added": _Words("operator", "{address}", "is added to the site", "at {by}"),
+    "an address is removed": _Words("operator", "{address}", "is removed from the site", "at {by}"),
+    "the lease is taken": _Words("master", "", "this host takes the lease", "token {token}"),
+    "the lease is given up": _Words("master", "", "this host gives the lease up", "{why}"),
     # `by` is who says so, and not where the process runs
     "wish heard": _Words("operator", "{name}", "{wanted}", "{why}, told by {by}"),
     "a plan begins": _Words("plan", "{who}", "{verb} begins", "{why}"),

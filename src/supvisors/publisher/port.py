@@ -147,6 +147,10 @@ class Port:
 
     # --- out -------------------------------------------------------------------------------
 
+    def has_clients(self) -> bool:
+        """Tell whether anybody has subscribed to anything."""
+        return not self._registrations.is_empty
+
     def wants(self, topic: bytes) -> bool:
         """Tell whether anybody wants what is sent under a topic."""
         wanted = self._wanted.get(topic)

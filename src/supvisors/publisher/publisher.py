@@ -16,11 +16,11 @@ import secrets
 import time
 from collections import Counter
 from collections.abc import Callable, Sequence
-from typing import Final
+from typing import Final, Protocol
 
 from supvisors import wire
 from supvisors.journal import Journal, PageRead
-from supvisors.model import ApplicationStatus, Body, ProcessFacts, ProcessStatus
+from supvisors.model import AddressStatus, ApplicationStatus, Body, ProcessFacts, ProcessStatus
 from supvisors.publisher.port import ClientRequest, Port
 from supvisors.publisher.request_queue import PendingRequest, RequestQueue
 from supvisors.publisher.snapshot_cache import SnapshotCache
@@ -65,6 +65,25 @@ Keep = Callable[[int, bytes], int | None]
 _TOPICS: Final = {header.encode(): (header, topic) for header, topic in TOPICS.items()}
 
 
+class ReplaySource(Protocol):
+    """The journal that replays are read from: our own, or that of a director."""
+
+    @property
+    def safe(self) -> tuple[str, int] | None:
+        """Its identity, and the number of its last event that is on disk and was published."""
+
+    def read(
+        self,
+        answer: Callable[[PageRead | None], None],
+        count: int,
+        /,
+        *,
+        after: tuple[str, int] | None = None,
+        since_ms: int = 0,
+    ) -> None:
+        """Read a page, as `Journal.read` does; None stands for no journal."""
+
+
 class Publisher:
     """Publishes on some ports.
 
@@ -78,11 +97,28 @@ class Publisher:
         self._published = 0
         self.stream = secrets.token_hex(8)
         self.ports = tuple(ports)
-        self._journal = journal
+        self._journal: ReplaySource | None = journal
         self._seqs = dict.fromkeys(SEQUENCED, 0)
         self._snapshots = SnapshotCache()
         self._sources = SourcePositions(journal.lives() if journal is not None else None)
         self._waiting = RequestQueue(time.monotonic())
+
+    def replay_from(self, source: ReplaySource) -> None:
+        """Read replays from another journal than our own, before anything is published."""
+        self._journal, self._sources = source, SourcePositions()
+
+    def begin_stream(self) -> None:
+        """Have synchronised clients take a snapshot: no message says that an address is gone.
+
+        Without a journal they would report a gap, so there the address stays until they do.
+        """
+        if self._journal is not None and self._journal.safe is not None:
+            self.stream = secrets.token_hex(8)
+            self._seqs = dict.fromkeys(SEQUENCED, 0)
+
+    def has_clients(self) -> bool:
+        """Tell whether anybody has subscribed to anything."""
+        return any(port.has_clients() for port in self.ports)
 
     def publish(
         self,
@@ -125,10 +161,11 @@ class Publisher:
             self._tell_gone(body, t_ms)
 
     def remove(self, last: Body) -> None:
-        """Tell that a process or an application exists no longer, without repeating its status."""
+        """Tell that something exists no longer, without repeating its status."""
         header, data = wire.encode(last)
         self._snapshots.keep(_TOPICS[header][0], last, data, None, gone=True)
-        self._tell_gone(last, wall_clock_ms())
+        if not isinstance(last, AddressStatus):
+            self._tell_gone(last, wall_clock_ms())
 
     def pass_over(self, source: Source) -> None:
         """Let clients know that events up to this one were published, or never will be.
@@ -234,7 +271,8 @@ class Publisher:
     def _read_page(self, pending: PendingRequest, request: ReplayRequest) -> None:
         # All events below this number are in the journal: each is kept before it is sent.
         live_from = self._seqs[PROCESS_EVENT_HEADER] + 1
-        answer = functools.partial(self._send_page, pending, live_from, self._sources.all())
+        stand = self.stream, live_from, self._sources.all()
+        answer = functools.partial(self._send_page, pending, stand)
         if self._journal is None:
             answer(None)
             return
@@ -244,11 +282,11 @@ class Publisher:
     def _send_page(
         self,
         pending: PendingRequest,
-        live_from: int,
-        sources: dialect2.Sources,
+        stand: tuple[str, int, dialect2.Sources],
         page: PageRead | None,
     ) -> None:
-        if self.is_closed:
+        stream, live_from, sources = stand
+        if self.is_closed or stream != self.stream:
             return
         t_ms = wall_clock_ms()
         records = () if page is None else page.records
@@ -271,7 +309,8 @@ class Publisher:
         self._waiting.charge(len(frames[-1]))
 
     def _stand(self, sources: dialect2.Sources) -> Positions:
-        position = Position(*self._journal.safe) if self._journal is not None else None
+        safe = self._journal.safe if self._journal is not None else None
+        position = Position(*safe) if safe is not None else None
         return Positions(
             VERSION, self.stream, wall_clock_ms(), dict(self._seqs), position, sources or LEFT_OUT
         )

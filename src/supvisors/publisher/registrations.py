@@ -76,6 +76,11 @@ class Registrations:
         self._lent: set[bytes] = set()
         self._lent_before: set[bytes] = set()
 
+    @property
+    def is_empty(self) -> bool:
+        """Whether nobody wants anything."""
+        return not self._counts and not self._nameless_topics
+
     def wants(self, topic: bytes) -> bool:
         """Tell whether anybody wants what is published under a topic."""
         if topic in self._lent or topic in self._lent_before:

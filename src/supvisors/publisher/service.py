@@ -11,16 +11,19 @@ from __future__ import annotations
 import asyncio
 import functools
 from collections.abc import Callable, Mapping, Sequence
-from typing import Final
+from typing import Final, Protocol
 
+from supvisors import wire
 from supvisors.core.messages import Past, PastWanted
 from supvisors.core.outputs import EventGap, EventOutput, EventsBegin, Publish, PublishRemoval
-from supvisors.journal import Journal
+from supvisors.journal import Journal, PageRead
 from supvisors.journal.directory import size_of
 from supvisors.journal.recall import EventRing, recall
 from supvisors.journal.system_history import SystemHistory
-from supvisors.model import ProcessFacts
+from supvisors.model import AddressStatus, ProcessFacts
 from supvisors.publisher import ClientAuth, Port, Publisher
+from supvisors.publisher.publisher import ReplaySource
+from supvisors.system.clock import wall_clock_ms
 from supvisors.system.log import Log
 from supvisors.wire.dialect2 import encode_record
 
@@ -30,6 +33,17 @@ BEAT_PERIOD_S: Final = 1.0
 TELL_PERIOD_S: Final = 60.0
 #: How a reason begins that a client has reached a limit; others are nothing to look at.
 LIMIT: Final = "too many"
+
+
+class Relayed(ReplaySource, Protocol):
+    """The source of all that a member publishes."""
+
+    @property
+    def is_ready(self) -> bool:
+        """Whether the published statuses are true, so that snapshots may be given."""
+
+    def want(self) -> None:
+        """Begin to bring statuses and events: a client is there."""
 
 
 class EventService:
@@ -52,7 +66,8 @@ class EventService:
         self._ring = EventRing()
         self.history = SystemHistory(journal)
         self._publisher = Publisher(ports, journal)
-        self.stream = self._publisher.stream
+        self._relayed: Relayed | None = None
+        self._has_lost_address = False
         self._is_due = False
         self._serving: asyncio.TimerHandle | None = None
         self._reported_s = self._loop.time() - TELL_PERIOD_S
@@ -63,6 +78,11 @@ class EventService:
             self._loop.add_reader(fileno, self._drain)
         self._beating = self._loop.call_soon(self._beat)
 
+    @property
+    def stream(self) -> str:
+        """The identity of the publisher."""
+        return self._publisher.stream
+
     def publish(self, output: EventOutput) -> None:
         """Tell the clients and the journal."""
         match output:
@@ -72,6 +92,7 @@ class EventService:
                 self._publish(output)
             case PublishRemoval(body):
                 self._publisher.remove(body)
+                self._has_lost_address |= isinstance(body, AddressStatus)
                 self._drain_soon()
 
     def _pass_over(self, source: tuple[str, str, int]) -> None:
@@ -88,6 +109,63 @@ class EventService:
             self._ring.take(output)
         self._publisher.publish(output.body, output.source, facts, output.gone, keep)
         self._drain_soon()
+
+    # --- at a member: the journal has our own events, and clients hear those of a director -----
+
+    def relay_from(self, relayed: Relayed) -> None:
+        """Give snapshots and replays as another source has them; use `keep` and `tell` then."""
+        self._relayed = relayed
+        self._publisher.replay_from(relayed)
+
+    def keep(self, output: EventOutput) -> None:
+        """Tell the journal alone."""
+        match output:
+            case EventsBegin(address, boot, number) | EventGap(address, boot, _, number):
+                (self._journal or self._ring).pass_over((address, boot, number))
+            case Publish(body, tuple(source), facts) if self._journal is not None:
+                _keep(self._journal, source, facts, wall_clock_ms(), wire.encode(body)[1])
+            case Publish(source=tuple()):
+                self._ring.take(output)
+
+    def tell(self, output: EventOutput) -> None:
+        """Tell the clients alone."""
+        match output:
+            case EventsBegin(address, boot, number) | EventGap(address, boot, _, number):
+                self._publisher.pass_over((address, boot, number))
+            case Publish(body, source, facts, gone):
+                self._publisher.publish(body, source, facts, gone)
+                self._drain_soon()
+            case PublishRemoval(body):
+                self._publisher.remove(body)  # a host that goes with its feed stays UNKNOWN
+                self._drain_soon()
+
+    def has_clients(self) -> bool:
+        """Tell whether anybody has subscribed to anything."""
+        return self._publisher.has_clients()
+
+    def serve_waiting(self) -> None:
+        """Answer the clients that have waited for the relay."""
+        self._serve_later(self._publisher.due_s)
+
+    # --- for peers and operators -----------------------------------------------------------
+
+    @property
+    def own_position(self) -> tuple[str, int] | None:
+        """Identity and safe position of our own journal, None without one."""
+        return self._journal.safe if self._journal is not None else None
+
+    def read_own(
+        self,
+        answer: Callable[[PageRead | None], None],
+        count: int,
+        after: tuple[str, int] | None,
+        since_ms: int,
+    ) -> None:
+        """Read a page of our own journal, as `Journal.read` does; None stands for no journal."""
+        if self._journal is None:
+            answer(None)
+        else:
+            self._journal.read(answer, count, after=after, since_ms=since_ms)
 
     @property
     def told(self) -> Mapping[str, Sequence[tuple[str, int]]]:
@@ -144,20 +222,29 @@ class EventService:
         self._publisher.drain()
         if self._publisher.has_messages():
             self._drain_soon()
+        if self._relayed is not None and self._publisher.has_clients():
+            self._relayed.want()
         self._serve_later(self._publisher.due_s)
 
     def _serve_later(self, due_s: float | None) -> None:
+        if self._relayed is not None and not self._relayed.is_ready:
+            return
         if due_s is not None and self._serving is None:
             self._serving = self._loop.call_at(due_s, self._serve)
 
     def _serve(self) -> None:
         self._serving = None
+        if self._relayed is not None and not self._relayed.is_ready:
+            return
         self._serve_later(self._publisher.serve(self._loop.time()))
         self._drain_soon()
 
     def _beat(self) -> None:
         if self._auth is not None:
             self._publisher.cut_keys(self._auth.look())
+        if self._has_lost_address:
+            self._has_lost_address = False
+            self._publisher.begin_stream()
         self._publisher.beat()
         self._tell_of_cuts()
         self._drain_soon()

@@ -15,7 +15,7 @@ from dataclasses import dataclass
 
 from supvisors.config import Mistake, Settings, Where, leaves_loopback
 from supvisors.keys import Keys, KeysError, KeyStore
-from supvisors.system.exposure import exposed
+from supvisors.shared.exposure import exposed
 
 OPTION = "state_dir"
 _SET = "Write an absolute path, for example: state_dir = %(here)s/state"
@@ -52,7 +52,7 @@ def examine(settings: Settings, where: Where, agent: int | None = None) -> State
     need = _need(settings)
     if not path:
         cure = f"{_SET}; then run 'supvisors keys init'"
-        faults = [mistake(OPTION, "", f"it is not set, and {need}", cure)] if need else []
+        faults = [mistake(OPTION, "", f"there is none, and {need}", cure)] if need else []
         return StateDir(None, tuple(faults), ())
     exposure = exposed(path, {_agent(settings, path) if agent is None else agent})
     if exposure is not None:
@@ -95,8 +95,8 @@ def examine_logfile(
 
 def _need(settings: Settings) -> str:
     """Return why there must be keys, '' when there need be none."""
-    far = [str(entry) for entry in settings.addresses if leaves_loopback(entry)]
-    if far and len(settings.addresses) > 1:
+    far = [str(entry) for entry in settings.known if leaves_loopback(entry)]
+    if far and len(settings.known) > 1 and not settings.servers:
         return f"agents need keys where they leave loopback, as for {', '.join(far)}"
     if settings.event_host is not None:
         return f"event clients on {settings.event_host} (event_host) are let in by keys only"
@@ -121,8 +121,8 @@ def _keys(path: str, settings: Settings) -> Keys | None:
 def _others(settings: Settings, keys: Keys) -> Iterator[tuple[str, str]]:
     """Yield problem and cure for each key of others that is missing or wrong."""
     yield from keys.problems
-    peers = [entry.name for entry in settings.addresses if entry != settings.local]
-    lacking = [name for name in peers if name not in keys.peers]
+    peers = [entry.name for entry in settings.known if entry != settings.local]
+    lacking = [name for name in peers if name not in keys.peers and not settings.servers]
     if lacking:
         yield (
             f"no key is held for {', '.join(lacking)}, so the agent does not talk to them",

@@ -1,4 +1,4 @@
-"""The files of the registers that outlive a restart of the agent: fences, intents, absences.
+"""The files of the registers that outlive the agent: fences, intents, absences, roster.
 
 Must not touch: what a register means; what becomes of the agent when the disk refuses
 (`state/background_save.py`).
@@ -17,11 +17,11 @@ from typing import Any, Final, Generic, TypeVar
 
 import msgspec
 
-from supvisors.core.messages import Absence, Fence, Intent
+from supvisors.core.messages import Absence, Fence, Intent, RosterEntry
 from supvisors.shared.files import UnreadableFile, read_whole
 from supvisors.system.atomic_file import make_directory, sync_directory, write_file
 
-Register = TypeVar("Register", Fence, Intent, Absence)
+Register = TypeVar("Register", Fence, Intent, Absence, RosterEntry)
 
 #: Of the files; there are only additions.
 VERSION: Final = 1
@@ -81,6 +81,12 @@ ABSENCES: Final = RegisterKind(
     "every address is waited for",
     "Say again who is switched off: 'supvisors absent ADDRESS'",
 )
+ROSTER: Final = RegisterKind(
+    "roster",
+    RosterEntry,
+    "the site is that of address_list until a director is heard",
+    "Wait for that, then see 'supvisors status'",
+)
 
 
 class StateFile(Generic[Register]):
@@ -114,6 +120,13 @@ class StateFile(Generic[Register]):
             raise self._refused("cannot be read", error, "read and write") from error
         except (msgspec.MsgspecError, UnicodeDecodeError, KeyError, RecursionError) as error:
             raise self._damaged(error) from error
+
+    def peek(self) -> tuple[Register, ...]:
+        """Return what was saved, nothing where `load` would fail; the file stays as it is."""
+        try:
+            return self._decoded(read_whole(self._path, FILE_BYTES_MAX))
+        except (OSError, msgspec.MsgspecError, UnicodeDecodeError, KeyError, RecursionError):
+            return ()
 
     def save(self, registers: tuple[Register, ...]) -> None:
         """Write the registers through to the disk.

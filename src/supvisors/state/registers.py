@@ -1,4 +1,4 @@
-"""All registers of a running agent: fences, intents, absences.
+"""All registers of a running agent: fences, intents, absences, roster.
 
 Must not touch: files, and what a bad disk does (`state/background_save.py`); what a register means.
 Tests: tests/state/test_background_save.py, tests/live/test_control_wishes.py.
@@ -11,14 +11,20 @@ from collections.abc import Callable, Mapping, Sequence
 from typing import TypeVar
 
 from supvisors.core.inputs import Started
-from supvisors.core.messages import Absence, Fence, Intent
-from supvisors.core.outputs import Persist, PersistAbsences, PersistFences, PersistIntents
+from supvisors.core.messages import Absence, Fence, Intent, RosterEntry
+from supvisors.core.outputs import (
+    Persist,
+    PersistAbsences,
+    PersistFences,
+    PersistIntents,
+    RosterChanged,
+)
 from supvisors.core.plausibility import are_plausible
 from supvisors.state.background_save import RegisterSaver
-from supvisors.state.register_file import ABSENCES, FENCES, INTENTS
+from supvisors.state.register_file import ABSENCES, FENCES, INTENTS, ROSTER
 from supvisors.system.log import Log
 
-Register = TypeVar("Register", Fence, Intent, Absence)
+Register = TypeVar("Register", Fence, Intent, Absence, RosterEntry)
 
 
 class Registers:
@@ -37,6 +43,11 @@ class Registers:
         self._fences = RegisterSaver(state_dir, FENCES, log)
         self._intents = RegisterSaver(state_dir, INTENTS, log)
         self._absences = RegisterSaver(state_dir, ABSENCES, log)
+        self._roster = RegisterSaver(state_dir, ROSTER, log)
+
+    def load_roster(self) -> tuple[RosterEntry, ...]:
+        """Return the roster that was kept; the core is made with its names."""
+        return self._believed(self._roster.load())
 
     def load(self, told: Mapping[str, Sequence[tuple[str, int]]]) -> Started:
         """Return the first input of the core, with what was kept.
@@ -58,7 +69,7 @@ class Registers:
             self._log.write("warn", words, [("registers", len(registers) - len(believed))])
         return believed
 
-    def keep(self, output: Persist) -> None:
+    def keep(self, output: Persist | RosterChanged) -> None:
         """Save what the core wants kept."""
         match output:
             case PersistFences(fences):
@@ -68,6 +79,8 @@ class Registers:
                 self._tell_disabled(output)
             case PersistAbsences(absences):
                 self._absences.save(absences)
+            case RosterChanged(entries):
+                self._roster.save(entries)
 
     def _tell_disabled(self, output: PersistIntents) -> None:
         disabled = [i for i in output.intents if (i.kind, i.wanted) == ("process", "disabled")]
@@ -75,5 +88,5 @@ class Registers:
 
     def warnings(self) -> tuple[str, ...]:
         """Return what an operator should look at."""
-        savers = (self._fences, self._intents, self._absences)
+        savers = (self._fences, self._intents, self._absences, self._roster)
         return tuple(line for each in savers for line in each.warnings())

@@ -116,6 +116,8 @@ def show_status(console: Console, found: Body, now_ms: int) -> None:
     master = found["master"]
     leader = (f"master {printable(master)}", "bold") if master else ("no master", BAD)
     console.print(Text.assemble("Supvisors  ", state_text(found["supvisors"]), "  ", leader))
+    if "cluster" in found:
+        console.print(Text(printable(_cluster(found["cluster"])), QUIET))
     intents = {(each["kind"], each["name"]): each["wanted"] for each in found["intents"]}
     rules = found.get("rules", {})
     has_rules = any(rules.values())
@@ -163,6 +165,18 @@ def show_status(console: Console, found: Body, now_ms: int) -> None:
         console.print(Text(f"note: {printable(note)}", QUIET))
     for warning in found["warnings"]:
         console.print(Text.assemble(("warning: ", f"bold {BUSY}"), (printable(warning), BUSY)))
+
+
+def _cluster(cluster: Body) -> str:
+    """Return role, server and lease of the agent that was asked, in one line."""
+    is_hub = cluster["topology"] == "hub"
+    parts = [f"{cluster['role']} {'on a hub' if is_hub else 'in a star'}"]
+    parts += [f"shown through {cluster['through']}"] if cluster["through"] else []
+    parts += [f"server {cluster['server']}" if cluster["server"] else "no server"] if is_hub else []
+    if (lease := cluster.get("lease")) is not None:
+        renewed = f"token {lease['token']}, renewed {lease['age_ms'] / MS_PER_S:.1f} s ago"
+        parts.append(f"lease of {lease['holder']}, {renewed}" if lease["holder"] else "lease free")
+    return "; ".join(parts)
 
 
 def _marks(

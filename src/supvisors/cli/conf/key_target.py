@@ -67,7 +67,7 @@ def site_of(conf: str | None, kept: str = "keys") -> KeyTarget:
         raise CommandError(" ".join(map(str, error.mistakes))) from error
     if settings.state_dir is None:
         raise CommandError(
-            f"{reading.file}: [supvisors] state_dir is not set, and {kept} lie there",
+            f"{reading.file}: [supvisors] has no state_dir, and {kept} lie there",
             "write an absolute path, for example: state_dir = %(here)s/state",
         )
     return KeyTarget(settings, KeyStore(settings.state_dir))

@@ -9,6 +9,7 @@ from __future__ import annotations
 
 import os
 import re
+import sys
 from collections.abc import Iterator, Sequence, Set
 from dataclasses import dataclass
 from typing import Final
@@ -20,6 +21,8 @@ from supvisors.model import RunningFailureStrategy
 from supvisors.plugin.config_hook import SECTION, user_problem
 from supvisors.rules import SiteRules, against, load_rules
 from supvisors.state import directory_check
+from supvisors.state.credentials import hub_faults
+from supvisors.state.roster_file import first_roster, overruled, saved_roster, with_roster
 from supvisors.system.file_limit import hard_limit, too_many_addresses
 from supvisors.system.host_facts import host_facts
 
@@ -87,13 +90,15 @@ def examine_section(reading: ConfReading) -> SectionFindings:
     # a supervisord that runs as root raises the hard limit to its `minfds`
     limit = max(hard_limit(), reading.minfds)
     has_keys = state_dir.keys is not None or bool(state_dir.faults)
-    faults += too_many_addresses(len(sound.addresses), limit, where, has_keys=has_keys)
+    count, has_hub = len(sound.known), bool(sound.servers)
+    faults += too_many_addresses(count, limit, where, has_keys=has_keys, has_hub=has_hub)
+    faults += hub_faults(sound, where) if has_hub else ()
     return SectionFindings(
         settings,
         None if "event_port" in wrong else sound.event_port,
         (*faults, *log_faults, *state_dir.faults, *ruled.faults),
         (*told_besides, *state_dir.warnings, *ruled.warnings),
-        len(sound.addresses) > 1 and state_dir.keys is None and not state_dir.faults,
+        count > 1 and not has_keys and not has_hub,
     )
 
 
@@ -114,11 +119,11 @@ def examine_rules(file: str, reading: ConfReading | None) -> RulesFindings:
     return _ruled(file, reading, _names(reading, sound, wrong) if sound is not None else None)
 
 
-def _names(reading: ConfReading, sound: Settings, wrong: Set[str]) -> list[str]:
+def _names(reading: ConfReading, sound: Settings, wrong: Set[str]) -> list[str] | None:
     """Return the names of the addresses, as far as a wrong `address_list` says them."""
     if "address_list" in wrong:
         return _NAMES.findall(reading.collected.options["address_list"])
-    return [entry.name for entry in sound.addresses]
+    return sound.rule_names
 
 
 def settings_of(reading: ConfReading) -> tuple[Settings, tuple[Mistake, ...]]:
@@ -138,13 +143,16 @@ def _parse(reading: ConfReading, left_out: Set[str]) -> tuple[Settings, tuple[Mi
     problem = user_problem(collected.options.get("user", "").strip(), "root")
     if problem:
         problems.setdefault("user", problem)
-    return parse_settings(
+    where = locate_in_files(*reading.files)
+    settings, warnings = parse_settings(
         {name: value for name, value in collected.options.items() if name not in left_out},
         {name: why for name, why in problems.items() if name not in left_out},
-        where=locate_in_files(*reading.files),
+        where=where,
         identifier=reading.identifier,
         host=host_facts(),
     )
+    roster = first_roster(settings, saved_roster(settings))
+    return with_roster(settings, roster), (*warnings, *overruled(settings, roster, where))
 
 
 def _sound_part(reading: ConfReading, error: ConfigError) -> tuple[Settings | None, set[str]]:
@@ -180,9 +188,9 @@ def _ruled(file: str, reading: ConfReading | None, names: Sequence[str] | None) 
         rules, warnings = load_rules(file, names, where)
     except ConfigError as error:
         return RulesFindings(None, error.mistakes, error.warnings)
-    if reading is None or names is None:
+    if reading is None:
         return RulesFindings(rules, (), warnings)
-    missed = against(rules, reading.processes, len(names))
+    missed = against(rules, reading.processes, len(names) if names is not None else sys.maxsize)
     besides = (*_autostarted(reading, rules), *_restarted(reading, rules))
     return RulesFindings(rules, (), (*warnings, *missed, *besides))
 

@@ -1,0 +1,67 @@
+"""Chooses the engine of the bus by the settings, and makes it.
+
+Must not touch: what is said over it.
+Invariants: the library of NATS is loaded only by an agent on a hub.
+Tests: tests/live/test_cluster.py, tests/live/test_hub.py.
+"""
+
+from __future__ import annotations
+
+from typing import Any
+
+import zmq
+
+from supvisors.bus import Interest, LocalAgent
+from supvisors.bus.endpoint import Endpoint
+from supvisors.bus.engine import Engine
+from supvisors.bus.zmq.engine import ZmqEngine
+from supvisors.config import AddressEntry, Settings
+from supvisors.journal.outbox import EventStore
+from supvisors.keys import Keys, KeyStore
+from supvisors.model import Topology
+from supvisors.system.log import Log
+
+
+def interest_of(settings: Settings) -> Interest:
+    """Return what this agent hears, by its role."""
+    if settings.topology is Topology.MESH:
+        return Interest.ALL
+    return Interest.MEMBER if settings.is_member else Interest.DIRECTOR
+
+
+def make_engine(
+    settings: Settings, context: zmq.Context[Any], keys: Keys | None, agent: LocalAgent, log: Log
+) -> tuple[Engine, EventStore | None]:
+    """Return the engine, and its durable stream if it has one.
+
+    Args:
+        keys: for ZeroMQ; None to talk in the clear, on loopback only.
+
+    Raises:
+        BusPortTaken: another process listens on `internal_port`.
+    """
+    peers = [entry for entry in settings.known if entry != settings.local]
+    if settings.topology is not Topology.HUB:
+        store = (keys, KeyStore(settings.state_dir)) if keys and settings.state_dir else None
+        own, others = _endpoint(settings.local), [_endpoint(entry) for entry in peers]
+        return ZmqEngine(context, own, others, store, agent, log), None
+    from supvisors.bus.nats.connection import HubOptions
+    from supvisors.bus.nats.engine import NatsEngine
+
+    options = HubOptions(
+        settings.servers,
+        settings.cluster_name,
+        settings.cluster_credentials,
+        settings.cluster_cert,
+        settings.cluster_key,
+        settings.cluster_ca,
+        settings.tick_period_s * settings.inactivity_ticks,
+    )
+    names = [entry.name for entry in peers]
+    engine = NatsEngine(options, settings.local.name, names, settings.directors, agent, log)
+    return engine, engine.events
+
+
+def _endpoint(entry: AddressEntry) -> Endpoint:
+    assert entry.port is not None, f"settings leave {entry} without a port"
+    return Endpoint(entry.name, entry.host, entry.port)

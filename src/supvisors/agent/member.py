@@ -1,0 +1,162 @@
+"""The face of a member: its commands, its board and its events are those of a director.
+
+Must not touch: the supervision of this host; what a director allows.
+Invariants: every command has one answer. Without a director, questions are answered of this host
+alone and say so, and orders for other hosts are refused.
+Tests: tests/live/test_members.py.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import itertools
+from collections.abc import Callable, Sequence
+from dataclasses import dataclass
+from functools import partial
+from typing import Any, Final
+
+import msgspec
+
+from supvisors.agent.command_runner import Invocation
+from supvisors.agent.relay_service import OWN_COMMANDS
+from supvisors.api.desk import UNAVAILABLE, Board, DeskAnswer, as_json
+from supvisors.api.table import ROUTED
+from supvisors.bus import Answered
+from supvisors.bus.codec import ASK_BYTES_MAX
+from supvisors.core.operators.forwarding import LIMIT_S
+from supvisors.core.view import DirectorHeard
+from supvisors.relay.follower import FeedFollower
+from supvisors.relay.messages import RunCommand, decode
+
+#: Below the time that supervisord gives a call.
+QUESTION_TIMEOUT_S: Final = 8.0
+#: The commands that read one host, with the place of its address among their parameters.
+_OF_HOST: Final = {
+    "tail_process": 1,
+    "read_output": 1,
+    "get_host_statistics": 0,
+    "get_process_statistics": 0,
+}
+
+
+@dataclass(frozen=True, slots=True)
+class MemberServices:
+    """The parts of the agent that a member's commands use.
+
+    Attributes:
+        run: does a command with the core of this host.
+        runs_here: tells by a namespec whether that process is present on this host.
+        own_facts: returns the warnings and notes that only this host knows, and its role.
+        stream: returns the identity of this agent's publisher.
+    """
+
+    address: str
+    request: Callable[[str, bytes, Answered], None]
+    directors: Callable[[], Sequence[DirectorHeard]]
+    run: Callable[[Invocation], None]
+    runs_here: Callable[[str], bool]
+    own_facts: Callable[[], tuple[Sequence[str], Sequence[str], dict[str, object]]]
+    stream: Callable[[], str]
+
+
+@dataclass(frozen=True, slots=True)
+class _Forwarded:
+    """A command that a director has not answered yet."""
+
+    call: Invocation
+    director: DirectorHeard
+    deadline_s: float
+
+
+class MemberCommands:
+    """Forwards the commands of one member. Made inside the running loop."""
+
+    def __init__(self, follower: FeedFollower, services: MemberServices) -> None:
+        self._follower, self._services = follower, services
+        self._loop = asyncio.get_running_loop()
+        self._forwarded: dict[int, _Forwarded] = {}
+        self._numbers = itertools.count()
+
+    def run(self, call: Invocation) -> None:
+        """Do a command here, or have a director do it."""
+        spec, director = ROUTED.get(call.method), self._follower.director()
+        is_plain = all(isinstance(param, str | int) for param in call.params)
+        if spec is None or not is_plain or self._is_own(call):
+            self._services.run(call)
+        elif director is None and spec.acts:
+            text = f"{self._services.address} hears no director, and gives no orders itself"
+            call.reply(fault="FAILED", text=f"{text}: see 'supvisors status', and try again")
+        elif director is None:
+            self._services.run(call)
+        else:
+            self._forward(call, director, LIMIT_S + 10 if spec.acts else QUESTION_TIMEOUT_S)
+
+    def look(self) -> None:
+        """End the commands whose director is gone, or takes too long. Called at every beat."""
+        heard = {each.incarnation for each in self._services.directors()} if self._forwarded else ()
+        for number, each in list(self._forwarded.items()):
+            is_late = self._loop.time() >= each.deadline_s
+            if not is_late and each.director.incarnation in heard:
+                continue
+            del self._forwarded[number]
+            text = f"the director {each.director.name} did not answer"
+            if ROUTED[each.call.method].acts:
+                text += ": whether it was done is unknown; see 'supvisors status'"
+                each.call.reply(fault="FAILED", text=text)
+            elif is_late:
+                each.call.reply(fault=UNAVAILABLE, text=f"{text}: try again")
+            else:
+                self.run(each.call)
+
+    def board(self) -> Board | None:
+        """Return the board of the director that is followed, as that of this host; else None."""
+        board = self._follower.board
+        if board is None:
+            return None
+        warnings = (*board.warnings, *self._services.own_facts()[0])
+        address, stream = self._services.address, self._services.stream()
+        return msgspec.structs.replace(board, address=address, stream=stream, warnings=warnings)
+
+    def _is_own(self, call: Invocation) -> bool:
+        place = _OF_HOST.get(call.method)
+        if place is None or len(call.params) <= place:
+            return call.method in OWN_COMMANDS
+        address = call.params[place]
+        if address == "" and place:
+            return self._services.runs_here(str(call.params[0]))
+        return address == self._services.address
+
+    def _forward(self, call: Invocation, director: DirectorHeard, patience_s: float) -> None:
+        params: list[Any] = list(call.params)
+        request = as_json(RunCommand(call.method, params, call.by, director.sent_ms))
+        if len(request) > ASK_BYTES_MAX // 2:
+            call.reply(fault="BAD_ARGUMENTS", text="it is too long for the bus: ask a director")
+            return
+        number = next(self._numbers)
+        self._forwarded[number] = _Forwarded(call, director, self._loop.time() + patience_s)
+        self._services.request(director.name, request, partial(self._answered, number))
+
+    def _answered(self, number: int, data: bytes) -> None:
+        answer = decode(data, DeskAnswer)
+        forwarded = self._forwarded.pop(number, None)
+        if forwarded is None:
+            return
+        call = forwarded.call
+        if answer.fault:
+            call.reply(fault=answer.fault, text=answer.text)
+        else:
+            result = msgspec.json.decode(answer.result)
+            call.reply(result=self._as_ours(call.method, result, forwarded.director.name))
+
+    def _as_ours(self, method: str, result: Any, director: str) -> object:
+        """Return a result with what the director cannot know of this host."""
+        if method not in ("get_status", "get_warnings", "get_board"):
+            return result
+        warnings, notes, cluster = self._services.own_facts()
+        if method == "get_warnings":
+            return [*result, *warnings]
+        result["warnings"] = list(dict.fromkeys([*result["warnings"], *warnings]))
+        if method == "get_board":
+            return {**result, "address": self._services.address, "stream": self._services.stream()}
+        cluster = {**result["cluster"], **cluster, "through": director}
+        return {**result, "notes": list(notes), "cluster": cluster}

@@ -1,0 +1,194 @@
+"""Answers the requests of members: for events, for pages of the journal, for commands.
+
+Must not touch: what a command means; how a request has come.
+Invariants: a member may ask what the role `watch` may. Orders and output are for the members that
+`consoles` names, and no order is done late. No member takes more than a share of the agent's time,
+or keeps another one waiting.
+Tests: tests/relay/test_relay.py, tests/live/test_members.py.
+"""
+
+from __future__ import annotations
+
+import secrets
+import time
+from collections import Counter
+from collections.abc import Callable, Collection
+from dataclasses import dataclass
+from functools import partial
+from typing import Final
+
+import msgspec
+
+from supvisors.agent.command_runner import Invocation
+from supvisors.agent.desk import BOARD_SHARE, order_facts
+from supvisors.agent.lane import Lane
+from supvisors.api.desk import UNAVAILABLE, Board, DeskAnswer, as_json
+from supvisors.api.roles import CALLER_NAME, Role
+from supvisors.api.table import ROUTED
+from supvisors.bus import Answered
+from supvisors.bus.codec import ANSWER_BYTES_MAX
+from supvisors.core.messages import PastWanted
+from supvisors.core.outputs import EventOutput, LogEntry
+from supvisors.journal import PageRead
+from supvisors.publisher.service import EventService
+from supvisors.relay.feed import KEEP_ALIVE_S, SiteFeed
+from supvisors.relay.messages import (
+    Follow,
+    RecallEvents,
+    RelayCall,
+    RelayedPage,
+    ReplayPage,
+    RunCommand,
+    decode,
+)
+from supvisors.system.clock import wall_clock_ms
+from supvisors.wire.requests import PAGE_RECORDS_MAX
+
+#: The commands that concern the asked host alone: a member does them itself.
+OWN_COMMANDS: Final = frozenset(
+    {
+        "get_api_version",
+        "get_strategies",
+        "start_args",
+        "get_statistics_history",
+        "get_hooks",
+        "test_hook",
+        "open_session",
+    }
+)
+#: The share of the time for snapshots and pages.
+FEED_SHARE: Final = 0.25
+#: Requests of one member that may wait.
+WAITING_MAX: Final = 16
+#: How many tick periods an order may be older than the beat that dates it, and how much more.
+ORDER_TICKS: Final = 2
+ORDER_MS: Final = 5000
+_ENVELOPE_BYTES: Final = 1024
+
+
+@dataclass(frozen=True, slots=True)
+class RelayServices:
+    """The parts of the agent that the relay uses.
+
+    Attributes:
+        note: takes a line for log and history.
+    """
+
+    events: EventService
+    run: Callable[[Invocation], None]
+    board: Callable[[], Board]
+    note: Callable[[LogEntry], None]
+
+
+class RelayService:
+    """The answers of one agent. Made inside the running loop.
+
+    Args:
+        address: our own.
+        consoles: the members whose orders are done.
+        tick_s: time between two beats.
+    """
+
+    def __init__(
+        self, address: str, consoles: Collection[str], tick_s: float, services: RelayServices
+    ) -> None:
+        self._address, self._consoles, self._services = address, consoles, services
+        self._order_ms = ORDER_TICKS * tick_s * 1000 + ORDER_MS
+        self._feed = SiteFeed(lambda: services.events.own_position, self._recent_board)
+        self._feeds, self._questions, self._orders = Lane(FEED_SHARE), Lane(), Lane()
+        self._waiting: Counter[str] = Counter()
+        self._refused: set[str] = set()
+        self._board, self._board_due_s = Board(), 0.0
+
+    def take(self, output: EventOutput) -> None:
+        """Take what the core has for its clients."""
+        self._feed.take(output)
+
+    def serve(self, member: str, request: bytes, answer: Answered) -> None:
+        """Answer a request: at once, later, or never."""
+        try:
+            asked: RelayCall = decode(request, RelayCall)  # type: ignore[arg-type]
+        except ValueError as error:
+            if member not in self._refused:
+                self._refused.add(member)
+                facts = ("address", member), ("why", str(error)[:200])
+                self._services.note(LogEntry("a request of a member cannot be read", facts, "warn"))
+            return
+        if isinstance(asked, Follow) and self._feed.knows(member, asked):
+            self._feed.follow(member, asked, answer)
+        elif self._waiting[member] < WAITING_MAX and self._lane_of(member, asked).add(
+            partial(self._perform, member, asked, answer)
+        ):
+            self._waiting[member] += 1
+        elif isinstance(asked, RunCommand):
+            _reply(answer, fault=UNAVAILABLE, text=f"{self._address} is too busy: try again later")
+
+    def close(self) -> None:
+        """Answer no more."""
+        self._feed.close()
+        for lane in (self._feeds, self._questions, self._orders):
+            lane.clear()
+
+    def _lane_of(self, member: str, asked: RelayCall) -> Lane:
+        if not isinstance(asked, RunCommand):
+            return self._feeds
+        acts = asked.method in ROUTED and ROUTED[asked.method].acts
+        return self._orders if acts and member in self._consoles else self._questions
+
+    def _perform(self, member: str, asked: RelayCall, answer: Answered) -> None:
+        self._waiting[member] -= 1
+        events = self._services.events
+        match asked:
+            case Follow():
+                self._feed.follow(member, asked, answer)
+            case RecallEvents(address, boot, after):
+                events.recall(PastWanted(0, address, boot, after), lambda p: answer(as_json(p)))
+            case ReplayPage(after, since_ms):
+                events.read_own(partial(_send_page, answer), PAGE_RECORDS_MAX, after, since_ms)
+            case RunCommand():
+                self._run(member, asked, answer)
+
+    def _run(self, member: str, asked: RunCommand, answer: Answered) -> None:
+        spec, reply = ROUTED.get(asked.method), partial(_reply, answer)
+        if spec is None or spec.name in OWN_COMMANDS:
+            text = f"{self._address} does no '{asked.method}' for a member: compare the versions"
+            reply(fault="UNKNOWN_METHOD", text=text)
+        elif (spec.acts or spec.role is not Role.WATCH) and member not in self._consoles:
+            text = (
+                f"{member} gives no orders to other hosts, and reads no output there: order it at "
+                f"{self._address}, or name {member} in the option consoles of the directors"
+            )
+            reply(fault="FAILED", text=text)
+        elif spec.acts and wall_clock_ms() > asked.heard_ms + self._order_ms:
+            reply(fault=UNAVAILABLE, text=f"{self._address} read it too late to do it: try again")
+        else:
+            by = f"{asked.by} at {member}" if CALLER_NAME.fullmatch(asked.by) else f"at {member}"
+            call = Invocation(secrets.token_hex(5), asked.method, asked.params, reply, by)
+            if spec.acts:
+                self._services.note(LogEntry("an order through a member", order_facts(call)))
+            self._services.run(call)
+
+    def _recent_board(self) -> Board:
+        """Return the board; the same object while nothing has changed."""
+        if time.monotonic() >= self._board_due_s:
+            began_s = time.thread_time()
+            board = self._services.board()
+            self._board = self._board if board == self._board else board
+            pause_s = max(KEEP_ALIVE_S / 2, (time.thread_time() - began_s) / BOARD_SHARE)
+            self._board_due_s = time.monotonic() + pause_s
+        return self._board
+
+
+def _send_page(answer: Answered, page: PageRead | None) -> None:
+    if page is None:
+        answer(as_json(RelayedPage()))
+        return
+    records = msgspec.Raw(b"[%b]" % b",".join(page.records))
+    answer(as_json(RelayedPage(page.identity, page.safe, records, page.next, page.gone)))
+
+
+def _reply(answer: Answered, *, result: object = None, fault: str = "", text: str = "") -> None:
+    data = as_json(result)
+    if len(data) > ANSWER_BYTES_MAX - _ENVELOPE_BYTES:
+        data, fault, text = b"null", "FAILED", "the answer is too long for the bus: ask a director"
+    answer(as_json(DeskAnswer(0, msgspec.Raw(data), fault, text)))

@@ -1,0 +1,98 @@
+"""NATS servers of one's own on this machine, for the demo.
+
+Must not touch: any server that it has not started.
+Invariants: every server is ended by its process id.
+Tests: tests/contract/test_hub.py, tests/live/test_demo.py.
+"""
+
+from __future__ import annotations
+
+import json
+import os
+import shutil
+import subprocess
+import sys
+from collections.abc import Sequence
+from dataclasses import dataclass
+from pathlib import Path
+from typing import Final
+
+PROGRAM: Final = "nats-server"
+
+
+def find_server() -> str | None:
+    """Return the program: the one on the path, else the one beside this Python; None without."""
+    return shutil.which(PROGRAM) or shutil.which(PROGRAM, path=os.path.dirname(sys.executable))
+
+
+@dataclass(frozen=True, slots=True)
+class ServerPlace:
+    """Where one server listens.
+
+    Attributes:
+        port, route_port: for agents, and for the other servers.
+        prefix: the words before its command, such as those of a network namespace.
+    """
+
+    port: int
+    route_port: int
+    host: str = "127.0.0.1"
+    prefix: Sequence[str] = ()
+
+
+class NatsServers:
+    """Some servers that are one cluster, with JetStream on file.
+
+    Args:
+        directory: for their configurations, logs and streams; it is made.
+        program: path of `nats-server`.
+    """
+
+    def __init__(self, directory: Path, places: Sequence[ServerPlace], program: str) -> None:
+        self.directory, self.places, self._program = directory, places, program
+        self.processes: dict[int, subprocess.Popen[bytes]] = {}
+        directory.mkdir(parents=True, exist_ok=True)
+        self.configure("")
+
+    @property
+    def urls(self) -> list[str]:
+        """The servers, as the option `cluster` names them."""
+        return [f"nats://{place.host}:{place.port}" for place in self.places]
+
+    def configure(self, more: str, *, has_jetstream: bool = True) -> None:
+        """Write the configurations; running servers take them at SIGHUP.
+
+        Args:
+            more: further lines for all, such as the output of `supvisors keys nats`.
+        """
+        routes = [f"nats://{place.host}:{place.route_port}" for place in self.places]
+        for index, place in enumerate(self.places):
+            store = json.dumps(str(self.directory / f"n{index}"))
+            listen = json.dumps(f"{place.host}:{place.route_port}")
+            others = json.dumps(routes[:index] + routes[index + 1 :])
+            lines = [f"server_name: n{index}", f'listen: "{place.host}:{place.port}"']
+            lines += [f"jetstream {{ store_dir: {store} }}"] * has_jetstream
+            lines += [f"cluster {{ name: sv, listen: {listen}, routes: {others} }}"] * (
+                len(routes) > 1
+            )
+            (self.directory / f"n{index}.conf").write_text("\n".join([*lines, more]))
+
+    def start(self, *indexes: int) -> None:
+        """Start some servers, or all; nothing waits for them, as no agent does."""
+        for index in indexes or range(len(self.places)):
+            conf = self.directory / f"n{index}.conf"
+            with open(conf.with_suffix(".log"), "ab") as log:
+                self.processes[index] = subprocess.Popen(
+                    [*self.places[index].prefix, self._program, "--config", str(conf)],
+                    stdin=subprocess.DEVNULL,
+                    stdout=log,
+                    stderr=log,
+                    start_new_session=True,
+                )
+
+    def kill(self, *indexes: int) -> None:
+        """End some servers at once, or all."""
+        for index in indexes or list(self.processes):
+            process = self.processes.pop(index)
+            process.kill()
+            process.wait()

@@ -1,0 +1,73 @@
+"""The option `cluster`, and what it asks of `directors` and of the credentials.
+
+Must not touch: files; any engine.
+Tests: tests/config/test_cluster.py.
+"""
+
+from __future__ import annotations
+
+import re
+from dataclasses import dataclass
+from typing import Final
+from urllib.parse import urlsplit
+
+from supvisors.model import Topology
+
+NATS_PORT: Final = 4222
+SCHEMES: Final = ("nats", "tls")
+_HOST: Final = re.compile(r"[\w.-]+|[0-9a-f:.]+")
+
+
+@dataclass(frozen=True, slots=True)
+class ClusterOption:
+    """The value of `cluster`.
+
+    Attributes:
+        servers: of a hub, each as `scheme://host:port`.
+    """
+
+    topology: Topology = Topology.MESH
+    servers: tuple[str, ...] = ()
+
+
+def read_cluster(text: str) -> ClusterOption:
+    """Return what a text says.
+
+    Raises:
+        ValueError: with what is wrong.
+    """
+    if text.lower() in (Topology.MESH, Topology.STAR):
+        return ClusterOption(Topology(text.lower()))
+    servers = tuple(dict.fromkeys(_server(each.strip()) for each in text.split(",")))
+    if len({server.partition(":")[0] for server in servers}) > 1:
+        raise ValueError("has servers with TLS and servers without")
+    return ClusterOption(Topology.HUB, servers)
+
+
+def _server(text: str) -> str:
+    scheme, has_scheme, _ = text.partition("://")
+    if not has_scheme or scheme.lower() not in SCHEMES:
+        raise ValueError(
+            f"has the unknown scheme {scheme[:20]!r}" if has_scheme else "has no scheme"
+        )
+    try:
+        parts = urlsplit(text)
+        host, port = parts.hostname or "", NATS_PORT if parts.port is None else parts.port
+    except ValueError:
+        raise ValueError("has a server whose host or port cannot be read") from None
+    if "@" in parts.netloc:
+        raise ValueError("has a user in a URL, which status would show; use cluster_credentials")
+    if not _HOST.fullmatch(host) or not port or parts.path.strip("/") or parts.query:
+        raise ValueError("has a server that is not of the form scheme://host:port")
+    return f"{parts.scheme}://[{host}]:{port}" if ":" in host else f"{parts.scheme}://{host}:{port}"
+
+
+def read_cluster_name(text: str) -> str:
+    """Return a name that subjects and streams can have.
+
+    Raises:
+        ValueError: it is none.
+    """
+    if not re.fullmatch(r"[a-z0-9_-]{1,32}", text):
+        raise ValueError("has other characters, or too many")
+    return text

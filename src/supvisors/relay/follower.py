@@ -1,0 +1,278 @@
+"""Follows the feed of one director while this member has clients, and changes to another one.
+
+Must not touch: the event port but through `RelayHost`; the supervision of this host.
+Invariants: between two feeds the missed events are recalled and told first, so clients see no gap.
+What no journal has is passed over, which clients are told. Without a director the feed is this
+host's own.
+Tests: tests/relay/test_relay.py, tests/live/test_members.py.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import itertools
+import secrets
+import zlib
+from collections.abc import Callable, Mapping, Sequence
+from dataclasses import dataclass
+from typing import Final
+
+import msgspec
+
+from supvisors.api.desk import Board, as_json
+from supvisors.bus import Answered
+from supvisors.core.messages import Past
+from supvisors.core.outputs import EventOutput
+from supvisors.core.view import DirectorHeard
+from supvisors.journal import PageRead
+from supvisors.model import ProcessFacts, SupvisorsState
+from supvisors.relay.feed import KEEP_ALIVE_S
+from supvisors.relay.messages import (
+    Batch,
+    FeedItem,
+    Follow,
+    Message,
+    RecallEvents,
+    RelayCall,
+    RelayedPage,
+    ReplayPage,
+    decode,
+)
+from supvisors.relay.mirror import SiteMirror
+from supvisors.system.log import Log
+
+#: How often a director that does not answer is looked at; when it is asked again, and given up.
+LOOK_S: Final = 0.25
+AGAIN_S: Final = 2 * KEEP_ALIVE_S
+TIMEOUT_S: Final = 3 * AGAIN_S
+#: How long a member waits for any director before it shows its own host, in tick periods; and for
+#: the one that is its own by name, so that its clients keep their journal over a restart.
+ALONE_TICKS: Final = 3.0
+PREFERRED_TICKS: Final = 1.5
+#: How long the feed is followed after the last client has gone.
+LINGER_S: Final = 30.0
+#: In the place of a director: this host.
+OWN: Final = DirectorHeard("", "", 0, SupvisorsState.INITIALIZATION)
+
+
+@dataclass(frozen=True, slots=True)
+class RelayHost:
+    """The parts of the agent that a follower uses.
+
+    Attributes:
+        directors: returns those that are heard in time.
+        request: brings JSON to a director by its name, or to this agent itself by ''.
+        tell: publishes.
+        has_clients: tells whether anybody listens on the event port.
+        wants_board: tells whether a door is there.
+        changed: is called after each batch, and when the feed is another one.
+    """
+
+    directors: Callable[[], Sequence[DirectorHeard]]
+    request: Callable[[str, bytes, Answered], None]
+    tell: Callable[[EventOutput], None]
+    has_clients: Callable[[], bool]
+    wants_board: Callable[[], bool]
+    changed: Callable[[], None]
+
+
+class _FeedLost(Exception):
+    """The feed that is followed does not answer, or there is a better one."""
+
+
+class FeedFollower:
+    """The source of all that a member publishes. Made inside the running loop.
+
+    Args:
+        names: of this address, and of all directors.
+        tick_s: time between two beats.
+
+    Attributes:
+        source: whose feed is followed, `OWN` for this host's, None for none.
+        is_ready: the published statuses are those of that feed.
+        safe: its journal and position, as `Journal.safe`; None where it has none.
+        board: the director's, while a door wants it.
+    """
+
+    def __init__(
+        self, names: tuple[str, Sequence[str]], tick_s: float, host: RelayHost, log: Log
+    ) -> None:
+        self._host, self._tick_s, self._log = host, tick_s, log
+        own, directors = names
+        first = zlib.crc32(own.encode()) % len(directors)  # members spread over the directors
+        self._order = [*directors[first:], *directors[:first]]
+        self._loop = asyncio.get_running_loop()
+        self._began_s = self._heard_s = self._wanted_s = self._loop.time()
+        self._mirror = SiteMirror()
+        self._wanted = asyncio.Event()
+        self.source: DirectorHeard | None = None
+        self.is_ready = False
+        self.safe: tuple[str, int] | None = None
+        self.board: Board | None = None
+        self._task = self._loop.create_task(self._run())
+        self._task.add_done_callback(lambda task: task.cancelled() or task.result())
+
+    def want(self) -> None:
+        """Follow a feed: a client is there."""
+        self._wanted.set()
+
+    def director(self) -> DirectorHeard | None:
+        """Return the director to ask now: the one that is followed, else the best one heard."""
+        heard = self._host.directors()
+        followed = self.source.incarnation if self.source is not None else None
+
+        def rank(each: DirectorHeard) -> tuple[bool, bool, int]:
+            is_new = each.state is SupvisorsState.INITIALIZATION  # it may not know all hosts yet
+            return each.incarnation != followed, is_new, self._order.index(each.name)
+
+        return min(heard, key=rank, default=None)
+
+    def read(
+        self,
+        answer: Callable[[PageRead | None], None],
+        _count: int,
+        *,
+        after: tuple[str, int] | None = None,
+        since_ms: int = 0,
+    ) -> None:
+        """Read a page of the journal behind the feed; a client without an answer asks again."""
+        source = self.source
+
+        def take(data: bytes) -> None:
+            page = decode(data, RelayedPage)
+            if self.source is source:  # else the page may lack what was published meanwhile
+                records = bytes(page.records).strip()[1:-1]
+                found = (page.safe, (records,) if records else (), page.next, page.gone)
+                answer(PageRead(page.identity, *found) if page.identity is not None else None)
+
+        if source is not None:
+            self._host.request(source.name, as_json(ReplayPage(after, since_ms)), take)
+
+    def close(self) -> None:
+        """Follow no more."""
+        self._task.cancel()
+
+    # --- one feed after the other ----------------------------------------------------------
+
+    async def _run(self) -> None:
+        while True:
+            await self._wanted.wait()
+            self._wanted_s = self._heard_s = self._loop.time()
+            has_listeners = False  # what happened before they came is theirs to replay
+            while self._is_wanted():
+                source = self.source = await self._choose()
+                try:
+                    await self._follow(source, catches_up=has_listeners)
+                except (_FeedLost, ValueError) as why:
+                    facts = [("director", source.name or None), ("why", why)]
+                    self._log.write("info", "a feed of events ends", facts)
+                has_listeners = has_listeners or self.is_ready
+                self.source, self.is_ready = None, False
+                self._turn_from(source)
+                await asyncio.sleep(0 if self._host.directors() or source is OWN else LOOK_S)
+            self._wanted.clear()
+            self.board = None
+
+    def _turn_from(self, source: DirectorHeard) -> None:
+        """Let a director that beats and does not answer be the last choice."""
+        beats = any(each.incarnation == source.incarnation for each in self._host.directors())
+        if beats and self._is_wanted():
+            self._order.sort(key=lambda name: name == source.name)
+
+    def _is_wanted(self) -> bool:
+        if self._host.has_clients():
+            self._wanted_s = self._loop.time()
+        return self._loop.time() < self._wanted_s + LINGER_S
+
+    async def _choose(self) -> DirectorHeard:
+        while True:
+            now, best = self._loop.time(), self.director()
+            is_settled = now >= self._began_s + PREFERRED_TICKS * self._tick_s
+            if best is not None and (is_settled or best.name == self._order[0]):
+                return best
+            if best is None and now >= self._heard_s + ALONE_TICKS * self._tick_s:
+                return OWN
+            await asyncio.sleep(LOOK_S / 5)
+
+    async def _follow(self, source: DirectorHeard, *, catches_up: bool) -> None:
+        session = secrets.token_hex(8)
+        for number in itertools.count():
+            asked = Follow(session, number, self._host.wants_board())
+            batch = await self._ask(source, asked, Batch)
+            if batch.lives is not None:
+                await self._catch_up(source, batch.lives, catches_up or self.is_ready)
+                self.is_ready = False
+                self._mirror.begin_snapshot()
+            for item in decode(batch.items, list[FeedItem]):
+                self._tell(item)
+            if batch.ends_snapshot:
+                for output in self._mirror.end_snapshot():
+                    self._host.tell(output)
+                self.is_ready, catches_up = True, True
+            # a position stands for all events before it, so it waits while some are under way
+            self.safe = batch.journal or self.safe
+            self.board = None if source is OWN else batch.board or self.board
+            self._host.changed()
+
+    def _tell(self, item: FeedItem) -> None:
+        if (output := self._mirror.take(item)) is not None:
+            self._host.tell(output)
+
+    async def _catch_up(
+        self, source: DirectorHeard, lives: Mapping[str, Sequence[tuple[str, int]]], recalls: bool
+    ) -> None:
+        """Tell the events between the last feed and this one."""
+        known = self._mirror.marks.lives()
+        for address, theirs in lives.items():
+            ours = dict(known.get(address, ()))
+            # lives before the latest one that both know are over for our clients
+            since = next((i for i, (boot, _) in enumerate(theirs) if boot in ours), None)
+            for boot, last in reversed(theirs[: None if since is None else since + 1]):
+                if recalls and ours:
+                    await self._recall(source, address, boot, ours.get(boot, 0), last)
+                self._tell(FeedItem(source=(address, boot, last)))
+
+    async def _recall(
+        self, source: DirectorHeard, address: str, boot: str, after: int, last: int
+    ) -> None:
+        while after < last:
+            past = await self._ask(source, RecallEvents(address, boot, after), Past)
+            events = [event for event in past.events if after < event.number <= last]
+            for event in events:
+                facts = ProcessFacts.of(event.exit, event.restarts, event.reason)
+                origin = address, boot, event.number
+                self._tell(FeedItem(event=event.body, source=origin, facts=facts))
+            after = events[-1].number if events else last
+
+    async def _ask(self, source: DirectorHeard, asked: RelayCall, kind: type[Message]) -> Message:
+        """Return the answer to a request, which may be made several times.
+
+        Raises:
+            _FeedLost: this feed is not to be followed any more.
+            ValueError: the answer cannot be read.
+        """
+        answer: asyncio.Future[bytes] = self._loop.create_future()
+
+        def take(data: bytes) -> None:
+            if not answer.done():
+                answer.set_result(data)
+
+        for look in range(round(TIMEOUT_S / LOOK_S)):
+            self._check(source)
+            if look % round(AGAIN_S / LOOK_S) == 0:
+                self._host.request(source.name, msgspec.json.encode(asked), take)
+            await asyncio.wait([answer], timeout=LOOK_S)
+            if answer.done():
+                return decode(answer.result(), kind)
+        raise _FeedLost("it does not answer")
+
+    def _check(self, source: DirectorHeard) -> None:
+        heard = self._host.directors()
+        if heard:
+            self._heard_s = self._loop.time()
+        if not self._is_wanted():
+            raise _FeedLost("no client is left")
+        if source is OWN and heard:
+            raise _FeedLost("a director is heard again")
+        if source is not OWN and all(each.incarnation != source.incarnation for each in heard):
+            raise _FeedLost("its beats do not come")

@@ -1,0 +1,65 @@
+"""The files by which an agent proves itself to the servers of a hub, and the checks of them.
+
+Must not touch: servers; the content of a secret, but for its form.
+Invariants: a secret that other users can read or replace is refused. Agent and `supvisors check`
+say the same words.
+Tests: tests/state/test_credentials.py.
+"""
+
+from __future__ import annotations
+
+import importlib.util
+import os
+import re
+import stat
+from collections.abc import Iterator
+from typing import Final
+from urllib.parse import urlsplit
+
+from supvisors.config import AddressEntry, Mistake, Settings, Where, leaves_loopback
+from supvisors.shared.files import read_whole
+
+LIBRARIES: Final = ("nats", "nkeys")
+SEED: Final = re.compile(rb"^SU[A-Z2-7]{56}\s*$", re.M)
+FILE_BYTES_MAX: Final = 64 * 1024
+_MAKE: Final = "Run 'supvisors keys nats --init', which makes it"
+
+
+def hub_faults(settings: Settings, where: Where) -> Iterator[Mistake]:
+    """Yield why an agent cannot use its hub as it is configured."""
+
+    def mistake(option: str, value: str, problem: str, cure: str) -> Mistake:
+        return Mistake(*where(option), option, value, problem, cure)
+
+    servers = ",".join(settings.servers)
+    if missing := [name for name in LIBRARIES if importlib.util.find_spec(name) is None]:
+        problem = f"the engine for NATS needs {', '.join(missing)}"
+        yield mistake("cluster", servers, problem, "Run \"pip install 'supvisors[nats]'\"")
+    hosts = [urlsplit(server).hostname or "" for server in settings.servers]
+    is_far = any(leaves_loopback(AddressEntry(host, host)) for host in hosts)
+    if is_far and settings.cluster_credentials is None and settings.cluster_cert is None:
+        problem = "without a credential anybody who reaches these servers could give orders"
+        cure = "Write cluster_credentials = %(here)s/nats.nk, and run 'supvisors keys nats --init'"
+        yield mistake("cluster", servers, problem, cure)
+    for option in ("cluster_credentials", "cluster_key", "cluster_cert", "cluster_ca"):
+        path = getattr(settings, option)
+        if path is not None and (fault := _fault_of(option, path)) is not None:
+            yield mistake(option, path, *fault)
+
+
+def _fault_of(option: str, path: str) -> tuple[str, str] | None:
+    """Return problem and cure of one file, None when it is sound."""
+    is_credential = option == "cluster_credentials"
+    try:
+        mode, content = os.stat(path).st_mode, read_whole(os.path.realpath(path), FILE_BYTES_MAX)
+    except OSError as error:
+        if option == "cluster_ca" and os.path.isfile(path) and os.access(path, os.R_OK):
+            return None  # a bundle of many authorities is long
+        is_missing = is_credential and isinstance(error, FileNotFoundError)
+        cure = _MAKE if is_missing else "Name a file that the agent's user may read"
+        return f"it cannot be read ({error.strerror})", cure
+    if mode & 0o077 and (is_credential or option == "cluster_key"):
+        return f"others can read it (mode {stat.S_IMODE(mode):04o})", f"Run 'chmod 600 {path}'"
+    if is_credential and SEED.search(content) is None:
+        return "it has no nkey seed of a user", f"Name a .creds file, or remove this one. {_MAKE}"
+    return None

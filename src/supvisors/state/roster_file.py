@@ -1,0 +1,66 @@
+"""The roster on disk, and the settings that follow from it.
+
+Must not touch: when the roster changes; the file itself, which `state/registers.py` writes.
+Invariants: once there is a roster, it says who belongs to the site, and `address_list` only says
+which address this host is.
+Tests: tests/state/test_roster_file.py.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Sequence
+from dataclasses import replace
+
+from supvisors.config import AddressEntry, Mistake, Settings, Where
+from supvisors.core.messages import RosterEntry
+from supvisors.state.register_file import ROSTER, StateFile
+
+
+def saved_roster(settings: Settings) -> tuple[RosterEntry, ...]:
+    """Return the roster for a reader beside the agent; none where it cannot be read."""
+    if settings.state_dir is None or settings.is_member:
+        return ()
+    return StateFile(settings.state_dir, ROSTER).peek()
+
+
+def first_roster(settings: Settings, saved: Sequence[RosterEntry]) -> tuple[RosterEntry, ...]:
+    """Return the roster with which the agent begins, by slot; it has an entry for this host."""
+    local = settings.local
+    if settings.is_member or not saved:
+        return tuple(
+            RosterEntry(entry.name, slot, entry.host, entry.port or 0)
+            for slot, entry in enumerate(settings.known)
+        )
+    entries = {entry.name: entry for entry in sorted(saved, key=lambda e: (e.slot, e.name))}
+    for entry in settings.addresses:  # a director that the option names is always known
+        if entry.name not in entries and (entry == local or entry.name in settings.directors):
+            slot = 1 + max(each.slot for each in entries.values())
+            entries[entry.name] = RosterEntry(entry.name, slot, entry.host, entry.port or 0)
+    return tuple(entries.values())
+
+
+def with_roster(settings: Settings, roster: Sequence[RosterEntry]) -> Settings:
+    """Return the settings with the addresses of a roster, if that has ever changed."""
+    if not any(entry.stamp for entry in roster):
+        return settings
+    local = settings.local
+    addresses = tuple(
+        local if entry.name == local.name else AddressEntry(entry.name, entry.host, entry.port)
+        for entry in roster
+        if not entry.removed or entry.name == local.name
+    )
+    removed = tuple(entry.name for entry in roster if entry.removed)
+    return replace(settings, addresses=addresses, removed=removed)
+
+
+def overruled(settings: Settings, roster: Sequence[RosterEntry], where: Where) -> Iterator[Mistake]:
+    """Yield the entries of `address_list` that do not count, since the roster says otherwise."""
+    known = {entry.name: entry for entry in roster if entry.stamp}
+    if not known or settings.servers:  # a hub admits whoever has a credential
+        return
+    for entry in settings.addresses:
+        theirs = known.get(entry.name)
+        if theirs is None or (theirs.host, theirs.port) != (entry.host, entry.port):
+            problem = f"the site has changed since it began, and its roster has no {entry}"
+            cure = f"Run 'supvisors site add {entry.name} {entry.host}:{entry.port} KEY'"
+            yield Mistake(*where("address_list"), "address_list", "", problem, cure)
