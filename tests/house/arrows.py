@@ -161,7 +161,8 @@ ROOMS = {
     "recording": _room("model core.outputs journal publisher system wire", "msgspec zmq"),
     "cli": _room(
         "utils model shared config rules system keys state wire client publisher recording "
-        "bus.nats.server_conf plugin.config_hook plugin.witness plugin.rpc api web.startup",
+        "bus.nats.nkey bus.nats.server_conf plugin.config_hook plugin.witness plugin.rpc api "
+        "web.startup",
         "rich supervisor typer zmq",
     ),
     # the screen in a terminal; one module knows Textual
@@ -176,7 +177,7 @@ ROOMS = {
     "client.commands": _room("api cli.errors cli.remote.server", "supervisor"),
     "cli.demo": _room(
         "model api state.tokens client.commands plugin.config_hook web.startup cli.errors cli.show "
-        "cli.commands.door",
+        "cli.commands.door bus.nats.nkey bus.nats.server_conf",
         "rich supervisor typer zmq",
     ),
 }

@@ -2,12 +2,14 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from contextlib import contextmanager
 from pathlib import Path
 
 from supvisors.cli.demo.servers import NatsServers, ServerPlace, find_server
 from tests.ports import free_port
+
+SITE = "supvisors"
 
 
 @contextmanager
@@ -28,3 +30,22 @@ def servers(directory: Path, count: int = 3, *, started: bool = True) -> Iterato
 def on_hub(hub: NatsServers, directors: str) -> str:
     """Return the lines of `[supvisors]` for a host on these servers."""
     return f"cluster = {','.join(hub.urls)}\ndirectors = {directors}"
+
+
+@contextmanager
+def guarded_servers(
+    directory: Path, names: Sequence[str], directors: Sequence[str], count: int = 3
+) -> Iterator[NatsServers]:
+    """Give some servers that let in these hosts of `SITE` alone, each with its permissions.
+
+    Another set of hosts: `hub.configure(hub.users(SITE, names, directors))`, then `hub.reload()`.
+    """
+    with servers(directory, count, started=False) as hub:
+        hub.configure(hub.users(SITE, names, directors))
+        hub.start()
+        yield hub
+
+
+def as_user(hub: NatsServers, name: str) -> str:
+    """Return the further line of `[supvisors]` for one host on guarded servers."""
+    return f"cluster_credentials = {hub.seed_of(name)}"

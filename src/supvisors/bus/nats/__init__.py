@@ -5,5 +5,5 @@ the lease and the durable events; `subjects.py` and `server_conf.py`, names and 
 Must not touch: ZeroMQ; liveness and meaning.
 Tests: tests/contract/test_contract.py, tests/contract/test_hub.py.
 
-This file, `subjects.py` and `server_conf.py` import no NATS library: it is an extra.
+This file, `subjects.py`, `server_conf.py` and `nkey.py` load without the extra `nats`.
 """

@@ -11,6 +11,7 @@ from __future__ import annotations
 import json
 from collections.abc import Mapping, Sequence
 
+from supvisors.bus.nats.nkey import is_nkey
 from supvisors.bus.nats.subjects import Subjects, api, token_of
 
 
@@ -59,11 +60,6 @@ def account(site: str, users: Mapping[str, str], directors: Sequence[str]) -> st
         allowed = json.dumps(permissions(site, name, directors))
         lines += [
             f"      # {name}",
-            f"      {{{kind}: {json.dumps(user)}, permissions: {allowed}}}",
+            f"      {{{kind}: {json.dumps(user, ensure_ascii=False)}, permissions: {allowed}}}",
         ]
     return "\n".join([*lines, "    ]", "  }", "}", ""])
-
-
-def is_nkey(text: str) -> bool:
-    """Tell whether a text has the form of the public nkey of a user."""
-    return len(text) == len("U") + 55 and text[0] == "U" and text.isalnum() and text.isupper()

@@ -56,7 +56,7 @@ def take(
     theirs.
     """
     site = site_of(conf)
-    keys = _checked(site, file, _read(file))
+    keys = _checked(site, file, read_lines(file, _AGAIN))
     with site.open(makes=True) as store:
         held = _held(store)
         news = [name for name, line in keys.items() if _take(store, name, line, held.get(name))]
@@ -95,25 +95,26 @@ def _take(store: KeyStore, name: str, line: Line, held: Line | None) -> bool:
     return held is None or key != held[0]
 
 
-def _read(file: str) -> str:
+def read_lines(file: str, cure: str) -> list[str]:
+    """Return the lines of a file, or with `-` those of standard input."""
     try:
         if file == "-":
-            return sys.stdin.read()
+            return sys.stdin.read().splitlines()
         with open(file, encoding="utf-8") as stream:
-            return stream.read()
+            return stream.read().splitlines()
     except (OSError, UnicodeDecodeError) as error:
         reason = error.strerror if isinstance(error, OSError) else "it is no text"
-        raise CommandError(f"{file} cannot be read: {reason}", _AGAIN) from error
+        raise CommandError(f"{file} cannot be read: {reason}", cure) from error
 
 
-def _checked(site: KeyTarget, file: str, text: str) -> dict[str, Line]:
+def _checked(site: KeyTarget, file: str, lines: list[str]) -> dict[str, Line]:
     """Return address -> keys of all other hosts.
 
     Raises:
         CommandError: with the line that is wrong, before anything is written.
     """
     keys: dict[str, Line] = {}
-    for number, line in enumerate(text.splitlines(), 1):
+    for number, line in enumerate(lines, 1):
         words = line.split()
         if not words or words[0].startswith("#"):
             continue

@@ -16,6 +16,7 @@ import typer
 
 from supvisors.cli.commands.client_keys import client
 from supvisors.cli.commands.key_files import export, take
+from supvisors.cli.commands.nats_keys import nats
 from supvisors.cli.commands.rotate import rotate
 from supvisors.cli.conf.key_target import site_of, tell
 from supvisors.cli.conf.supervisor_conf import ConfOption
@@ -25,6 +26,7 @@ keys = typer.Typer(add_completion=False, rich_markup_mode=None, invoke_without_c
 keys.add_typer(client, name="client")
 keys.command("export")(export)
 keys.command("import")(take)
+keys.command("nats")(nats)
 keys.command("rotate")(rotate)
 
 AddressArgument = Annotated[
@@ -55,7 +57,7 @@ def _keys(ctx: typer.Context) -> None:
     A key of another host acts at once, as does its removal. The first own key acts when the
     agent starts again; 'supvisors keys rotate' gives a host another one later. Keys lie in the
     directory keys of state_dir. Clients on other hosts that hear events have keys of their own:
-    see 'supvisors keys client'.
+    see 'supvisors keys client'. For a site on NATS servers see 'supvisors keys nats'.
     """
     if ctx.invoked_subcommand is None:
         print(ctx.get_help())

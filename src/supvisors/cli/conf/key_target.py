@@ -51,6 +51,20 @@ class KeyTarget:
             yield self.store
 
 
+def settings_in(conf: str | None) -> tuple[str, Settings]:
+    """Return the path and the settings of the configuration that the user means.
+
+    Raises:
+        CommandError: it has a mistake.
+    """
+    reading = conf_files.read(conf_files.find(conf))
+    try:
+        settings, _ = settings_of(reading)
+    except ConfigError as error:
+        raise CommandError(" ".join(map(str, error.mistakes))) from error
+    return reading.file, settings
+
+
 def site_of(conf: str | None, kept: str = "keys") -> KeyTarget:
     """Return the settings and the store of the configuration that the user means.
 
@@ -60,14 +74,10 @@ def site_of(conf: str | None, kept: str = "keys") -> KeyTarget:
     Raises:
         CommandError: it has a mistake, or no `state_dir`.
     """
-    reading = conf_files.read(conf_files.find(conf))
-    try:
-        settings, _ = settings_of(reading)
-    except ConfigError as error:
-        raise CommandError(" ".join(map(str, error.mistakes))) from error
+    file, settings = settings_in(conf)
     if settings.state_dir is None:
         raise CommandError(
-            f"{reading.file}: [supvisors] has no state_dir, and {kept} lie there",
+            f"{file}: [supvisors] has no state_dir, and {kept} lie there",
             "write an absolute path, for example: state_dir = %(here)s/state",
         )
     return KeyTarget(settings, KeyStore(settings.state_dir))

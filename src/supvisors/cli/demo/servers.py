@@ -10,12 +10,16 @@ from __future__ import annotations
 import json
 import os
 import shutil
+import signal
 import subprocess
 import sys
 from collections.abc import Sequence
 from dataclasses import dataclass
 from pathlib import Path
 from typing import Final
+
+from supvisors.bus.nats.nkey import new_seed, public_nkey
+from supvisors.bus.nats.server_conf import account
 
 PROGRAM: Final = "nats-server"
 
@@ -76,6 +80,24 @@ class NatsServers:
                 len(routes) > 1
             )
             (self.directory / f"n{index}.conf").write_text("\n".join([*lines, more]))
+
+    def seed_of(self, name: str) -> Path:
+        """Return the file for `cluster_credentials` of a host; the first call makes it."""
+        path = self.directory / f"{name}.nk"
+        if not path.exists():
+            path.touch(0o600)
+            path.write_bytes(new_seed())
+        return path
+
+    def users(self, site: str, names: Sequence[str], directors: Sequence[str]) -> str:
+        """Return the lines by which `configure` lets these hosts in, and nobody else."""
+        keys = {name: public_nkey(self.seed_of(name).read_bytes()) for name in names}
+        return account(site, keys, directors)
+
+    def reload(self) -> None:
+        """Have the servers read their configurations; one that is still starting ends by it."""
+        for process in self.processes.values():
+            process.send_signal(signal.SIGHUP)
 
     def start(self, *indexes: int) -> None:
         """Start some servers, or all; nothing waits for them, as no agent does."""

@@ -1,0 +1,108 @@
+"""`supvisors keys nats`: the credential of a host, and the users for the servers."""
+
+from __future__ import annotations
+
+import subprocess
+from pathlib import Path
+
+import pytest
+from typer.testing import CliRunner
+
+from supvisors.bus.nats.nkey import is_nkey, new_seed, public_nkey
+from supvisors.bus.nats.server_conf import account
+from supvisors.cli.commands.keys import keys
+from supvisors.cli.demo.servers import find_server
+from supvisors.cli.errors import CommandError
+from tests.cli.harness import BASE, run, write
+from tests.intruder import NOBODY, common_directory, needs_root
+
+HUB = f"{BASE}[supvisors]\ncluster = nats://127.0.0.1\ncluster_name = shop\ndirectors = alpha\n"
+WITH_SEED = f"{HUB}state_dir = none\ncluster_credentials = %(here)s/nats.nk\n"
+SEED = new_seed()
+KEY, OTHER = public_nkey(SEED), public_nkey(new_seed())
+
+
+def printed(conf: Path, *words: str, stdin: str = "") -> str:
+    """Run the command in this process; return its output."""
+    arguments = ["nats", "-c", str(conf), *words]
+    return CliRunner().invoke(keys, arguments, stdin, catch_exceptions=False).stdout
+
+
+def test_init_makes_a_seed_once_and_prints_its_public_half(tmp_path: Path) -> None:
+    conf, path = write(tmp_path, WITH_SEED), tmp_path / "nats.nk"
+    line = printed(conf, "--init")
+    seed = path.read_bytes().strip()
+    assert line == f"alpha {public_nkey(seed)}\n"
+    assert is_nkey(line.split()[1])
+    assert path.stat().st_mode & 0o777 == 0o600
+    assert printed(conf, "--init") == line
+    assert path.read_bytes().strip() == seed
+
+
+@needs_root
+@pytest.mark.parametrize("mode", [0o755, 0o1777])
+def test_the_seed_belongs_to_the_user_of_the_agent(mode: int) -> None:
+    with common_directory() as directory:
+        directory.chmod(mode)
+        printed(write(directory, f"{WITH_SEED}user = nobody\n"), "--init")
+        assert (directory / "nats.nk").stat().st_uid == NOBODY.pw_uid
+
+
+@pytest.mark.parametrize(
+    ("text", "words"),
+    [
+        (f"{BASE}[supvisors]\n", "names no NATS server: write for example: cluster ="),
+        (HUB, "has no cluster_credentials: write"),
+        (f"{HUB}cluster_credentials = %(here)s/no/nats.nk\n", "cannot be made or read"),
+        (f"{HUB}cluster_credentials = %(here)s/supervisord.conf\n", "never overwritten"),
+    ],
+)
+def test_init_is_refused_with_a_cure(text: str, words: str, tmp_path: Path) -> None:
+    with pytest.raises(CommandError, match=words):
+        printed(write(tmp_path, text), "--init")
+    assert (tmp_path / "supervisord.conf").read_text() == text
+
+
+def test_a_server_takes_the_users_that_are_printed(tmp_path: Path) -> None:
+    lines = f"# all\nalpha {KEY}\n\nweb.1 {OTHER}\nalpha {KEY}\ndb CN=db,O=Süd AG\n"
+    block = printed(write(tmp_path, HUB), str(write(tmp_path, lines, "site.nkeys")))
+    users = {"alpha": KEY, "web.1": OTHER, "db": "CN=db,O=Süd AG"}
+    assert block == account("shop", users, ["alpha"])
+    assert f'nkey: "{KEY}"' in block
+    assert 'user: "CN=db,O=Süd AG"' in block
+    words = [str(find_server()), "-t", "-c", str(write(tmp_path, block, "users.conf"))]
+    subprocess.run(words, check=True)
+
+
+@pytest.mark.parametrize(
+    ("lines", "words"),
+    [
+        ("", "- has no key"),
+        ("alpha\n", "line 1: this is not the name of an address and its key"),
+        (f"a*b {KEY}\n", "line 1: this is not the name"),
+        (f"alpha {KEY[:-1]}\n", "line 1: this key is cut or mistyped"),
+        (f"alpha {KEY[:9]}{'B' if KEY[9] == 'A' else 'A'}{KEY[10:]}\n", "cut or mistyped"),
+        (f"alpha {SEED.decode()}\n", "line 1: this is a secret seed"),
+        (f"alpha {KEY}\nalpha {OTHER}\n", "line 2: alpha has another key further up"),
+        (f"alpha {KEY}\nbeta {KEY}\n", "line 2: this is the key of alpha too"),
+    ],
+    ids=["empty", "no key", "no name", "cut", "mistyped", "secret", "two keys", "two names"],
+)
+def test_a_line_with_a_mistake_is_named(lines: str, words: str, tmp_path: Path) -> None:
+    with pytest.raises(CommandError, match=words) as refusal:
+        printed(write(tmp_path, HUB), stdin=lines)
+    assert SEED.decode() not in str(refusal.value)
+
+
+@pytest.mark.slow
+def test_only_a_new_key_needs_the_extra(tmp_path: Path) -> None:
+    for library in ("nats", "nkeys"):
+        write(tmp_path / "without", "raise ImportError", f"{library}.py")
+    conf, without = write(tmp_path, WITH_SEED), str(tmp_path / "without")
+    done = run("keys", "nats", "-", "-c", conf, stdin=f"beta {KEY}\n", PYTHONPATH=without)
+    assert done.stdout == account("shop", {"beta": KEY}, ["alpha"])
+    assert "these directors have no line, and are shut out: alpha" in done.stderr
+    done = run("keys", "nats", "--init", "-c", conf, PYTHONPATH=without)
+    assert (done.returncode, done.stdout) == (1, "")
+    assert "pip install 'supvisors[nats]'" in done.stderr
+    assert not (tmp_path / "nats.nk").exists()
