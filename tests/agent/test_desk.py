@@ -15,6 +15,7 @@ import pytest
 from supvisors.agent import desk as limits
 from supvisors.agent.command_runner import Invocation
 from supvisors.agent.desk import Desk, DeskServices
+from supvisors.agent.lane import BURST_S, TIME_SHARE
 from supvisors.api.desk import AgentMetrics, Board, BoardUpdate, DeskCall, encode_line
 from tests.intruder import NOBODY, common_directory, needs_root
 
@@ -69,7 +70,7 @@ def call(method: str, until_s: float | None = None) -> bytes:
 def test_questions_get_their_share_of_the_time_and_delay_no_order() -> None:
     began_s = time.monotonic()
     found = answers(call("get_status") * 9 + call("shutdown"), 10, cost_s=0.01)
-    assert time.monotonic() - began_s >= (0.08 - limits.BURST_S) / limits.TIME_SHARE
+    assert time.monotonic() - began_s >= (0.08 - BURST_S) / TIME_SHARE
     assert "shutdown" in [each["result"] for each in found[:2]]
 
 

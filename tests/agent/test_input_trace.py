@@ -59,7 +59,7 @@ def lines(path: str) -> list[dict[str, object]]:
 @pytest.mark.parametrize(
     ("input_", "fields"),
     [
-        (Started(), {"fences": [], "intents": [], "told": {}, "absences": []}),
+        (Started(), {"fences": [], "intents": [], "told": {}, "absences": [], "roster": []}),
         (
             RulesRead(SiteRules(), "d1"),
             {"rules": {"file": "", "applications": {}}, "digest": "d1", "reload": ""},

@@ -27,7 +27,11 @@ def imported(*arguments: str) -> set[str]:
             75,
             ["asyncio", "zmq", "msgspec", "sqlite3", "supvisors.wire", "supvisors.core"],
         ),
-        (["supvisors.agent"], 210, ["rich", "typer", "supervisor", "supvisors.cli"]),
+        (
+            ["supvisors.agent"],
+            216,
+            ["rich", "typer", "supervisor", "supvisors.cli", "supvisors.relay", "nats"],
+        ),
     ],
     ids=["help", "status", "agent"],
 )

@@ -45,7 +45,7 @@ def test_refusals(tmp_path: Path) -> None:
     with pytest.raises(CommandError, match="known: bot"):
         remove("boot", conf)
     with pytest.raises(CommandError, match="state_dir is not set, and tokens lie there"):
-        add("bot", conf=str(write(tmp_path, BASE)))
+        add("bot", conf=str(write(tmp_path, f"{BASE}[supvisors]\nstate_dir = none\n")))
 
 
 @needs_root

@@ -65,7 +65,7 @@ def test_a_mistake_has_its_line_and_its_cure(tmp_path: Path, text: str, words: s
     [
         (HOOK, "Set http_port"),
         ("http_proxy = true", "Set http_port"),
-        ("http_port = {port}\n" + HOOK, "Set state_dir"),
+        ("http_port = {port}\nstate_dir = none\n" + HOOK, "Set state_dir"),
         ("[supvisors_hooks:h]", "[supvisors_hook:NAME]"),
     ],
 )

@@ -253,7 +253,8 @@ def test_several_addresses_keep_their_order_and_get_their_ports() -> None:
 def test_fences_that_are_not_kept_are_warned_of() -> None:
     _, (warning,) = parse({"address_list": "alpha, beta"})
     assert str(warning) == (
-        f"{FILE}:22: [supvisors] state_dir: it is not set, so fences do not outlive a restart of "
+        f"{FILE}:22: [supvisors] state_dir: it is not set, and the agent may write neither "
+        "beside this file nor in /var/lib/supvisors, so fences do not outlive a restart of "
         "the agent. Write an absolute path, for example: state_dir = %(here)s/state."
     )
     assert parse({"address_list": "alpha, beta", "state_dir": "/var/lib/x"})[1] == ()

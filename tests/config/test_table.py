@@ -27,7 +27,7 @@ NAMES = """
     address_list internal_port event_port event_host rules_file auto_fence synchro_timeout
     tick_period inactivity_ticks quorum starting_strategy conciliation_strategy state_dir
     journal_max_mb journal_max_days logfile logfile_maxbytes logfile_backups loglevel user directors
-    statistics
+    statistics cluster cluster_name cluster_credentials cluster_cert cluster_key cluster_ca consoles
 """
 
 GOOD: list[tuple[str, str, Any]] = [
@@ -53,6 +53,7 @@ GOOD: list[tuple[str, str, Any]] = [
     ("starting_strategy", "MOST_LOADED", StartingStrategy.MOST_LOADED),
     ("conciliation_strategy", "RUNNING_FAILURE", ConciliationStrategy.RUNNING_FAILURE),
     ("state_dir", "/var/lib/supvisors", "/var/lib/supvisors"),
+    ("state_dir", "None", None),
     ("logfile", "/var/log/with blank.log", "/var/log/with blank.log"),
     ("logfile_maxbytes", "0", 0),
     ("logfile_maxbytes", "10", 10),
@@ -113,7 +114,7 @@ def test_the_table_has_all_options_once() -> None:
 
 def test_every_setting_has_its_option() -> None:
     fields = {option.field or option.name for option in OPTIONS}
-    assert fields | {"local", "quorum_follows"} == {
+    assert fields | {"local", "quorum_follows", "removed"} == {
         field.name for field in dataclasses.fields(Settings)
     }
 

@@ -19,6 +19,8 @@ from supvisors.bus.codec import (
     PastRequest,
     RecordEnvelope,
     RecordsReply,
+    RelayReply,
+    RelayRequest,
     SnapshotReply,
     StreamRequest,
 )
@@ -47,6 +49,7 @@ from supvisors.core.messages import (
     PlanStatus,
     RemainingStep,
     Request,
+    RosterEntry,
     StateOverride,
     Vote,
 )
@@ -84,11 +87,15 @@ def samples() -> list[Any]:
         vote=Vote(1, NAME, BOOT),
         fences=(Fence("beta", 1, True, NAME),),
         absences=(Absence("alpha", True, 1, NAME),),
+        roster=(0, 0),
+        endpoint=("localhost", 7000),
     )
+    entry = RosterEntry("delta", 3, "localhost", 7000, "", 2, NAME)
     request = Request("rolling_restart", ("shop:web",), by=f"{NAME}#1")
     event = PastEvent(1, ProcessEvent("shop", "web", S.RUNNING, True, 1, 7, NAME))
     return [
         SnapshotReply(1, NAME, BOOT, 0, snapshot),
+        SnapshotReply(1, NAME, BOOT, 0, replace(snapshot, roster=(entry,))),
         HeartbeatEnvelope(BOOT, 0, 1, beat),
         *(RecordEnvelope(BOOT, 1, record) for record in records),
         StreamRequest(1, "alpha", BOOT, 0),
@@ -98,6 +105,8 @@ def samples() -> list[Any]:
         CallResultEnvelope(CallResult("1")),
         PastRequest(PastWanted(1, "alpha", BOOT, 0)),
         PastReply(Past(1, NAME, ((BOOT, 1),), (event,))),
+        RelayRequest(1, msgspec.Raw(b"{}")),
+        RelayReply(1, msgspec.Raw(b"{}")),
     ]
 
 

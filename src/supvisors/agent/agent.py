@@ -215,7 +215,11 @@ class Agent:
             self._desk.has_door,
             self._desk.changed,
         )
-        self._outlet = Outlet(settings, services, self._peers, store, self._log)
+        self._outlet = Outlet(services)
+        if settings.topology is not Topology.MESH:
+            from supvisors.agent.relay_outlet import RelayOutlet  # a mesh starts without it
+
+            self._outlet = RelayOutlet(settings, services, self._peers, store, self._log)
 
     def _read_rules(self) -> SiteRules:
         return read_rules(self._settings_in_use, self._hello, self._log)
@@ -346,7 +350,7 @@ class Agent:
                 settings.extra_args,
             ),
             self._events.stream,
-            self._outlet.cluster() if settings.topology is not Topology.MESH else None,
+            self._outlet.cluster(),
         )
 
     def _called(self, call: CallFrame) -> None:

@@ -13,10 +13,9 @@ import zmq
 
 from supvisors.bus import Interest, LocalAgent
 from supvisors.bus.endpoint import Endpoint
-from supvisors.bus.engine import Engine
+from supvisors.bus.engine import Engine, EventStore
 from supvisors.bus.zmq.engine import ZmqEngine
 from supvisors.config import AddressEntry, Settings
-from supvisors.journal.outbox import EventStore
 from supvisors.keys import Keys, KeyStore
 from supvisors.model import Topology
 from supvisors.system.log import Log

@@ -11,7 +11,7 @@ from typing import Final
 
 from supvisors.agent.witness_monitor import WitnessMonitor
 from supvisors.bus import LocalAgent
-from supvisors.bus.engine import Engine
+from supvisors.bus.engine import Engine, EventStore
 from supvisors.bus.recent import RecentCounts
 from supvisors.core.inputs import PastReceived
 from supvisors.core.messages import Past, PastWanted
@@ -29,7 +29,6 @@ from supvisors.core.outputs import (
     SendCallResult,
     SendHeartbeat,
 )
-from supvisors.journal.outbox import EventStore, read_past
 
 #: Why messages are dropped in a healthy system too: agents start again, and lines are slow.
 #: They are counted and logged, and are nothing to look at.
@@ -109,6 +108,8 @@ class PeerBus:
             task.add_done_callback(self._has_read)
 
     async def _read(self, store: EventStore, wanted: PastWanted) -> Past:
+        from supvisors.journal.outbox import read_past  # only an agent on a hub loads it
+
         async with self._reading:
             return await read_past(store, wanted)
 

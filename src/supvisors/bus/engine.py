@@ -14,6 +14,16 @@ from supvisors.core.messages import RosterEntry
 from supvisors.core.outputs import LeaseOutput
 
 
+class EventStore(Protocol):
+    """The durable stream. A message is its number there and its bytes; errors are `StoreError`."""
+
+    async def append(self, source: tuple[str, str, int], data: bytes) -> None: ...
+
+    async def last(self, address: str, boot: str) -> tuple[int, bytes] | None: ...
+
+    async def first_from(self, address: str, boot: str, seq: int) -> tuple[int, bytes] | None: ...
+
+
 class Engine(Protocol):
     """The links of one agent to all others."""
 

@@ -65,7 +65,7 @@ class CommandContext:
         rules: those in force.
         history: POSIX time in ms -> what happened since.
         stream: the identity of this agent's publisher.
-        cluster: topology, role and server of this agent; None in a mesh.
+        cluster: topology, role and server of this agent; none in a mesh.
     """
 
     make_view: Callable[[], ClusterView]

@@ -30,6 +30,10 @@ class ClusterOption:
     servers: tuple[str, ...] = ()
 
 
+MESH: Final = ClusterOption()
+CLUSTER_NAME: Final = "supvisors"
+
+
 def read_cluster(text: str) -> ClusterOption:
     """Return what a text says.
 

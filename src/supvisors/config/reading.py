@@ -77,7 +77,7 @@ class SectionReading:
             return option.default
 
     def _refuse_unknown(self, name: str) -> None:
-        near = difflib.get_close_matches(name, self._table, n=1)
+        near = difflib.get_close_matches(name, self._table, n=1, cutoff=0.65)
         known = ", ".join(self._table)
         cure = f"Write {near[0]}, if you meant that" if near else f"Remove it; there are {known}"
         self.refuse(name, "there is no such option", cure)

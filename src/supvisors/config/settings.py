@@ -18,7 +18,7 @@ from supvisors.config.addresslist import (
     is_name,
     leaves_loopback,
 )
-from supvisors.config.cluster import ClusterOption
+from supvisors.config.cluster import CLUSTER_NAME, MESH, ClusterOption
 from supvisors.config.locate import Where
 from supvisors.config.mistake import ConfigError, Mistake
 from supvisors.config.reading import SectionReading
@@ -87,13 +87,13 @@ class Settings:
     loglevel: str
     user: str | None
     statistics: bool
-    cluster: ClusterOption
-    cluster_name: str
-    cluster_credentials: str | None
-    cluster_cert: str | None
-    cluster_key: str | None
-    cluster_ca: str | None
-    consoles: tuple[str, ...]
+    cluster: ClusterOption = MESH
+    cluster_name: str = CLUSTER_NAME
+    cluster_credentials: str | None = None
+    cluster_cert: str | None = None
+    cluster_key: str | None = None
+    cluster_ca: str | None = None
+    consoles: tuple[str, ...] = ()
     removed: tuple[str, ...] = ()
 
     @property

@@ -15,7 +15,7 @@ from dataclasses import dataclass
 from typing import Any, Final
 
 from supvisors.config.addresslist import AddressEntry, parse_address_list
-from supvisors.config.cluster import ClusterOption, read_cluster, read_cluster_name
+from supvisors.config.cluster import CLUSTER_NAME, MESH, read_cluster, read_cluster_name
 from supvisors.model import ConciliationStrategy, StartingStrategy
 from supvisors.shared.state_dir import NONE
 
@@ -274,8 +274,8 @@ OPTIONS: Final = (
     Option("user", _USER, None, "As whom a root supervisord runs the agent; else as itself."),
     Option("directors", _NAMES, (), "Addresses that may order others; by default every one."),
     Option("statistics", BOOLEAN, True, "Tell CPU, memory, disks and network when asked."),
-    Option("cluster", _CLUSTER, ClusterOption(), "How agents are linked; by default as a mesh."),
-    Option("cluster_name", _CLUSTER_NAME, "supvisors", "The name of the site on its servers."),
+    Option("cluster", _CLUSTER, MESH, "How agents are linked; by default as a mesh."),
+    Option("cluster_name", _CLUSTER_NAME, CLUSTER_NAME, "The name of the site on its servers."),
     Option("cluster_credentials", path_kind("nats.nk"), None, "This host's nkey seed or .creds."),
     Option("cluster_cert", path_kind("host.pem"), None, "This host's certificate for the servers."),
     Option("cluster_key", path_kind("host.key"), None, "The private key of that certificate."),

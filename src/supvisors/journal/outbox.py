@@ -16,10 +16,11 @@ import contextlib
 import time
 from collections import deque
 from collections.abc import Callable, Mapping, Sequence
-from typing import Final, Protocol
+from typing import Final
 
 from supvisors import wire
 from supvisors.bus import Recall, StoreError
+from supvisors.bus.engine import EventStore
 from supvisors.core.messages import Past, PastEvent, PastWanted
 from supvisors.journal.recall import PAGE_EVENTS, event_of
 from supvisors.model import ProcessFacts
@@ -33,16 +34,6 @@ PATIENCE_S: Final = 10.0
 RECALL_TIMEOUT_S: Final = 5.0
 #: Events that are at hand without a look into the journal.
 RECENT_MAX: Final = 1000
-
-
-class EventStore(Protocol):
-    """The durable stream. A message is its number there and its bytes; errors are `StoreError`."""
-
-    async def append(self, source: tuple[str, str, int], data: bytes) -> None: ...
-
-    async def last(self, address: str, boot: str) -> tuple[int, bytes] | None: ...
-
-    async def first_from(self, address: str, boot: str, seq: int) -> tuple[int, bytes] | None: ...
 
 
 class EventOutbox:

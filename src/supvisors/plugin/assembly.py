@@ -163,7 +163,7 @@ class Assembly:
             "identifier": supervisor_options.identifier,
             "witness": self._witness.secret,
             "file": collected.file,
-            "options": collected.options,
+            "options": collected.in_force,
             "problems": collected.problems,
             "roll": roll_path(supervisor_options),
         }

@@ -18,7 +18,7 @@ import sys
 import tempfile
 import zlib
 from collections.abc import Callable, Mapping
-from dataclasses import asdict, dataclass, field
+from dataclasses import dataclass, field
 from typing import Any
 
 from supervisor.datatypes import name_to_uid
@@ -66,11 +66,18 @@ class ExpandedOptions:
         file: configuration file in which the section begins.
         options: value of each option, expanded.
         problems: for each option whose expansion failed, why; its value is left as written.
+        state_dir: the default of that option, None where it is written or there is none.
     """
 
     file: str = ""
     options: dict[str, str] = field(default_factory=dict)
     problems: dict[str, str] = field(default_factory=dict)
+    state_dir: str | None = field(default=None, compare=False)
+
+    @property
+    def in_force(self) -> dict[str, str]:
+        """The options with that default, which only the reader of the file can find."""
+        return {**self.options, "state_dir": self.state_dir} if self.state_dir else self.options
 
 
 def collect(
@@ -80,7 +87,7 @@ def collect(
     environ_expansions: Mapping[str, str],
     section: str = SECTION,
 ) -> ExpandedOptions:
-    """Return what a section says; `[supvisors]` with the default of `state_dir`, if there is one.
+    """Return what a section says.
 
     Args:
         parser: Supervisor's parser (`UnhosedConfigParser`) after it read all files.
@@ -99,17 +106,18 @@ def collect(
             value = parser.saneget(section, option, do_expand=False)
             problems[option] = str(error)
         options[option] = str(value)
-    if section == SECTION and "state_dir" not in options and isinstance(configfile, str):
-        user = options.get("user", "").strip()
-        if (found := _default_state_dir(parser, configfile, user, expansions)) is not None:
-            options["state_dir"] = found
-    return ExpandedOptions(file, options, problems)
+    if section != SECTION or "state_dir" in options or not isinstance(configfile, str):
+        return ExpandedOptions(file, options, problems)
+    state_dir = _default_state_dir(parser, configfile, options.get("user", "").strip(), expansions)
+    return ExpandedOptions(file, options, problems, state_dir)
 
 
 def _default_state_dir(
     parser: Any, configfile: str, user: str, expansions: Mapping[str, object]
 ) -> str | None:
     """Return the default for the user of the agent; None also where Supervisor refuses the file."""
+    if not parser.has_section("supervisord"):
+        return None
     try:
         identifier, own = (
             parser.saneget("supervisord", option, default, expansions=dict(expansions))
@@ -126,8 +134,12 @@ def collect_for_door(
 ) -> dict[str, dict[str, Any]]:
     """Return by section the options that the door reads, as `ExpandedOptions` in JSON's types."""
     names = [SECTION, *(name for name in parser.sections() if name.startswith(HOOK_PREFIX))]
-    found = {n: asdict(collect(parser, configfile, here, environ_expansions, n)) for n in names}
-    ours = found[SECTION]["options"]
+    read = {name: collect(parser, configfile, here, environ_expansions, name) for name in names}
+    found: dict[str, dict[str, Any]] = {
+        name: {"file": each.file, "options": each.options, "problems": each.problems}
+        for name, each in read.items()
+    }
+    ours = read[SECTION].in_force
     found[SECTION]["options"] = {k: ours[k] for k in ours if k.startswith(DOOR_OPTIONS)}
     return found
 

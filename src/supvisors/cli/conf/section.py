@@ -145,7 +145,7 @@ def _parse(reading: ConfReading, left_out: Set[str]) -> tuple[Settings, tuple[Mi
         problems.setdefault("user", problem)
     where = locate_in_files(*reading.files)
     settings, warnings = parse_settings(
-        {name: value for name, value in collected.options.items() if name not in left_out},
+        {name: value for name, value in collected.in_force.items() if name not in left_out},
         {name: why for name, why in problems.items() if name not in left_out},
         where=where,
         identifier=reading.identifier,

@@ -1,6 +1,6 @@
 """The lease by which a director becomes master on a hub: one key, written by compare-and-set.
 
-Must not touch: the store of the key; who obeys the holder (`leadership.py`).
+Must not touch: the store of the key; the followers of the holder (`leadership.py`).
 Invariants: a holder steps down `HOLD_S` after it *sent* its last accepted write. Another director
 takes the key only after it has seen one revision for `TTL_S`, by its own clock. So no two hold at
 once while clocks run within a third of each other. Every token is above all that its writer knew.

@@ -1,0 +1,168 @@
+"""The way of events, commands and the board through a director or a member.
+
+Holds: `RelayOutlet`, which composes event port, relay, and the outbox for the stream of a hub.
+Must not touch: the core but through `OutletServices`; any one engine.
+Invariants: the journal of a member has its own events alone; its clients hear what its feed brings.
+Tests: tests/live/test_members.py, tests/live/test_hub.py.
+"""
+
+from __future__ import annotations
+
+import os
+from collections.abc import Sequence
+from typing import Final
+
+from supvisors.agent.command_runner import Invocation
+from supvisors.agent.member import MemberCommands, MemberServices
+from supvisors.agent.outlet import Outlet, OutletServices
+from supvisors.agent.peers import PeerBus
+from supvisors.agent.relay_service import RelayService, RelayServices
+from supvisors.api.desk import Board
+from supvisors.bus import Answered
+from supvisors.bus.engine import EventStore
+from supvisors.config import Settings
+from supvisors.core.messages import PastEvent
+from supvisors.core.outputs import EventOutput, Publish
+from supvisors.journal.outbox import EventOutbox
+from supvisors.model import PRESENT_STATES, ProcessEvent, ProcessFacts
+from supvisors.relay.follower import FeedFollower, RelayHost
+from supvisors.system.log import Log
+from supvisors.system.mapped_position import MappedPosition
+
+#: In `state_dir`: the last event that the durable stream has taken.
+STREAM_MARK: Final = "stream.mark"
+
+
+class RelayOutlet(Outlet):
+    """All that clients and operators get from one agent. Made inside the running loop.
+
+    Args:
+        store: the durable stream of a hub, None without one.
+    """
+
+    def __init__(
+        self,
+        settings: Settings,
+        services: OutletServices,
+        peers: PeerBus,
+        store: EventStore | None,
+        log: Log,
+    ) -> None:
+        super().__init__(services)
+        self._settings, self._peers, self._address = settings, peers, settings.local.name
+        used = RelayServices(services.events, services.run, services.board, services.note)
+        self._relay = RelayService(self._address, settings.consoles, settings.tick_period_s, used)
+        self._follower: FeedFollower | None = None
+        self._member: MemberCommands | None = None
+        self._outbox: EventOutbox | None = None
+        if settings.is_member:
+            self._be_member(log)
+        if store is not None:
+            events, mark = self._events, _open_mark(settings, log)
+            self._outbox = EventOutbox(
+                self._address, store, lambda: events.told, events.recall, mark
+            )
+
+    def _be_member(self, log: Log) -> None:
+        services, events, core = self._services, self._events, self._services.core
+
+        def changed() -> None:
+            events.serve_waiting()
+            services.changed()
+
+        host = RelayHost(
+            core.directors,
+            self._request,
+            events.tell,
+            events.has_clients,
+            services.has_door,
+            changed,
+        )
+        names = self._address, self._settings.directors
+        self._follower = FeedFollower(names, self._settings.tick_period_s, host, log)
+        events.relay_from(self._follower)
+        self._member = MemberCommands(
+            self._follower,
+            MemberServices(
+                self._address,
+                self._request,
+                core.directors,
+                services.run,
+                lambda named: any(each.info.state in PRESENT_STATES for each in core.infos(named)),
+                lambda: (self._peers.warnings(), self._peers.engine.notes(), self.cluster()),
+                lambda: events.stream,
+            ),
+        )
+
+    def publish(self, output: EventOutput) -> None:
+        """Take what the core has for its clients."""
+        if self._member is None:
+            self._events.publish(output)
+        else:
+            self._events.keep(output)
+        self._relay.take(output)
+        if self._outbox is not None and isinstance(output, Publish):
+            source, body, facts = output.source, output.body, output.facts or ProcessFacts()
+            if source is not None and source[0] == self._address and isinstance(body, ProcessEvent):
+                event = PastEvent(source[2], body, facts.exit, facts.restarts, facts.reason)
+                self._outbox.take(source[1], event)
+
+    def run(self, call: Invocation) -> None:
+        """Begin a command of a caller on this host."""
+        (self._member or self._services).run(call)
+
+    def serve(self, peer: str, request: bytes, answer: Answered) -> None:
+        """Answer a member, as a director does."""
+        if self._member is None:
+            self._relay.serve(peer, request, answer)
+
+    def board(self) -> Board:
+        """Return the board for the door."""
+        return (self._member.board() if self._member else None) or self._services.board()
+
+    def cluster(self) -> dict[str, object]:
+        """Return topology, role and server of this agent, as `status` shows them."""
+        role = "member" if self._member is not None else "director"
+        topology, server = self._settings.topology.value, self._peers.engine.server
+        return {"topology": topology, "role": role, "server": server, "through": ""}
+
+    def troubles(self) -> Sequence[str]:
+        """Return what is wrong on this host, for the operators of all."""
+        return self._outbox.warnings() if self._outbox and self._peers.engine.server else ()
+
+    def warnings(self) -> Sequence[str]:
+        """Return why a member shows no more than its own host, if it does."""
+        if self._member is None or self._services.core.directors():
+            return ()
+        return (
+            f"no director is heard here ({', '.join(self._settings.directors)}), so only "
+            f"{self._address} itself is shown; its programs run on: look at the directors",
+        )
+
+    def look(self) -> None:
+        """Do what is due at each beat."""
+        if self._member is not None:
+            self._member.look()
+
+    def close(self) -> None:
+        """Let go of everything but the event port."""
+        for part in (self._outbox, self._follower, self._relay):
+            if part is not None:
+                part.close()
+
+    def _request(self, director: str, request: bytes, answered: Answered) -> None:
+        if director:
+            self._peers.engine.bus.request(director, request, answered)
+        else:
+            self._relay.serve(self._address, request, answered)
+
+
+def _open_mark(settings: Settings, log: Log) -> MappedPosition | None:
+    """Return the mark; without it the stream is asked, which may have let go of old events."""
+    if settings.state_dir is None:
+        return None
+    try:
+        return MappedPosition(os.path.join(settings.state_dir, STREAM_MARK))
+    except OSError as error:
+        log.write("warn", "the position in the durable stream is not kept", [("why", error)])
+        return None

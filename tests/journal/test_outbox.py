@@ -1,0 +1,111 @@
+"""The events of a host reach a real stream once and in order, whatever is down on the way."""
+
+from __future__ import annotations
+
+import asyncio
+import json
+from collections.abc import AsyncIterator, Callable
+from contextlib import asynccontextmanager
+from pathlib import Path
+
+import nats
+
+from supvisors.bus import Interest, LocalAgent
+from supvisors.bus.nats.connection import HubOptions
+from supvisors.bus.nats.engine import NatsEngine
+from supvisors.cli.demo.servers import NatsServers
+from supvisors.core.messages import PastEvent, PastWanted
+from supvisors.core.outputs import Publish
+from supvisors.journal.outbox import EventOutbox, read_past
+from supvisors.journal.recall import EventRing
+from supvisors.model import ProcessEvent, ProcessState
+from supvisors.system.log import Log
+from supvisors.system.mapped_position import MappedPosition
+from tests.live.hub import servers
+
+FIRST, SECOND = "a" * 16, "b" * 16
+BODY = ProcessEvent("shop", "web", ProcessState.RUNNING, True, 1, 7, "d.1")
+
+
+class Host:
+    """The journal of one host, and its outbox while its agent runs."""
+
+    def __init__(self, engine: NatsEngine, mark: Path) -> None:
+        self.store, self._mark, self.ring = engine.events, mark, EventRing()
+        self.start()
+
+    def start(self) -> None:
+        self.outbox = EventOutbox(
+            "d.1",
+            self.store,
+            lambda: self.ring.lives,
+            lambda wanted, answer: answer(self.ring.answer(wanted)),
+            MappedPosition(str(self._mark)),
+        )
+
+    def happen(self, boot: str, first: int, last: int) -> None:
+        for number in range(first, last + 1):
+            self.ring.take(Publish(BODY, ("d.1", boot, number)))
+            self.outbox.take(boot, PastEvent(number, BODY))
+
+
+async def until(condition: Callable[[], object]) -> None:
+    async with asyncio.timeout(120):
+        while not condition():  # noqa: ASYNC110
+            await asyncio.sleep(0.02)
+
+
+@asynccontextmanager
+async def host_on(hub: NatsServers) -> AsyncIterator[Host]:
+    agent = LocalAgent("1", lambda *_: None, lambda _: None, interest=Interest.DIRECTOR)
+    engine = NatsEngine(HubOptions(hub.urls, "t"), "d.1", [], ["d.1"], agent, Log())
+    host = Host(engine, hub.directory / "mark")
+    try:
+        yield host
+    finally:
+        host.outbox.close()
+        engine.close()
+        await engine.bus.closed()
+
+
+async def stored(hub: NatsServers) -> list[tuple[str, int]]:
+    """Return what the stream holds, as any client of NATS reads it."""
+    async with await nats.connect(hub.urls) as client:
+        stream = client.jetstream(timeout=60)
+        state = (await stream.stream_info("sv_t_ev")).state
+        found = [await stream.get_msg("sv_t_ev", n + 1) for n in range(state.last_seq)]
+    ids = [json.loads(message.data or b"")["id"] for message in found]
+    return [(boot, number) for _, boot, number in ids]
+
+
+async def story(hub: NatsServers) -> None:
+    async with host_on(hub) as host:
+        host.happen(FIRST, 1, 20)  # no server yet
+        assert host.outbox.behind == 20
+        hub.start()
+        await until(lambda: host.outbox.behind == 0)
+        hub.kill()
+        host.happen(FIRST, 21, 300)
+        host.happen(SECOND, 1, 5)
+        host.outbox.close()  # the agent ends, and its successor has only the journal
+        host.start()
+        hub.start()
+        host.happen(SECOND, 6, 9)
+        await until(lambda: host.outbox.behind == 0)
+        host.outbox.close()  # and one that has lost its mark asks the stream
+        (hub.directory / "mark").unlink()
+        host.start()
+        host.happen(SECOND, 10, 10)
+        await until(lambda: host.outbox.behind == 0)
+        lives = ((FIRST, 300), (SECOND, 10))
+        assert await stored(hub) == [(boot, n + 1) for boot, last in lives for n in range(last)]
+
+        past = await read_past(host.store, PastWanted(7, "d.1", FIRST, 293))
+        assert (past.number, past.lives) == (7, ((FIRST, 300),))
+        assert past.events == tuple(PastEvent(number, BODY) for number in range(294, 301))
+        assert (await read_past(host.store, PastWanted(8, "other", FIRST, 0))).events == ()
+
+
+def test_each_event_is_stored_once_over_outages_and_restarts(tmp_path: Path) -> None:
+    with servers(tmp_path, 1, started=False) as hub:
+        asyncio.run(story(hub))

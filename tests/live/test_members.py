@@ -1,0 +1,214 @@
+"""A member shows the whole site through a director, in a star and on a hub.
+
+Clients, the journals of all hosts and the logs of the supervisords judge; no core is asked.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import json
+import re
+import signal
+import sqlite3
+import subprocess
+import sys
+from collections.abc import Iterator
+from contextlib import closing
+from pathlib import Path
+from typing import Any, Final
+from xmlrpc.client import Fault
+
+import pytest
+
+from supvisors.api.roles import Role
+from supvisors.client import Event, connect
+from supvisors.state.tokens import TokenStore, new_token
+from tests.live.cluster import EVERY_S, LONG, Cluster, pause
+from tests.live.harness import wait_for
+from tests.live.hub import on_hub, servers
+from tests.live.managed import managed, programs, wait_copies
+from tests.ports import free_port
+from tests.soak.processes import Id, Reader
+from tests.web.harness import Caller
+
+pytestmark = pytest.mark.slow
+
+DIRECTORS: Final = ("d1", "d2", "d3")
+RULES: Final = """
+<root>
+  <application name="shop">
+    <start_sequence>1</start_sequence>
+    <program name="db"><addresses>far</addresses><start_sequence>1</start_sequence></program>
+  </application>
+</root>
+"""
+#: Each makes three events in a tenth of a second, for as long as it is not stopped.
+FLIPS: Final = f"""
+[program:flip]
+command = sleep 0.1
+process_name = %(process_num)d
+numprocs = {40 if LONG else 5}
+autostart = false
+autorestart = true
+startsecs = 0
+stdout_logfile = NONE
+stderr_logfile = NONE
+"""
+
+
+@pytest.fixture(scope="module", params=["star", "hub"])
+def site(
+    request: pytest.FixtureRequest, tmp_path_factory: pytest.TempPathFactory
+) -> Iterator[tuple[Cluster, Caller]]:
+    """Three directors, the console `desk` with its door, and the member `far`."""
+    directory, names = tmp_path_factory.mktemp("members"), ", ".join(DIRECTORS)
+    with servers(directory, 1, started=request.param == "hub") as hub:
+        lines = on_hub(hub, names) if hub.processes else f"cluster = star\ndirectors = {names}"
+        written = programs({"shop": ("db",)}) + FLIPS
+        options, everybody = f"{lines}\nconsoles = desk", (*DIRECTORS, "desk", "far")
+        with managed(directory, RULES, options, written, names=everybody) as hosts:
+            port = free_port()
+            hosts.write("desk", everybody, f"{hosts.options}\nhttp_port = {port}")
+            token, record = new_token("ann", Role.OPERATE, 0)
+            TokenStore(str(directory / "desk/state")).add(record)
+            hosts.start()
+            wait_copies(hosts, "shop:db", ["far"])
+            yield hosts, Caller(port, token)
+
+
+def through(hosts: Cluster, member: str) -> str:
+    return str(hosts.status(member)["cluster"]["through"])
+
+
+def own_events(hosts: Cluster) -> set[Id]:
+    """Return the events that each host has in its own journal, of itself."""
+    found: set[Id] = set()
+    for name in hosts.names:
+        path = hosts.directory / name / "state/journal/events.db"
+        with closing(sqlite3.connect(path)) as database:
+            ids = (json.loads(row)["id"] for (row,) in database.execute("SELECT record FROM event"))
+            found |= {(address, boot, number) for address, boot, number in ids if address == name}
+    return found
+
+
+def replayed(port: int) -> list[Any]:
+    async def replay() -> list[Any]:
+        async with connect(port=port, since=0.0) as stream:
+            return [each async for each in stream.history()]
+
+    return asyncio.run(asyncio.wait_for(replay(), 60))
+
+
+def test_status_and_clients_of_a_member_have_the_whole_site(site: tuple[Cluster, Caller]) -> None:
+    hosts, door = site
+    shown = hosts.wait_true()  # every host's client and status, against all supervisords
+    assert set(shown["addresses"]) == set(hosts.names)
+    words = [sys.executable, "-m", "supvisors.cli", "status", "-c", hosts.sites["far"].conf]
+    line = subprocess.check_output(words, text=True, timeout=60).splitlines()[1]
+    hub = r"; server nats://127\.0\.0\.1:\d+; lease of d\d, token \d+, renewed \d+\.\d s ago"
+    assert re.fullmatch(rf"member (in a star|on a hub); shown through d\d({hub})?", line)
+    assert ("on a hub" in line) == ("lease of" in line)
+    door.wait_ready()
+    with door.stream() as messages:
+        first = json.dumps(next(each for each in messages if "far" in str(each)))
+    assert all(name in first for name in hosts.names)
+    board = door.get("board").json()
+    assert (board["address"], board["master"]) == ("desk", shown["master"])
+
+
+def test_a_console_orders_and_a_plain_member_only_asks(site: tuple[Cluster, Caller]) -> None:
+    hosts, door = site
+    far = hosts.sites["far"]
+    with pytest.raises(Fault, match="far gives no orders to other hosts.*option consoles"):
+        far.rpc().supvisors.stop_application("shop", True)
+    assert far.rpc().supvisors.tail_process("shop:db", "", "stdout", 100) == ""  # its own
+    assert door.post("applications/shop/stop").status == 200
+    wait_copies(hosts, "shop:db", [])
+    assert "ann at desk" in json.dumps(far.rpc().supvisors.why("shop:db"))
+    hosts.sites["desk"].rpc().supvisors.disable("shop:db")
+    # the member has to know it by itself: its supervisord refuses without any director
+    saved = hosts.directory / "far/state/intents.json"
+    wait_for(lambda: saved.exists() and '"disabled"' in saved.read_text(), hosts.logs)
+    wait_for(lambda: "disabled" in far.ctl("start", "shop:db"), hosts.logs)
+    desk = hosts.sites["desk"].rpc().supvisors
+    desk.enable("shop:db")
+    wait_for(lambda: '"disabled"' not in saved.read_text(), hosts.logs)
+    wait_copies(hosts, "shop:db", ["far"])
+
+
+def test_no_event_is_lost_when_the_director_of_a_member_is_killed(
+    site: tuple[Cluster, Caller], tmp_path: Path
+) -> None:
+    hosts, _ = site
+    reader = Reader("stream", hosts.sites["desk"].event_port, tmp_path / "told")
+    reader.start()
+    try:
+        flips, told = hosts.sites["far"].rpc().supervisor, reader.told
+        flips.startProcessGroup("flip", False)
+        for _ in range(2):
+            count, director = len(told.ids) + 50, through(hosts, "desk")
+            reader.wait(lambda: len(told.ids) >= count, "the flood is heard")  # noqa: B023
+            hosts.signal_agent(director, signal.SIGKILL)
+            count = len(told.ids) + 400  # more than can have been on their way
+            reader.wait(lambda: len(told.ids) >= count, "it goes on")  # noqa: B023
+        while any(p["pid"] for p in flips.getAllProcessInfo() if p["group"] == "flip"):
+            flips.stopProcessGroup("flip")
+            pause(0.3)  # one between two runs goes on
+        hosts.wait_true()
+
+        def of_far(ids: Any) -> list[int]:
+            return [number for address, _, number in ids if address == "far"]
+
+        reader.wait(lambda: max(of_far(told.ids)) == max(of_far(own_events(hosts))), "all came")
+    finally:
+        reader.kill()
+    numbers = of_far(told.ids)
+    assert numbers == list(range(numbers[0], numbers[-1] + 1))
+    assert (told.gaps, told.other_gaps) == ([], 0)
+    spawned = len(re.findall(r"spawned: '\d+' with pid", hosts.sites["far"].log()))
+    plain = hosts.heard["desk"].bodies("event", group="flip", state=10)
+    assert len(plain) == spawned  # a client of dialect 1 has each start too, once
+
+
+def test_since_at_a_member_equals_the_journals_of_all_hosts(site: tuple[Cluster, Caller]) -> None:
+    hosts, _ = site
+    hosts.wait_true()
+    lacking: set[Id] = set()
+
+    def is_equal() -> bool:
+        told = replayed(hosts.sites["far"].event_port)
+        assert all(isinstance(each, Event) for each in told), told
+        ids = [tuple(each.id) for each in told]
+        assert len(ids) == len(set(ids))
+        lacking.clear()
+        lacking.update(own_events(hosts).symmetric_difference(ids))
+        return not lacking
+
+    wait_for(is_equal, lambda: str(sorted(lacking)), every_s=0.5)
+
+
+def test_without_a_director_a_member_shows_its_own_host_and_why(
+    site: tuple[Cluster, Caller],
+) -> None:
+    hosts, _ = site
+    far, pid = hosts.sites["far"], hosts.sites["far"].info("shop:db")["pid"]
+    for name in DIRECTORS:
+        hosts.sites[name].rpc().supervisor.stopProcess("supvisors")
+    wait_for(lambda: through(hosts, "far") == "", hosts.logs, every_s=EVERY_S)
+    status = hosts.status("far")
+    assert status["warnings"][0].startswith("no director is heard here (d1, d2, d3), so only far")
+    assert {name for each in status["processes"] for name in each["addresses"]} == {"far"}
+    with pytest.raises(Fault, match="desk hears no director"):
+        hosts.sites["desk"].rpc().supvisors.stop_application("shop", True)
+    hosts.wait_address("desk", "UNKNOWN", "far")
+    heard = len(hosts.heard["far"].bodies("event", name="ntp"))
+    far.rpc().supervisor.stopProcess("ntp")
+    hosts.heard["far"].wait("event", heard + 2, name="ntp")
+    for name in DIRECTORS:
+        hosts.sites[name].rpc().supervisor.startProcess("supvisors", False)
+    hosts.wait_operation()
+    hosts.wait_true()
+    hosts.heard["desk"].wait("event", name="ntp", address="far", state=0)  # late, and not lost
+    assert far.info("shop:db")["pid"] == pid
+    hosts.sites["desk"].rpc().supvisors.stop_application("shop", True)  # the new master is obeyed
+    wait_copies(hosts, "shop:db", [])

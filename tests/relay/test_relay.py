@@ -1,0 +1,240 @@
+"""A member's clients on real event ports, while feeds of directors come, go and lose answers."""
+
+from __future__ import annotations
+
+import asyncio
+import json
+from collections.abc import Awaitable, Callable
+from pathlib import Path
+
+import pytest
+import zmq
+
+from supvisors.agent.command_runner import Invocation
+from supvisors.agent.relay_service import RelayService, RelayServices
+from supvisors.api.desk import Board, as_json
+from supvisors.bus import Answered
+from supvisors.core.outputs import EventOutput, EventsBegin, Publish, PublishRemoval
+from supvisors.core.view import DirectorHeard
+from supvisors.journal import Journal, JournalLimits
+from supvisors.model import (
+    AddressState,
+    AddressStatus,
+    ApplicationState,
+    ApplicationStatus,
+    ProcessEvent,
+    ProcessState,
+    SupvisorsState,
+)
+from supvisors.publisher import HOST, Port
+from supvisors.publisher.service import EventService
+from supvisors.relay import feed, follower
+from supvisors.relay.follower import OWN, FeedFollower, RelayHost
+from supvisors.relay.messages import RunCommand
+from supvisors.system.clock import wall_clock_ms
+from supvisors.system.log import Log
+from tests.journal.test_outbox import until
+from tests.ports import free_port
+
+TICK_S = 0.05
+
+
+def event(number: int, boot: str = "b1") -> Publish:
+    body = ProcessEvent("shop", "web", ProcessState.RUNNING, True, 1, 7, "far")
+    return Publish(body, ("far", boot, number))
+
+
+def application(name: str, state: ApplicationState = ApplicationState.RUNNING) -> Publish:
+    return Publish(ApplicationStatus(name, state))
+
+
+class Source:
+    """The relay of one agent, with a real journal behind it."""
+
+    def __init__(self, name: str, directory: Path, context: zmq.Context[zmq.Socket[bytes]]) -> None:
+        deliver = asyncio.get_running_loop().call_soon_threadsafe
+        journal = Journal(str(directory / name), JournalLimits(1 << 24, 1), Log(), deliver)
+        self.events = EventService([Port(context, HOST, free_port())], journal, None, Log())
+        self.calls: list[Invocation] = []
+        services = RelayServices(self.events, self.calls.append, Board, lambda _note: None)
+        self.relay = RelayService(name, ["desk"], 1, services)
+
+    def say(self, *outputs: EventOutput) -> None:
+        for output in outputs:
+            self.events.publish(output)
+            self.relay.take(output)
+
+
+class Site:
+    """Two directors and a member, whose requests the test carries."""
+
+    def __init__(self, directory: Path, context: zmq.Context[zmq.Socket[bytes]]) -> None:
+        self.sources = {name: Source(name or "m", directory, context) for name in ("d1", "d2", "")}
+        self.heard = ["d1"]
+        self.told: list[EventOutput] = []
+        self.has_clients, self.requests, self.lose = True, 0, 0
+        host = RelayHost(
+            self._directors,
+            self._request,
+            self.told.append,
+            lambda: self.has_clients,
+            lambda: False,
+            lambda: None,
+        )
+        self.follower = FeedFollower(("m", ["d1", "d2"]), TICK_S, host, Log())
+        self.say(EventsBegin("far", "b1", 0), application("shop"))
+
+    def _directors(self) -> list[DirectorHeard]:
+        return [DirectorHeard(name, name, 0, SupvisorsState.OPERATION) for name in self.heard]
+
+    def _request(self, name: str, request: bytes, answered: Answered) -> None:
+        def answer(data: bytes) -> None:
+            self.lose -= 1
+            if self.lose < 0 and name in ("", *self.heard):
+                asyncio.get_running_loop().call_soon(answered, data)
+
+        self.requests += 1
+        self.sources[name].relay.serve("m", request, answer)
+
+    def say(self, *outputs: EventOutput) -> None:
+        for name in ("d1", "d2"):
+            self.sources[name].say(*outputs)
+
+    async def follow(self, name: str) -> None:
+        self.heard = [name] if name else []
+        self.follower.want()
+        await until(lambda: self.follower.is_ready and (self.follower.source or OWN).name == name)
+
+    @property
+    def numbers(self) -> list[int]:
+        return [o.source[2] for o in self.told if isinstance(o, Publish) and o.source is not None]
+
+
+Story = Callable[[Site], Awaitable[None]]
+
+
+def play(story: Story, directory: Path) -> None:
+    async def run() -> None:
+        with zmq.Context[zmq.Socket[bytes]]() as context:
+            site = Site(directory, context)
+            try:
+                await story(site)
+            finally:
+                site.follower.close()
+                for source in site.sources.values():
+                    source.relay.close()
+                    source.events.close()
+
+    asyncio.run(run())
+
+
+def test_another_director_adds_what_was_missed_and_nothing_twice(tmp_path: Path) -> None:
+    async def story(site: Site) -> None:
+        await site.follow("d1")
+        site.say(*map(event, range(1, 11)))
+        await until(lambda: len(site.numbers) == 10)
+        site.heard, site.told[:] = [], []
+        site.sources["d2"].say(*map(event, range(11, 601)), event(1, "b2"), application("new"))
+        await site.follow("d2")
+        assert site.numbers == [*range(11, 601), 1]
+        assert site.told[-1] == application("new")  # and `shop` is as it was
+        assert application("shop") not in site.told
+
+    play(story, tmp_path)
+
+
+def test_a_director_that_is_behind_repeats_nothing(tmp_path: Path) -> None:
+    async def story(site: Site) -> None:
+        await site.follow("d1")
+        site.sources["d1"].say(event(1), event(2))
+        await until(lambda: site.numbers == [1, 2])
+        await site.follow("d2")
+        site.sources["d2"].say(event(1), event(2), event(3))
+        await until(lambda: 3 in site.numbers)
+        assert site.numbers == [1, 2, 3]
+
+    play(story, tmp_path)
+
+
+def test_without_a_director_only_this_host_is_shown_and_no_event_is_lost(tmp_path: Path) -> None:
+    async def story(site: Site) -> None:
+        far = AddressStatus("far", AddressState.RUNNING, 1, 1, 0)
+        site.say(Publish(far))
+        site.sources[""].say(application("mine"))
+        await site.follow("d1")
+        site.told.clear()
+        await site.follow("")
+        unknown = AddressStatus("far", AddressState.UNKNOWN, 1, 1, 0)
+        gone = [PublishRemoval(application("shop").body), Publish(unknown), PublishRemoval(far)]
+        assert site.told == [application("mine"), *gone]
+        site.say(event(1), event(2))
+        await site.follow("d1")
+        assert site.numbers == [1, 2]
+        assert Publish(far) in site.told
+
+    play(story, tmp_path)
+
+
+def test_a_lost_answer_and_a_long_backlog_cost_no_event(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(feed, "BACKLOG_MAX", 50)
+    monkeypatch.setattr(follower, "AGAIN_S", follower.LOOK_S)
+
+    async def story(site: Site) -> None:
+        await site.follow("d1")
+        site.lose = 1
+        site.say(event(1))
+        await until(lambda: site.numbers == [1])
+        site.say(*map(event, range(2, 200)))
+        await until(lambda: 199 in site.numbers)
+        assert site.numbers == list(range(1, 200))
+
+    play(story, tmp_path)
+
+
+def test_a_member_without_clients_asks_nothing(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(follower, "LINGER_S", 0.1)
+
+    async def story(site: Site) -> None:
+        await asyncio.sleep(4 * TICK_S)
+        assert site.requests == 0
+        await site.follow("d1")
+        site.has_clients = False
+        await until(lambda: site.follower.source is None)
+        site.say(event(1))
+        site.has_clients = True
+        await site.follow("d1")
+        site.say(event(2))
+        await until(lambda: site.numbers)
+        assert site.numbers == [2]  # the next client replays the first one, if it wants it
+
+    play(story, tmp_path)
+
+
+@pytest.mark.parametrize(
+    ("member", "method", "age_ms", "words"),
+    [
+        ("m", "get_status", 60_000, ""),
+        ("m", "stop_application", 0, "m gives no orders to other hosts"),
+        ("m", "tail_process", 0, "name m in the option consoles"),
+        ("desk", "stop_application", 0, ""),
+        ("desk", "stop_application", 60_000, "read it too late"),
+        ("desk", "start_args", 0, "does no 'start_args' for a member"),
+        ("desk", "open_session", 0, "does no 'open_session' for a member"),
+    ],
+)
+def test_a_member_asks_and_only_a_console_orders(
+    tmp_path: Path, member: str, method: str, age_ms: int, words: str
+) -> None:
+    async def story(site: Site) -> None:
+        director, answers = site.sources["d1"], list[bytes]()
+        request = RunCommand(method, ["shop", True], "ann", wall_clock_ms() - age_ms)
+        director.relay.serve(member, as_json(request), answers.append)
+        await until(lambda: answers or director.calls)
+        assert [call.by for call in director.calls] == [f"ann at {member}"] * (not words)
+        assert [words in json.loads(each)["text"] for each in answers] == [True] * bool(words)
+
+    play(story, tmp_path)

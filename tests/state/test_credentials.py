@@ -1,0 +1,56 @@
+"""An agent refuses a hub that it could not use safely, and says the cure."""
+
+from __future__ import annotations
+
+import subprocess
+import sys
+from pathlib import Path
+
+import pytest
+
+from supvisors.state.credentials import hub_faults
+from tests.config.test_settings import parse
+
+SEED = "SU" + "A" * 56
+
+
+def faults(server: str = "nats://n1", **options: str) -> list[str]:
+    settings, _ = parse({"cluster": server, "directors": "d1", **options})
+    return [str(fault) for fault in hub_faults(settings, lambda _option: ("my.conf", 7))]
+
+
+def test_servers_elsewhere_need_a_credential() -> None:
+    assert faults("nats://127.0.0.1") == []
+    (fault,) = faults()
+    assert fault.startswith("my.conf:7: [supvisors] cluster = 'nats://n1:4222': without a")
+
+
+@pytest.mark.parametrize(
+    ("text", "mode", "words"),
+    [
+        (SEED, 0o600, ""),
+        (f"-----BEGIN USER NKEY SEED-----\n{SEED}\n------END", 0o400, ""),
+        (SEED, 0o640, "others can read it (mode 0640). Run 'chmod 600 "),
+        ("U" + "A" * 55, 0o600, "it has no nkey seed of a user"),
+        (None, 0, "No such file or directory). Run 'supvisors keys nats --init'"),
+    ],
+)
+def test_a_credential_is_a_seed_that_only_its_owner_reads(
+    tmp_path: Path, text: str | None, mode: int, words: str
+) -> None:
+    path = tmp_path / "nats.nk"
+    if text is not None:
+        path.write_text(f"{text}\n")
+        path.chmod(mode)
+    found = faults(cluster_credentials=str(path))
+    assert [words in fault for fault in found] == [True] * bool(words)
+    assert SEED not in str(found)
+
+
+def test_without_the_extra_the_cure_is_to_install_it() -> None:
+    program = (
+        "import sys; sys.modules['nats'] = None\n"
+        "from tests.state.test_credentials import faults; print(faults('nats://127.0.0.1'))"
+    )
+    said = subprocess.check_output([sys.executable, "-c", program], text=True, timeout=120)
+    assert "the engine for NATS needs nats. Run \"pip install \\'supvisors[nats]\\'\"" in said
