@@ -14,6 +14,7 @@ import time
 from pathlib import Path
 
 from tests.chaos.faults import Kind
+from tests.chaos.hosts import Engine
 from tests.chaos.orders import Verb
 from tests.chaos.promises import Promise
 from tests.chaos.storm import Chosen, run
@@ -29,13 +30,17 @@ def main() -> int:
     parser.add_argument("--faults", default=",".join(Kind), help="that may happen")
     parser.add_argument("--orders", default=",".join(Verb), help="that operators may give, or ''")
     parser.add_argument("--hostile", action="store_true", help="one member does what it likes")
+    parser.add_argument("--engine", type=Engine, choices=list(Engine), default=Engine.MESH)
     words = parser.parse_args()
+    if words.hostile and words.engine is not Engine.MESH:
+        parser.error("the hostile member speaks to a mesh alone: leave out --hostile or --engine")
     chosen = Chosen(
         [Promise(word) for word in words.promises.split(",")],
         [Kind(word) for word in words.faults.split(",")],
         [Verb(word) for word in words.orders.split(",") if word],
         words.storm,
         words.hostile,
+        words.engine,
     )
     directory = Path(tempfile.mkdtemp(prefix="supvisors-chaos-"))
     until_s = time.monotonic() + words.seconds

@@ -1,6 +1,6 @@
 """What a storm does to the hosts, and when: all of it from one seed.
 
-Holds: `Kind`, `Fault`, `storm`.
+Holds: `Kind`, `Fault`, `storm`, `server_storm`.
 Must not touch: a host.
 """
 
@@ -46,6 +46,8 @@ AWAY: Final = frozenset({Kind.FROZEN, Kind.UNPLUGGED, Kind.DEAF, Kind.MUTE})
 RENEWS: Final = frozenset({Kind.RELOADED, Kind.UPDATED, Kind.REMOVED})
 #: In these nobody hears at once what supervisord is told there by its own commands.
 TACIT: Final = AWAY | {Kind.AGENT_STOPPED, Kind.AGENT_KILLED, Kind.AGENT_REFUSED}
+#: These happen to servers too.
+OF_SERVERS: Final = AWAY | {Kind.POWER_CUT, Kind.APART, Kind.LOSSY, Kind.LATE}
 
 
 @dataclass(frozen=True)
@@ -81,3 +83,23 @@ def storm(
         peer = chance.choice([name for name in hosts if name != host])
         faults.append(Fault(at_s, lasts_s, kind, host, peer if kind is Kind.APART else ""))
     return tuple(sorted(faults, key=lambda fault: fault.at_s))
+
+
+def server_storm(
+    seed: int, number: int, servers: Sequence[str], peers: Sequence[str], kinds: Sequence[Kind]
+) -> tuple[Fault, ...]:
+    """Return what happens meanwhile to the servers of a hub: to none, to one, or even to all.
+
+    Args:
+        peers: the hosts from which a server may be apart, as it may from another server.
+    """
+    chance = random.Random(f"{seed}/{number}/servers")
+    possible = [kind for kind in kinds if kind in OF_SERVERS]
+    weights = [3 if kind in (Kind.POWER_CUT, Kind.FROZEN) else 1 for kind in possible]
+    faults = []
+    for server in chance.sample(list(servers), chance.choice((0, 1, 1, 2, 3)) if possible else 0):
+        (kind,) = chance.choices(possible, weights)
+        at_s, lasts_s = chance.uniform(0, BEGINS_S), chance.uniform(*LASTS_S)
+        peer = chance.choice([name for name in (*servers, *peers) if name != server])
+        faults.append(Fault(at_s, lasts_s, kind, server, peer if kind is Kind.APART else ""))
+    return tuple(faults)

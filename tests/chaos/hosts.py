@@ -15,12 +15,14 @@ import sys
 import threading
 import time
 from collections.abc import Callable, Iterator
-from contextlib import contextmanager, suppress
+from contextlib import contextmanager, nullcontext, suppress
+from enum import StrEnum
 from http.client import HTTPException
 from pathlib import Path
 from typing import Final
 from xmlrpc.client import Fault as Refusal
 
+from supvisors.cli.demo.servers import NatsServers
 from tests.chaos import diary
 from tests.chaos.evidence import Asked, Death, Span
 from tests.chaos.faults import AWAY, RENEWS, TACIT, Fault, Kind
@@ -28,6 +30,7 @@ from tests.chaos.orders import Verb
 from tests.chaos.sound import Logs
 from tests.chaos.watch import Watch
 from tests.live.harness import Site, wait_for
+from tests.live.nethub import SERVERS, net_servers
 from tests.live.netkeys import NAMES
 from tests.live.netns import EVENT_PORT, INTERNAL_PORT, NetCluster, net_cluster
 
@@ -62,6 +65,9 @@ directors = {", ".join(NAMES)}
 quorum = {len(NAMES) // 2 + 1}
 synchro_timeout = 5
 """
+#: Where there are members, operators give orders at them too.
+_DIRECTORS: Final = NAMES[:3]
+_CONSOLES: Final = f"consoles = {', '.join(NAMES[3:])}\n"
 #: Between two kills of an agent, in s.
 _PAUSE_S: Final = 0.3
 #: Share of the packets of a line that are lost, and how late they are at the most.
@@ -72,6 +78,21 @@ _ALL: Final = (*PROGRAMS, *LOADERS, EVERYWHERE)
 
 #: What a supervisord that is going or coming may answer.
 AWRY: Final = (OSError, HTTPException, Refusal, ValueError)
+
+
+class Engine(StrEnum):
+    """How the hosts reach each other. In a star and on NATS two of them are members."""
+
+    MESH = "mesh"
+    STAR = "star"
+    NATS = "nats"
+
+
+_ENGINE_OPTIONS: Final = {
+    Engine.MESH: "",
+    Engine.STAR: f"{_CONSOLES}cluster = star\ndirectors = {', '.join(_DIRECTORS)}\n",
+    Engine.NATS: _CONSOLES,
+}
 
 
 def _groups() -> dict[str, list[str]]:
@@ -128,6 +149,7 @@ class Hosts:
 
     Args:
         guest: begins the program of a hostile member from a seed, None where there is none.
+        servers: of the hub, None without one.
 
     Attributes:
         away: spans in which a host was out of reach.
@@ -142,10 +164,11 @@ class Hosts:
         cluster: NetCluster,
         watch: Watch,
         guest: Callable[[int], subprocess.Popen[bytes]] | None = None,
+        servers: NatsServers | None = None,
     ) -> None:
         self.cluster, self.watch = cluster, watch
         self.logs = Logs({name: site.directory for name, site in cluster.sites.items()})
-        self._guest = guest
+        self._guest, self._servers = guest, servers
         self.away: list[Span] = []
         self.tacit: list[Span] = []
         self.deaths: list[Death] = []
@@ -193,12 +216,18 @@ class Hosts:
     # --- whole hosts -----------------------------------------------------------------------
 
     def _power_cut(self, fault: Fault) -> Callable[[], None]:
+        if (servers := self._servers) is not None and fault.host in SERVERS:
+            servers.kill(SERVERS.index(fault.host))
+            return lambda: servers.start(SERVERS.index(fault.host))
         self.deaths.append(Death(fault.host, time.monotonic()))
         self.cluster.kill_host(fault.host)
         return self._site(fault).launch
 
     def _frozen(self, fault: Fault) -> Callable[[], None]:
-        pids = list(self._site(fault).processes())
+        if self._servers is not None and fault.host in SERVERS:
+            pids = [self._servers.processes[SERVERS.index(fault.host)].pid]
+        else:
+            pids = list(self._site(fault).processes())
         _send(pids, signal.SIGSTOP)
         return lambda: _send(pids, signal.SIGCONT)
 
@@ -349,7 +378,9 @@ def _insist(call: Callable[[], object]) -> None:
 
 
 @contextmanager
-def chaos_hosts(directory: Path, keys: Path, *, is_hostile: bool = False) -> Iterator[Hosts]:
+def chaos_hosts(
+    directory: Path, keys: Path, engine: Engine, *, is_hostile: bool = False
+) -> Iterator[Hosts]:
     """Start the hosts.
 
     Args:
@@ -357,11 +388,14 @@ def chaos_hosts(directory: Path, keys: Path, *, is_hostile: bool = False) -> Ite
         is_hostile: one of the members is `hostile.py`.
     """
     guests, options = ((GUEST,), OPTIONS + _HOSTILE_OPTIONS) if is_hostile else ((), OPTIONS)
+    is_hub, options = engine is Engine.NATS, options + _ENGINE_OPTIONS[engine]
+    spaces = SERVERS if is_hub else guests
     with (
         Watch({name: directory / name / "diary" for name in NAMES}) as watch,
         net_cluster(
-            *(directory, keys, NAMES), guests=guests, options=options, programs=_programs()
+            *(directory, keys, NAMES), guests=spaces, options=options, programs=_programs()
         ) as cluster,
+        net_servers(cluster, _DIRECTORS) if is_hub else nullcontext() as servers,
     ):
         net, members = cluster.net, (*NAMES, *guests)
         cluster.places.update({guest: f"{net.ip(guest)}:{INTERNAL_PORT}" for guest in guests})
@@ -377,7 +411,7 @@ def chaos_hosts(directory: Path, keys: Path, *, is_hostile: bool = False) -> Ite
 
         cluster.start()
         try:
-            yield Hosts(cluster, watch, guest if is_hostile else None)
+            yield Hosts(cluster, watch, guest if is_hostile else None, servers)
         finally:  # as a power cut does: what a finding left running is no finding of the end
             for name in NAMES:
                 cluster.kill_host(name)

@@ -28,6 +28,7 @@ from tests.chaos.hosts import (
     HELD,
     LOADERS,
     PROGRAMS,
+    Engine,
     Hosts,
     chaos_hosts,
 )
@@ -37,6 +38,7 @@ from tests.chaos.promises import AGENT, Promise, broken
 from tests.chaos.sound import cost_of
 from tests.chaos.wishes import is_on
 from tests.live.harness import wait_for
+from tests.live.nethub import SERVERS
 from tests.live.netkeys import NAMES, make_keys
 
 #: After a storm everything has to be right so soon, in s; the machine may be busy.
@@ -60,6 +62,7 @@ class Chosen:
     verbs: Sequence[Verb] = tuple(Verb)
     only: int | None = None
     is_hostile: bool = False
+    engine: Engine = Engine.MESH
 
 
 @dataclass(frozen=True)
@@ -78,7 +81,10 @@ class Storm:
         if Verb.RESTART in chosen.verbs:
             groups = [loader.partition(":")[0] for loader in LOADERS]
             asked = (*asked, *(reloading(seed, number, NAMES, group) for group in groups))
-        return cls(seed, number, faults.storm(seed, number, NAMES, chosen.kinds), asked)
+        struck = faults.storm(seed, number, NAMES, chosen.kinds)
+        if chosen.engine is Engine.NATS:  # first, for a client comes late at the host of the last
+            struck = (*faults.server_storm(seed, number, SERVERS, NAMES, chosen.kinds), *struck)
+        return cls(seed, number, struck, asked)
 
     def __str__(self) -> str:
         return f"seed {self.seed}, storm {self.number}"
@@ -287,7 +293,7 @@ def run(
     while not is_over(number):
         place = directory / f"site-{number}"
         place.mkdir()
-        made = chaos_hosts(place, keys, is_hostile=chosen.is_hostile)
+        made = chaos_hosts(place, keys, chosen.engine, is_hostile=chosen.is_hostile)
         with made as hosts, ExitStack() as stack:
             nemesis = Nemesis(hosts, chosen.promises, Operators(hosts.cluster.sites, hosts.watch))
             stack.callback(nemesis.hush)

@@ -1,0 +1,184 @@
+"""Three directors, two members and three servers, each in a namespace: every partition heals.
+
+A host that nobody reaches runs its programs on, while the master starts them elsewhere. That is the
+only duplicate: the lesser side starts nothing, and conciliation ends it when the network is whole.
+"""
+
+from __future__ import annotations
+
+import itertools
+from collections.abc import Callable, Iterator, Sequence
+from contextlib import contextmanager
+from dataclasses import dataclass
+from pathlib import Path
+from typing import Final
+
+import pytest
+
+from tests.live.cluster import LIMIT_S, LONG, now, pause
+from tests.live.harness import wait_for
+from tests.live.hub_site import DIRECTORS, MEMBERS, OPTIONS, PROGRAMS, RULES, Observer
+from tests.live.nethub import PORT, SERVERS, net_servers
+from tests.live.netkeys import NAMES, make_keys
+from tests.live.netns import NetCluster, needs_net, net_cluster
+
+pytestmark = pytest.mark.slow
+
+needs_net()
+
+ALL: Final = (*NAMES, *SERVERS)
+#: How long a partition lasts in which nothing may happen: more than lease and limit together.
+LASTS_S: Final = 25.0
+#: From the end of a partition to one master, one view and one copy of each program.
+HEALED_S: Final = 30.0
+
+Lines = set[tuple[str, str]]
+
+
+@dataclass(frozen=True)
+class Roles:
+    """Who is who when a partition begins.
+
+    Attributes:
+        server_of: the namespace of the server of each host.
+    """
+
+    master: str
+    follower: str
+    server_of: dict[str, str]
+
+
+@dataclass(frozen=True)
+class Partition:
+    """The lines that are cut, and the host that nobody reaches by any way, '' for none."""
+
+    lines: Lines
+    lost: str = ""
+
+
+def _between(some: Sequence[str], others: Sequence[str] = ALL) -> Lines:
+    pairs = [(one, other) for one in some for other in others if other not in some]
+    return {*pairs, *((other, one) for one, other in pairs)}
+
+
+def _with_server(roles: Roles, host: str) -> Partition:
+    return Partition(_between([host, roles.server_of[host]]), host)
+
+
+PARTITIONS: Final[dict[str, Callable[[Roles], Partition]]] = {
+    "master-with-its-server": lambda r: _with_server(r, r.master),
+    "follower-with-its-server": lambda r: _with_server(r, r.follower),
+    "server-from-servers": lambda r: Partition(_between([r.server_of[r.master]], SERVERS)),
+    "server-from-all": lambda r: Partition(_between([r.server_of[r.master]])),
+    "most-hosts-with-one-server": lambda r: Partition(
+        _between([r.master, *MEMBERS, r.server_of[r.master]])
+    ),
+    "master-from-servers": lambda r: Partition(_between([r.master], SERVERS)),
+    "member-from-servers": lambda _: Partition(_between(MEMBERS[:1], SERVERS)),
+    "master-mute": lambda r: Partition({(r.master, other) for other in ALL}, r.master),
+    "member-deaf": lambda _: Partition({(other, MEMBERS[0]) for other in ALL}, MEMBERS[0]),
+}
+CASES: Final = list(itertools.product(PARTITIONS, (False, True)))
+
+
+@contextmanager
+def _site(directory: Path, auto_fence: bool, without: Sequence[str] = ()) -> Iterator[NetCluster]:
+    (directory / "rules.xml").write_text(RULES)
+    options = f"{OPTIONS}\nauto_fence = {auto_fence}\nrules_file = {directory / 'rules.xml'}"
+    keys = make_keys(directory / "keys")
+    made = net_cluster(directory, keys, NAMES, without, SERVERS, options=options, programs=PROGRAMS)
+    with made as hosts, net_servers(hosts, DIRECTORS):
+        try:
+            for site in hosts.sites.values():
+                site.launch()
+            yield hosts
+        finally:
+            hosts.kill_host(*NAMES)
+
+
+def _roles(hosts: NetCluster, observer: Observer) -> Roles:
+    master, _ = observer.wait_master()
+    by_url = {f"nats://{hosts.net.ip(name)}:{PORT}": name for name in SERVERS}
+    server_of = {name: by_url[hosts.status(name)["cluster"]["server"]] for name in DIRECTORS}
+    return Roles(master, next(name for name in DIRECTORS if name != master), server_of)
+
+
+def _wait_healed(observer: Observer, since: float) -> None:
+    took_s = observer.wait_whole() - since
+    print(f"one truth after {took_s:.1f} s")
+    assert took_s <= HEALED_S or not LONG, observer.story()
+    observer.check_orders()
+
+
+@pytest.mark.parametrize(("name", "auto_fence"), CASES if LONG else CASES[:1])
+def test_a_partition_heals(tmp_path: Path, name: str, auto_fence: bool) -> None:
+    with _site(tmp_path, auto_fence) as hosts:
+        observer = Observer(hosts)
+        observer.wait_whole()
+        partition = PARTITIONS[name](_roles(hosts, observer))
+        if partition.lost:
+            _lose(hosts, observer, partition, auto_fence)
+            return
+        with observer.untouched():
+            hosts.net.cut = partition.lines
+            pause(LASTS_S)
+            hosts.net.heal()
+            _wait_healed(observer, now())
+            pause(LIMIT_S)
+        assert not observer.lines("is fenced")
+
+
+def _lose(hosts: NetCluster, observer: Observer, partition: Partition, auto_fence: bool) -> None:
+    """The others start the one program of a host anew; that host starts and stops nothing."""
+    lost, others = partition.lost, hosts.others(partition.lost)
+    before, done = observer.running(), observer.starts_and_stops(lost)
+    begin, hosts.net.cut = now(), partition.lines
+    observer.wait_once(*others)
+    print(f"its program runs twice from {now() - begin:.1f} s after the cut on")
+    master, _ = observer.wait_master(others)
+    wait_for(lambda: observer.obeyed(lost) is None, observer.story)
+    pause(LASTS_S * LONG)
+    assert observer.starts_and_stops(lost) == done, observer.story()
+    (second,) = {*observer.running()} - {*before}
+    assert second[0] == f"of_{lost}"
+    assert {*before} < {*observer.running()}
+    hosts.net.heal()
+    if auto_fence:  # the duplicate lives until an operator lets the host in
+        pause(2 * LIMIT_S)
+        assert hosts.shows(master)["addresses"][lost] == "ISOLATED", observer.story()
+        assert hosts.sites[master].rpc().supvisors.unfence(lost) is True
+    _wait_healed(observer, now())
+    assert observer.running() == sorted([second, *(each for each in before if each[1] != lost)])
+    assert sum(map(len, observer.starts_and_stops().values())) == len(NAMES) + 2
+    for words in ("host lost", "is fenced"):
+        assert not observer.lines(words, lost), observer.story()
+        assert all(f"address={lost}" in line for line in observer.lines(words)), observer.story()
+
+
+@pytest.mark.skipif(not LONG, reason="a part of make live-long")
+@pytest.mark.parametrize("auto_fence", [False, True])
+def test_a_slow_and_lossy_network_moves_nothing(tmp_path: Path, auto_fence: bool) -> None:
+    with _site(tmp_path, auto_fence) as hosts:
+        observer = Observer(hosts)
+        observer.wait_whole()
+        with observer.untouched():
+            hosts.net.delay_s, hosts.net.loss = 0.2, 0.05
+            pause(60)
+            hosts.poke(MEMBERS[0])
+            hosts.net.delay_s = hosts.net.loss = 0.0
+            _wait_healed(observer, now())
+        print(len(observer.lines("the lease is given up")), "times the lease was given up")
+
+
+@pytest.mark.skipif(not LONG, reason="a part of make live-long")
+@pytest.mark.parametrize("auto_fence", [False, True])
+def test_a_network_that_comes_late_starts_everything_once(tmp_path: Path, auto_fence: bool) -> None:
+    with _site(tmp_path, auto_fence, without=NAMES) as hosts:
+        observer = Observer(hosts)
+        pause(LASTS_S)
+        assert not observer.running()
+        for name in NAMES:
+            hosts.net.attach(name)
+        _wait_healed(observer, now())
+        assert sum(map(len, observer.starts_and_stops().values())) == len(NAMES)
+        assert not observer.lines("is fenced"), observer.story()
