@@ -51,7 +51,7 @@ class Host:
 
 async def until(condition: Callable[[], object]) -> None:
     async with asyncio.timeout(120):
-        while not condition():  # noqa: ASYNC110
+        while not condition():
             await asyncio.sleep(0.02)
 
 

@@ -112,7 +112,7 @@ def test_status_and_clients_of_a_member_have_the_whole_site(site: tuple[Cluster,
     with door.stream() as messages:
         first = json.dumps(next(each for each in messages if "far" in str(each)))
     assert all(name in first for name in hosts.names)
-    board = door.get("board").json()
+    board = door.get("board").json
     assert (board["address"], board["master"]) == ("desk", shown["master"])
 
 
@@ -124,7 +124,7 @@ def test_a_console_orders_and_a_plain_member_only_asks(site: tuple[Cluster, Call
     assert far.rpc().supvisors.tail_process("shop:db", "", "stdout", 100) == ""  # its own
     assert door.post("applications/shop/stop").status == 200
     wait_copies(hosts, "shop:db", [])
-    assert "ann at desk" in json.dumps(far.rpc().supvisors.why("shop:db"))
+    assert "ann at desk)" in json.dumps(far.rpc().supvisors.why("shop:db"))
     hosts.sites["desk"].rpc().supvisors.disable("shop:db")
     # the member has to know it by itself: its supervisord refuses without any director
     saved = hosts.directory / "far/state/intents.json"
@@ -181,7 +181,10 @@ def test_since_at_a_member_equals_the_journals_of_all_hosts(site: tuple[Cluster,
         ids = [tuple(each.id) for each in told]
         assert len(ids) == len(set(ids))
         lacking.clear()
-        lacking.update(own_events(hosts).symmetric_difference(ids))
+        begun = {address: number for address, _, number in reversed(ids)}
+        assert max(begun.values()) < 10, begun  # a director may have met a host a moment late
+        since = {each for each in own_events(hosts) if each[2] >= begun.get(each[0], 10)}
+        lacking.update(since.symmetric_difference(ids))
         return not lacking
 
     wait_for(is_equal, lambda: str(sorted(lacking)), every_s=0.5)

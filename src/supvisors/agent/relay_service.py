@@ -23,7 +23,7 @@ from supvisors.agent.command_runner import Invocation
 from supvisors.agent.desk import BOARD_SHARE, order_facts
 from supvisors.agent.lane import Lane
 from supvisors.api.desk import UNAVAILABLE, Board, DeskAnswer, as_json
-from supvisors.api.roles import CALLER_NAME, Role
+from supvisors.api.roles import Role
 from supvisors.api.table import ROUTED
 from supvisors.bus import Answered
 from supvisors.bus.codec import ANSWER_BYTES_MAX
@@ -41,6 +41,7 @@ from supvisors.relay.messages import (
     RunCommand,
     decode,
 )
+from supvisors.shared.plain_text import printable
 from supvisors.system.clock import wall_clock_ms
 from supvisors.wire.requests import PAGE_RECORDS_MAX
 
@@ -63,6 +64,8 @@ WAITING_MAX: Final = 16
 #: How many tick periods an order may be older than the beat that dates it, and how much more.
 ORDER_TICKS: Final = 2
 ORDER_MS: Final = 5000
+#: Of the name of a caller, which a member claims and nobody proves.
+CALLER_LENGTH_MAX: Final = 100
 _ENVELOPE_BYTES: Final = 1024
 
 
@@ -162,7 +165,7 @@ class RelayService:
         elif spec.acts and wall_clock_ms() > asked.heard_ms + self._order_ms:
             reply(fault=UNAVAILABLE, text=f"{self._address} read it too late to do it: try again")
         else:
-            by = f"{asked.by} at {member}" if CALLER_NAME.fullmatch(asked.by) else f"at {member}"
+            by = f"{printable(asked.by[:CALLER_LENGTH_MAX])} at {member}".lstrip()
             call = Invocation(secrets.token_hex(5), asked.method, asked.params, reply, by)
             if spec.acts:
                 self._services.note(LogEntry("an order through a member", order_facts(call)))

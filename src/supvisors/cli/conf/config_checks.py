@@ -22,6 +22,7 @@ from supvisors.cli.conf.supervisor_conf import ConfReading
 from supvisors.cli.conf.supervisor_errors import FACTORY_OPTION, as_mistakes
 from supvisors.config import OPTIONS, Mistake, Settings
 from supvisors.config.http import HTTP_OPTIONS
+from supvisors.model import Topology
 from supvisors.plugin.config_hook import FACTORY, PROGRAM_SECTION, SECTION
 from supvisors.plugin.rpc import access
 
@@ -237,15 +238,16 @@ def _open_site(reading: ConfReading, settings: Settings | None) -> Iterator[Mist
 
 
 def _large_site(reading: ConfReading, settings: Settings | None) -> Iterator[Mistake]:
-    if settings is not None and (count := len(settings.addresses)) >= LARGE_SITE:
+    is_mesh = settings is not None and settings.topology is Topology.MESH
+    if settings is not None and is_mesh and (count := len(settings.addresses)) >= LARGE_SITE:
         yield mistake_at(
             reading,
             SECTION,
             "address_list",
             f"every agent hears all {count - 1} others at each tick, and such a mesh is made for "
             "up to 300 addresses",
-            "For more, raise tick_period or part the hosts into several sites: see 'Large sites' "
-            "in docs/many-hosts.md",
+            "For more, name directors, and write cluster = star or NATS servers there: see "
+            "docs/large-sites.md",
         )
 
 
