@@ -393,7 +393,9 @@ class Core:
             self._coordinator.calls.done(answer)
             return
         self._tap.hear(said)
-        if self._member is not None and isinstance(said, GroupAdded | GroupsReset):
+        if self._member is not None and isinstance(
+            said, GroupAdded | GroupsReset | ProcessListLoaded
+        ):
             self._member.invalidate()
         match said:
             case GroupRemoved():

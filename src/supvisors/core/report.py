@@ -195,12 +195,16 @@ class SelfReport:
         )
 
     def _intents_of(self, name: str) -> PeerSnapshot | None:
-        """Return what a member is answered, None until its processes are known here."""
-        member, ours = self._addresses.peer(name), self._local.stream
-        if member is None or member.state is not AddressState.RUNNING or ours.boot is None:
+        """Return what a member is answered, None until its processes are known here.
+
+        The numbers say how new the answer is: the member's last record that was heard here, and the
+        version of the intents.
+        """
+        member, intents = self._addresses.peer(name), self._orchestrator.intents
+        if member is None or member.state is not AddressState.RUNNING or member.stream.boot is None:
             return None
-        intents = self._orchestrator.intents.concerning(member)
-        return PeerSnapshot(ours.boot, ours.seq, (), intents=intents)
+        boot, seq, told = member.stream.boot, member.stream.seq, intents.concerning(member)
+        return PeerSnapshot(boot, seq, (), intents=told, tap_number=intents.version)
 
     def _page(
         self, owner: Address, had: HostSets | None

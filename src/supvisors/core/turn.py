@@ -43,7 +43,8 @@ class Turn:
         if is_tick:
             self._coordinator.enrolment.admit(self._coordinator.leadership.leads)
         self._coordinator.membership.judge()
-        self._coordinator.calls.expire()
+        lease = self._coordinator.lease
+        self._coordinator.calls.expire(lease.is_over if lease is not None else None)
         self._sequencer.retry(is_tick=is_tick)
         self._coordinator.agree(is_tick=is_tick)
         self._orchestrate(is_tick)

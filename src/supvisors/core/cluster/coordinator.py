@@ -92,7 +92,7 @@ class Coordinator:
         membership = self.membership
         changed, count, quorum = membership.take_changed(), membership.count, self.absences.quorum
         self.leadership.hear(changed & membership.directors)
-        self.leadership.hear_obeyed(changed & ~membership.directors)
+        self.leadership.hear_obeyed(changed, membership.directors, membership.usable)
         is_new = self._find_master(membership.usable & membership.directors, count, quorum)
         self._take_masters_state(is_new)
         if self.directors.is_member:

@@ -191,6 +191,17 @@ class Intents:
         for intent in intents:
             self._cover(intent)
 
+    def obey(self, intents: Sequence[Intent]) -> None:
+        """As a member: take the master's registers; one that holds a process beats any of ours.
+
+        Directors never hear what a member writes, so that their stamps need not be above it.
+        """
+        for intent in intents:
+            ours = self._registers.get((intent.kind, intent.name))
+            if intent.wanted in HELD and ours is not None and ours.by == self._local:
+                del self._registers[intent.kind, intent.name]
+        self.merge(intents)
+
     def confirm(self, intents: Sequence[Intent], wall_ns: int) -> None:
         """As the master: take registers whose operator still waits for the answer.
 

@@ -69,6 +69,8 @@ class Leadership:
         self._epoch = 0
         #: the highest epoch that an address without a vote has obeyed, and those that were believed
         self._floor = self._believed = 0
+        #: the directors that were usable when those were believed
+        self._believed_among = 0
         self.vote: Vote | None = None
         self.leads = False
         self.master: Address | None = None
@@ -86,13 +88,20 @@ class Leadership:
             is_alike = peer.beat.digests.addresses == self._roster.digests.addresses
             self._unlike = with_member(self._unlike, peer.bit, not is_alike)
 
-    def hear_obeyed(self, peers: Mask) -> None:
+    def hear_obeyed(self, changed: Mask, directors: Mask, usable: Mask) -> None:
         """Learn from addresses that are no directors which epoch they would refuse.
 
         They may have outlived all directors. Each is believed once: else one of them could have the
-        master begin an epoch at every beat.
+        master begin an epoch at every beat. It is believed anew when a director comes or goes, since
+        only then can an epoch have been missed here.
+
+        Args:
+            changed: the peers of which anything may have changed since the last call.
         """
-        for peer in self._addresses.of(peers & ~self._believed):
+        if usable & directors != self._believed_among:
+            changed |= self._believed
+            self._believed, self._believed_among = 0, usable & directors
+        for peer in self._addresses.of(changed & ~directors & ~self._believed):
             if peer.beat is not None and peer.beat.obeyed > self.highest_epoch:
                 self._floor, self._believed = peer.beat.obeyed, self._believed | peer.bit
 
@@ -138,8 +147,9 @@ class Leadership:
         me, vote = self._me(count if may_lead else 0), None
         if self._local.state is AddressState.RUNNING or is_orphaned:
             rank: Rank = self._index if alike else str
+            epoch = max(self._epoch, self._floor)
             vote = choose(
-                me, voters, rank=rank, epoch=self._epoch, may_elect=may_elect, quorum=max(1, quorum)
+                me, voters, rank=rank, epoch=epoch, may_elect=may_elect, quorum=max(1, quorum)
             )
             vote = self._doubt(voters, vote)
             if 2 * quorum <= len(self._addresses):  # two sides may lead

@@ -72,6 +72,8 @@ class Lease:
         #: the token that we hold, or that we have written and not confirmed; else None
         self._token: int | None = None
         self._next_s = NEVER
+        #: when the last operation was sent that told what the key is
+        self._known_s = NEVER
         self._is_hurried = False
         self.held: Vote | None = None
         self.seen: LeaseValue | None = None
@@ -82,6 +84,10 @@ class Lease:
     def has_run_out(self) -> bool:
         """Whether `held` is over, and `advance` has not said so yet."""
         return self.held is not None and self._clock.now >= self.renewed_s + HOLD_S
+
+    def is_over(self, mastership: Vote) -> bool:
+        """Tell whether no order may leave any more under a mastership of this agent."""
+        return mastership != self.held or self.has_run_out
 
     def advance(self, *, may_hold: bool, epoch: int) -> None:
         """Step down, read or write, as is due.
@@ -100,6 +106,8 @@ class Lease:
             self._step_down("a higher token was heard of")
         if self._under_way is not None and now >= self._under_way.sent_s + ANSWER_TIMEOUT_S:
             self._under_way, self._is_unsure = None, True
+        if now >= self._known_s + HOLD_S:  # another bucket may have the same revision by now
+            self._is_unsure = True
         if self._under_way is None and now >= self._turn_s(may_hold):
             self._operate(may_hold)
         self._set_due(may_hold)
@@ -114,7 +122,7 @@ class Lease:
             self._is_unsure = True
             self._next_s = now + (POLL_S / 2 if result.outcome == "failed" else 0.0)
         elif operation.value is None:
-            self._see(result.revision, result.value)
+            self._see(result.revision, result.value, operation.sent_s)
             self._next_s = now if self._is_ours else now + POLL_S
         else:
             self._written(operation, operation.value, result.revision)
@@ -183,7 +191,7 @@ class Lease:
 
     def _written(self, operation: _Operation, value: LeaseValue, revision: int) -> None:
         is_second = value == self.seen
-        self._see(revision, value)
+        self._see(revision, value, operation.sent_s)
         if value.token != self._token or not value.holder:
             self._next_s = self._clock.now + POLL_S
         elif not is_second:
@@ -194,9 +202,12 @@ class Lease:
             self.held, self.renewed_s = Vote(value.token, *self._own), operation.sent_s
             self._next_s = operation.sent_s + (0.0 if self._is_hurried else RENEW_S)
 
-    def _see(self, revision: int, value: LeaseValue | None) -> None:
-        if (revision, value) != (self._revision, self.seen) or self.seen_s == NEVER:
+    def _see(self, revision: int, value: LeaseValue | None, sent_s: float) -> None:
+        # a key that is missing again may have been taken, and deleted, while nobody looked here
+        is_in_doubt = value is None and sent_s >= self._known_s + HOLD_S
+        if (revision, value) != (self._revision, self.seen) or is_in_doubt:
             self.seen_s = self._clock.now
+        self._known_s = sent_s
         if value is None and self.seen is not None:
             self._outbox.note("the key of the lease is gone: its bucket is another", level="warn")
         self._revision, self.seen, self._is_unsure = revision, value, False

@@ -186,9 +186,16 @@ class PeerCalls:
             if not answer.before:
                 self._end(replace(answer, result=pending.received, after=0))
 
-    def expire(self) -> None:
-        """Give those calls an outcome whose answers did not come; make those again that are due."""
+    def expire(self, is_over: Callable[[Vote], bool] | None = None) -> None:
+        """Give those calls an outcome whose answers did not come; make those again that are due.
+
+        Args:
+            is_over: tells whether a mastership has ended, whose orders are then not repeated.
+        """
         for number, pending in list(self._pending.items()):
+            leader = pending.call.leader if pending.call is not None else None
+            if leader is not None and is_over is not None and is_over(leader):
+                pending.again_s = FOREVER_S
             if self._clock.now >= pending.deadline_s:
                 where = pending.address.name
                 text = f"{where} did not answer within {pending.patience_s} s: "

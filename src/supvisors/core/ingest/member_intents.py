@@ -30,9 +30,11 @@ class MemberIntents:
         self._membership, self._leadership = coordinator.membership, coordinator.leadership
         self._intents = intents
         #: the master's agent and its number of the intents: as they were told, and as asked for
-        self._had: tuple[str, int] | None = None
+        self._had = "", 0
         self._asked: tuple[str, int] | None = None
         self._asked_s = NEVER
+        #: our last record that changed which processes are here; our own version of the intents
+        self._listed_seq = self._version = 0
 
     def greet(self, director: Address) -> None:
         """Count a director as checked: there is no list to wait for."""
@@ -42,22 +44,27 @@ class MemberIntents:
 
     def invalidate(self) -> None:
         """Ask anew: this host has other processes."""
-        self._had = self._asked = None
+        self._had, self._asked, self._listed_seq = ("", 0), None, self._local.stream.seq
 
     def tick(self) -> None:
         """Ask, once more perhaps. Only a master that has our list knows what concerns us."""
         master = self._leadership.master
         if master is None or master.beat is None:
             return
+        if self._intents.version != self._version:  # a command of Supervisor here has changed one
+            self._had, self._asked, self._version = ("", 0), None, self._intents.version
         wanted = master.incarnation, master.beat.intents
+        is_had = self._had[0] == master.incarnation and self._had[1] >= master.beat.intents
         is_awaited = wanted == self._asked and self._clock.now < self._asked_s + TIMEOUT_S
-        if wanted != self._had and not is_awaited:
+        if not is_had and not is_awaited:
             self._asked, self._asked_s = wanted, self._clock.now
             had = HostSets(member=self._local.name)
             self._outbox.emit(FetchStream(master.name, master.incarnation, True, None, had))
 
     def take(self, answer: SnapshotReceived) -> None:
-        """Take the answer of a director."""
-        self._intents.merge(answer.peer_list.intents)
-        if self._asked is not None and self._asked[0] == answer.incarnation:
-            self._had = self._asked
+        """Take the answer of a director; one that lacks our newest processes is asked for again."""
+        told, ours = answer.peer_list, self._local.stream
+        self._intents.obey(told.intents)
+        self._version, self._asked = self._intents.version, None
+        is_whole = told.tap_boot == ours.boot and told.tap_seq >= self._listed_seq
+        self._had = (answer.incarnation, told.tap_number or 0) if is_whole else ("", 0)
