@@ -19,3 +19,7 @@ def test_three_hundred_agents_beat_at_ten_instants() -> None:
     dates = [1_800_000_000 + number / 300 for number in range(300)]
     following = {round(date + until_next_tick_s(1.0, date, 300), 3) % 1 for date in dates}
     assert len(following) == 10
+
+
+def test_a_member_beats_at_those_instants_in_a_site_of_any_size() -> None:
+    assert until_next_tick_s(1.0, 1_800_000_000.02, None) == pytest.approx(0.98)

@@ -292,7 +292,8 @@ class Agent:
         self._peers.look()
         self._outlet.look()
         self._turn(LocalTick(settings.local.name, wall_ms, wall_ms, self._troubles()))
-        delay_s = until_next_tick_s(settings.tick_period_s, time.time(), len(settings.known))
+        count = None if settings.is_member else len(settings.addresses)
+        delay_s = until_next_tick_s(settings.tick_period_s, time.time(), count)
         self._loop.call_later(delay_s, self._tick)
 
     def _beat(self) -> None:

@@ -18,9 +18,13 @@ INSTANTS: Final = 10
 ADDRESSES_MIN: Final = 30
 
 
-def until_next_tick_s(period_s: float, wall_s: float, address_count: int) -> float:
-    """Return the time from the tick at this POSIX time to the next one."""
-    if address_count < ADDRESSES_MIN:
+def until_next_tick_s(period_s: float, wall_s: float, address_count: int | None) -> float:
+    """Return the time from the tick at this POSIX time to the next one.
+
+    Args:
+        address_count: None at a member, which does not know how large its site is.
+    """
+    if address_count is not None and address_count < ADDRESSES_MIN:
         return period_s
     step_s = period_s / INSTANTS
     return period_s - ((wall_s + step_s / 2) % step_s - step_s / 2)
