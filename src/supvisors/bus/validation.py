@@ -89,10 +89,9 @@ def count(*numbers: int, most: int = NUMBER_MAX) -> None:
 
 def word(what: str, *words: str) -> None:
     """Refuse an empty name, and one that is too long."""
-    if "" in words:
-        raise InvalidValue(f"{what} is empty")
-    if any(len(each) > NAME_LENGTH_MAX for each in words):
-        raise InvalidValue(f"{what} is too long")
+    for each in words:
+        if not 0 < len(each) <= NAME_LENGTH_MAX:
+            raise InvalidValue(f"{what} is too long" if each else f"{what} is empty")
 
 
 def text(*texts: str) -> None:

@@ -11,6 +11,8 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Sequence
 from dataclasses import replace
+from functools import lru_cache
+from typing import Final
 
 from supvisors.core.messages import PlanStatus
 from supvisors.core.outbox import Outbox
@@ -28,6 +30,9 @@ from supvisors.model import (
     ProcessState,
     ProcessStatus,
 )
+
+#: Most processes of a site have the same facts, and whoever keeps their statuses shares them.
+_shared_facts: Final = lru_cache(maxsize=64)(ProcessFacts.of)
 
 
 class StatusPublisher:
@@ -171,7 +176,7 @@ def _facts_of(process: Process) -> ProcessFacts:
     """Return the facts of the newest info of a process, and why it is in its state."""
     info = process.newest_info
     return (
-        ProcessFacts.of(info.exit, info.restarts, process.cause)
+        _shared_facts(info.exit, info.restarts, process.cause)
         if info is not None
         else ProcessFacts()
     )

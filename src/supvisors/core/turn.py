@@ -53,6 +53,8 @@ class Turn:
             self._beat(is_tick)
 
     def _beat(self, is_tick: bool) -> None:
+        if not is_tick and self._heartbeats.is_waiting(self._clock.now):
+            return
         beat = self._report.beat(self._heartbeats.next_number)
         send = self._heartbeats.tick if is_tick else self._heartbeats.send_if_changed
         if send(self._clock.now, beat):

@@ -91,7 +91,8 @@ class Directors:
             ):
                 return input_ if self.may(address) else Wake()
             case HeartbeatReceived(address=address, beat=beat) if not self.may(address):
-                return replace(input_, beat=_of_itself(address, beat))
+                if _tells_of_others(address, beat):
+                    return replace(input_, beat=_of_itself(address, beat))
             case SnapshotReceived(address=address, peer_list=said) if not self.may(address):
                 said = replace(said, lost=(), silent=(), left_out=None, roster=())
                 said = replace(said, intents=(), plans=(), decided=(), left_plans=())
@@ -104,6 +105,15 @@ class Directors:
 
     def _tells_of(self, teller: str, address: str) -> bool:
         return teller in (address, self._local) or self.may(teller)
+
+
+def _tells_of_others(address: str, beat: Heartbeat) -> bool:
+    """Tell whether `_of_itself` would change a beat: its copies cost more than all else of it."""
+    if beat.leads or beat.fences or beat.away or beat.unknown or beat.ending is not None:
+        return True
+    if beat.peers is not None and (beat.peers.silent or beat.peers.unknown):
+        return True
+    return bool(beat.absences) and any(each.address != address for each in beat.absences)
 
 
 def _of_itself(address: str, beat: Heartbeat) -> Heartbeat:

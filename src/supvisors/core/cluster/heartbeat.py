@@ -54,6 +54,10 @@ class HeartbeatSender:
             self._say(now, beat)
         return not self._is_alone
 
+    def is_waiting(self, now: float) -> bool:
+        """Tell whether a change waits for its time already, so that another one adds nothing."""
+        return self.due_s is not None and now < self.due_s
+
     def send_if_changed(self, now: float, beat: Heartbeat) -> bool:
         """Say it if others have to know before the next tick; return whether it was said."""
         if self._last is None:

@@ -197,7 +197,7 @@ class JobRunner:
             return None
         if state is ProcessState.EXITED and info.expected:
             return DONE
-        if state is ProcessState.FATAL and job.address not in job.process.ran:
+        if state is ProcessState.FATAL and not job.address.bit & job.process.ran:
             return self._try_next(plan, job, history.why(info))
         return f"{name} is {state.name} on {job.address.name}"
 

@@ -75,7 +75,7 @@ class ProcessWatch:
         info = process.infos.get(address)
         if info is not None and info.state is ProcessState.RUNNING:
             # so that its crash is one, though its start was not heard
-            process.ran.add(address)
+            process.ran |= address.bit
         if info is not None:
             self._repair.changed(process, address, info)
 

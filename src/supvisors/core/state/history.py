@@ -39,11 +39,11 @@ def remember(
     state_before = before.state if before is not None else None
     _add(process, Transition(info.event_ns, address.name, state_before, info.state, why(info)))
     if info.state is ProcessState.RUNNING:
-        process.ran.add(address)
+        process.ran |= address.bit
     elif info.state in (ProcessState.STOPPING, ProcessState.STOPPED):
-        process.ran.discard(address)
+        process.ran &= ~address.bit
     elif info.state is ProcessState.STARTING and _is_new_start(before, info):
-        process.ran.discard(address)
+        process.ran &= ~address.bit
 
 
 def remember_loss(process: Process, address: Address, before: ProcessState) -> None:
@@ -67,7 +67,7 @@ def has_failed(process: Process, address: Address, info: ProcessInfo) -> bool:
     Supervisor has given up, or was not to start it again (semantics, section 7). One that never
     got as far is the affair of who started it.
     """
-    if address not in process.ran:
+    if not address.bit & process.ran:
         return False
     if info.state is ProcessState.EXITED:
         return not info.expected and not info.again

@@ -16,7 +16,7 @@ from typing import Final
 from supvisors.core.clock import NS_PER_S
 from supvisors.core.inputs import ProcessChanged
 from supvisors.core.state.address import Address
-from supvisors.core.state.mask import Mask
+from supvisors.core.state.mask import Mask, lowest
 from supvisors.model import (
     PRESENT_STATES,
     USUAL_TIMING,
@@ -40,6 +40,10 @@ _PRECEDENCE: Final = (
 #: end, so that a pid in another state is the one of a process that is gone.
 SPAWNED_STATES: Final = PRESENT_STATES - {ProcessState.BACKOFF}
 
+_COUNT_BITS: Final = 20
+#: What one address in such a state adds to the counts, which share one number.
+_UNITS: Final = {state: 1 << _COUNT_BITS * place for place, state in enumerate(_PRECEDENCE)}
+_NOWHERE: Final[frozenset[Address]] = frozenset()
 _NO_RULE: Final = ProcessRule()
 _INDEX: Final = attrgetter("index")
 
@@ -115,7 +119,8 @@ class Process:
         counted: as what its application counts it, None for nothing.
 
     `present`, `absent`, `returning` and `newest` follow from `infos`. They are kept so that a
-    change costs the same however many addresses know the process.
+    change costs the same however many addresses know the process. A director has tens of thousands
+    of these objects, and each empty set of their own would take 200 bytes.
     """
 
     group: str
@@ -125,15 +130,15 @@ class Process:
     infos: dict[Address, ProcessInfo] = field(init=False, default_factory=dict)
     present: list[Address] = field(init=False, default_factory=list)
     absent: Mask = field(init=False, default=0)
-    returning: set[Address] = field(init=False, default_factory=set)
-    _names: list[str] = field(init=False, default_factory=list)
-    _counts: dict[ProcessState, int] = field(init=False, default_factory=dict)
+    returning: frozenset[Address] = field(init=False, default=_NOWHERE)
+    _names: tuple[str, ...] = field(init=False, default=())
+    _counts: int = field(init=False, default=0)
     newest_ns: int = field(init=False, default=NEVER_NS)
     newest: Address | None = field(init=False, default=None)
     forced: dict[Address, LostHostState] = field(default_factory=dict)
     decided: Override | None = None
     history: tuple[Transition, ...] = ()
-    ran: set[Address] = field(default_factory=set)
+    ran: Mask = 0
     status: ProcessStatus | None = None
     counted: ProcessStatus | None = None
 
@@ -163,7 +168,7 @@ class Process:
     @property
     def awake(self) -> list[Address]:
         """The addresses where it is alive and not about to be stopped, ascending."""
-        if not self._counts.get(ProcessState.STOPPING):
+        if self._counts < _UNITS[ProcessState.STOPPING]:
             return list(self.alive)
         infos = self.infos
         return [a for a in self.alive if infos[a].state is not ProcessState.STOPPING]
@@ -208,18 +213,16 @@ class Process:
         if now != was:
             place = bisect_left(self.present, address.index, key=_INDEX)
             self.present[place : place + was] = [address] * now
-            self._names[place : place + was] = [address.name] * now
+            self._names = self._names[:place] + (address.name,) * now + self._names[place + was :]
         if (before is not None and not was) != (info is not None and not now):
             self.absent ^= address.bit
         if before is not None:
-            self._counts[before.state] -= 1
+            self._counts -= _UNITS.get(before.state, 0)
         if info is not None:
-            self._counts[info.state] = self._counts.get(info.state, 0) + 1
-        self.returning.discard(address)
-        if info is not None and info.again:
-            self.returning.add(address)
-        if info is not None:
+            self._counts += _UNITS.get(info.state, 0)
             self.infos[address] = info
+        if (info is not None and info.again) != (address in self.returning):
+            self.returning = self.returning ^ {address} or _NOWHERE
         if info is not None and self._is_newest(address, info):
             self.newest_ns, self.newest = info.event_ns, address
         elif self.newest is address:
@@ -245,7 +248,7 @@ class Process:
             state,
             expected,
             self.newest_ns // NS_PER_S,
-            tuple(self._names),
+            self._names,
         )
 
     def _merged(self) -> tuple[ProcessState, bool]:
@@ -254,9 +257,8 @@ class Process:
         Source: semantics, section 5. It is the state where it is present, the most alive first;
         when it is nowhere, that of the newest info, a forced one in its place.
         """
-        for state in _PRECEDENCE:
-            if self._counts.get(state):
-                return state, True
+        if self._counts:
+            return _PRECEDENCE[(lowest(self._counts).bit_length() - 1) // _COUNT_BITS], True
         if self.decided is not None and self.newest_ns <= self.decided.after_ns:
             return self.decided.state, True
         last = self._last
