@@ -24,7 +24,7 @@ IDLE := nice -n 19
 CHOSEN = $(if $(ARGS),$(ARGS) || test $$? = 5)
 
 .DEFAULT_GOAL := help
-.PHONY: help demo check form types fast setup test test-java test-pure test-real test-page page screenshots live live-long events-long soak fuzz chaos sim bench lock lock-java fmt clients dist client-java client-cpp fuzz-java fuzz-cpp changelog-draft changelog clean
+.PHONY: help demo check form types fast setup test test-java test-pure test-real test-page page screenshots live live-long events-long soak fuzz chaos sim bench thousand lock lock-java fmt clients dist client-java client-cpp fuzz-java fuzz-cpp changelog-draft changelog clean
 
 help:  ## list these words
 	@awk -F ':.*## ' '/^[a-z-]+:.*## / { printf "  make %-16s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
@@ -156,6 +156,9 @@ sim: $(DEV)  ## simulated systems, one for each seed: SEEDS=1000, or one of them
 
 bench: $(DEV)  ## measure the numbers that the documentation quotes
 	$(BIN)/python bench/run.py $(ARGS)
+
+thousand: $(DEV)  ## 1,000 hosts over three NATS servers, and a star of 300: eight minutes
+	$(BIN)/python bench/thousand.py $(ARGS)
 
 lock: $(DEV)  ## write requirements.lock: exact versions with hashes; newer ones with ARGS="--upgrade"
 	$(BIN)/uv pip compile --quiet --universal --python-version 3.11 --generate-hashes \

@@ -52,7 +52,7 @@ def report(directory: Path, seconds: int) -> None:
 
 
 def _bad_times(site: Site) -> None:
-    with _busy_loops():
+    with busy_loops():
         pids = [site.pid, site.agent_pid()]
         for number in (signal.SIGSTOP, signal.SIGCONT):
             for pid in pids:
@@ -97,7 +97,8 @@ def _since(began_s: float) -> float:
 
 
 @contextmanager
-def _busy_loops() -> Iterator[None]:
+def busy_loops() -> Iterator[None]:
+    """Keep two processors busy."""
     with ExitStack() as stack:
         for _ in range(2):
             loop = stack.enter_context(subprocess.Popen([sys.executable, "-c", "while True: pass"]))

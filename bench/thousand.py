@@ -1,0 +1,221 @@
+"""A thousand hosts over three NATS servers, and a star of 300 members, held to their goals.
+
+    make thousand                               all, about eight minutes
+    make thousand ARGS="rest events"            some parts of the hub
+    make thousand ARGS=star                     the star alone
+    make thousand ARGS="--hosts 200 launches"   `--help` has the other options
+
+`bench/README.md` explains the method.
+"""
+
+from __future__ import annotations
+
+import argparse
+import sys
+import tempfile
+import time
+from collections.abc import Callable, Iterator, Mapping
+from contextlib import ExitStack, contextmanager, nullcontext, suppress
+from pathlib import Path
+
+sys.path.insert(0, str(Path(__file__).parents[1]))
+
+from bench.mesh import busy_loops
+from bench.sites import cpu_s, wait_until
+from bench.table import row
+from tests.live.harness import wait_for
+from tests.live.large_site import DIRECTORS, Event, LargeSite, Shape, launched
+
+#: In the order in which they are done to one site: the last ones leave it smaller.
+STEPS = ("rest", "events", "server", "servers", "member", "master")
+PARTS = ("launches", *STEPS, "star")
+#: A verdict that is on its way has come after this time: the inactivity limit and a tick.
+VERDICT_S = 6
+#: A hub gives one limit after its return, and one more to hosts that fall silent together.
+HUB_VERDICT_S = 16
+OUTAGE_S = 8
+PATIENCE_S = 60
+
+
+class Table:
+    """The rows, each printed as soon as it is known."""
+
+    def begin(self, title: str) -> None:
+        print()
+        row(title, "measured", "goal", "")
+        row("---", "---", "---", "---")
+
+    def add(self, what: str, *values: float, most: float | None = None) -> None:
+        """Print some figures; none of them may be above `most`."""
+        is_missed = most is not None and max(values) > most
+        shown = ", ".join(f"{round(value, 1):,g}" for value in values)
+        row(what, shown, *(("", "") if most is None else (most, "missed" if is_missed else "met")))
+
+
+class Trial:
+    """The steps on one site that runs."""
+
+    def __init__(self, site: LargeSite, table: Table, options: argparse.Namespace) -> None:
+        self._site, self._table, self._options = site, table, options
+
+    def launch(self, what: str) -> None:
+        site = self._site
+        site.wait_all(site.is_up, PATIENCE_S)
+        self._table.add(f"{what} → all RUNNING, s", time.monotonic() - site.launched_s, most=30)
+        wait_until(VERDICT_S)
+        by_members = sum(verdicts for _, verdicts in site.order("count").values())
+        self._table.add("SILENT at directors, at members", site.verdicts(), by_members, most=0)
+
+    def rest(self) -> None:
+        with self._nobody_judged("at rest"), self._costs("at rest"):
+            wait_until(self._options.rest)
+
+    def events(self) -> None:
+        site, table, rate = self._site, self._table, self._options.rate
+        seconds = self._options.seconds / (3 if site.shape.is_star else 1)
+        with self._nobody_judged("under events"), self._costs("under events"):
+            began_s = time.monotonic()
+            told = site.tell(rate, seconds)
+            took_s = time.monotonic() - began_s
+        table.add("events told, and in how many s", sum(map(len, told.values())), took_s)
+        with suppress(AssertionError):  # the rows say what is wrong
+            site.wait_all(lambda picture: not _wrong(told, picture.events), 10)
+        wrong = [_wrong(told, picture.events) for picture in site.pictures.values()]
+        table.add("members whose events are not all at a director, once", *wrong, most=0)
+        if site.hub is not None:
+            with suppress(AssertionError):
+                wait_for(lambda: not _wrong(told, site.stored()), timeout_s=10, every_s=1)
+            table.add("the same in the stream", _wrong(told, site.stored()), most=0)
+
+    def server(self) -> None:
+        hub = self._site.hub
+        assert hub is not None
+        with self._nobody_judged("one server killed"):
+            hub.kill(0)
+            wait_until(HUB_VERDICT_S)
+        hub.start(0)
+
+    def servers(self) -> None:
+        site = self._site
+        assert site.hub is not None
+        with self._nobody_judged(f"all servers killed for {OUTAGE_S} s"):
+            killed_s = time.monotonic()
+            site.hub.kill()
+            wait_until(OUTAGE_S)
+            site.hub.start()
+            began_s = time.monotonic()
+            site.wait_all(lambda picture: picture.operates_since(killed_s), PATIENCE_S)
+            self._table.add("their start → OPERATION, s", time.monotonic() - began_s, most=15)
+            wait_until(max(0, began_s + HUB_VERDICT_S - time.monotonic()))
+
+    def member(self) -> None:
+        site, began_s = self._site, time.monotonic()
+        name = site.members[len(site.members) // 2]
+        site.order("die", name)
+        site.wait_all(lambda picture: picture.addresses[name] == "SILENT", PATIENCE_S)
+        times = [dict(picture.silent)[name] - began_s for picture in site.pictures.values()]
+        self._table.add("a member dies → SILENT at each director, s", *times, most=7)
+
+    def master(self) -> None:
+        site, master = self._site, self._site.master()
+        began_s = time.monotonic()
+        site.kill_director(master)
+        site.wait_all(lambda picture: picture.operates_since(began_s), PATIENCE_S)
+        times = [picture.states[-1][1] - began_s for picture in site.pictures.values()]
+        self._table.add("the master's host is killed → OPERATION, s", *times, most=13)
+        wait_until(VERDICT_S)
+        judged = [n for p in site.pictures.values() for n, at_s in p.silent if at_s > began_s]
+        self._table.add("others SILENT after that", len(set(judged) - {master}), most=0)
+
+    @contextmanager
+    def _nobody_judged(self, when: str) -> Iterator[None]:
+        before = self._site.verdicts()
+        yield
+        self._table.add(f"{when}: SILENT", self._site.verdicts() - before, most=0)
+
+    @contextmanager
+    def _costs(self, when: str) -> Iterator[None]:
+        site, master = self._site, self._site.master()
+        names = sorted(site.directors, key=lambda name: name != master)
+        agents = [site.directors[name].agent_pid() for name in names]
+        servers = [each.pid for each in site.hub.processes.values()] if site.hub else []
+        before = {pid: cpu_s(pid) for pid in (*agents, *servers)}
+        began_s = time.monotonic()
+        yield
+        seconds = time.monotonic() - began_s
+        shares = {pid: (cpu_s(pid) - used_s) / seconds * 100 for pid, used_s in before.items()}
+        for who, pids, mb in (("master and directors", agents, 100), ("servers", servers, 150)):
+            if pids:
+                used = map(shares.__getitem__, pids)
+                self._table.add(f"{when}: {who}, % of a core", *used, most=8)
+                self._table.add(f"{when}: {who}, MB", *map(_resident_mb, pids), most=mb)
+
+
+def _wrong(told: Mapping[str, list[Event]], found: Mapping[str, list[Event]]) -> int:
+    return sum(found.get(name, []) != events for name, events in told.items())
+
+
+def _resident_mb(pid: int) -> float:
+    text = Path(f"/proc/{pid}/status").read_text()
+    return int(text.partition("VmRSS:")[2].split()[0]) * 1024 / 1e6
+
+
+def _options() -> argparse.Namespace:
+    parser = argparse.ArgumentParser(description="Hold a large site to its goals.")
+    add: Callable[..., object] = parser.add_argument
+    add("parts", nargs="*", help=", ".join(PARTS))
+    add("--hosts", type=int, default=1000, help="on the hub, the directors included")
+    add("--star-members", type=int, default=300)
+    add("--launches", type=int, default=10, help="every second one is beside two busy loops")
+    add("--rest", type=float, default=20, help="seconds at rest")
+    add("--rate", type=float, default=200, help="events in a second")
+    add("--seconds", type=float, default=60, help="of events; the star takes a third")
+    add("--processes", type=int, default=4, help="among which the members are shared out")
+    add("--listed", action="store_true", help="the directors have all members in address_list")
+    add("--walled", action="store_true", help="each member names a witness, whose port refuses")
+    add("--keep", type=Path, help="a new directory for all logs, which stays")
+    options = parser.parse_args()
+    if unknown := set(options.parts) - set(PARTS):
+        parser.error(f"there is no part {unknown.pop()}: choose among {', '.join(PARTS)}")
+    return options
+
+
+def _run(directory: Path, table: Table, options: argparse.Namespace) -> None:
+    def on_site(name: str, shape: Shape, steps: list[str]) -> None:
+        with launched(directory / name.replace(" ", "-"), shape) as site:
+            trial = Trial(site, table, options)
+            try:
+                trial.launch(name)
+                for step in steps:
+                    getattr(trial, step)()
+                assert not site.errors(), site.summary()
+            except AssertionError as error:
+                row(name, " ".join(str(error).split())[:1000], "", "missed")
+
+    parts, rest = options.parts or PARTS, (options.listed, options.walled, options.processes)
+    hub, steps = Shape(options.hosts, False, *rest), [step for step in STEPS if step in parts]
+    if steps or "launches" in parts:
+        table.begin(f"{hub.size:,} hosts over three servers")
+    for number in range(1, options.launches + 1) if "launches" in parts else ():
+        is_busy = number % 2 == 0
+        with busy_loops() if is_busy else nullcontext():
+            on_site(f"launch {number}{' beside two busy loops' * is_busy}", hub, [])
+    if steps:
+        on_site("launch", hub, steps)
+    if "star" in parts:
+        table.begin(f"a star of {options.star_members:,} members with keys")
+        star = Shape(options.star_members + len(DIRECTORS), True, *rest)
+        on_site("launch of the star", star, [step for step in STEPS if "server" not in step])
+
+
+def main() -> None:
+    """Run the parts that are chosen, and print their tables."""
+    options, table = _options(), Table()
+    with ExitStack() as stack:
+        made = options.keep or stack.enter_context(tempfile.TemporaryDirectory(prefix="bench-"))
+        Path(made).mkdir(exist_ok=True)
+        _run(Path(made).resolve(), table, options)
+
+
+if __name__ == "__main__":
+    main()

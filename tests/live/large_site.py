@@ -1,0 +1,304 @@
+"""Three real directors and hundreds of members, on a hub or in a star, as their clients see them.
+
+The members are those of `tests/live/members.py`. Each has a loopback address of its own.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import json
+import os
+import shutil
+import signal
+import subprocess
+import sys
+import threading
+import time
+from collections import Counter, defaultdict
+from collections.abc import Callable, Iterator
+from contextlib import ExitStack, contextmanager
+from dataclasses import dataclass, field
+from pathlib import Path
+from typing import Any, Final
+
+import nats
+import zmq
+from nats.js.api import AckPolicy, ConsumerConfig
+
+from supvisors.cli.demo.servers import NatsServers
+from supvisors.keys import KeyStore
+from tests.live.harness import BASE, Site, wait_for
+from tests.live.hub import servers
+from tests.live.members import nth_event
+from tests.ports import free_port, internal_port
+
+DIRECTORS: Final = ("d1", "d2", "d3")
+STREAM: Final = "sv_supvisors_ev"
+
+Event = tuple[str, str, int]
+
+
+@dataclass(frozen=True, slots=True)
+class Shape:
+    """The kind of a site.
+
+    Attributes:
+        size: hosts, the directors included.
+        is_star: ZeroMQ with keys, and no servers.
+        is_listed: the directors of a hub have all members in `address_list`, as those of a star do.
+        is_walled: each member names a witness, whose port refuses.
+        processes: among which the members are shared out.
+    """
+
+    size: int
+    is_star: bool = False
+    is_listed: bool = False
+    is_walled: bool = False
+    processes: int = 1
+
+
+@dataclass(slots=True)
+class Picture:
+    """All that the client of one director has heard; times are monotonic, in s.
+
+    Attributes:
+        silent: each address that became SILENT, and when.
+        states: each Supvisors state, and when it came.
+        events: by address, in their order.
+    """
+
+    addresses: dict[str, str] = field(default_factory=dict)
+    running: set[str] = field(default_factory=set)
+    silent: list[tuple[str, float]] = field(default_factory=list)
+    states: list[tuple[str, float]] = field(default_factory=list)
+    events: dict[str, list[Event]] = field(default_factory=lambda: defaultdict(list))
+
+    def take(self, header: bytes, body: dict[str, Any]) -> None:
+        if header == b"event":
+            self.events[body["address"]].append((body["group"], body["name"], body["state"]))
+        elif header == b"supvisors":
+            self.states.append((body["statename"], time.monotonic()))
+        elif self.addresses.get(name := body["address_name"]) != (state := body["statename"]):
+            self.addresses[name] = state
+            (self.running.add if state == "RUNNING" else self.running.discard)(name)
+            if state == "SILENT":
+                self.silent.append((name, time.monotonic()))
+
+    def operates_since(self, since_s: float) -> bool:
+        """Tell whether the state is OPERATION, and became that after a time."""
+        return any(state == "OPERATION" and at_s > since_s for state, at_s in self.states[-1:])
+
+
+class LargeSite:
+    """A site that `launched` gives.
+
+    Attributes:
+        directors, pictures: of the directors that live.
+        launched_s: when its first process was started.
+    """
+
+    def __init__(self, directory: Path, shape: Shape, hub: NatsServers | None) -> None:
+        self.directory, self.shape, self.hub = directory, shape, hub
+        self.members = [f"m{number:04}" for number in range(shape.size - len(DIRECTORS))]
+        self.directors = {name: Site(directory / name) for name in DIRECTORS}
+        self.pictures = {name: Picture() for name in DIRECTORS}
+        self.crowds: list[subprocess.Popen[bytes]] = []
+        self.launched_s = 0.0
+
+    def write(self) -> None:
+        """Write the configurations of the directors, and the plan of the members."""
+        port = free_port(5)
+        members = {
+            name: {"entry": f"<{name}>127.1.{index // 250}.{index % 250 + 1}:{port}"}
+            for index, name in enumerate(self.members)
+        }
+        directors = ", ".join(f"<{name}>127.0.0.1:{internal_port()}" for name in DIRECTORS)
+        is_listed = self.shape.is_listed or self.shape.is_star
+        listed = ", ".join([directors, *(own["entry"] for own in members.values() if is_listed)])
+        cluster = ",".join(self.hub.urls) if self.hub else "star"
+        options = {"cluster": cluster, "directors": ", ".join(DIRECTORS)}
+        for name, site in self.directors.items():
+            site.directory.mkdir()
+            own = {"address_list": listed, "event_port": site.event_port, **options}
+            lines = "".join(f"{option} = {value}\n" for option, value in own.items())
+            base = BASE.replace("alpha", name).replace("debug", "warn")
+            site.write(supvisors=f"{lines}state_dir = %(here)s/state\n", base=base)
+        keys = self._exchange_keys(members) if self.shape.is_star else {}
+        plan = {"options": options, "directors": directors, "members": members, "keys": keys}
+        text = json.dumps({**plan, "has_witness": self.shape.is_walled})
+        (self.directory / "plan.json").write_text(text)
+
+    def _exchange_keys(self, members: dict[str, dict[str, str]]) -> dict[str, str]:
+        stores = {n: KeyStore(str(site.directory / "state")) for n, site in self.directors.items()}
+        for store in stores.values():
+            store.init()
+        for own in members.values():
+            own["public"], own["secret"] = (key.decode() for key in zmq.curve_keypair())
+        keys = {name: store.public() for name, store in stores.items()}
+        for name, store in stores.items():
+            for other in keys.keys() - {name}:
+                store.add(other, keys[other])
+            (file,) = Path(store.directory).rglob(f"{other}.pub")
+            for member, own in members.items():  # `add` would wait for the disk each time
+                file.with_stem(member).write_text(f"{own['public']}\n")
+                file.with_stem(member).chmod(file.stat().st_mode)
+        return keys
+
+    def launch(self, stack: ExitStack) -> None:
+        """Start servers, directors and members at once; the stack ends them."""
+        self.launched_s = time.monotonic()
+        if self.hub is not None:
+            self.hub.start()
+        for site in self.directors.values():
+            stack.callback(shutil.rmtree, site.tmpdir)
+            site.launch()
+            stack.callback(_kill_host, site)
+        log = stack.enter_context((self.directory / "members.log").open("wb"))
+        command = [sys.executable, "-m", "tests.live.members", str(self.directory / "plan.json")]
+        for part in range(self.shape.processes):
+            crowd = subprocess.Popen(
+                [*command, *self.members[part :: self.shape.processes]],
+                cwd=Path(__file__).parents[2],
+                stdin=subprocess.PIPE,
+                stdout=subprocess.PIPE,
+                stderr=log,
+            )
+            self.crowds.append(stack.enter_context(crowd))
+            stack.callback(crowd.kill)
+
+    # --- what is done to it ----------------------------------------------------------------
+
+    def order(self, *words: object) -> dict[str, list[int]]:
+        """Give all members an order; return of each its counts of events and of verdicts."""
+        counts = {}
+        for crowd in self.crowds:
+            assert crowd.stdin is not None
+            crowd.stdin.write(f"{json.dumps(words)}\n".encode())
+            crowd.stdin.flush()
+        for crowd in self.crowds:
+            assert crowd.stdout is not None
+            counts.update(json.loads(crowd.stdout.readline()))
+        return counts
+
+    def tell(self, rate: float, seconds: float) -> dict[str, list[Event]]:
+        """Let so many events happen in each second; return all that each member has ever told."""
+        counts = self.order("tell", round(rate * seconds / len(self.crowds)), seconds)
+        return {
+            name: [nth_event(name, number + 1) for number in range(count)]
+            for name, (count, _) in counts.items()
+        }
+
+    def kill_director(self, name: str) -> None:
+        """Kill a supervisord together with its agent."""
+        del self.pictures[name]
+        _kill_host(self.directors.pop(name))
+
+    # --- what it shows ---------------------------------------------------------------------
+
+    def wait_all(self, shows: Callable[[Picture], object], timeout_s: float) -> None:
+        """Wait until the clients of all directors show something."""
+        wait_for(lambda: all(map(shows, self.pictures.values())), self.summary, timeout_s, 0.02)
+
+    def is_up(self, picture: Picture) -> bool:
+        """Tell whether a client shows OPERATION, and every host as RUNNING."""
+        return len(picture.running) == self.shape.size and picture.operates_since(0)
+
+    def master(self) -> str:
+        """Return the master of the first director."""
+        name: str = next(iter(self.directors.values())).rpc().supvisors.get_master_address()
+        return name
+
+    def logged(self, words: str) -> int:
+        """Return how often the logs of the directors have some words."""
+        return sum(site.agent_log().count(words) for site in self.directors.values())
+
+    def verdicts(self) -> int:
+        """Return how often a director has judged a host SILENT, by clients or by logs."""
+        heard = sum(len(picture.silent) for picture in self.pictures.values())
+        return max(heard, self.logged("to=SILENT"))
+
+    def errors(self) -> list[str]:
+        """Return the lines of directors and members that tell of an error."""
+        logs = "".join(site.agent_log() for site in self.directors.values()).splitlines()
+        ours = [line for line in logs if line.split()[1:2] in (["error"], ["critical"])]
+        return ours + (self.directory / "members.log").read_text().splitlines()
+
+    def stored(self) -> dict[str, list[Event]]:
+        """Return the events in the durable stream by address, as a plain client reads them."""
+        assert self.hub is not None
+        return asyncio.run(_read_stream(self.hub.urls))
+
+    def summary(self) -> str:
+        """Return where the site stands, for the message of a failure."""
+        lines = [
+            f"{name}: {picture.states[-1:]} {dict(Counter(list(picture.addresses.values())))}"
+            for name, picture in self.pictures.items()
+        ]
+        return "\n".join([*lines, *self.errors()[:20]])
+
+
+@contextmanager
+def launched(directory: Path, shape: Shape) -> Iterator[LargeSite]:
+    """Give a site that was just started from nothing, in a directory that is made."""
+    directory.mkdir()
+    with ExitStack() as stack:
+        hub = None if shape.is_star else stack.enter_context(servers(directory, started=False))
+        site = LargeSite(directory, shape, hub)
+        site.write()
+        stack.enter_context(_clients(site))
+        site.launch(stack)
+        yield site
+
+
+def _kill_host(site: Site) -> None:
+    for pid in site.processes():  # else the agent would tell of the end of its supervisord
+        os.kill(pid, signal.SIGSTOP)
+    site.end_processes()
+    site.wait_ended()
+
+
+@contextmanager
+def _clients(site: LargeSite) -> Iterator[None]:
+    context: zmq.Context[Any] = zmq.Context()
+    poller, stop, pictures = zmq.Poller(), threading.Event(), {}
+    for name, director in site.directors.items():
+        sock = context.socket(zmq.SUB)
+        sock.setsockopt(zmq.RCVHWM, 0)
+        sock.setsockopt(zmq.RECONNECT_IVL, 20)
+        for header in (b"supvisors", b"address", b"event"):
+            sock.subscribe(header)
+        sock.connect(f"tcp://127.0.0.1:{director.event_port}")
+        poller.register(sock, zmq.POLLIN)
+        pictures[sock] = site.pictures[name]
+
+    def receive() -> None:
+        while not stop.is_set():
+            for sock, _ in poller.poll(50):
+                pictures[sock].take(sock.recv(), json.loads(sock.recv()))
+
+    thread = threading.Thread(target=receive)
+    thread.start()
+    try:
+        yield
+    finally:
+        stop.set()
+        thread.join()
+        context.destroy(linger=0)
+
+
+async def _read_stream(urls: list[str]) -> dict[str, list[Event]]:
+    found: dict[str, list[Event]] = defaultdict(list)
+    client = await nats.connect(urls)
+    try:
+        stream = client.jetstream(timeout=30)
+        left = (await stream.stream_info(STREAM)).state.messages
+        config = ConsumerConfig(ack_policy=AckPolicy.NONE)
+        reader = await stream.pull_subscribe("", stream=STREAM, config=config)
+        while left > 0:
+            for message in await reader.fetch(min(left, 1000), timeout=30):
+                left -= 1
+                body = json.loads(message.data)["body"]
+                found[body["address"]].append((body["group"], body["name"], body["state"]))
+    finally:
+        await client.close()
+    return found
