@@ -132,8 +132,8 @@ ROOMS = {
         "zmq",
     ),
     "agent.local_actions": _room(
-        "core.cluster.peer_rpc core.inputs core.outputs rules agent.tap_frames agent.tap_link "
-        "agent.startup"
+        "core.cluster.peer_rpc core.inputs core.messages core.outputs rules agent.tap_frames "
+        "agent.tap_link agent.startup"
     ),
     "agent.forked": _room("api commands"),
     "agent.command_runner": _room("commands core.inputs core.outputs agent.forked"),

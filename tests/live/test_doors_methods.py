@@ -277,4 +277,12 @@ def test_every_method_is_tried(hosts: Cluster) -> None:
     in_tests_of_http = set(
         "get_hooks test_hook open_session get_statistics_history get_warnings get_board".split()
     )
+    # tests/live/test_fleet.py
+    methods -= {
+        "get_versions",
+        "check_configuration",
+        "reread_configuration",
+        "update_groups",
+        "get_update",
+    }
     assert methods - tried_here == {"restart", "shutdown"} | in_tests_of_http

@@ -46,6 +46,7 @@ from supvisors.agent.statistics import LocalStatistics
 from supvisors.agent.tap_frames import CallFrame, HelloFrame
 from supvisors.agent.tap_link import TapLink
 from supvisors.agent.tick_phase import until_next_tick_s
+from supvisors.agent.upkeep import HostUpkeep
 from supvisors.agent.witness_monitor import WitnessMonitor
 from supvisors.api.desk import AgentMetrics, Board, BoardUpdate
 from supvisors.api.roles import CALLER_NAME
@@ -178,7 +179,9 @@ class Agent:
         self._settings_in_use, name = settings, settings.local.name
         rules = self._read_rules()
         measure = LocalStatistics(name, settings.statistics, self._local_infos).read
-        self._actions = LocalActions(self._link, self._turn, rules, self._read_rules, measure)
+        self._actions = LocalActions(
+            self._link, self._turn, rules, self._read_rules, measure, HostUpkeep(hello).perform
+        )
         keys = security_of(settings, hello, self._log)
         make_room(settings, hello, self._context, keys)
         incarnation = secrets.token_hex(8)

@@ -12,13 +12,15 @@ from __future__ import annotations
 import asyncio
 import time
 from collections.abc import Awaitable, Callable
-from typing import Final, Protocol
+from functools import partial
+from typing import Final, Protocol, get_args
 
 from supvisors.agent.startup import Refusal
 from supvisors.agent.tap_frames import DoneFrame
 from supvisors.agent.tap_link import TapError
 from supvisors.core.cluster.peer_rpc import TIMEOUT_S
 from supvisors.core.inputs import Input, LocalResult, RulesRead
+from supvisors.core.messages import UpkeepVerb
 from supvisors.core.outputs import RunLocal
 from supvisors.rules import SiteRules
 
@@ -39,6 +41,7 @@ class LocalActions:
         turn: takes what the core is to be told.
         read_rules: reads the rules file anew; raises `Refusal` with every mistake in it.
         measure: returns statistics as JSON; raises `Refusal` where there are none.
+        upkeep: performs an `UpkeepVerb` with its argument, given a way to supervisord.
 
     Attributes:
         rules: those in force.
@@ -51,8 +54,9 @@ class LocalActions:
         rules: SiteRules,
         read_rules: Callable[[], SiteRules],
         measure: Callable[[str], Awaitable[str]],
+        upkeep: Callable[[str, str, Callable[..., Awaitable[DoneFrame]]], Awaitable[DoneFrame]],
     ) -> None:
-        self._measure = measure
+        self._measure, self._upkeep = measure, upkeep
         self._supervisord = supervisord
         self._turn = turn
         self._read_rules = read_rules
@@ -86,8 +90,12 @@ class LocalActions:
             arguments["extra_args"] = action.argument
         elif action.verb == "tail":
             arguments["argument"] = action.argument
+        do = partial(self._supervisord.do, **arguments)
+        is_upkeep = action.verb in get_args(UpkeepVerb)
         try:
-            done = await self._supervisord.do(action.verb, **arguments)
+            done = await (
+                self._upkeep(action.verb, action.argument, do) if is_upkeep else do(action.verb)
+            )
         except TapError as error:
             text = f"whether it was done is unknown: {error}"
             self._turn(LocalResult(action.call_id, "FAILED", text, unheard=True))

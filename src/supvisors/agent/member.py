@@ -30,12 +30,17 @@ from supvisors.relay.messages import RunCommand, decode
 
 #: Below the time that supervisord gives a call.
 QUESTION_TIMEOUT_S: Final = 8.0
-#: The commands that read one host, with the place of its address among their parameters.
+#: The commands that concern one host, with the place of its address among their parameters.
 _OF_HOST: Final = {
     "tail_process": 1,
     "read_output": 1,
     "get_host_statistics": 0,
     "get_process_statistics": 0,
+    "get_versions": 0,
+    "check_configuration": 0,
+    "reread_configuration": 0,
+    "update_groups": 0,
+    "get_update": 0,
 }
 
 

@@ -70,6 +70,7 @@ class HelloFrame(msgspec.Struct, tag="hello"):
 
     `roll` is the file in which supervisord keeps what it runs (`shared/process_roll.py`).
     `witness` is the secret that a predecessor of this agent handed over, '' when none did.
+    `conf` is supervisord's main file. It and the three versions are '' of an older plugin.
     """
 
     v: int
@@ -81,6 +82,10 @@ class HelloFrame(msgspec.Struct, tag="hello"):
     problems: dict[str, str]
     roll: str = ""
     witness: str = ""
+    conf: str = ""
+    plugin: str = ""
+    supervisor: str = ""
+    python: str = ""
 
 
 class SnapshotFrame(msgspec.Struct, tag="snapshot"):

@@ -7,7 +7,7 @@ Tests: tests/web/test_roles.py.
 
 from __future__ import annotations
 
-from typing import NotRequired, TypedDict
+from typing import Any, NotRequired, TypedDict
 
 
 class StateBody(TypedDict):
@@ -304,6 +304,61 @@ class StatisticsHistoryBody(TypedDict):
     process: list[ProcessStatistics]
 
 
+class VersionsBody(TypedDict):
+    """The versions of a host, empty where unknown. The two packages are those on its disk.
+
+    `restart` is `supervisord`, `agent`, or empty when all that runs is what is installed.
+    """
+
+    package: str
+    agent: str
+    plugin: str
+    supervisor_package: str
+    supervisord: str
+    python: str
+    restart: str
+
+
+class FindingBody(TypedDict):
+    """A line of `supvisors check`; `severity` is `fault`, `warning` or `info`."""
+
+    severity: str
+    text: str
+
+
+class CheckBody(TypedDict):
+    """What `supvisors check` finds on a host; `ok` is false with a fault."""
+
+    file: str
+    ok: bool
+    findings: list[FindingBody]
+
+
+class RereadBody(TypedDict):
+    """The groups that an update would touch. `notes` tell what it leaves to the operator."""
+
+    added: list[str]
+    changed: list[str]
+    removed: list[str]
+    notes: list[str]
+    digest: str
+
+
+class UpdateBody(TypedDict):
+    """The last update of a supervisord; `digest` is empty without one.
+
+    `done` and `waiting` are groups, and a `problem` has ended it. `starting` and `failed` tell of
+    the processes of the groups that are done.
+    """
+
+    digest: str
+    done: list[str]
+    waiting: list[str]
+    problem: str
+    starting: list[str]
+    failed: list[str]
+
+
 class HookBody(TypedDict):
     """A hook with its counts. `problem` is its mistake or its last failure, else empty."""
 
@@ -325,8 +380,10 @@ class OutcomeBody(_Order, total=False):
     """The answer to a POST. Causes and logs name the `request`.
 
     `done` is missing when the work has only begun. It is false when a start or a stop failed.
+    `result` is that of a command which returns a struct.
     """
 
     done: bool
     fault: str
     detail: str
+    result: dict[str, Any]

@@ -14,7 +14,7 @@ from supvisors.api import results
 from supvisors.api.roles import Role
 
 #: Version of the commands: the first number changes when a command changes or goes.
-API_VERSION: Final = "1.4"
+API_VERSION: Final = "1.5"
 PREFIX: Final = "/api/v1"
 #: Most that one call reads of a log, in bytes.
 OUTPUT_BYTES_MAX: Final = 64 * 1024
@@ -86,6 +86,7 @@ _OFFSET = Parameter("offset", int, "The first byte; a negative one counts from t
 _FILE = Parameter("file", str, "`file` of the answer before, to follow a log that is rotated.", "")
 _SECONDS = Parameter("seconds", int, "How far to look back.")
 _AT_A_TIME = Parameter("at_a_time", int, "How many processes are down at a time.", 1)
+_DIGEST = Parameter("digest", str, "`digest` of the reading whose changes are meant.")
 _HOOK = Parameter("name", str, "The name of a hook.")
 _ROLE = Parameter("role", str, "The role of the session.", "operate")
 _USER = Parameter("user", str, "The name that causes and logs show.", "local")
@@ -148,6 +149,20 @@ _ROWS: Final = (
                 "Let a fenced address come back.", (_ADDRESS,)),
     CommandSpec("absent", _ADMIN, "POST /addresses/{name}/absent",
                 "Say that a host is switched off, so that no quorum counts it.", (_ADDRESS,)),
+    # --- the upkeep of a host
+    CommandSpec("get_versions", _WATCH, "GET /addresses/{name}/versions",
+                "Return what is installed on a host, what runs, and what is to be restarted.",
+                (_ADDRESS,), results.VersionsBody),
+    CommandSpec("check_configuration", _ADMIN, "POST /addresses/{name}/check",
+                "Run `supvisors check` on a host.", (_ADDRESS,), results.CheckBody),
+    CommandSpec("reread_configuration", _ADMIN, "POST /addresses/{name}/reread",
+                "Have a supervisord read its configuration; return what an update would do.",
+                (_ADDRESS,), results.RereadBody),
+    CommandSpec("update_groups", _ADMIN, "POST /addresses/{name}/update",
+                "Begin the update that a reading has shown.",
+                (_ADDRESS, _DIGEST), results.UpdateBody, only_begins=True),
+    CommandSpec("get_update", _ADMIN, "GET /addresses/{name}/update",
+                "Return how far the last update of a host is.", (_ADDRESS,), results.UpdateBody),
     # --- applications
     CommandSpec("get_all_applications_info", _WATCH, "GET /applications",
                 "Return all applications.", (), list[results.ApplicationBody]),

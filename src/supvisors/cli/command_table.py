@@ -74,7 +74,9 @@ COMMANDS: Final = {
     "absent": CommandRow(
         "commands.fence", "Say that a host is switched off, so that nobody waits for it."
     ),
-    "site": CommandRow("commands.hosts", "Restart or shut down the supervisord of every host."),
+    "site": CommandRow(
+        "commands.hosts", "Look after all hosts: update, compare, check, restart or shut them down."
+    ),
     "keys": CommandRow("commands.keys", "Say by their keys who may join the system."),
     "page": CommandRow("commands.door", "Open the HTTP door in a browser, signed in."),
     "tokens": CommandRow("commands.tokens", "Say by tokens who may call the HTTP door."),

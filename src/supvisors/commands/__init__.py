@@ -24,6 +24,7 @@ from supvisors.commands import (
     queries,
     remote,
     rules_info,
+    upkeep,
     what_if,
 )
 from supvisors.commands.context import (
@@ -123,6 +124,11 @@ COMMANDS: dict[str, Callable[..., Any]] = {
     "read_output": remote.read_output,
     "get_host_statistics": remote.host_statistics,
     "get_process_statistics": remote.process_statistics,
+    "get_versions": upkeep.versions,
+    "check_configuration": upkeep.check,
+    "reread_configuration": upkeep.reread,
+    "update_groups": upkeep.update,
+    "get_update": upkeep.progress,
     "plan_start": what_if.plan_start,
     "plan_stop": what_if.plan_stop,
     "plan_restart": what_if.plan_restart,

@@ -57,7 +57,7 @@ def read_output(
     place = "run" if has_moved else f"{offset} {before[1] or 0}"
 
     def answer(result: str) -> OutputBody:
-        text, end, inode, more, gap = _checked(address, tuple[str, int, int, bool, bool], result)
+        text, end, inode, more, gap = checked(address, tuple[str, int, int, bool, bool], result)
         return OutputBody(
             address=address,
             text=text,
@@ -85,11 +85,12 @@ def _statistics(context: CommandContext, address: str, subject: str, shape: Any)
     lookup.check_address(context.addresses, address)
     return Deferred(
         lambda request: RemoteQuery(request, "statistics", address, "", subject),
-        partial(_checked, address, shape),
+        partial(checked, address, shape),
     )
 
 
-def _checked(address: str, shape: Any, result: str) -> Any:
+def checked(address: str, shape: Any, result: str) -> Any:
+    """Return the JSON that an address has answered, if it has this shape."""
     try:
         return msgspec.json.decode(result, type=shape)
     except (msgspec.DecodeError, ValueError, RecursionError) as error:

@@ -30,6 +30,7 @@ from supvisors.core.messages import (
     Request,
     RosterEntry,
     StateOverride,
+    UpkeepVerb,
     Wanted,
 )
 from supvisors.core.rulebook import RuleBook
@@ -447,11 +448,11 @@ class RemoteQuery:
         address: where; the caller has checked that it is listed.
         namespec: of the process.
         argument: of `tail`, a channel and a number of bytes, then perhaps an offset and an inode.
-            Of `statistics`, `host` or `processes`.
+            Of `statistics`, `host` or `processes`. Of `update`, the digest of a reading.
     """
 
     request: RequestId
-    verb: Literal["tail", "statistics"]
+    verb: Literal["tail", "statistics"] | UpkeepVerb
     address: str
     namespec: str
     argument: str

@@ -521,6 +521,8 @@ class Past:
 #: an output of a process. What an agent can be made to do: read its rules anew and hold them, take
 #: a request as the master, keep registers before it answers, measure its host. `rules`, to read
 #: them and have them in force at once, is what an agent of the version before asks for.
+#: The verbs by which an operator looks after one host.
+UpkeepVerb = Literal["reread", "update", "progress", "versions", "check"]
 Verb = Literal[
     "start",
     "stop",
@@ -532,6 +534,7 @@ Verb = Literal[
     "request",
     "intend",
     "statistics",
+    UpkeepVerb,
 ]
 
 

@@ -16,6 +16,7 @@ from supervisor.rpcinterface import SupervisorNamespaceRPCInterface
 from supervisor.states import SupervisorStates
 from supervisor.xmlrpc import Faults, RPCError, getFaultDescription
 
+from supvisors.plugin.group_update import GroupUpdate
 from supvisors.plugin.tap.process_hooks import ProcessHooks, hooks_of, monotonic_ns
 from supvisors.shared.files import read_end
 from supvisors.shared.log_reading import end_of, read_piece
@@ -39,6 +40,7 @@ class SupervisorActions:
         supervisord: Any,
         soon: Callable[[], None],
         take_witness: Callable[[str, str, int], str],
+        update: GroupUpdate,
     ) -> None:
         self._supervisord = supervisord
         self._rpc = SupervisorNamespaceRPCInterface(supervisord)
@@ -53,6 +55,9 @@ class SupervisorActions:
             "restart": self._restart,
             "shutdown": self._shutdown,
             "witness": self._witness,
+            "reread": lambda: json.dumps(update.reread()),
+            "update": lambda digest: json.dumps(update.begin(digest)),
+            "progress": lambda: json.dumps(update.progress()),
         }
 
     def perform(self, line: dict[str, Any]) -> dict[str, Any]:

@@ -8,16 +8,20 @@ Tests: tests/live/.
 from __future__ import annotations
 
 import os
+import platform
 import socket
 from dataclasses import replace
 from typing import Any
 
 from supervisor import events
+from supervisor.options import VERSION
 
+from supvisors import __version__
 from supvisors.plugin import config_hook
 from supvisors.plugin.actions import SupervisorActions, failed
 from supvisors.plugin.agent_program import AgentProgram
 from supvisors.plugin.door_program import DoorProgram
+from supvisors.plugin.group_update import GroupUpdate
 from supvisors.plugin.guard import Guard
 from supvisors.plugin.rpc.access import INET, UNIX, RpcAccess, read_access
 from supvisors.plugin.rpc.callers import note_server
@@ -97,7 +101,8 @@ class Assembly:
         self._guard.wrap(self._note_servers, None)()
         socket_map = supervisord.options.get_socket_map()
         wakeups = Wakeups(self._guard, self._group_to_pop)
-        self._actions = SupervisorActions(supervisord, wakeups.soon, self._witness.take)
+        update = GroupUpdate(self._guard, supervisord, wakeups.soon)
+        self._actions = SupervisorActions(supervisord, wakeups.soon, self._witness.take, update)
         self._guard.wrap(self._orphans.adopt, None)(supervisord)
         self._tap.begin(wakeups)
         wakeups.soon()  # else the first poll waits for a second before anything is started
@@ -155,6 +160,7 @@ class Assembly:
     def _hello(self) -> dict[str, Any]:
         supervisor_options = self._supervisord.options
         collected: config_hook.ExpandedOptions = supervisor_options.supvisors
+        conf = supervisor_options.configfile
         return {
             "type": "hello",
             "v": TAP_VERSION,
@@ -166,6 +172,10 @@ class Assembly:
             "options": collected.in_force,
             "problems": collected.problems,
             "roll": roll_path(supervisor_options),
+            "conf": os.path.abspath(conf) if isinstance(conf, str) else "",
+            "plugin": __version__,
+            "supervisor": VERSION,
+            "python": platform.python_version(),
         }
 
     def _line_of_agent(self, commands: CommandConnection, line: dict[str, Any]) -> None:

@@ -105,6 +105,17 @@ COMMANDS = {
     "sstats_history": Command(
         "get_statistics_history", "Show ten minutes of statistics.", "address process"
     ),
+    "sversions": Command(
+        "get_versions", "Show what is installed on a host, and what runs.", "address"
+    ),
+    "scheck": Command("check_configuration", "Check the configuration of a host.", "address"),
+    "sreread": Command(
+        "reread_configuration", "Show what an update would do on a host.", "address"
+    ),
+    "supdate": Command(
+        "update_groups", "Begin the update that sreread has shown.", "address digest"
+    ),
+    "supdate_progress": Command("get_update", "Show how far the update of a host is.", "address"),
     "shooks": Command("get_hooks", "Show the hooks of this host."),
     "stest_hook": Command("test_hook", "Send a test message through a hook.", "hook", "delivered"),
     "spage": Command("open_session", "Show a link that signs a browser in.", "role user"),

@@ -7,18 +7,14 @@ Tests: tests/cli/test_hosts.py.
 
 from __future__ import annotations
 
-import sys
-from typing import Annotated
-
 import typer
 
+from supvisors.cli.commands import fleet
 from supvisors.cli.conf.supervisor_conf import ConfOption
-from supvisors.cli.errors import CommandError
 from supvisors.cli.remote import server
 from supvisors.cli.remote.invoke import confirm, order
 from supvisors.cli.remote.names import AddressArgument, JsonOption, NoWaitOption
-
-YesOption = Annotated[bool, typer.Option("--yes", "-y", help="Do not ask.")]
+from supvisors.cli.show.question import YesOption, ask_user
 
 site = typer.Typer(add_completion=False, rich_markup_mode=None, invoke_without_command=True)
 
@@ -57,9 +53,13 @@ def undrain(address: AddressArgument, as_json: JsonOption = False, conf: ConfOpt
 
 @site.callback()
 def _site(ctx: typer.Context) -> None:
-    """Restart or shut down the supervisord of every host."""
+    """Look after all hosts: update, compare, check, restart or shut them down."""
     if ctx.invoked_subcommand is None:
         print(ctx.get_help())
+
+
+for _command in (fleet.reread, fleet.update, fleet.versions, fleet.check):
+    site.command()(_command)
 
 
 @site.command("restart")
@@ -78,21 +78,8 @@ def _end(method: str, participle: str, yes: bool, as_json: bool, conf: str | Non
     where = server.find_server(conf)
     if not yes:
         names = [body["address_name"] for body in server.ask(where, "get_all_addresses_info")]
-        _ask_user(
+        ask_user(
             f"Every program is stopped, then supervisord of {', '.join(names)} is {participle}."
         )
     result = server.ask(where, method)
     confirm(method, result, f"all hosts are being {participle}: see 'supvisors status'", as_json)
-
-
-def _ask_user(what: str) -> None:
-    """Ask whether that is wanted.
-
-    Raises:
-        CommandError: it is not.
-        typer.BadParameter: there is nobody to ask.
-    """
-    if not sys.stdin.isatty():
-        raise typer.BadParameter("nobody can be asked here whether that is meant: say --yes")
-    if not typer.confirm(f"{what} Go on?"):
-        raise CommandError("nothing was done")

@@ -120,6 +120,26 @@ class CommandMethods:
         """Say that a host is switched off, so that no quorum counts it."""
         await self._call("absent", name)
 
+    async def get_versions(self, name: str) -> results.VersionsBody:
+        """Return what is installed on a host, what runs, and what is to be restarted."""
+        return cast(results.VersionsBody, await self._call("get_versions", name))
+
+    async def check_configuration(self, name: str) -> results.CheckBody:
+        """Run `supvisors check` on a host."""
+        return cast(results.CheckBody, await self._call("check_configuration", name))
+
+    async def reread_configuration(self, name: str) -> results.RereadBody:
+        """Have a supervisord read its configuration; return what an update would do."""
+        return cast(results.RereadBody, await self._call("reread_configuration", name))
+
+    async def update_groups(self, name: str, digest: str) -> results.UpdateBody:
+        """Begin the update that a reading has shown."""
+        return cast(results.UpdateBody, await self._call("update_groups", name, digest))
+
+    async def get_update(self, name: str) -> results.UpdateBody:
+        """Return how far the last update of a host is."""
+        return cast(results.UpdateBody, await self._call("get_update", name))
+
     async def get_all_applications_info(self) -> list[results.ApplicationBody]:
         """Return all applications."""
         return cast(list[results.ApplicationBody], await self._call("get_all_applications_info"))

@@ -122,4 +122,4 @@ def _result(spec: CommandSpec, status: int, answer: Any) -> Any:
             raise CommandFailed(fault, detail)
     if status not in (200, 202):
         raise CommandFailed("NO_ANSWER", f"HTTP status {status} of another server: check the URL")
-    return answer.get("detail") if spec.acts else answer
+    return answer.get("result", answer.get("detail")) if spec.acts else answer

@@ -26,6 +26,8 @@ from supvisors.model import AddressState
 
 #: How long a supervisord may take to say that it has taken an order.
 TIMEOUT_S: Final = 5
+#: The same for a check of its configuration, which is a process of its own.
+CHECK_TIMEOUT_S: Final = 30
 #: How long after a `not yet`, and without an answer, a call is made again.
 AGAIN_S: Final = 0.5
 FOREVER_S: Final = float("inf")
@@ -34,7 +36,7 @@ REMEMBERED_MAX: Final = 1000
 #: Beats whose times are remembered.
 BEATS_MAX: Final = 64
 #: Verbs that change nothing. They come many times a second, and fill neither log nor memory.
-READS: Final = frozenset({"tail", "statistics"})
+READS: Final = frozenset({"tail", "statistics", "progress", "versions"})
 #: Characters of a result in one message, where each may take six of 65,536 bytes; and in all.
 PART_LENGTH: Final = 10_000
 RESULT_LENGTH_MAX: Final = 400_000

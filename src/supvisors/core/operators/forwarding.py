@@ -18,7 +18,7 @@ from typing import Final
 
 from supvisors.core import refusals
 from supvisors.core.cluster.intents import Intents
-from supvisors.core.cluster.peer_rpc import PeerCalls
+from supvisors.core.cluster.peer_rpc import CHECK_TIMEOUT_S, TIMEOUT_S, PeerCalls
 from supvisors.core.inputs import DirectCommand, MasterRequest, RemoteQuery, RequestId, SetIntent
 from supvisors.core.messages import Call, CallResult, Intent, Request
 from supvisors.core.operators.rules_reload import RulesReload
@@ -184,11 +184,15 @@ class RequestForwarder:
             self._respond(query.request, CallResult("", "FAILED", text))
             return
         taken = partial(self._queried, query)
-        self._calls.ask(address, query.verb, query.namespec, query.argument, taken)
+        patience_s = CHECK_TIMEOUT_S if query.verb == "check" else TIMEOUT_S
+        self._calls.ask(
+            address, query.verb, query.namespec, query.argument, taken, patience_s=patience_s
+        )
 
     def _queried(self, query: RemoteQuery, answer: CallResult) -> None:
-        """An older plugin refuses an offset, and an older agent drops a call for statistics."""
-        if answer.fault == "INCORRECT_PARAMETERS" or (answer.unheard and query.verb != "tail"):
+        """An older plugin refuses an offset, and an older agent drops a verb that it lacks."""
+        is_dropped = answer.unheard and query.verb not in ("tail", "update")
+        if answer.fault == "INCORRECT_PARAMETERS" or is_dropped:
             cure = "try again; if its Supvisors is older, upgrade it and restart its supervisord"
             answer = CallResult("", "FAILED", f"{query.address} does not answer this: {cure}")
         self._respond(query.request, answer)

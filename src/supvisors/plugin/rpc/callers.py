@@ -1,7 +1,8 @@
 """The caller of the request that supervisord is serving right now.
 
 Must not touch: what a server lets through (`access.py`); what follows from a caller.
-Invariants: what Supervisor does by itself, or because the agent asks, has no caller.
+Invariants: what Supervisor does by itself, or because the agent asks, has no caller. An update
+that the agent asks for is a caller of its own.
 Tests: tests/live/test_doors.py, tests/live/test_hold_back.py, tests/live/test_control_groups.py.
 
 `supervisorctl update` stops a group and removes it over one connection; an operator's `stop` and
@@ -13,7 +14,8 @@ from __future__ import annotations
 
 import functools
 import platform
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager
 from dataclasses import dataclass
 from typing import Any
 
@@ -44,10 +46,23 @@ class CallerEntry:
 UNKNOWN = CallerEntry(SHUT, frozenset())
 
 _requests: list[Any] = []
+_own: list[int] = []
+
+
+@contextmanager
+def own_caller(number: int) -> Iterator[None]:
+    """Let what is done meanwhile have a caller, by a number that no connection has."""
+    _own.append(number)
+    try:
+        yield
+    finally:
+        _own.pop()
 
 
 def caller() -> int | None:
     """Return the number of the connection that asks right now, None for none."""
+    if _own:
+        return _own[-1]
     # medusa numbers the connections of all servers in one row
     return _requests[-1].channel.channel_number if _requests else None
 

@@ -282,6 +282,14 @@ class SupvisorsRPCInterface:
         """
         return self._inform("get_statistics_history", (address_name, namespec))
 
+    def get_versions(self, address_name: Any) -> Any:
+        """Return what is installed on a host, and what runs there.
+
+        @param string address_name  The name of the address.
+        @return struct result  The versions, and what is to be restarted.
+        """
+        return self._inform("get_versions", (address_name,))
+
     # --- what controls ---------------------------------------------------------------------
 
     def start_args(self, namespec: Any, extra_args: Any = "", wait: Any = True) -> Any:
@@ -487,6 +495,39 @@ class SupvisorsRPCInterface:
         @return struct result  The text, and the `offset` and `file` to go on with.
         """
         return self._control("read_output", (namespec, address_name, channel, offset, length, file))
+
+    def check_configuration(self, address_name: Any) -> Any:
+        """Run `supvisors check` on a host.
+
+        @param string address_name  The name of the address.
+        @return struct result  Its file, whether it has no fault, and the findings.
+        """
+        return self._control("check_configuration", (address_name,), wait=True)
+
+    def reread_configuration(self, address_name: Any) -> Any:
+        """Have a supervisord read its configuration anew; nothing is started or stopped.
+
+        @param string address_name  The name of the address.
+        @return struct result  The groups that an update would touch, and a digest of that.
+        """
+        return self._control("reread_configuration", (address_name,))
+
+    def update_groups(self, address_name: Any, digest: Any) -> Any:
+        """Begin on a host what `supervisorctl update` does there.
+
+        @param string address_name  The name of the address.
+        @param string digest  That of the reading whose changes are meant.
+        @return struct result  How far it is.
+        """
+        return self._control("update_groups", (address_name, digest))
+
+    def get_update(self, address_name: Any) -> Any:
+        """Return how far the last update of a host is.
+
+        @param string address_name  The name of the address.
+        @return struct result  Its groups, its problem, and what starts or has failed.
+        """
+        return self._control("get_update", (address_name,))
 
     def get_hooks(self) -> Any:
         """Return the hooks of this host.

@@ -70,6 +70,8 @@ class CommandGateway:
             outcome["done"] = True
         if spec.result is str:
             outcome["detail"] = msgspec.json.decode(answer.result)
+        elif spec.result is not None:
+            outcome["result"] = msgspec.json.decode(answer.result)
         return outcome
 
     async def _send(

@@ -1,0 +1,189 @@
+"""`supvisors site reread`, `update`, `versions` and `check`: one question to every host.
+
+Must not touch: how hosts are asked (`all_hosts.py`), and in which order they are updated.
+Invariants: an update shows what it would do on all hosts, and does nothing unless all have
+answered. The exit status is 1 when a host has no answer.
+Tests: tests/cli/test_fleet.py, tests/live/test_fleet.py.
+"""
+
+from __future__ import annotations
+
+import json
+from collections.abc import Callable, Iterator
+from typing import Annotated, Any, Final
+
+import typer
+
+from supvisors.cli.conf.supervisor_conf import ConfOption
+from supvisors.cli.errors import FAILURE, SUCCESS, CommandError, until_reader_leaves
+from supvisors.cli.remote import all_hosts, server
+from supvisors.cli.remote.all_hosts import HostAnswers
+from supvisors.cli.remote.names import JsonOption
+from supvisors.cli.remote.rolling_update import roll
+from supvisors.cli.show.question import YesOption, ask_user
+from supvisors.cli.show.tables import open_console, print_table
+from supvisors.shared.plain_text import printable
+
+OnlyArgument = Annotated[
+    list[str] | None,
+    typer.Argument(metavar="[ADDRESS]...", show_default=False, help="These hosts, and not all."),
+]
+WithoutOption = Annotated[
+    list[str] | None,
+    typer.Option("--without", metavar="ADDRESS", help="Leave this host out; may be repeated."),
+]
+_KINDS: Final = ("removed", "changed", "added")
+_TITLES: Final = ("PACKAGE", "AGENT", "PLUGIN", "SUPERVISORD", "PYTHON", "RESTART", "HOSTS")
+
+
+def reread(
+    only: OnlyArgument = None,
+    without: WithoutOption = None,
+    as_json: JsonOption = False,
+    conf: ConfOption = None,
+) -> int:
+    """Show what an update would do on each host.
+
+    Each supervisord reads its configuration anew, as at 'supervisorctl reread'. No program is
+    started or stopped.
+    """
+    where = server.find_server(conf)
+    answers = all_hosts.ask_all(where, "reread_configuration", only or (), without or ())
+    return _show(answers, as_json, _print_readings)
+
+
+def update(
+    only: OnlyArgument = None,
+    without: WithoutOption = None,
+    rolling: Annotated[
+        int, typer.Option("--rolling", metavar="K", min=1, help="Update K hosts at a time.")
+    ] = 1,
+    timeout_s: Annotated[
+        int, typer.Option("--timeout", metavar="SECONDS", min=1, help="How long a host may take.")
+    ] = 300,
+    yes: YesOption = False,
+    as_json: JsonOption = False,
+    conf: ConfOption = None,
+) -> int:
+    """Do 'supervisorctl update' on each host, one after the other.
+
+    It shows what 'site reread' shows, and asks. Nothing is done when a host does not answer, or
+    cannot read its configuration. A host is done when its programs have started. The first
+    host that fails ends it, and the same command later goes on with the hosts that are left.
+    """
+    where = server.find_server(conf)
+    answers = all_hosts.ask_all(where, "reread_configuration", only or (), without or ())
+    digests = {n: r["digest"] for n, r in answers.results.items() if any(r[k] for k in _KINDS)}
+    outcomes: dict[str, str] = {}
+    if not as_json:
+        _show(answers, as_json, _print_readings)
+    try:
+        if answers.problems:
+            raise CommandError(
+                f"nothing was done, because of {all_hosts.names(list(answers.problems))}",
+                f"mend that, or go on with --without {next(iter(answers.problems))}",
+            )
+        if digests and not yes:
+            if as_json:
+                raise typer.BadParameter("with --json nothing is shown to agree to: say --yes")
+            ask_user(f"What is removed or changed is stopped, on {_hosts(len(digests))}.")
+        for name, failure in roll(where, digests, rolling, timeout_s):
+            outcomes[name] = failure
+            if not as_json:
+                with until_reader_leaves():
+                    print(printable(f"{name}: {f'failed: {failure}' if failure else 'updated'}"))
+    finally:
+        left = [name for name in digests if name not in outcomes]
+        failed = {name: failure for name, failure in outcomes.items() if failure}
+        if as_json:
+            updated = [name for name in outcomes if name not in failed]
+            _print_json({**answers.as_json(), "updated": updated, "failed": failed, "left": left})
+    if failed:
+        rest = f", and has not begun on {all_hosts.names(left)}" if left else ""
+        problem = f"the update has failed on {all_hosts.names(list(failed))}{rest}"
+        raise CommandError(problem, "mend that, and run 'supvisors site update' again")
+    return SUCCESS
+
+
+def versions(
+    only: OnlyArgument = None,
+    without: WithoutOption = None,
+    as_json: JsonOption = False,
+    conf: ConfOption = None,
+) -> int:
+    """Show what is installed on each host, what runs, and what is to be restarted.
+
+    PACKAGE is the Supvisors on the disk. A restart of the agent touches no program. Only a
+    restart of supervisord loads another plugin, and a reload does not.
+    """
+    answers = all_hosts.ask_all(server.find_server(conf), "get_versions", only or (), without or ())
+    return _show(answers, as_json, _print_versions)
+
+
+def check(
+    only: OnlyArgument = None,
+    without: WithoutOption = None,
+    as_json: JsonOption = False,
+    conf: ConfOption = None,
+) -> int:
+    """Run 'supvisors check' on each host, for the configuration of that host.
+
+    It ends with 0 when all hosts answer and none has a fault. A running system is not touched.
+    """
+    where = server.find_server(conf)
+    answers = all_hosts.ask_all(where, "check_configuration", only or (), without or ())
+    status = _show(answers, as_json, _print_checks)
+    return status if all(result["ok"] for result in answers.results.values()) else FAILURE
+
+
+def _show(answers: HostAnswers, as_json: bool, show: Callable[[dict[str, Any]], None]) -> int:
+    if as_json:
+        _print_json(answers.as_json())
+    else:
+        with until_reader_leaves():
+            show(answers.results)
+            all_hosts.print_missing(answers)
+    return FAILURE if answers.problems else SUCCESS
+
+
+def _print_json(body: dict[str, object]) -> None:
+    with until_reader_leaves():
+        print(json.dumps(body))
+
+
+def _print_readings(results: dict[str, Any]) -> None:
+    all_hosts.print_grouped({name: _reading_lines(read) for name, read in results.items()})
+
+
+def _reading_lines(read: Any) -> Iterator[str]:
+    lines = [f"{kind}: {', '.join(read[kind])}" for kind in _KINDS if read[kind]]
+    yield from lines or ["no group to update"]
+    yield from read["notes"]
+
+
+def _print_checks(results: dict[str, Any]) -> None:
+    all_hosts.print_grouped({name: _check_lines(found) for name, found in results.items()})
+
+
+def _check_lines(found: Any) -> Iterator[str]:
+    yield from (f"{each['severity']}: {each['text']}" for each in found["findings"])
+    if found["ok"]:
+        yield "OK"
+
+
+def _print_versions(results: dict[str, Any]) -> None:
+    groups = all_hosts.grouped({name: _version_cells(said) for name, said in results.items()})
+    rows = [(*cells, all_hosts.names(hosts)) for cells, hosts in groups.items()]
+    print_table(open_console(), _TITLES, rows, is_first=True)
+
+
+def _version_cells(said: Any) -> tuple[str, ...]:
+    supervisord, installed = said["supervisord"] or "?", said["supervisor_package"]
+    if installed not in ("", supervisord):
+        supervisord += f" ({installed} installed)"
+    ours = (said["package"] or "?", said["agent"], said["plugin"] or "older")
+    return (*ours, supervisord, said["python"] or "?", said["restart"] or "-")
+
+
+def _hosts(count: int) -> str:
+    return f"{count} host{'' if count == 1 else 's'}"

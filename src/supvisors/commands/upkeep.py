@@ -1,0 +1,59 @@
+"""Commands that look after one host: its configuration, and its versions.
+
+Must not touch: in which order hosts are asked; the command line decides that.
+Invariants: the answer of a peer is checked before a caller gets it.
+Tests: tests/live/test_fleet.py, tests/web/test_roles.py.
+"""
+
+from __future__ import annotations
+
+import re
+from functools import partial
+from typing import Any, Final
+
+from supvisors.api.results import CheckBody, RereadBody, UpdateBody, VersionsBody
+from supvisors.commands import lookup
+from supvisors.commands.context import CommandContext, CommandRefused, Deferred
+from supvisors.commands.remote import checked
+from supvisors.core.inputs import RemoteQuery
+from supvisors.core.messages import UpkeepVerb
+
+_DIGEST: Final = re.compile(r"[0-9a-f]{1,64}")
+
+
+def reread(context: CommandContext, name: str) -> Deferred:
+    """Have a supervisord read its configuration anew; return what an update would do."""
+    return _ask(context, name, "reread", RereadBody)
+
+
+def update(context: CommandContext, name: str, digest: str) -> Deferred:
+    """Begin the update that a reading has shown."""
+    if not _DIGEST.fullmatch(digest):
+        text = f"'{digest[:80]}' is no digest: pass the one of reread_configuration"
+        raise CommandRefused("BAD_ARGUMENTS", text)
+    return _ask(context, name, "update", UpdateBody, digest)
+
+
+def progress(context: CommandContext, name: str) -> Deferred:
+    """Return how far the last update of a supervisord is."""
+    return _ask(context, name, "progress", UpdateBody)
+
+
+def versions(context: CommandContext, name: str) -> Deferred:
+    """Return what is installed on a host, and what runs there."""
+    return _ask(context, name, "versions", VersionsBody)
+
+
+def check(context: CommandContext, name: str) -> Deferred:
+    """Return what `supvisors check` finds on a host."""
+    return _ask(context, name, "check", CheckBody)
+
+
+def _ask(
+    context: CommandContext, address: str, verb: UpkeepVerb, shape: Any, argument: str = ""
+) -> Deferred:
+    lookup.check_address(context.addresses, address)
+    return Deferred(
+        lambda request: RemoteQuery(request, verb, address, "", argument),
+        partial(checked, address, shape),
+    )

@@ -1,0 +1,237 @@
+"""What `supervisorctl reread` and `update` do, as steps between the turns of supervisord.
+
+Must not touch: whether it should be done; the group of the agent, which could not tell the end.
+Invariants: nothing waits. An update does what a reading has shown, or nothing. It needs no agent
+once it has begun. Its stops have the caller of its removals, so they are no operator's intent.
+Tests: tests/live/test_fleet.py.
+"""
+
+from __future__ import annotations
+
+import hmac
+import itertools
+import secrets
+import time
+from collections import deque
+from collections.abc import Callable
+from dataclasses import dataclass, field
+from typing import Any, Final
+
+from supervisor.rpcinterface import SupervisorNamespaceRPCInterface
+from supervisor.states import RUNNING_STATES, ProcessStates, SupervisorStates
+from supervisor.xmlrpc import Faults, RPCError
+
+from supvisors.plugin.config_hook import TAP_PATH, TAP_VARIABLE
+from supvisors.plugin.guard import Guard
+from supvisors.plugin.rpc.callers import own_caller
+from supvisors.plugin.tap.process_hooks import hooks_of
+
+#: How long after its SIGKILL was due a process may still be there.
+KILL_PATIENCE_S: Final = 30
+PROBLEM_LENGTH_MAX: Final = 800
+_DIGEST_LENGTH: Final = 16
+#: Connections have the numbers from 0 up.
+_callers: Final = itertools.count(-1, -1)
+
+
+@dataclass(frozen=True)
+class _Step:
+    """One group: `old` is removed, then `new` is added. Either configuration may be None."""
+
+    name: str
+    old: Any
+    new: Any
+
+    @property
+    def word(self) -> str:
+        return "added" if self.old is None else "removed" if self.new is None else "changed"
+
+    @property
+    def has_agent(self) -> bool:
+        configs = [c for group in (self.old, self.new) if group for c in group.process_configs]
+        return any((c.environment or {}).get(TAP_VARIABLE) == TAP_PATH for c in configs)
+
+
+@dataclass
+class _Run:
+    """An update, under way or over.
+
+    Attributes:
+        deadline_s: for the stop of the first of `steps`, on `time.monotonic`; None before it.
+    """
+
+    digest: str = ""
+    steps: deque[_Step] = field(default_factory=deque)
+    done: list[_Step] = field(default_factory=list)
+    problem: str = ""
+    deadline_s: float | None = None
+    caller: int = field(default_factory=lambda: next(_callers))
+
+    @property
+    def is_under_way(self) -> bool:
+        return bool(self.steps) and not self.problem
+
+
+class GroupUpdate:
+    """The readings and updates of one supervisord, from its start to its end or reload.
+
+    Args:
+        soon: makes its loop turn once more at once.
+    """
+
+    def __init__(self, guard: Guard, supervisord: Any, soon: Callable[[], None]) -> None:
+        self._guard, self._supervisord, self._soon = guard, supervisord, soon
+        self._secret = secrets.token_bytes(16)
+        self._run = _Run()
+        self._is_hooked = False
+
+    def reread(self) -> dict[str, Any]:
+        """Read the configuration anew; return what an update would do, and the options."""
+        found = self._read()
+        steps = [step for step in found if not step.has_agent]
+        return {
+            **{w: [s.name for s in steps if s.word == w] for w in ("added", "changed", "removed")},
+            "digest": self._digest(steps),
+            "spared": [step.name for step in found if step.has_agent],
+            "options": self._supervisord.options.supvisors.options,
+        }
+
+    def begin(self, digest: str) -> dict[str, Any]:
+        """Begin what the reading with this digest has shown, once; return how far it is."""
+        if digest != self._run.digest or not digest:
+            steps = [step for step in self._read() if not step.has_agent]
+            if digest != self._digest(steps):
+                text = "its configuration or its groups are not what was shown: look at it again"
+                raise RPCError(Faults.FAILED, f"nothing was done, since {text}")
+            self._run = _Run(digest, deque(steps))
+            self._hook()
+        return self.progress()
+
+    def progress(self) -> dict[str, Any]:
+        """Return how far the last update is, and how the processes of its groups are now."""
+        run, groups = self._run, self._supervisord.process_groups
+        processes = {
+            f"{step.name}:{name}": process
+            for step in run.done
+            if step.new is not None and step.name in groups
+            for name, process in groups[step.name].processes.items()
+        }
+        begun = (ProcessStates.STARTING, ProcessStates.BACKOFF)
+        return {
+            "digest": run.digest,
+            "done": [step.name for step in run.done],
+            "waiting": [step.name for step in run.steps],
+            "problem": run.problem,
+            "starting": [name for name, process in processes.items() if process.state in begun],
+            "failed": [f"{name} {why}" for name, p in processes.items() if (why := _failure(p))],
+        }
+
+    def _read(self) -> list[_Step]:
+        """Return what differs, in the order of `supervisorctl update`."""
+        if self._run.is_under_way:
+            text = f"an update is under way, at the group {self._run.steps[0].name}: try again"
+            raise RPCError(Faults.FAILED, text)
+        if self._is_leaving():
+            raise RPCError(Faults.SHUTDOWN_STATE, "supervisord is ending or reloading: try again")
+        try:
+            SupervisorNamespaceRPCInterface(self._supervisord).reloadConfig()
+        except RPCError as error:
+            # Supervisor's words on a failed expansion end with the whole environment
+            words = error.text.removeprefix("CANT_REREAD: ").partition(" Available names: ")[0]
+            words = " ".join(words.split())[:PROBLEM_LENGTH_MAX]
+            cure = "correct it; 'supvisors site check' tells more"
+            raise RPCError(Faults.CANT_REREAD, f"{words}: {cure}") from error
+        added, changed, removed = self._supervisord.diff_to_active()
+        groups = self._supervisord.process_groups
+        return [
+            *(_Step(old.name, old, None) for old in removed),
+            *(_Step(new.name, groups[new.name].config, new) for new in changed),
+            *(_Step(new.name, None, new) for new in added),
+        ]
+
+    def _digest(self, steps: list[_Step]) -> str:
+        """Return a name of these very steps, from which no password in them can be guessed."""
+        facts = [self._run.digest, *((step.name, step.word, _facts(step.new)) for step in steps)]
+        text = ascii(facts).encode()
+        return hmac.new(self._secret, text, "sha256").hexdigest()[:_DIGEST_LENGTH]
+
+    def _is_leaving(self) -> bool:
+        return bool(self._supervisord.options.mood < SupervisorStates.RUNNING)
+
+    def _hook(self) -> None:
+        """Go on at the end of each turn, where supervisord holds no list of its groups."""
+        if self._is_hooked:
+            return
+        tick, advance = self._supervisord.tick, self._guard.wrap(self._advance, False)
+
+        def tick_and_advance(*arguments: Any, **options: Any) -> Any:
+            if self._run.is_under_way and not advance():
+                self._run.problem = "an error in supervisord has ended it: see its log"
+            return tick(*arguments, **options)
+
+        self._supervisord.tick, self._is_hooked = tick_and_advance, True
+
+    def _advance(self) -> bool:
+        """Do what can be done now for one group; return True, which an error does not."""
+        run, step = self._run, self._run.steps[0]
+        group = self._supervisord.process_groups.get(step.name)
+        if self._is_leaving() and run.deadline_s is None:
+            run.problem = "supervisord is ending or reloading, and reads all anew when it starts"
+        elif (group.config if group else None) is not step.old:
+            run.problem = f"somebody else has added or removed {step.name}: look at it again"
+        elif group is None or self._remove(group):
+            self._add(step)
+        if run.problem:
+            self._guard.say("warn", f"the update has failed: {run.problem}")
+        return True
+
+    def _remove(self, group: Any) -> bool:
+        """Stop a group, and remove it when all has stopped; return whether it is gone."""
+        run, name = self._run, group.config.name
+        if run.deadline_s is None:
+            wait_s = max((c.stopwaitsecs for c in group.config.process_configs), default=0)
+            run.deadline_s = time.monotonic() + wait_s + KILL_PATIENCE_S
+        with own_caller(run.caller):
+            for process in sorted(group.processes.values()):
+                if process.state in RUNNING_STATES and (problem := process.stop()):
+                    run.problem = f"{name} is not removed: {problem[:PROBLEM_LENGTH_MAX]}"
+                    return False
+            if self._supervisord.remove_process_group(name):
+                return True
+        if time.monotonic() > run.deadline_s:
+            run.problem = f"{name} does not stop: see 'supervisorctl status' there"
+        return False
+
+    def _add(self, step: _Step) -> None:
+        run = self._run
+        run.deadline_s = None
+        if step.new is not None and self._is_leaving():
+            run.problem = "supervisord is ending or reloading, and reads all anew when it starts"
+            return
+        try:
+            if step.new is not None:
+                self._supervisord.add_process_group(step.new)
+        except (OSError, ValueError) as error:  # a log file, the socket of a FastCGI program
+            run.problem = f"{step.name} cannot be added ({error}): correct that, and update again"
+            return
+        run.done.append(run.steps.popleft())
+        self._guard.say("info", f"the update has {step.word} the group {step.name}")
+        self._soon()
+
+
+def _facts(value: Any) -> Any:
+    """Return all that a configuration says, in values that read the same at each reading."""
+    if isinstance(value, list):
+        return sorted(map(ascii, map(_facts, value)))
+    if isinstance(value, type) or callable(value) or not hasattr(value, "__dict__"):
+        return value
+    return [(key, _facts(each)) for key, each in sorted(vars(value).items()) if key != "options"]
+
+
+def _failure(process: Any) -> str:
+    if process.state == ProcessStates.FATAL:
+        return f"is FATAL ({process.spawnerr})"
+    hooks = hooks_of(process)
+    if process.state == ProcessStates.EXITED and hooks is not None and not hooks.reported.expected:
+        return f"has ended with status {process.exitstatus}"
+    return ""

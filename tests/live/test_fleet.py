@@ -1,0 +1,265 @@
+"""`supvisors site reread`, `update`, `versions` and `check` on three real hosts."""
+
+from __future__ import annotations
+
+import io
+import json
+import signal
+from collections.abc import Callable, Iterator
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import ExitStack, redirect_stdout, suppress
+from pathlib import Path
+from typing import Any, Final
+from xmlrpc.client import Fault
+
+import pytest
+
+import supvisors
+from supvisors.cli.commands import fleet
+from supvisors.cli.errors import CommandError
+from tests.cli.harness import run
+from tests.live.cluster import EVERY_S, LONG, Cluster, now
+from tests.live.harness import Site, wait_for
+from tests.live.hub import on_hub, servers
+from tests.live.managed import changes, managed, pid_of, programs, wait_copies
+
+pytestmark = pytest.mark.slow
+
+RULES: Final = """
+<root>
+  <application name="shop">
+    <start_sequence>1</start_sequence>
+    <program name="db"><addresses>beta</addresses><start_sequence>1</start_sequence></program>
+    <program name="web"><addresses>beta</addresses><start_sequence>2</start_sequence></program>
+  </application>
+</root>
+"""
+SHOP: Final = {"shop": ("db", "web")}
+#: It does not end at SIGTERM, but when it finds a file, which it takes.
+SLOW: Final = (
+    """sh -c 'trap "" TERM; echo deaf; until rm %(here)s/go 2>/dev/null; do sleep 0.1; done'"""
+)
+MAIL: Final = "\n[program:mail]\ncommand = sleep 1000\nstartsecs = 0\n"
+
+
+@pytest.fixture(params=["star", "mesh", "hub"] if LONG else ["star"])
+def hosts(request: pytest.FixtureRequest, tmp_path: Path) -> Iterator[Cluster]:
+    """Alpha is the director. Gamma has a package of its own, whose version a test may change."""
+    with ExitStack() as stack:
+        options = f"cluster = {request.param}\ndirectors = alpha"
+        if request.param == "hub":
+            options = on_hub(stack.enter_context(servers(tmp_path)), "alpha")
+        hosts = stack.enter_context(managed(tmp_path, RULES, options, programs(SHOP)))
+        own, package = hosts.sites["gamma"].module_path("supvisors"), Path(supvisors.__file__)
+        own.mkdir()
+        (own / package.name).write_text(package.read_text())
+        for part in package.parent.glob("[!_]*"):
+            (own / part.name).symlink_to(part)
+        hosts.start()
+        wait_copies(hosts, "shop:web", ["beta"])
+        yield hosts
+
+
+def test_the_hosts_are_looked_after_from_one(hosts: Cluster) -> None:
+    for step in (
+        a_reading_does_nothing,
+        a_mistake_on_one_host_holds_up_all,
+        only_what_was_shown_is_done,
+        the_hosts_are_updated_in_turn,
+        a_member_gives_no_orders,
+        the_agent_is_spared,
+        a_program_that_fails_ends_it,
+        an_update_outlives_the_agent,
+        a_reload_meets_an_update,
+        a_host_does_not_answer,
+        a_new_package_wants_a_restart,
+    ):
+        step(hosts)
+
+
+def say(hosts: Cluster, word: Callable[..., int], at: str = "alpha", **options: Any) -> str:
+    """Return what a word of `site` prints, then its error or its exit status."""
+    with redirect_stdout(io.StringIO()) as out:
+        try:
+            print("status", word(conf=str(hosts.sites[at].conf), **options))
+        except CommandError as error:
+            print(error)
+    return out.getvalue()
+
+
+def write(hosts: Cluster, written: str, *names: str, options: str | None = None) -> None:
+    hosts.programs = written
+    for name in names or hosts.names:
+        hosts.write(name, hosts.names, options)
+
+
+def shop(lines: str, command: str = "sleep 1000") -> str:
+    return programs(SHOP, {"web": command}, {"web": lines}) + MAIL
+
+
+def begin(hosts: Cluster, name: str) -> str:
+    rpc = hosts.sites["alpha"].rpc().supvisors
+    digest: str = rpc.reread_configuration(name)["digest"]
+    rpc.update_groups(name, digest)
+    return digest
+
+
+def wait_asked(hosts: Cluster, name: str) -> None:
+    def answers() -> object:
+        with suppress(Fault):
+            return hosts.sites["alpha"].rpc().supvisors.get_update(name)
+        return None
+
+    wait_for(answers, hosts.logs, every_s=EVERY_S)
+
+
+def a_reading_does_nothing(hosts: Cluster) -> None:
+    before = [site.states() for site in hosts.sites.values()]
+    write(hosts, shop("stopwaitsecs = 9"))
+    write(hosts, programs({}) + MAIL, "gamma")
+    done = run("site", "reread", "-c", hosts.sites["alpha"].conf)
+    assert (done.returncode, done.stderr) == (0, "")
+    assert done.stdout == (
+        "alpha, beta:\n  changed: shop\n  added: mail\ngamma:\n  removed: shop\n  added: mail\n"
+    )
+    assert [site.states().keys() for site in hosts.sites.values()] == [s.keys() for s in before]
+
+
+def a_mistake_on_one_host_holds_up_all(hosts: Cluster) -> None:
+    write(hosts, shop("stopwaitsecs = soon"), "beta")
+    said = say(hosts, fleet.update, yes=True)
+    assert "beta:\n  failed: " in said
+    assert "'soon'" in said
+    assert "nothing was done, because of beta" in said
+    assert "mail:mail" not in hosts.sites["alpha"].states()
+    checked, status = say(hosts, fleet.check, only=["alpha", "beta"], as_json=True).splitlines()
+    found = json.loads(checked)["hosts"]
+    assert (found["alpha"]["ok"], found["beta"]["ok"], status) == (True, False, "status 1")
+    assert f"{hosts.sites['beta'].conf}:" in found["beta"]["findings"][0]["text"]
+
+
+def only_what_was_shown_is_done(hosts: Cluster) -> None:
+    rpc = hosts.sites["alpha"].rpc().supvisors
+    write(hosts, shop("stopwaitsecs = 8"), "beta")
+    shown = rpc.reread_configuration("beta")
+    write(hosts, shop("stopwaitsecs = 9"), "beta")
+    with pytest.raises(Fault, match="not what was shown"):
+        rpc.update_groups("beta", shown["digest"])
+    assert "mail:mail" not in hosts.sites["beta"].states()
+
+
+def the_hosts_are_updated_in_turn(hosts: Cluster) -> None:
+    """What the update stops starts again, and what an operator has stopped does not."""
+    hosts.sites["alpha"].rpc().supvisors.stop_process("shop:db", True)
+    since, plain = now(), pid_of(hosts, "ntp", "beta")
+    said = say(hosts, fleet.update, yes=True)
+    assert said.endswith("alpha: updated\nbeta: updated\ngamma: updated\nstatus 0\n"), said
+    wait_copies(hosts, "mail:mail", hosts.names)
+    heard = changes(hosts, "alpha", since)
+    steps = [
+        ("mail:mail", "alpha", "RUNNING"),
+        ("shop:web", "beta", "STOPPING"),
+        ("shop:web", "beta", "RUNNING"),
+        ("mail:mail", "gamma", "STARTING"),
+    ]
+    assert [change for change in heard if change in steps] == steps
+    assert [change for change in heard if change[0] == "shop:db"] == []
+    assert pid_of(hosts, "ntp", "beta") == plain
+    assert "shop:web" not in hosts.sites["gamma"].states()
+    assert say(hosts, fleet.update) == "alpha, beta, gamma:\n  no group to update\nstatus 0\n"
+
+
+def a_member_gives_no_orders(hosts: Cluster) -> None:
+    said = say(hosts, fleet.update, "beta", yes=True)
+    assert said.startswith("beta:\n  no group to update\n")
+    assert "nothing was done, because of alpha, gamma" in said
+    assert "orders" in said
+
+
+def the_agent_is_spared(hosts: Cluster) -> None:
+    alpha = hosts.sites["alpha"]
+    pid, usual = alpha.agent_pid(), shop("stopwaitsecs = 9")
+    write(hosts, usual, "alpha", options=f"{hosts.options}\nloglevel = debug")
+    assert "another loglevel: run 'supervisorctl restart supvisors'" in say(hosts, fleet.reread)
+    write(hosts, f"{usual}[program:supvisors]\ncommand = false\n", "alpha")
+    assert "run 'supervisorctl update supvisors' there" in say(hosts, fleet.update, yes=True)
+    assert begin(hosts, "alpha") == alpha.rpc().supvisors.get_update("alpha")["digest"]
+    assert alpha.agent_pid() == pid
+    write(hosts, usual, "alpha")
+
+
+def a_program_that_fails_ends_it(hosts: Cluster) -> None:
+    write(hosts, shop("stopwaitsecs = 9") + "[program:bad]\ncommand = false\nstartretries = 0")
+    said = say(hosts, fleet.update, yes=True)
+    assert "alpha: failed: bad:bad is FATAL" in said
+    assert "has not begun on beta, gamma" in said
+    assert "bad:bad" not in hosts.sites["beta"].states()
+
+
+def slow_stop(hosts: Cluster, lines: str) -> Site:
+    """Change the group of beta, whose update will wait for the end of `shop:web`."""
+    beta = hosts.sites["beta"]
+    beta.wait_output("shop:web", "deaf")
+    write(hosts, shop(lines, SLOW), "beta")
+    return beta
+
+
+def an_update_outlives_the_agent(hosts: Cluster) -> None:
+    write(hosts, shop("stopwaitsecs = 30", SLOW), "beta")
+    begin(hosts, "beta")
+    wait_for(lambda: hosts.sites["alpha"].rpc().supvisors.get_update("beta")["done"])
+    beta = slow_stop(hosts, "stopwaitsecs = 31")
+    with ThreadPoolExecutor(1) as pool:
+        said = pool.submit(say, hosts, fleet.update, only=["beta"], yes=True)
+        old = beta.wait_state("shop:web", "STOPPING")["pid"]
+        with pytest.raises(Fault, match="an update is under way, at the group shop"):
+            hosts.sites["alpha"].rpc().supvisors.reread_configuration("beta")
+        hosts.signal_agent("beta", signal.SIGKILL)
+        (beta.directory / "go").touch()
+        assert said.result().endswith("beta: updated\nstatus 0\n"), hosts.logs()
+    wait_copies(hosts, "shop:web", ["beta"], "beta")
+    assert pid_of(hosts, "shop:web", "beta") != old
+
+
+def a_reload_meets_an_update(hosts: Cluster) -> None:
+    """What the update had begun to stop is no operator's stop afterwards."""
+    beta = slow_stop(hosts, "stopwaitsecs = 32")
+    begin(hosts, "beta")
+    beta.wait_state("shop:web", "STOPPING")
+    write(hosts, shop("stopwaitsecs = 9"), "beta")
+    since = now()
+    beta.rpc().supervisor.restart()
+    (beta.directory / "go").touch()
+    wait_for(lambda: ("shop:web", "beta", "RUNNING") in changes(hosts, "alpha", since), hosts.logs)
+    wait_asked(hosts, "beta")
+    assert hosts.sites["alpha"].rpc().supvisors.get_update("beta")["digest"] == ""
+
+
+def a_host_does_not_answer(hosts: Cluster) -> None:
+    write(hosts, shop("stopwaitsecs = 9"))
+    hosts.signal_supervisord("gamma", signal.SIGSTOP)
+    try:
+        said = say(hosts, fleet.update, yes=True)
+        assert "gamma:\n  failed: it " in said
+        assert "nothing was done, because of gamma: mend that, or go on with --without" in said
+        assert "bad:bad" in hosts.sites["alpha"].states()
+        said = say(hosts, fleet.update, without=["gamma"], yes=True)
+        assert said.endswith("alpha: updated\nstatus 0\n")
+        assert "bad:bad" not in hosts.sites["alpha"].states()
+    finally:
+        hosts.signal_supervisord("gamma", signal.SIGCONT)
+    wait_asked(hosts, "gamma")
+
+
+def a_new_package_wants_a_restart(hosts: Cluster) -> None:
+    version = supvisors.__version__
+    file = hosts.sites["gamma"].module_path("supvisors") / "__init__.py"
+    file.write_text(file.read_text().replace(version, "99.0"))
+    titles, usual, other, status = (
+        line.split() for line in say(hosts, fleet.versions).splitlines()
+    )
+    assert titles == ["PACKAGE", "AGENT", "PLUGIN", "SUPERVISORD", "PYTHON", "RESTART", "HOSTS"]
+    assert usual[:3] + usual[5:] == [version, version, version, "-", "alpha,", "beta"]
+    assert usual[3] == hosts.sites["alpha"].rpc().supervisor.getSupervisorVersion()
+    assert other == ["99.0", *usual[1:5], "supervisord", "gamma"]
+    assert status == ["status", "0"]
