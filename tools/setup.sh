@@ -11,6 +11,7 @@
 #   setup.sh http  the foreign programs that judge the HTTP door: curl, Node, Prometheus, nginx,
 #                  caddy, and tools of OpenAPI; the tests with a missing one are skipped
 #   setup.sh top   tmux, for the tests of `supvisors top`, which are skipped without it
+#   setup.sh nats  Debian's nats-server, as one that is too old; the test with it is skipped without
 #   setup.sh go    a subscriber of go-zeromq, which is left out of the tests without Go
 #   setup.sh zmq41 libzmq 4.1.6 as pyzmq 16.0.2 brought it, left out without a C++ compiler
 #
@@ -127,14 +128,16 @@ make_libzmq41() {
             "$PEERS"/pyzmq/bundled/zeromq/src/*.cpp -lpthread -lrt -o "$PEERS/libzmq41.so"
 }
 
-# Servers are unpacked and not installed: Debian would start them.
-unpack_servers() {
-    [ ! -e "$PEERS/debian/usr/bin/promtool" ] || return 0
-    command -v apt-get >/dev/null && mkdir -p "$PEERS/debian" || return 1
+# unpack DIRECTORY FILE PACKAGE...: unless FILE is there. Debian would start installed servers.
+unpack() {
+    place=$PEERS/$1
+    [ ! -e "$place/$2" ] || return 0
+    shift 2
+    command -v apt-get >/dev/null && mkdir -p "$place" || return 1
     (
-        fetch() { (cd "$PEERS/debian" && apt-get download -qq caddy nginx prometheus 2>/dev/null); }
-        flock 9 && { fetch || { update_apt && fetch; }; } && flock --unlock 9 || exit 1
-        cd "$PEERS/debian"
+        fetch() { (cd "$place" && apt-get download -qq "$@" 2>/dev/null); }
+        flock 9 && { fetch "$@" || { update_apt && fetch "$@"; }; } && flock --unlock 9 || exit 1
+        cd "$place"
         for package in *.deb; do dpkg-deb -x "$package" . && rm "$package" || exit 1; done
     ) 9>$APT_LOCK
 }
@@ -188,12 +191,17 @@ http)
         command -v "${pair%:*}" >/dev/null || debian "${pair#*:}" ||
             say "no ${pair%:*}: the tests with it are skipped; as root run 'apt-get install ${pair#*:}'"
     done
-    unpack_servers || say "no Prometheus, nginx and caddy: the tests with them are skipped"
+    unpack debian usr/bin/promtool caddy nginx prometheus ||
+        say "no Prometheus, nginx and caddy: the tests with them are skipped"
     install_openapi_tools || say "no tools of OpenAPI: the tests with them are skipped"
     ;;
 top)
     command -v tmux >/dev/null || debian tmux ||
         say "no tmux: the tests of 'supvisors top' are skipped; as root run 'apt-get install tmux'"
+    ;;
+nats)
+    unpack nats usr/sbin/nats-server nats-server ||
+        say "no nats-server of Debian: the test with a server before 2.11 is skipped"
     ;;
 go)
     make_gozeromq || say "no subscriber of go-zeromq: the tests go on without it"
@@ -201,5 +209,5 @@ go)
 zmq41)
     make_libzmq41 || say "no libzmq 4.1: the tests go on without it"
     ;;
-*) fail "usage: setup.sh run | dev | cpp | java | net | http | page | top | go | zmq41" ;;
+*) fail "usage: setup.sh run | dev | cpp | java | net | http | page | top | nats | go | zmq41" ;;
 esac

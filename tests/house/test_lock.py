@@ -21,7 +21,7 @@ CURE = "run 'make lock'"
 def needed() -> list[Requirement]:
     project = tomllib.loads((ROOT / "pyproject.toml").read_text())["project"]
     extras = project["optional-dependencies"]
-    texts = project["dependencies"] + extras["http"] + extras["top"]
+    texts = project["dependencies"] + extras["http"] + extras["top"] + extras["nats"]
     return [Requirement(text) for text in texts]
 
 
