@@ -13,20 +13,19 @@ sent meanwhile, and notices a dead line only after minutes.
 from __future__ import annotations
 
 import asyncio
-import contextlib
 import random
 import socket
-import ssl
 from collections import deque
 from collections.abc import Awaitable, Callable, Mapping, Sequence
 from dataclasses import dataclass
-from typing import Any, Final
+from functools import partial
+from typing import Final
 
 import msgspec
 from nats import errors
-from nats.aio.client import Client
 from nats.aio.msg import Msg
 
+from supvisors.bus.nats.client import CLOSE_TIMEOUT_S, HubClient, proof
 from supvisors.bus.nats.refusals import HubTroubles, why_no_connection
 from supvisors.core.inputs import HubLink
 from supvisors.system.log import Log
@@ -46,7 +45,6 @@ CLAIM_PERIOD_S: Final = 10.0
 #: A refused agent asks so often whether the other one is still there, and gives it so long.
 RIVAL_PERIOD_S: Final = 1.0
 RIVAL_GONE_S: Final = 3.0
-CLOSE_TIMEOUT_S: Final = 0.5
 #: What may wait for a slow server, and for a busy agent, in bytes.
 PENDING_BYTES_MAX: Final = 48 * 1024 * 1024
 #: What a server takes unless it is told otherwise.
@@ -106,6 +104,7 @@ class HubConnection:
     Args:
         subscriptions: by subject, the taker of its messages.
         changed: is told when the connection is made and when it ends.
+        dropped: is told the reason for each message of nobody that is dropped.
 
     Attributes:
         server: the one that is connected, '' while none is.
@@ -118,22 +117,26 @@ class HubConnection:
         identity: HubIdentity,
         subscriptions: Mapping[str, Take],
         changed: Callable[[HubLink], None],
+        dropped: Callable[[str], None],
         log: Log,
     ) -> None:
         self._options, self._identity, self._changed, self._log = options, identity, changed, log
+        self._dropped = dropped
         self._subscriptions = {**subscriptions, identity.claim: self._hear_claim}
         self._loop = asyncio.get_running_loop()
         self._began_s = self._down_s = self._loop.time()
         self._servers = deque(random.sample(list(options.servers), len(options.servers)))
-        self._client: Client | None = None
+        self._client: HubClient | None = None
         self._outbox: deque[tuple[str, bytes, dict[str, str] | None]] = deque()
         self._work = asyncio.Event()
         #: why the present connection is to be ended, '' while it is not
         self._ending = ""
+        #: the first error while it is made: the library raises one that says less
+        self._cause: Exception | None = None
         self._quiet_looks = 0
         self._claimed_s = self._rival_s = -CLAIM_PERIOD_S
         self._rival = ""
-        self._has_echo = self._has_spoken = self._is_closed = False
+        self._has_echo = self._has_spoken = self._is_closed = self._owes_claim = False
         self._connected_s = 0.0
         self._failures: dict[str, str] = {}
         self.server = ""
@@ -158,8 +161,7 @@ class HubConnection:
     @property
     def is_encrypted(self) -> bool:
         """Whether the connection has TLS, be it because the server wants that."""
-        writer = _writer_of(self._client) if self._client is not None else None
-        return writer is not None and writer.get_extra_info("ssl_object") is not None
+        return self._client is not None and self._client.is_encrypted
 
     @property
     def server_count(self) -> int:
@@ -201,7 +203,11 @@ class HubConnection:
         """
         if not self.server or self._client is None:
             raise errors.ConnectionClosedError
-        return (await self._client.request(subject, data, timeout_s, headers=headers)).data
+        try:
+            return (await self._client.request(subject, data, timeout_s, headers=headers)).data
+        finally:
+            if (task := asyncio.current_task()) is not None and task.cancelling():
+                raise asyncio.CancelledError  # the library swallows one that meets the answer
 
     def turn_away(self, why: str) -> None:
         """End the connection, and try the next server."""
@@ -227,39 +233,45 @@ class HubConnection:
     async def _run(self) -> None:
         while not self._is_closed:
             self._servers.rotate()
-            url, client = self._servers[0], Client()
+            url, client = self._servers[0], HubClient(partial(self._dropped, "unreadable"))
             try:
-                async with asyncio.timeout(CONNECT_TIMEOUT_S):
-                    await self._connect(client, url)
-                why = await self._serve(client)
-            except (OSError, ValueError, errors.Error) as error:
+                why = await self._connect(client, url) or await self._serve(client)
+            except (OSError, errors.Error) as error:
                 why = why_no_connection(client.last_error or error)
             finally:
                 self._client = None
-                await _abort(client)
+                await client.abort()
             self._note_end(url, why)
             pause_s = ROUND_S if len(self._failures) == len(self._servers) else RETRY_S
-            await asyncio.sleep((why != _CLOSED) * random.uniform(0, pause_s))
+            await asyncio.sleep((not self._is_closed) * random.uniform(0, pause_s))
 
-    async def _connect(self, client: Client, url: str) -> None:
-        await client.connect(
-            url,
-            name=self._identity.name,
-            error_cb=self._error,
-            allow_reconnect=False,
-            max_reconnect_attempts=1,
-            reconnect_time_wait=0,
-            connect_timeout=CONNECT_TIMEOUT_S,
-            inbox_prefix=self._identity.inbox,
-            pending_size=2 * PENDING_BYTES_MAX,
-            **_proof(self._options),
-        )
-        for subject, take in self._subscriptions.items():
-            await client.subscribe(
-                subject, cb=self._taker(take), pending_bytes_limit=PENDING_BYTES_MAX
-            )
+    async def _connect(self, client: HubClient, url: str) -> str:
+        """Connect and subscribe; return why that has failed, else ''."""
+        options, self._cause = self._options, None
+        try:
+            async with asyncio.timeout(CONNECT_TIMEOUT_S):
+                await client.connect(
+                    url,
+                    name=self._identity.name,
+                    error_cb=self._error,
+                    closed_cb=partial(self._lost, client),
+                    allow_reconnect=False,
+                    max_reconnect_attempts=1,
+                    reconnect_time_wait=0,
+                    connect_timeout=2 * CONNECT_TIMEOUT_S,
+                    inbox_prefix=self._identity.inbox,
+                    pending_size=2 * PENDING_BYTES_MAX,
+                    **proof(options.credentials, options.cert, options.key, options.ca),
+                )
+                for subject, take in self._subscriptions.items():
+                    await client.subscribe(
+                        subject, cb=self._taker(take), pending_bytes_limit=PENDING_BYTES_MAX
+                    )
+        except Exception as error:  # noqa: BLE001 - the library trusts any greeting and any seed
+            return why_no_connection(self._cause or error)
+        return _CLOSED * self._is_closed  # the library swallows a cancellation in places
 
-    async def _serve(self, client: Client) -> str:
+    async def _serve(self, client: HubClient) -> str:
         """Send what is queued until the connection is to be ended; return why it is."""
         self._client, self._ending, self._quiet_looks, self._has_echo = client, "", 0, False
         self._connected_s = self._loop.time()
@@ -312,12 +324,20 @@ class HubConnection:
         return taker
 
     async def _error(self, error: Exception) -> None:
-        if isinstance(error, errors.UnexpectedEOF | ConnectionError) and self._client is not None:
-            self.turn_away(why_no_connection(error))
+        if self._client is None:
+            self._cause = self._cause or error
+        elif isinstance(error, errors.UnexpectedEOF | OSError):
+            self.turn_away(why_no_connection(self._client.last_error or error))
         elif isinstance(error, errors.Error):
             self.troubles.take(error)
-        elif not isinstance(error, OSError):  # those end in `_run`
+            if isinstance(error, errors.SlowConsumerError):
+                self._dropped("more than this agent takes at a time")
+        else:
             self._loop.call_exception_handler({"message": "on the hub", "exception": error})
+
+    async def _lost(self, client: HubClient) -> None:
+        if client is self._client:
+            self.turn_away(why_no_connection(client.last_error or errors.UnexpectedEOF()))
 
     def _look(self) -> None:
         """Looks are counted, not timed: an agent that was frozen has not read its socket yet."""
@@ -343,7 +363,7 @@ class HubConnection:
         return RIVAL_PERIOD_S if self._rival else CLAIM_PERIOD_S
 
     def _claim(self) -> None:
-        self._claimed_s = self._loop.time()
+        self._claimed_s, self._owes_claim = self._loop.time(), False
         claim = _Claim(self._identity.boot, socket.gethostname(), self._age_ms)
         self._outbox.append((self._identity.claim, msgspec.json.encode(claim), None))
         self._work.set()
@@ -356,7 +376,7 @@ class HubConnection:
         try:
             claim = msgspec.json.decode(message.data, type=_Claim)
         except (msgspec.MsgspecError, UnicodeError, RecursionError):
-            self.troubles.say("claim", f"something that is no agent speaks on {message.subject}")
+            self._dropped("not a claim of a name")
             return
         name, host = self._identity.name, " ".join(claim.host.split())[:100] or "another host"
         if claim.boot == self._identity.boot:
@@ -373,32 +393,6 @@ class HubConnection:
                 f"a later agent at {host} uses the name {name} too, and is refused; the one at "
                 f"{socket.gethostname()} goes on: give one of them another identifier",
             )
-            if self._loop.time() >= self._claimed_s + HUSH_S / 4:
-                self._claim()
-
-
-def _proof(options: HubOptions) -> dict[str, Any]:
-    """Return the arguments by which the library proves who we are, and checks the server."""
-    proof: dict[str, Any] = {}
-    if options.credentials is not None:
-        with open(options.credentials, encoding="ascii") as file:
-            is_jwt = "BEGIN NATS USER JWT" in file.read(1 << 16)
-        proof["user_credentials" if is_jwt else "nkeys_seed"] = options.credentials
-    if options.cert is not None or options.ca is not None:
-        context = proof["tls"] = ssl.create_default_context(cafile=options.ca)
-        if options.cert is not None:
-            context.load_cert_chain(options.cert, options.key)
-    return proof
-
-
-def _writer_of(client: Client) -> asyncio.StreamWriter | None:
-    """Return the stream of a connection, which the library does not show."""
-    return getattr(client._transport, "_io_writer", None)
-
-
-async def _abort(client: Client) -> None:
-    """End a connection at once: the library would wait until a frozen server has read all."""
-    if (writer := _writer_of(client)) is not None:
-        writer.transport.abort()
-    with contextlib.suppress(OSError, errors.Error):
-        await asyncio.wait_for(client.close(), CLOSE_TIMEOUT_S)
+            if not self._owes_claim:  # a flood of claims is answered now and then
+                self._owes_claim = True
+                self._loop.call_at(self._claimed_s + HUSH_S / 4, self._claim)

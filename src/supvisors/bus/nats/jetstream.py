@@ -7,12 +7,18 @@ Tests: tests/contract/test_hub.py, tests/live/test_hub.py.
 
 Source: the JetStream API of NATS. Before 2.11 several writers won one compare-and-set. A bucket in
 memory forgets its revisions when its servers restart.
+
+A server checks no reply subject, so any user can have an answer of JetStream put on any subject.
+The key of the lease therefore has a name that nobody guesses. It is the one subject of its bucket,
+which only directors may ask for.
 """
 
 from __future__ import annotations
 
 import asyncio
 import contextlib
+import re
+import secrets
 import time
 from typing import Any, Final, NamedTuple
 
@@ -45,7 +51,10 @@ DUPLICATE_WINDOW_NS: Final = 120 * _NS_PER_S
 _NO_MESSAGE: Final = 10037
 _NO_STREAM: Final = 10059
 _OTHER_REVISION: Final = (10071, 10164)
-_NO_JETSTREAM: Final = "the servers have no JetStream for this account, or it has no leader"
+_NO_JETSTREAM: Final = (
+    "JetStream is off or has no leader: give each server 'jetstream { store_dir: DIR }', "
+    "and let most of them run"
+)
 
 
 class _Fault(msgspec.Struct):
@@ -61,6 +70,7 @@ class _Stored(msgspec.Struct):
 class _Config(msgspec.Struct):
     storage: str = "file"
     num_replicas: int = 1
+    subjects: tuple[str, ...] = ()
 
 
 class _Answer(msgspec.Struct):
@@ -152,7 +162,8 @@ class LeaseStore:
 
     def __init__(self, connection: HubConnection, subjects: Subjects) -> None:
         self._connection, self._subjects = connection, subjects
-        self._key = subjects.key("master")
+        #: the subject of the key, as the bucket has it; '' before that was seen
+        self._key = ""
         self._is_sound = False
         self._failing_s: dict[str, float] = {}
         self._again = asyncio.Event()
@@ -180,6 +191,7 @@ class LeaseStore:
                 self._is_sound = False  # the next one may be in memory
             return LeaseResult(number, "failed")
         if found is None:
+            self._again.set()  # the bucket may be another one, with another key
             return LeaseResult(number, "done")
         return LeaseResult(number, "done", found.seq, _value_of(found.data))
 
@@ -214,13 +226,30 @@ class LeaseStore:
         if bucket is not None:
             self._is_sound = bucket.storage == "file"
             self._judge(bucket)
+            self._take_key(bucket)
         events = await self._find("the events", self._event_config()) if bucket else None
         if events is not None and events.storage != "file":
             troubles.say("events", f"the stream {subjects.event_stream} is in memory: delete it")
         return events is not None
 
+    def _take_key(self, bucket: _Config) -> None:
+        troubles, plain = self._connection.troubles, self._subjects.key("master")
+        secret = re.compile(rf"{re.escape(plain)}\.[0-9a-f]{{1,64}}")
+        key = next(filter(secret.fullmatch, bucket.subjects), plain)
+        if self._key not in ("", key):
+            line = "the bucket of the lease was deleted or made anew"
+            troubles.say("anew", f"{line}: the master steps down, and the next has a higher token")
+        if key == plain and self._is_sound:
+            line = (
+                f"the bucket {self._subjects.bucket} takes any key, so members can spoil the lease"
+            )
+            troubles.say("open", f"{line}: delete it, and it is made anew")
+        else:
+            troubles.end("open")
+        self._key = key
+
     def _judge(self, bucket: _Config) -> None:
-        troubles, name = self._connection.troubles, self._subjects.lease_stream.removeprefix("KV_")
+        troubles, name = self._connection.troubles, self._subjects.bucket
         if not self._is_sound:
             line = (
                 f"the bucket {name} is in memory, where a restart of the servers forgets the lease"
@@ -228,7 +257,7 @@ class LeaseStore:
             troubles.say("bucket", f"{line}, so there is no master: delete it, and it is made anew")
         elif bucket.num_replicas < REPLICAS:
             line = f"the lease has {bucket.num_replicas} of {REPLICAS} replicas"
-            cure = f"run three servers, then 'nats kv edit {name} --replicas 3'"
+            cure = f"run three servers, then 'nats stream edit KV_{name} --replicas 3'"
             troubles.say("bucket", f"{line}, so the loss of one server ends all mastership: {cure}")
         else:
             troubles.end("bucket")
@@ -257,7 +286,8 @@ class LeaseStore:
         return {"name": name, "subjects": [subject], "storage": "file", "num_replicas": replicas}
 
     def _bucket_config(self) -> dict[str, Any]:
-        config = self._config(self._subjects.lease_stream, self._subjects.key(">"))
+        key = self._subjects.key(f"master.{secrets.token_hex()}")
+        config = self._config(self._subjects.lease_stream, key)
         return {**config, "max_msgs_per_subject": 1, "discard": "new", "allow_rollup_hdrs": True}
 
     def _event_config(self) -> dict[str, Any]:

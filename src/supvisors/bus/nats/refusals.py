@@ -19,13 +19,24 @@ from supvisors.bus.recent import RECENT_S
 from supvisors.system.log import Log
 
 _DENIED: Final = re.compile(r'permissions violation for (publish|subscription) to "(.*?)"', re.I)
+#: The name of that key is a secret of the directors.
+_LEASE_KEY: Final = re.compile(r"^(\$KV\.[^.]*\.).*")
 _USERS_CURE: Final = "give the servers the output of 'supvisors keys nats', and reload them"
 TROUBLES_MAX: Final = 8
+#: The errors that only their words tell apart.
+_BY_WORDS: Final = {
+    "authorization|authentication": (
+        f"the credential of this host is wrong or revoked: {_USERS_CURE}"
+    ),
+    "info message": "what listens there is no NATS server: look at the port in cluster",
+    "route port": "that port is for other servers: look at the port in cluster",
+    "^nkeys: ": "cluster_credentials has no seed: remove it, and run 'supvisors keys nats --init'",
+}
 
 
 def why_no_connection(error: Exception) -> str:
     """Return why a connection was not made, or has ended."""
-    words = str(error).removeprefix("nats: ").strip("' ")
+    words = " ".join(str(error).removeprefix("nats: ").split()).strip("' ")[:200]
     match error:
         case errors.SecureConnWantedError():
             return "the server has no TLS: write nats:// in cluster, or give it a certificate"
@@ -37,21 +48,16 @@ def why_no_connection(error: Exception) -> str:
         case ssl.SSLError():
             why = error.reason or words
             return f"TLS fails ({why}): look at cluster_cert, cluster_key and cluster_ca"
-        case errors.Error() if (
-            "authorization" in words.lower() or "authentication" in words.lower()
-        ):
-            return f"the credential of this host is wrong or revoked: {_USERS_CURE}"
         case errors.UnexpectedEOF() | errors.ConnectionClosedError() | ConnectionResetError():
             return "the server has ended the connection"
-        case errors.Error() if "INFO" in words or "info message" in words:
-            return "what listens there is no NATS server: look at the port in cluster"
         case TimeoutError():
             return "no greeting of a NATS server came in time: look at host, port and firewall"
         case ConnectionRefusedError():
             return "refused: start the server, or look at the port in cluster"
         case OSError(filename=str(path)):
             return f"{path} cannot be read ({error.strerror})"
-    return words or type(error).__name__
+    known = (why for sign, why in _BY_WORDS.items() if re.search(sign, words, re.I))
+    return next(known, words or type(error).__name__)
 
 
 class HubTroubles:
@@ -71,7 +77,8 @@ class HubTroubles:
         """Take an error that the library tells on the side."""
         if (denied := _DENIED.search(str(error))) is not None:
             verb = "publish on" if denied[1].lower() == "publish" else "subscribe to"
-            line = f"the server does not let this host {verb} {denied[2][:200]}: {_USERS_CURE}"
+            subject = _LEASE_KEY.sub(r"\1>", denied[2])[:200]
+            line = f"the server does not let this host {verb} {subject}: {_USERS_CURE}"
             self.say(line, line)
         elif isinstance(error, errors.SlowConsumerError):
             self.say("slow", "messages come faster than this agent takes them, and are dropped")

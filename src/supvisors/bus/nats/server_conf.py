@@ -37,7 +37,7 @@ def permissions(site: str, name: str, directors: Sequence[str]) -> dict[str, lis
     ]
     if name in directors:
         streams = subjects.lease_stream, subjects.event_stream
-        publish += [subjects.lead(own), subjects.key("master"), api("MSG.GET", streams[0])]
+        publish += [subjects.lead(own), subjects.key(">"), api("MSG.GET", streams[0])]
         publish += [api(verb, stream) for stream in streams for verb in ("INFO", "CREATE")]
     return {"publish": publish, "subscribe": subscribe}
 

@@ -72,13 +72,18 @@ class Subjects:
         return f"sv_{self.site}_ev"
 
     @property
+    def bucket(self) -> str:
+        """That of the lease."""
+        return f"sv_{self.site}"
+
+    @property
     def lease_stream(self) -> str:
-        """The stream behind the bucket `sv_SITE`, which the `nats` command reads as any other."""
-        return f"KV_sv_{self.site}"
+        """The stream behind that bucket."""
+        return f"KV_{self.bucket}"
 
     def key(self, name: str) -> str:
         """A key of that bucket."""
-        return f"$KV.sv_{self.site}.{name}"
+        return f"$KV.{self.bucket}.{name}"
 
 
 def api(verb: str, stream: str) -> str:

@@ -36,6 +36,9 @@ PARTIAL_MAX: Final = 4
 #: own may be cut off from the others. The time doubles up to the second number, in s.
 DEAF_SHARE: Final = 0.6
 DEAF_MAX_S: Final = 120.0
+#: The beginnings of what a server says itself. Any user can have that sent to any subject, by
+#: naming it for the reply; so it is not held against the host whose subject that is.
+_OF_A_SERVER: Final = (b'{"type":', b'{"stream":', b'{"error":', b'{"server":')
 
 
 class NatsTransport(NetworkTransport):
@@ -74,7 +77,10 @@ class NatsTransport(NetworkTransport):
             subjects.answer(own, "*"): self._take_answer,
         }
         identity = HubIdentity(address, agent.incarnation, subjects.claim(own), subjects.inbox(own))
-        self.connection = HubConnection(options, identity, subscriptions, self._changed, log)
+        dropped = partial(self._session.drop, UNKNOWN)
+        self.connection = HubConnection(
+            options, identity, subscriptions, self._changed, dropped, log
+        )
 
     @property
     def bytes_max(self) -> int:
@@ -133,7 +139,7 @@ class NatsTransport(NetworkTransport):
         if len(data) > most:
             self._session.drop(self._session.address, "too long for the server")
             line = f"a message of {len(data)} bytes is over the server's max_payload of {most}"
-            self.connection.troubles.say("payload", f"{line}: raise that, and reload the servers")
+            self.connection.troubles.say("payload", f"{line}: raise that, and restart the servers")
         elif not self.connection.publish(subject, data, headers):
             self._session.drop(self._session.address, "the server is too slow")
 
@@ -179,6 +185,9 @@ class NatsTransport(NetworkTransport):
             self._answered(peer, data)
 
     def _is_wanted(self, message: Msg, bytes_max: int, token: str) -> bool:
+        if message.data.startswith(_OF_A_SERVER):
+            self._session.drop(UNKNOWN, "an answer of a server to somebody else")
+            return False
         if len(message.data) > bytes_max:
             self._session.drop(self._names.get(token, UNKNOWN), "too long")
             return False
