@@ -47,7 +47,7 @@ fast: $(DEV)  ## house rules and all tests that start no supervisord
 
 setup:  ## install all that the tests need, side by side; `make test` does that by itself
 	@$(MAKE) --no-print-directory --jobs=4 --output-sync=target \
-	  setup-http setup-java setup-go setup-cpp setup-page setup-net setup-top
+	  setup-http setup-java setup-go setup-cpp setup-page setup-net setup-top setup-nats
 
 setup-%:
 	@sh $(SETUP) $*

@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import asyncio
 import heapq
+import secrets
 import time
 from collections.abc import Callable, Collection, Mapping
 from functools import partial
@@ -15,7 +16,7 @@ from typing import Any, Protocol, TypeVar
 
 import zmq
 
-from supvisors.bus import Bus, LocalAgent
+from supvisors.bus import Answered, Bus, Interest, LocalAgent
 from supvisors.bus.codec import (
     Answer,
     Codec,
@@ -29,11 +30,16 @@ from supvisors.bus.codec import (
 )
 from supvisors.bus.endpoint import Endpoint
 from supvisors.bus.memory import MemoryTransport, Message, Network, NetworkEnd
+from supvisors.bus.nats.connection import HubOptions
+from supvisors.bus.nats.subjects import Subjects
+from supvisors.bus.nats.transport import NatsTransport
 from supvisors.bus.zmq.peer_link import LocalEnd
 from supvisors.bus.zmq.sockets import BusPortTaken
 from supvisors.bus.zmq.transport import ZmqTransport
 from supvisors.core.inputs import (
     BusFact,
+    HubLink,
+    LeaseResult,
     PeerSnapshot,
     ProcessChanged,
     SnapshotReceived,
@@ -45,6 +51,7 @@ from supvisors.core.messages import Call, Heartbeat, HostSets, Past, PastWanted
 from supvisors.core.messages import CallResult as Outcome
 from supvisors.model import ProcessState, SupvisorsState
 from supvisors.system.log import Log
+from tests.contract.raw_user import RawUser
 from tests.ports import internal_port
 
 NAMES = ("alpha", "beta", "gamma")
@@ -64,13 +71,6 @@ def a_list(number: int) -> PeerSnapshot:
     return PeerSnapshot("tap", number, ())
 
 
-class Counted(Bus, Protocol):
-    """An engine shows what it dropped."""
-
-    @property
-    def counts(self) -> Mapping[tuple[str, str], int]: ...
-
-
 class Agent:
     """One end of the bus. What is asked of its lists is answered from `lists`."""
 
@@ -80,9 +80,23 @@ class Agent:
         self.lists: dict[str, PeerSnapshot] = {}
         self.fetches = 0
         self.had: HostSets | None = None
-        self.bus: Counted
+        self.bus: Bus
         self.run = run
+        #: who has made which request, and the way to answer it
+        self.requests: list[tuple[str, bytes, Answered]] = []
+        self.hub_facts: list[HubLink | LeaseResult] = []
         self._beats = 0
+
+    def local(self, boot: str, interest: Interest) -> LocalAgent:
+        """Return what a transport gets of it."""
+        hub = self.hub_facts.append
+        return LocalAgent(boot, self.list_of, self.take, self.recall, self.serve, hub, interest)
+
+    def serve(self, peer: str, request: bytes, answer: Answered) -> None:
+        self.requests.append((peer, request, answer))
+
+    def request(self, address: str, request: bytes, answered: Answered) -> None:
+        self.run(lambda: self.bus.request(address, request, answered))
 
     def take(self, fact: BusFact) -> None:
         self.facts.append(fact)
@@ -177,6 +191,9 @@ class Puppet:
         """Send a request."""
         raise NotImplementedError
 
+    def listen(self, _peer: str) -> None:
+        """Hear the broadcasts of a peer, where that needs a connection."""
+
     def tick(self, boot: str = "b1", seq: int = 0, **fields: int) -> None:
         self._beats += 1
         number, sent_ms = fields.get("number", self._beats), fields.get("sent_ms", self._beats)
@@ -216,7 +233,13 @@ class Puppet:
 class Driver(Protocol):
     """An engine, as the suite drives it."""
 
-    def agent(self, name: str, boot: str = "b1", deaf_to: Collection[str] = ()) -> Agent:
+    def agent(
+        self,
+        name: str,
+        boot: str = "b1",
+        deaf_to: Collection[str] = (),
+        interest: Interest = Interest.ALL,
+    ) -> Agent:
         """Start an agent; it and those it is deaf to do not reach each other's ports."""
 
     def puppet(self, name: str, *agents: Agent) -> Puppet:
@@ -229,6 +252,9 @@ class Driver(Protocol):
         self, condition: Callable[[], object], nudge: Callable[[], None] = lambda: None
     ) -> None:
         """Let time pass until the condition holds; now and then do `nudge`."""
+
+    def end(self, agent: Agent, condition: Callable[[], object]) -> None:
+        """Close an agent and await that; then wait for the condition while no agent runs."""
 
     def close(self) -> None:
         """End everything."""
@@ -293,13 +319,17 @@ class MemoryDriver:
     def _rule(self, sender: str, receiver: str) -> list[float]:
         return [] if frozenset((sender, receiver)) in self._deaf else [0.01]
 
-    def agent(self, name: str, boot: str = "b1", deaf_to: Collection[str] = ()) -> Agent:
+    def agent(
+        self,
+        name: str,
+        boot: str = "b1",
+        deaf_to: Collection[str] = (),
+        interest: Interest = Interest.ALL,
+    ) -> Agent:
         agent = Agent(name, lambda action: action())
         self._deaf |= {frozenset((name, other)) for other in deaf_to}
         peers = [other for other in NAMES if other != name]
-        bus = self.network.attach(
-            name, peers, LocalAgent(boot, agent.list_of, agent.take, agent.recall)
-        )
+        bus = self.network.attach(name, peers, agent.local(boot, interest))
         agent.bus = bus
         self._buses.append(bus)
         return agent
@@ -322,9 +352,71 @@ class MemoryDriver:
             nudge()
         raise AssertionError("nothing is on its way any more, and the condition does not hold")
 
+    def end(self, agent: Agent, condition: Callable[[], object]) -> None:
+        agent.close()
+        asyncio.run(agent.bus.closed())
+        self.until(condition)
+
     def close(self) -> None:
         for bus in self._buses:
             bus.close()
+
+
+# --- real sockets ----------------------------------------------------------------------------
+
+
+async def _call(action: Callable[[], T]) -> T:
+    return action()
+
+
+class LoopDriver:
+    """Runs agents on an asyncio loop of its own."""
+
+    def __init__(self) -> None:
+        self.loop = asyncio.new_event_loop()
+        self._errors: list[dict[str, Any]] = []
+        self.loop.set_exception_handler(lambda _loop, context: self._errors.append(context))
+        self._agents: list[Agent] = []
+        self._puppets: list[MeshPuppet | HubPuppet] = []
+        self.log = Log()
+        self.log.set_level("critical")
+
+    def run(self, action: Callable[[], None]) -> None:
+        """Do it on the loop, as an agent does."""
+        self.loop.run_until_complete(_call(action))
+
+    def until(
+        self, condition: Callable[[], object], nudge: Callable[[], None] = lambda: None
+    ) -> None:
+        end_s = time.monotonic() + TIMEOUT_S
+        while not condition():
+            assert time.monotonic() < end_s, "the condition does not come to hold"
+            nudge()
+            for puppet in self._puppets:
+                puppet.pump()
+            self.loop.run_until_complete(asyncio.sleep(0.005))
+
+    def end(self, agent: Agent, condition: Callable[[], object]) -> None:
+        agent.close()
+        self.loop.run_until_complete(agent.bus.closed())
+        end_s = time.monotonic() + TIMEOUT_S
+        while not condition():
+            assert time.monotonic() < end_s, "the condition does not come to hold"
+            time.sleep(0.005)
+            for puppet in self._puppets:
+                puppet.pump()
+
+    def close(self) -> None:
+        for agent in self._agents:
+            agent.close()
+        for puppet in self._puppets:
+            puppet.close()
+        for agent in self._agents:
+            self.loop.run_until_complete(agent.bus.closed())
+        self.until(lambda: not asyncio.all_tasks(self.loop))
+        self.loop.run_until_complete(asyncio.sleep(0))
+        self.loop.close()
+        assert self._errors == []
 
 
 # --- mesh ------------------------------------------------------------------------------------
@@ -364,6 +456,11 @@ class MeshPuppet(Puppet):
             dealer.connect(f"tcp://127.0.0.1:{self._ends[peer].ask_port}")
         self._dealers[peer].send(data)
 
+    def listen(self, peer: str) -> None:
+        hearer = self._dealers[f"of {peer}"] = self._made(zmq.SUB)
+        hearer.subscribe(b"")
+        hearer.connect(f"tcp://127.0.0.1:{self._ends[peer].port}")
+
     def pump(self) -> None:
         """Take what arrived."""
         while self._publisher.poll(0):
@@ -381,32 +478,23 @@ class MeshPuppet(Puppet):
             each.close(linger=0)
 
 
-async def _call(action: Callable[[], T]) -> T:
-    return action()
-
-
-class MeshDriver:
-    """Runs agents on an asyncio loop of its own."""
+class MeshDriver(LoopDriver):
+    """Agents with sockets of ZeroMQ on loopback."""
 
     def __init__(self) -> None:
-        self.loop = asyncio.new_event_loop()
-        self._errors: list[dict[str, Any]] = []
-        self.loop.set_exception_handler(lambda _loop, context: self._errors.append(context))
+        super().__init__()
         self.context: zmq.Context[Any] = zmq.Context()
         ports = [internal_port() for _ in range(2 * len(NAMES))]
         self.ends = {n: Endpoint(n, "127.0.0.1", p) for n, p in zip(NAMES, ports, strict=False)}
         self._nowhere = ports[len(NAMES) :]
-        self._agents: list[Agent] = []
-        self._puppets: list[MeshPuppet] = []
-        self.log = Log()
-        self.log.set_level("critical")
 
-    def run(self, action: Callable[[], None]) -> None:
-        """Do it on the loop, as an agent does."""
-
-        self.loop.run_until_complete(_call(action))
-
-    def agent(self, name: str, boot: str = "b1", deaf_to: Collection[str] = ()) -> Agent:
+    def agent(
+        self,
+        name: str,
+        boot: str = "b1",
+        deaf_to: Collection[str] = (),
+        interest: Interest = Interest.ALL,
+    ) -> Agent:
         agent = Agent(name, self.run)
         peers = [
             Endpoint(n, e.host, self._nowhere[0] if n in deaf_to else e.port)
@@ -419,7 +507,7 @@ class MeshDriver:
                 agent.bus = ZmqTransport(
                     LocalEnd(self.context, self.ends[name]),
                     peers,
-                    LocalAgent(boot, agent.list_of, agent.take, agent.recall),
+                    agent.local(boot, interest),
                     self.log,
                 )
             except BusPortTaken:  # ZeroMQ lets go of the ports of a closed socket when it likes
@@ -442,23 +530,89 @@ class MeshDriver:
         dealer.send(data)
         dealer.close(linger=10_000)  # until it has left
 
-    def until(
-        self, condition: Callable[[], object], nudge: Callable[[], None] = lambda: None
-    ) -> None:
-        end_s = time.monotonic() + TIMEOUT_S
-        while not condition():
-            assert time.monotonic() < end_s, "the condition does not come to hold"
-            nudge()
-            for puppet in self._puppets:
-                puppet.pump()
-            self.loop.run_until_complete(asyncio.sleep(0.005))
+    def close(self) -> None:
+        try:
+            super().close()
+        finally:
+            self.context.destroy(linger=0)
+
+
+# --- hub -------------------------------------------------------------------------------------
+
+
+class HubPuppet(Puppet):
+    """A plain connection at the place of an agent."""
+
+    def __init__(self, name: str, url: str, subjects: Subjects) -> None:
+        super().__init__(name)
+        self.user, self._subjects, self._asker = RawUser(url), subjects, ""
+        mine = subjects.ask(name, "*"), subjects.answer(name, "*")
+        self.user.subscribe(*mine, *(subjects.say(n, "*") for n in NAMES if n != name))
+
+    def tell(self, data: bytes) -> None:
+        self.user.publish(self._subjects.say(self.name, "rec"), data)
+
+    def reply(self, data: bytes) -> None:
+        self.user.publish(self._subjects.answer(self._asker, self.name), data)
+
+    def ask(self, peer: str, data: bytes) -> None:
+        self.user.publish(self._subjects.ask(peer, self.name), data)
+
+    def pump(self) -> None:
+        """Take what arrived."""
+        self.user.pump()
+        for subject, data in self.user.heard:
+            if subject.startswith(self._subjects.ask(self.name, "")):
+                self._asker = subject.rpartition(".")[2]
+            self.file(CODEC.decode(data))
+        self.user.heard.clear()
 
     def close(self) -> None:
-        for agent in self._agents:
-            agent.close()
-        for puppet in self._puppets:
-            puppet.close()
-        self.loop.run_until_complete(asyncio.sleep(0))
-        self.loop.close()
-        self.context.destroy(linger=0)
-        assert self._errors == []
+        """Let go of the connection."""
+        self.user.close()
+
+
+class _PartlyDeaf(NatsTransport):
+    """One server brings everything to everybody, so the deafness of a test is made here."""
+
+    deaf_to: Collection[str] = ()
+
+    def _heard(self, peer: str, data: bytes) -> None:
+        if peer not in self.deaf_to:
+            super()._heard(peer, data)
+
+
+class HubDriver(LoopDriver):
+    """Agents on a site of their own, at a server that lets everybody in."""
+
+    def __init__(self, url: str) -> None:
+        super().__init__()
+        self.options = HubOptions([url], secrets.token_hex(4), inactivity_s=TIMEOUT_S)
+        self.subjects = Subjects(self.options.site)
+
+    def agent(
+        self,
+        name: str,
+        boot: str = "b1",
+        deaf_to: Collection[str] = (),
+        interest: Interest = Interest.ALL,
+    ) -> Agent:
+        agent, peers = Agent(name, self.run), [other for other in NAMES if other != name]
+
+        def start() -> None:
+            local = agent.local(boot, interest)
+            agent.bus = bus = _PartlyDeaf(self.options, name, peers, (), local, self.log)
+            bus.deaf_to = deaf_to
+
+        self.run(start)
+        self._agents.append(agent)
+        self.until(lambda: agent.hub_facts)
+        return agent
+
+    def puppet(self, name: str, *_agents: Agent) -> HubPuppet:
+        puppet = HubPuppet(name, self.options.servers[0], self.subjects)
+        self._puppets.append(puppet)
+        return puppet
+
+    def stranger_asks(self, data: bytes) -> None:
+        self.puppet("omega").ask("alpha", data)

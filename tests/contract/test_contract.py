@@ -4,10 +4,14 @@ dead agents, bounded memory, and that the link says who sent a message."""
 from __future__ import annotations
 
 from collections.abc import Iterator
+from dataclasses import replace
+from functools import partial
 
 import pytest
 
+from supvisors.bus import Interest
 from supvisors.bus.codec import (
+    STREAM_BYTES_MAX,
     CallEnvelope,
     CallResultEnvelope,
     Codec,
@@ -18,6 +22,7 @@ from supvisors.bus.codec import (
     SnapshotReply,
     StreamRequest,
 )
+from supvisors.bus.session import REQUESTS_MAX
 from supvisors.bus.stream import EARLY_RECORDS_MAX, LEFT_MAX, OUTBOX_RECORDS_MAX
 from supvisors.core.inputs import (
     CallReceived,
@@ -45,6 +50,7 @@ from tests.contract.drivers import (
     CODEC,
     Agent,
     Driver,
+    HubDriver,
     MemoryDriver,
     MeshDriver,
     Puppet,
@@ -53,9 +59,13 @@ from tests.contract.drivers import (
 )
 
 
-@pytest.fixture(params=[MemoryDriver, MeshDriver], ids=["memory", "mesh"])
+@pytest.fixture(params=["memory", "mesh", "nats"])
 def driver(request: pytest.FixtureRequest) -> Iterator[Driver]:
-    driver: Driver = request.param()
+    driver: Driver
+    if request.param == "nats":
+        driver = HubDriver(request.getfixturevalue("hub_url"))
+    else:
+        driver = MeshDriver() if request.param == "mesh" else MemoryDriver()
     yield driver
     driver.close()
 
@@ -506,6 +516,16 @@ def test_close_lets_the_good_bye_leave(driver: Driver, alpha: Agent, other: Agen
     other.close()
 
 
+def test_the_good_bye_has_left_when_the_close_was_awaited(driver: Driver, alpha: Agent) -> None:
+    beta = driver.puppet("beta", alpha)
+    beta.listen("alpha")
+    driver.until(lambda: beta.heard, alpha.tick)
+    alpha.tick(leaving="agent")
+    driver.end(
+        alpha, lambda: any(isinstance(e, HeartbeatEnvelope) and e.beat.leaving for e in beta.heard)
+    )
+
+
 def test_an_agent_that_is_closed_is_told_nothing(
     driver: Driver, alpha: Agent, other: Agent
 ) -> None:
@@ -566,6 +586,101 @@ def test_nobody_is_called_who_was_cut(driver: Driver, alpha: Agent, other: Agent
     gamma = driver.agent("gamma")
     driver.until(lambda: gamma.of(HeartbeatReceived, "alpha"), alpha.tick)
     assert other.of(CallReceived, "alpha") == []
+
+
+# --- requests --------------------------------------------------------------------------------
+
+
+def test_requests_are_answered_in_any_order_and_once(
+    driver: Driver, alpha: Agent, other: Agent
+) -> None:
+    load(driver, alpha, "beta")  # the link is there
+    first: list[bytes] = []
+    second: list[bytes] = []
+    alpha.request("beta", b"[1]", first.append)
+    alpha.request("beta", b"[2]", second.append)
+    driver.until(lambda: len(other.requests) == 2)
+    assert [asked[:2] for asked in other.requests] == [("alpha", b"[1]"), ("alpha", b"[2]")]
+    long = b'"%b"' % (b"x" * 2 * STREAM_BYTES_MAX)
+    for index, answer in ((1, long), (0, b"1"), (0, b"2")):
+        other.run(partial(other.requests[index][2], answer))
+    driver.until(lambda: dropped(alpha, "late answer"))
+    assert (first, second) == ([b"1"], [long])
+
+
+def test_the_oldest_request_is_given_up_for_a_new_one(
+    driver: Driver, alpha: Agent, other: Agent
+) -> None:
+    load(driver, alpha, "beta")
+    answers: list[bytes] = []
+    for count in range(1, REQUESTS_MAX + 2):
+        alpha.request("beta", b"0", answers.append)
+        if count % 50 == 0 or count > REQUESTS_MAX:
+            driver.until(lambda count=count: len(other.requests) == count)  # type: ignore[misc]
+    for index in (0, 1):
+        other.run(partial(other.requests[index][2], b"%d" % index))
+    driver.until(lambda: answers)
+    assert (answers, dropped(alpha, "late answer")) == ([b"1"], 1)
+
+
+def test_a_request_of_a_peer_that_was_cut_is_not_served(
+    driver: Driver, alpha: Agent, other: Agent
+) -> None:
+    load(driver, alpha, "beta")
+    other.cut("alpha")
+    alpha.request("beta", b"0", print)
+    driver.until(lambda: dropped(other, "cut", "alpha"))
+    assert other.requests == []
+
+
+# --- interest --------------------------------------------------------------------------------
+
+
+def test_a_member_hears_the_short_beats_of_directors_and_nothing_else(driver: Driver) -> None:
+    alpha = driver.agent("alpha", interest=Interest.DIRECTOR)
+    member, gamma = (driver.agent(name, interest=Interest.MEMBER) for name in ("beta", "gamma"))
+    alpha.lists["alpha"] = a_list(0)
+    driver.until(lambda: member.of(HeartbeatReceived, "alpha"), alpha.tick)
+    load(driver, member, "alpha")
+    driver.until(lambda: alpha.of(HeartbeatReceived, "gamma"), gamma.tick)
+    alpha.record(1, 2)
+    alpha.tick(leads=True, heard=("beta", "gamma"), troubles=("a full disk",))
+    driver.until(lambda: member.of(HeartbeatReceived, "alpha")[-1].beat.leads)
+    beat = member.of(HeartbeatReceived, "alpha")[-1].beat
+    assert (beat.heard, beat.troubles) == ((), ())
+    assert member.story("alpha") == ["list 0"]
+    assert member.of(HeartbeatReceived, "gamma") == []
+    assert not dropped(member, "late tick", "alpha")
+
+
+def test_a_director_hears_all_of_members_and_of_directors_once(driver: Driver) -> None:
+    alpha, gamma = (driver.agent(name, interest=Interest.DIRECTOR) for name in ("alpha", "gamma"))
+    for peer in (driver.agent("beta", interest=Interest.MEMBER), gamma):
+        peer.lists[peer.name] = a_list(0)
+        beats = partial(alpha.of, HeartbeatReceived, peer.name)
+        driver.until(beats, partial(peer.tick, heard=("alpha",)))
+        load(driver, alpha, peer.name)
+        peer.record(1)
+        driver.until(partial(alpha.of, StreamRecordReceived, peer.name))
+        assert {tick.beat.heard for tick in beats()} == {("alpha",)}
+        assert not dropped(alpha, "late tick", peer.name)
+
+
+# --- the longest message ---------------------------------------------------------------------
+
+
+def test_the_longest_record_leaves_and_a_longer_one_is_counted(
+    driver: Driver, alpha: Agent, other: Agent
+) -> None:
+    load(driver, alpha, "beta")
+    record = changed("beta", 1)
+    room = other.bus.bytes_max - len(CODEC.encode(RecordEnvelope("b1", 1, record)))
+    other.say(*(replace(record, name="n" * (room + more)) for more in (1, 2)))
+    other.record(3)
+    driver.until(lambda: alpha.of(StreamGap))
+    assert dropped(other, "record too long") == 1
+    # the first one has arrived, and was refused there for the length of its name
+    assert sum(n for (_, why), n in alpha.bus.counts.items() if why != "late answer") == 1
 
 
 # --- the past --------------------------------------------------------------------------------

@@ -1,0 +1,131 @@
+"""Whole engines on real NATS servers, on one loop, with all that they tell and log."""
+
+from __future__ import annotations
+
+import itertools
+import secrets
+from collections.abc import Sequence
+from typing import Any
+
+from supvisors.bus import Interest
+from supvisors.bus.nats.connection import HubOptions
+from supvisors.bus.nats.engine import NatsEngine
+from supvisors.bus.nats.subjects import Subjects
+from supvisors.core.inputs import HubLink, LeaseResult
+from supvisors.core.messages import LeaseValue
+from supvisors.core.outputs import ReadLease, WriteLease
+from supvisors.system.log import Facts, Log, line
+from tests.contract.drivers import Agent, HubPuppet, LoopDriver
+
+DIRECTORS = ("alpha", "beta")
+_numbers = itertools.count(1)
+
+
+class KeptLog(Log):
+    """Keeps its lines."""
+
+    def __init__(self) -> None:
+        super().__init__()
+        self.lines: list[str] = []
+
+    def write(self, level: str, reason: str, facts: Facts = ()) -> None:
+        self.lines.append(f"{level} {line(reason, facts)}")
+
+
+class HubHost(Agent):
+    """An agent without a core."""
+
+    engine: NatsEngine
+    log: KeptLog
+
+    @property
+    def links(self) -> list[HubLink]:
+        return [fact for fact in self.hub_facts if isinstance(fact, HubLink)]
+
+    def shown(self, words: str) -> list[str]:
+        """Return the lines of `status` that have these words."""
+        lines = [*self.engine.warnings(), *self.engine.troubles(), *self.engine.notes()]
+        return [each for each in lines if words in each]
+
+    def logged(self, words: str) -> list[str]:
+        return [each for each in self.log.lines if words in each]
+
+    def begin(self, revision: int | None = None, token: int = 1) -> int:
+        """Begin to read the lease, or to write it at a revision; on the loop."""
+        number, value = next(_numbers), LeaseValue(self.name, "b1", token)
+        write = None if revision is None else WriteLease(number, revision, value)
+        self.engine.lease(write or ReadLease(number))
+        return number
+
+    def result(self, number: int) -> LeaseResult | None:
+        results = (fact for fact in reversed(self.hub_facts) if isinstance(fact, LeaseResult))
+        return next((result for result in results if result.number == number), None)
+
+
+class HubHosts(LoopDriver):
+    """The hosts of one site."""
+
+    def __init__(self) -> None:
+        super().__init__()
+        self.subjects = Subjects(secrets.token_hex(4))
+        self.directors: Sequence[str] = DIRECTORS
+
+    def start(self, name: str, urls: Sequence[str], boot: str = "b1", **options: Any) -> HubHost:
+        """Return a host that begins to connect."""
+        host = HubHost(name, self.run)
+        host.log = KeptLog()
+        interest = Interest.DIRECTOR if name in self.directors else Interest.MEMBER
+        peers = [director for director in self.directors if director != name]
+        chosen = HubOptions(urls, self.subjects.site, **{"inactivity_s": 60, **options})
+
+        def make() -> None:
+            local = host.local(boot, interest)
+            host.engine = NatsEngine(chosen, name, peers, self.directors, local, host.log)
+            host.bus = host.engine.bus
+
+        self.run(make)
+        self._agents.append(host)
+        return host
+
+    def up(self, name: str, urls: Sequence[str], **options: Any) -> HubHost:
+        """Return a host that is connected."""
+        host = self.start(name, urls, **options)
+        self.until(lambda: host.engine.server)
+        return host
+
+    def puppet(self, name: str, url: str) -> HubPuppet:
+        self._puppets.append(puppet := HubPuppet(name, url, self.subjects))
+        return puppet
+
+    def told(self, host: HubHost, cause: str, cure: str = "") -> None:
+        """Wait for a line of `status` with cause and cure; check that the log has it once."""
+        try:
+            self.until(lambda: host.shown(cause))
+        except AssertionError:
+            raise AssertionError(host.log.lines) from None
+        (shown,) = host.shown(cause)
+        assert cure in shown
+        assert shown.isprintable()
+        assert len(host.logged(cause)) == 1, host.log.lines
+
+    def lease(self, host: HubHost, revision: int | None = None) -> LeaseResult:
+        """Return the outcome of one operation."""
+        numbers: list[int] = []
+        self.run(lambda: numbers.append(host.begin(revision)))
+        self.until(lambda: host.result(numbers[0]))
+        result = host.result(numbers[0])
+        assert result is not None
+        return result
+
+    def read(self, host: HubHost) -> LeaseResult:
+        """Return the lease, as soon as it can be read."""
+        results = [self.lease(host)]
+        self.until(lambda: results[-1].outcome == "done", lambda: results.append(self.lease(host)))
+        return results[-1]
+
+    def close(self) -> None:
+        for host in self._agents:
+            assert isinstance(host, HubHost)
+            self.run(host.engine.close)
+            assert host.logged("critical") == []
+        super().close()

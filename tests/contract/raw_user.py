@@ -1,0 +1,131 @@
+"""A user of a NATS server without a library, who can send any bytes."""
+
+from __future__ import annotations
+
+import base64
+import json
+import select
+import socket
+import time
+from importlib import import_module
+from pathlib import Path
+from typing import NamedTuple
+
+from supvisors.bus.nats.nkey import public_nkey
+
+TIMEOUT_S = 120.0
+
+
+class Heard(NamedTuple):
+    """A message."""
+
+    subject: str
+    data: bytes
+
+
+class RawUser:
+    """One connection; it is made as soon as the server listens.
+
+    Attributes:
+        heard: the messages so far.
+        errors: the server's lines `-ERR`.
+    """
+
+    def __init__(self, url: str, seed: Path | None = None) -> None:
+        self.heard: list[Heard] = []
+        self.errors: list[str] = []
+        self.is_open, self._pongs, self._held = True, 0, b""
+        self._socket = _connected(int(url.rpartition(":")[2]))
+        while not self._held.endswith(b"\r\n"):
+            self._held += self._socket.recv(1)
+        info, self._held = json.loads(self._held[len("INFO") :]), b""
+        hello: dict[str, object] = {"verbose": False, "headers": True}
+        if seed is not None:
+            pair = import_module("nkeys").from_seed(seed.read_bytes())
+            signature = base64.b64encode(pair.sign(info["nonce"].encode())).decode()
+            hello |= {"nkey": public_nkey(seed.read_bytes()), "sig": signature}
+        self.send(b"CONNECT %b\r\n" % json.dumps(hello).encode())
+        self.settle()
+
+    def send(self, data: bytes) -> None:
+        try:
+            self._socket.sendall(data)
+        except ConnectionError:
+            self.pump()
+
+    def publish(
+        self, subject: str, data: bytes, reply: str = "", headers: bytes | None = None
+    ) -> None:
+        """Send a message; the characters of its subjects are taken as bytes."""
+        names = f"{subject} {reply}".strip(" ").encode("latin-1")
+        if headers is None:
+            self.send(b"PUB %b %d\r\n%b\r\n" % (names, len(data), data))
+        else:
+            lengths = b"%d %d" % (len(headers), len(headers + data))
+            self.send(b"HPUB %b %b\r\n%b\r\n" % (names, lengths, headers + data))
+
+    def subscribe(self, *subjects: str) -> None:
+        for subject in subjects:
+            self.send(f"SUB {subject} {subject}\r\n".encode())
+        self.settle()
+
+    def request(self, subject: str, body: object, inbox: str = "answers") -> bytes:
+        """Return the answer, or nothing when none comes within a second."""
+        self.subscribe(inbox)
+        self.heard.clear()
+        self.publish(subject, b"" if body is None else json.dumps(body).encode(), inbox)
+        end_s = time.monotonic() + 1
+        while not self.heard and time.monotonic() < end_s:
+            self.pump(0.1)
+        return self.heard.pop().data if self.heard else b""
+
+    def settle(self) -> None:
+        """Return when the server has taken all that was sent, or has ended the connection."""
+        pongs, end_s = self._pongs, time.monotonic() + TIMEOUT_S
+        self.send(b"PING\r\n")
+        while self.is_open and self._pongs == pongs:
+            assert time.monotonic() < end_s, "the server does not answer"
+            self.pump(1)
+
+    def pump(self, wait_s: float = 0) -> None:
+        """Take what has arrived."""
+        while self.is_open and select.select([self._socket], [], [], wait_s)[0]:
+            try:
+                data = self._socket.recv(1 << 20)
+            except ConnectionError:
+                data = b""
+            self.is_open, self._held, wait_s = bool(data), self._held + data, 0
+        while b"\r\n" in self._held and self._take():
+            pass
+
+    def close(self) -> None:
+        self._socket.close()
+
+    def _take(self) -> bool:
+        line, _, rest = self._held.partition(b"\r\n")
+        words = line.decode("latin-1").split(" ")
+        if words[0] in ("MSG", "HMSG"):
+            begin, end = int(words[-2]) if words[0] == "HMSG" else 0, int(words[-1])
+            if len(rest) < end + 2:
+                return False
+            self.heard.append(Heard(words[1], rest[begin:end]))
+            rest = rest[end + 2 :]
+        elif line == b"PING":
+            self._socket.sendall(b"PONG\r\n")
+        self.errors += [line.decode("latin-1")] * (words[0] == "-ERR")
+        self._pongs += line == b"PONG"
+        self._held = rest
+        return True
+
+
+def _connected(port: int) -> socket.socket:
+    end_s = time.monotonic() + TIMEOUT_S
+    while True:
+        try:
+            made = socket.create_connection(("127.0.0.1", port), TIMEOUT_S)
+        except ConnectionRefusedError:
+            assert time.monotonic() < end_s, "the server does not listen"
+            time.sleep(0.01)
+        else:
+            made.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
+            return made

@@ -1,0 +1,279 @@
+"""Who may say and hear what on a hub: credentials, permissions, and a member that is hostile."""
+
+from __future__ import annotations
+
+import base64
+import json
+import os
+import shutil
+import subprocess
+from collections.abc import Iterator
+from contextlib import closing
+from importlib import import_module
+from pathlib import Path
+from typing import Any
+
+import msgspec
+import pytest
+
+from supvisors.bus.codec import HeartbeatEnvelope, RelayRequest
+from supvisors.bus.nats.server_conf import account
+from supvisors.bus.nats.subjects import api
+from supvisors.cli.demo.servers import NatsServers
+from supvisors.core.inputs import HeartbeatReceived
+from supvisors.core.messages import Heartbeat
+from supvisors.model import SupvisorsState
+from tests.contract.drivers import CODEC
+from tests.contract.hub_hosts import DIRECTORS, HubHost, HubHosts
+from tests.contract.raw_user import RawUser
+from tests.live.hub import servers
+
+pytestmark = pytest.mark.slow  # each test has a server
+
+NAMES = (*DIRECTORS, "m", "other")
+BEAT = CODEC.encode(HeartbeatEnvelope("b1", 0, 1, Heartbeat(1, SupvisorsState.OPERATION)))
+REQUEST = CODEC.encode(RelayRequest(1, msgspec.Raw(b"0")))
+CURE = "give the servers the output of 'supvisors keys nats', and reload them"
+
+
+@pytest.fixture
+def bare(tmp_path: Path) -> Iterator[NatsServers]:
+    """Give one server that does not run yet."""
+    with servers(tmp_path, 1, started=False) as made:
+        yield made
+
+
+@pytest.fixture
+def hub(bare: NatsServers, hosts: HubHosts) -> NatsServers:
+    bare.configure(bare.users(hosts.subjects.site, NAMES, DIRECTORS))
+    bare.start()
+    return bare
+
+
+@pytest.fixture
+def alpha(hosts: HubHosts, hub: NatsServers) -> HubHost:
+    return hosts.up("alpha", hub.urls, credentials=str(hub.seed_of("alpha")))
+
+
+@pytest.fixture
+def member(hub: NatsServers) -> Iterator[RawUser]:
+    """Give the credential of `m` in other hands."""
+    with closing(RawUser(hub.urls[0], hub.seed_of("m"))) as user:
+        yield user
+
+
+def all_has_come(hosts: HubHosts, alpha: HubHost, member: RawUser) -> None:
+    """Send an honest beat and an honest request after all else, and wait for them."""
+    member.publish(hosts.subjects.say("m", "beat"), BEAT)
+    hosts.until(lambda: alpha.of(HeartbeatReceived, "m"))
+    member.publish(hosts.subjects.ask("alpha", "m"), REQUEST)
+    hosts.until(lambda: alpha.requests)
+    assert [fact.address for fact in alpha.facts] == [peer for peer, *_ in alpha.requests] == ["m"]
+    assert len(alpha.links) == 1
+
+
+# --- a hostile member ------------------------------------------------------------------------
+
+
+def test_the_server_lets_a_member_speak_for_itself_alone(
+    hosts: HubHosts, alpha: HubHost, member: RawUser
+) -> None:
+    subjects = hosts.subjects
+    streams = subjects.lease_stream, subjects.event_stream
+    forbidden = [
+        *(subjects.say(name, "beat") for name in ("beta", "other", "new")),
+        *(subjects.lead(name) for name in ("alpha", "m")),
+        *(subjects.ask(*pair) for pair in (("alpha", "beta"), ("other", "m"))),
+        subjects.answer("alpha", "beta"),
+        subjects.claim("alpha"),
+        subjects.event("other", "b1"),
+        subjects.key("master"),
+        f"{subjects.inbox('alpha')}.x",
+        "sv.elsewhere.say.m.beat",
+        api("MSG.GET", subjects.lease_stream),
+        *(api(verb, s) for s in streams for verb in ("INFO", "CREATE", "DELETE", "PURGE")),
+        *(f"$JS.API.{verb}" for verb in ("STREAM.LIST", f"DIRECT.GET.{streams[1]}")),
+    ]
+    for subject in forbidden:
+        member.publish(subject, BEAT)
+    member.settle()
+    assert member.errors == [
+        f"-ERR 'Permissions Violation for Publish to \"{s}\"'" for s in forbidden
+    ]
+    all_has_come(hosts, alpha, member)
+    assert not alpha.bus.counts
+
+
+def test_a_member_cannot_listen_to_others(hosts: HubHosts, member: RawUser) -> None:
+    subjects = hosts.subjects
+    forbidden = [
+        *(subjects.say(name, "*") for name in ("*", "other", "alpha")),
+        *(kind(name, "*") for kind in (subjects.ask, subjects.answer) for name in ("alpha", "*")),
+        *(f"{subjects.inbox('alpha')}.>", subjects.key(">"), subjects.event("*", "*")),
+        *("$JS.>", ">"),
+    ]
+    member.subscribe(*forbidden)
+    assert [error.split('"')[1] for error in member.errors] == forbidden
+
+
+def test_a_stranger_is_not_let_in(hub: NatsServers) -> None:
+    for seed in (None, hub.seed_of("stranger")):
+        with closing(RawUser(hub.urls[0], seed)) as stranger:
+            assert stranger.errors == ["-ERR 'Authorization Violation'"]
+
+
+def test_what_a_member_makes_the_server_say_spoils_no_lease_and_no_name(
+    hosts: HubHosts, alpha: HubHost, member: RawUser
+) -> None:
+    """The server sends its answers to any reply subject, with rights of its own."""
+    subjects = hosts.subjects
+    hosts.read(alpha)
+    hosts.lease(alpha, 0)
+    before, inbox = hosts.read(alpha), f"{subjects.inbox('m')}.x"
+    hosts.until(lambda: b"seq" in member.request(subjects.event("m", "b1"), 0, inbox))
+    heard = [
+        subjects.say("beta", "beat"),
+        subjects.say("new", "beat"),
+        subjects.ask("alpha", "beta"),
+    ]
+    keys = [subjects.key(key) for key in ("master", "master.*", "master.>", ">", "*.*")]
+    acts = [api(verb, subjects.lease_stream) for verb in ("DELETE", "PURGE")]
+    for reply in (*keys, *acts, subjects.claim("alpha"), *heard):
+        member.publish(subjects.event("m", "b1"), b"x", reply)
+        member.publish(api("MSG.GET", subjects.event_stream), b'{"seq":1}', reply)
+    hosts.until(lambda: sum(alpha.bus.counts.values()) == 2 * (len(heard) + 1))
+    assert {peer for peer, _ in alpha.bus.counts} == {""}
+    assert hosts.lease(alpha, before.revision).outcome == "done"
+    all_has_come(hosts, alpha, member)
+
+
+@pytest.mark.parametrize("blank", ["\f", "\v"], ids=["form feed", "vertical tab"])
+def test_a_blank_in_a_subject_forges_no_sender(
+    blank: str, hosts: HubHosts, alpha: HubHost, member: RawUser
+) -> None:
+    """The library would take what follows it for the number of the subscription."""
+    for number in range(1, 6):
+        member.publish(hosts.subjects.say("m", f"beta{blank}{number}"), REQUEST)
+    all_has_come(hosts, alpha, member)
+
+
+def test_no_header_and_no_reply_subject_ends_the_link_of_a_director(
+    hosts: HubHosts, alpha: HubHost, member: RawUser
+) -> None:
+    subject = hosts.subjects.say("m", "rec")
+    for headers in (b"N", b"NATS/1.0", b"NATS/1.0 \xff\xff\xff\r\n\r\n", b"x" * 5000):
+        member.publish(subject, b"x", headers=headers)
+    for reply in ("\xff", "a\fb", "a\vb"):
+        member.publish(subject, b"x", reply)
+    member.publish(hosts.subjects.say("m", "\xff"), b"x")
+    all_has_come(hosts, alpha, member)
+    assert alpha.bus.counts == {("", "unreadable"): 5, ("m", "not an envelope"): 3}
+
+
+# --- credentials -----------------------------------------------------------------------------
+
+
+def test_a_wrong_credential_is_told(hosts: HubHosts, hub: NatsServers, tmp_path: Path) -> None:
+    for options in ({}, {"credentials": str(hub.seed_of("stranger"))}):
+        hosts.told(hosts.start("m", hub.urls, **options), "is wrong or revoked", CURE)
+    hosts.told(hosts.start("m", hub.urls, credentials="/no/nats.nk"), "/no/nats.nk cannot be read")
+    (tmp_path / "cut.nk").write_text("SU")
+    cut = hosts.start("m", hub.urls, credentials=str(tmp_path / "cut.nk"))
+    hosts.told(cut, "cluster_credentials has no seed", "supvisors keys nats --init")
+
+
+def test_a_credential_is_revoked_and_given_back_by_a_reload(
+    hosts: HubHosts, hub: NatsServers, alpha: HubHost
+) -> None:
+    member = hosts.up("m", hub.urls, credentials=str(hub.seed_of("m")))
+    hub.configure(hub.users(hosts.subjects.site, DIRECTORS, DIRECTORS))
+    hub.reload()
+    hosts.told(member, "is wrong or revoked", CURE)
+    assert [link.is_up for link in member.links] == [True, False]
+    hub.configure(hub.users(hosts.subjects.site, NAMES, DIRECTORS))
+    hub.reload()
+    hosts.until(lambda: alpha.of(HeartbeatReceived, "m"), member.tick)
+    assert len(alpha.links) == 1
+
+
+def test_a_missing_permission_is_named(hosts: HubHosts, hub: NatsServers) -> None:
+    hosts.directors = ["m"]  # the servers do not know that
+    host, subjects = hosts.up("m", hub.urls, credentials=str(hub.seed_of("m"))), hosts.subjects
+    host.tick()
+    hosts.told(host, f"subscribe to {subjects.say('*', '*')}", CURE)
+    hosts.told(host, f"publish on {subjects.lead('m')}", CURE)
+    hosts.told(host, f"publish on {api('INFO', subjects.lease_stream)}", CURE)
+
+
+def test_the_credential_of_another_host_gives_no_link(hosts: HubHosts, hub: NatsServers) -> None:
+    host = hosts.start("m", hub.urls, credentials=str(hub.seed_of("other")))
+    hosts.told(host, f"publish on {hosts.subjects.claim('m')}", CURE)
+    assert host.links == []
+
+
+def test_a_creds_file_is_a_credential(hosts: HubHosts, bare: NatsServers, tmp_path: Path) -> None:
+    nkeys = import_module("nkeys")
+    kinds = nkeys.PREFIX_BYTE_OPERATOR, nkeys.PREFIX_BYTE_ACCOUNT, nkeys.PREFIX_BYTE_USER
+    operator, site, user = (nkeys.from_seed(nkeys.encode_seed(os.urandom(32), k)) for k in kinds)
+    free = dict.fromkeys(("subs", "data", "payload"), -1)
+    of_site = jwt(operator, site, type="account", limits={**free, "conn": -1})
+    known = f"resolver: MEMORY\nresolver_preload: {{{site.public_key.decode()}: {of_site}}}"
+    bare.configure(
+        f"operator: {jwt(operator, operator, type='operator')}\n{known}", has_jetstream=False
+    )
+    bare.start()
+    parts = {
+        "NATS USER JWT": jwt(site, user, type="user", **free),
+        "USER NKEY SEED": user.seed.decode(),
+    }
+    text = "".join(f"-----BEGIN {k}-----\n{v}\n------END {k}------\n\n" for k, v in parts.items())
+    (tmp_path / "m.creds").write_text(text)
+    hosts.up("m", bare.urls, credentials=str(tmp_path / "m.creds"))
+    hosts.told(hosts.start("other", bare.urls), "is wrong or revoked")
+
+
+def jwt(issuer: Any, subject: Any, **claims: object) -> str:
+    """Return a token as `nsc` makes them."""
+
+    def encoded(data: bytes) -> str:
+        return base64.urlsafe_b64encode(data).decode().rstrip("=")
+
+    names = {"iss": issuer.public_key.decode(), "sub": subject.public_key.decode()}
+    parts = {"typ": "JWT", "alg": "ed25519-nkey"}, {**names, "nats": {**claims, "version": 2}}
+    signed = ".".join(encoded(json.dumps(part).encode()) for part in parts)
+    return f"{signed}.{encoded(issuer.sign(signed.encode()))}"
+
+
+# --- TLS -------------------------------------------------------------------------------------
+
+
+def test_tls_against_a_plain_server_is_told(hosts: HubHosts, hub_url: str) -> None:
+    host = hosts.start("m", [hub_url.replace("nats:", "tls:")])
+    hosts.told(host, "the server has no TLS", "write nats:// in cluster")
+
+
+@pytest.mark.skipif(shutil.which("openssl") is None, reason="run 'sh tools/setup.sh http'")
+def test_a_certificate_is_a_credential(hosts: HubHosts, bare: NatsServers, tmp_path: Path) -> None:
+    def made(name: str, *more: str) -> dict[str, str]:
+        cert, key = (str(tmp_path / f"{name}.{end}") for end in ("pem", "key"))
+        words = "openssl req -x509 -nodes -newkey ec -pkeyopt ec_paramgen_curve:P-256".split()
+        words += ["-subj", f"/CN={name}", "-out", cert, "-keyout", key, *more]
+        subprocess.run(words, check=True, capture_output=True)
+        return {"cert": cert, "key": key}
+
+    authority = made("ca", "-addext", "keyUsage=keyCertSign")
+    signed, ca = ("-CA", authority["cert"], "-CAkey", authority["key"]), authority["cert"]
+    server = made("server", *signed, "-addext", "subjectAltName=IP:127.0.0.1")
+    tls = {"cert_file": server["cert"], "key_file": server["key"], "ca_file": ca}
+    users = account(hosts.subjects.site, {"alpha": "CN=alpha", "m": "CN=m"}, DIRECTORS)
+    bare.configure(f"tls: {json.dumps({**tls, 'verify_and_map': True})}\n{users}")
+    bare.start()
+    urls = [bare.urls[0].replace("nats:", "tls:")]
+    alpha, member = (hosts.up(name, urls, ca=ca, **made(name, *signed)) for name in ("alpha", "m"))
+    hosts.until(lambda: alpha.of(HeartbeatReceived, "m"), member.tick)
+    assert member.shown("") == []
+    hosts.told(hosts.start("x", bare.urls), "the server wants TLS", "set cluster_ca")
+    hosts.told(hosts.start("x", urls, ca=ca), "TLS fails", "cluster_cert")
+    hosts.told(hosts.start("x", urls, ca=ca, **made("x", *signed)), "is wrong or revoked", CURE)
+    forger = hosts.start("beta", urls, ca=ca, **made("m", *signed))
+    hosts.told(forger, f"publish on {hosts.subjects.claim('beta')}", CURE)
