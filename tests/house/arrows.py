@@ -137,6 +137,10 @@ ROOMS = {
     ),
     "agent.forked": _room("api commands"),
     "agent.command_runner": _room("commands core.inputs core.outputs agent.forked"),
+    "agent.newcomer": _room("bus.validation commands config core.messages keys"),
+    "agent.admission": _room(
+        "model bus commands config core keys shared system agent.command_runner agent.newcomer"
+    ),
     "agent.lane": _room(),
     "agent.desk": _room("api core.outputs agent.command_runner agent.lane", "msgspec"),
     "agent": _room(
@@ -164,6 +168,9 @@ ROOMS = {
         "bus.nats.nkey bus.nats.server_conf plugin.config_hook plugin.witness plugin.rpc api "
         "web.startup",
         "rich supervisor typer zmq",
+    ),
+    "cli.commands.joining": _room(
+        "bus.invitation bus.zmq.reception cli config plugin.config_hook state system"
     ),
     # the screen in a terminal; one module knows Textual
     "top": _room(

@@ -277,6 +277,7 @@ def test_every_method_is_tried(hosts: Cluster) -> None:
     in_tests_of_http = set(
         "get_hooks test_hook open_session get_statistics_history get_warnings get_board".split()
     )
+    tried_here |= {"add_address", "remove_address", "invite"}  # tests/live/test_site_roster.py
     # tests/live/test_fleet.py
     methods -= {
         "get_versions",

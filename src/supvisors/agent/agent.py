@@ -23,6 +23,7 @@ import msgspec
 import zmq
 
 from supvisors import __version__, commands
+from supvisors.agent.admission import Admission, AdmissionServices
 from supvisors.agent.command_runner import CommandRunner, Invocation
 from supvisors.agent.desk import Desk, DeskServices, order_facts
 from supvisors.agent.engines import interest_of, make_engine
@@ -58,6 +59,7 @@ from supvisors.core import ClusterView, Core, CoreOptions, PeerLimits, Policy
 from supvisors.core.inputs import (
     AgentLeaving,
     BusFact,
+    ExtraArgsChanged,
     HubLink,
     Input,
     LeaseResult,
@@ -183,6 +185,10 @@ class Agent:
             self._link, self._turn, rules, self._read_rules, measure, HostUpkeep(hello).perform
         )
         keys = security_of(settings, hello, self._log)
+        used = AdmissionServices(
+            lambda: self._settings_in_use, lambda: self._roster, self._commands.defer
+        )
+        self._admission = Admission(used, keys is not None, self._log)
         make_room(settings, hello, self._context, keys)
         incarnation = secrets.token_hex(8)
         witnesses = WitnessMonitor(settings, hello.witness, self._link, self._from_bus, self._log)
@@ -230,6 +236,7 @@ class Agent:
     async def close(self) -> None:
         """Let the last messages leave and close everything."""
         self._link.close()
+        self._admission.close()
         self._outlet.close()
         await self._peers.close()
         self._events.close()
@@ -261,17 +268,23 @@ class Agent:
                     self._desk.changed()
             case _ if isinstance(output, Persist):
                 self._registers.keep(output)
-            case RosterChanged(entries):
-                self._registers.keep(output)
-                self._roster = entries
-                self._settings_in_use = with_roster(self._settings_in_use, entries)
-                self._peers.perform(output)
+            case RosterChanged():
+                self._take_roster(output)
             case RunLocal():
                 self._actions.perform(output)
             case CompleteRequest():
                 self._commands.complete(output)
             case _:
                 self._peers.perform(output)
+
+    def _take_roster(self, changed: RosterChanged) -> None:
+        self._registers.keep(changed)
+        self._roster, before = changed.entries, self._settings_in_use
+        self._settings_in_use = settings = with_roster(before, changed.entries)
+        self._peers.perform(changed)
+        self._admission.look()
+        if settings.extra_args is not before.extra_args:
+            self._loop.call_soon(self._turn, ExtraArgsChanged(settings.extra_args))
 
     def _set_timer(self, now: float) -> None:
         due_s = self._core.deadline()
@@ -294,6 +307,7 @@ class Agent:
         wall_ms = time.time_ns() // 1_000_000
         self._peers.look()
         self._outlet.look()
+        self._admission.look()
         self._turn(LocalTick(settings.local.name, wall_ms, wall_ms, self._troubles()))
         count = None if settings.is_member else len(settings.addresses)
         delay_s = until_next_tick_s(settings.tick_period_s, time.time(), count)
@@ -355,6 +369,7 @@ class Agent:
             ),
             self._events.stream,
             self._outlet.cluster(),
+            newcomers=self._admission,
         )
 
     def _called(self, call: CallFrame) -> None:

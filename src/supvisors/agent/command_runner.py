@@ -70,9 +70,7 @@ class CommandRunner:
                 self._turn(result.input_)
                 call.reply(result=result.result(self._context().view))
             case commands.Deferred():
-                self._waiting[call.request] = result, call.reply
-                order = result.order(call.request)
-                self._turn(order if isinstance(order, RemoteQuery) else replace(order, by=call.by))
+                self.defer(call, result)
             case commands.Computation():
                 task = asyncio.create_task(self._compute(result, call.reply))
                 self._computing.add(task)
@@ -81,6 +79,12 @@ class CommandRunner:
                 self._ask_door(call.method, result.params, call.reply)
             case _:
                 call.reply(result=result)
+
+    def defer(self, call: Invocation, command: commands.Deferred) -> None:
+        """Give the core an order; the reply is called with its outcome."""
+        self._waiting[call.request] = command, call.reply
+        order = command.order(call.request)
+        self._turn(order if isinstance(order, RemoteQuery) else replace(order, by=call.by))
 
     def complete(self, outcome: CompleteRequest) -> None:
         """Give a caller the outcome that the core tells."""

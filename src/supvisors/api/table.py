@@ -86,6 +86,10 @@ _OFFSET = Parameter("offset", int, "The first byte; a negative one counts from t
 _FILE = Parameter("file", str, "`file` of the answer before, to follow a log that is rotated.", "")
 _SECONDS = Parameter("seconds", int, "How far to look back.")
 _AT_A_TIME = Parameter("at_a_time", int, "How many processes are down at a time.", 1)
+_HOST = Parameter("host", str, "Its host name or IP address.")
+_PORT = Parameter("port", int, "Its `internal_port`; 0 for that of the host that is asked.", 0)
+_KEY = Parameter("key", str, "Its public key; empty for the one that is held, or for none.", "")
+_MINUTES = Parameter("minutes", int, "How long the invitation counts.", 60)
 _DIGEST = Parameter("digest", str, "`digest` of the reading whose changes are meant.")
 _HOOK = Parameter("name", str, "The name of a hook.")
 _ROLE = Parameter("role", str, "The role of the session.", "operate")
@@ -119,6 +123,8 @@ _ROWS: Final = (
                 (_SECONDS,), list[results.HappeningBody]),
     CommandSpec("conciliate", _OPERATE, "POST /conciliate",
                 "Resolve all conflicts.", (_STRATEGY,), only_begins=True),
+    CommandSpec("invite", _ADMIN, "POST /site/invite",
+                "Return a line by which one new host joins the site.", (_MINUTES,), str),
     CommandSpec("reload_rules", _ADMIN, "POST /rules/reload",
                 "Put the rules files in force, on all addresses or on none.", (), str),
     CommandSpec("restart", _ADMIN, "POST /site/restart",
@@ -149,6 +155,10 @@ _ROWS: Final = (
                 "Let a fenced address come back.", (_ADDRESS,)),
     CommandSpec("absent", _ADMIN, "POST /addresses/{name}/absent",
                 "Say that a host is switched off, so that no quorum counts it.", (_ADDRESS,)),
+    CommandSpec("add_address", _ADMIN, "POST /addresses/{name}/add",
+                "Add an address to the site, or replace its key.", (_ADDRESS, _HOST, _PORT, _KEY)),
+    CommandSpec("remove_address", _ADMIN, "POST /addresses/{name}/remove",
+                "Take an address out of the site.", (_ADDRESS,)),
     # --- the upkeep of a host
     CommandSpec("get_versions", _WATCH, "GET /addresses/{name}/versions",
                 "Return what is installed on a host, what runs, and what is to be restarted.",

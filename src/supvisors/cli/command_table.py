@@ -75,7 +75,7 @@ COMMANDS: Final = {
         "commands.fence", "Say that a host is switched off, so that nobody waits for it."
     ),
     "site": CommandRow(
-        "commands.hosts", "Look after all hosts: update, compare, check, restart or shut them down."
+        "commands.hosts", "Look after all hosts: add, remove, update, check, restart or shut down."
     ),
     "keys": CommandRow("commands.keys", "Say by their keys who may join the system."),
     "page": CommandRow("commands.door", "Open the HTTP door in a browser, signed in."),

@@ -9,6 +9,7 @@ from __future__ import annotations
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass
 from functools import cached_property
+from typing import Protocol
 
 from supvisors.core import ClusterView
 from supvisors.core.inputs import (
@@ -19,6 +20,7 @@ from supvisors.core.inputs import (
     RequestId,
     SetIntent,
 )
+from supvisors.core.messages import RosterEntry
 from supvisors.core.rulebook import RuleBook
 from supvisors.core.state.process import ProcessOnAddress
 from supvisors.core.view import Why
@@ -54,6 +56,16 @@ class Strategies:
     extra_args: ExtraArgs = ExtraArgs.ALL
 
 
+class Newcomers(Protocol):
+    """What the agent does for new addresses; both methods may raise `CommandRefused`."""
+
+    def entry(self, name: str, host: str, port: int, key: str) -> RosterEntry:
+        """Return the entry of an address, as the roster keeps it."""
+
+    def invite(self, minutes: int) -> str:
+        """Return the line of a new invitation."""
+
+
 @dataclass(frozen=True)
 class CommandContext:
     """All that a command sees, at one instant.
@@ -77,6 +89,7 @@ class CommandContext:
     strategies: Strategies
     stream: str = ""
     cluster: Mapping[str, object] | None = None
+    newcomers: Newcomers | None = None
 
     @cached_property
     def view(self) -> ClusterView:

@@ -32,6 +32,7 @@ from supvisors.core.inputs import (
     CallReceived,
     CallResultReceived,
     DirectCommand,
+    ExtraArgsChanged,
     GroupAdded,
     GroupRemoved,
     GroupsReset,
@@ -259,7 +260,7 @@ class Core:
                 self._refresh(now)
             case AgentLeaving(with_supervisord=ends):
                 self._agent_leaves(now, ends or self._tap.leaving == "shutdown")
-            case SetFence() | SetAbsence():
+            case SetFence() | SetAbsence() | ExtraArgsChanged():
                 self._order(input_)
             case DirectCommand() | MasterRequest() | SetIntent() | RemoteQuery():
                 self._orchestrator.take(input_)
@@ -339,8 +340,10 @@ class Core:
         self._sequencer.load(started.told)
         self._coordinator.absences.load(started.absences)
 
-    def _order(self, order: SetFence | SetAbsence) -> None:
-        if isinstance(order, SetAbsence):
+    def _order(self, order: SetFence | SetAbsence | ExtraArgsChanged) -> None:
+        if isinstance(order, ExtraArgsChanged):
+            self._orchestrator.intents.limit_arguments(order.extra_args)
+        elif isinstance(order, SetAbsence):
             self._coordinator.absences.write(order.address, True, self._clock.wall_ns)
         else:
             self._membership.order(self._addresses[order.address], order.fenced)

@@ -34,7 +34,7 @@ from supvisors.core.messages import (
     Wanted,
 )
 from supvisors.core.rulebook import RuleBook
-from supvisors.model import ExitFacts, ProcessInfo, ProcessState
+from supvisors.model import ExitFacts, ExtraArgs, ProcessInfo, ProcessState
 
 
 @dataclass(frozen=True, slots=True)
@@ -374,6 +374,13 @@ class SetFence:
 
 
 @dataclass(frozen=True, slots=True)
+class ExtraArgsChanged:
+    """Another roster has changed which hosts may add arguments to programs."""
+
+    extra_args: ExtraArgs
+
+
+@dataclass(frozen=True, slots=True)
 class SetAbsence:
     """An operator says that an address is switched off. The caller has checked that it is."""
 
@@ -502,7 +509,14 @@ BusFact = (
     | CallResultReceived
 )
 OperatorInput = (
-    SetFence | SetAbsence | DirectCommand | MasterRequest | SetIntent | RemoteQuery | RulesRead
+    SetFence
+    | SetAbsence
+    | ExtraArgsChanged
+    | DirectCommand
+    | MasterRequest
+    | SetIntent
+    | RemoteQuery
+    | RulesRead
 )
 Endings = SupervisordDied | AgentLeaving
 Input = (

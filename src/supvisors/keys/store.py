@@ -185,6 +185,13 @@ class KeyStore:
                     path, "there is no such key", f"Keys are held for: {known}"
                 ) from None
 
+    def stored_ns(self, name: str) -> int:
+        """Return when the key of an address was written, in POSIX ns; 0 without one."""
+        try:
+            return os.stat(self._path_of(name, KeyKind.PEER)).st_mtime_ns
+        except OSError:
+            return 0
+
     def peers(self) -> dict[str, str]:
         """Return address -> public key; files that give no key are left out.
 

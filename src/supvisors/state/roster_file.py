@@ -49,7 +49,10 @@ def with_roster(settings: Settings, roster: Sequence[RosterEntry]) -> Settings:
         for entry in roster
         if not entry.removed or entry.name == local.name
     )
-    removed = tuple(entry.name for entry in roster if entry.removed)
+    # rules may name what `address_list` names: a host may be down while the site grows
+    listed = {entry.name for entry in roster if not entry.removed}
+    names = (*(e.name for e in roster), *(e.name for e in settings.addresses), *settings.removed)
+    removed = tuple(name for name in dict.fromkeys(names) if name not in listed)
     return replace(settings, addresses=addresses, removed=removed)
 
 

@@ -169,6 +169,13 @@ COMMANDS = {
         "drain", "Move the programs of an address elsewhere.", "address wait", "drained"
     ),
     "sundrain": Command("undrain", "End the drain of an address.", "address", "undrained"),
+    "sadd_address": Command(
+        "add_address", "Add an address to the site.", "address host port key", "added"
+    ),
+    "sremove_address": Command(
+        "remove_address", "Take an address out of the site.", "address", "removed"
+    ),
+    "sinvite": Command("invite", "Show a line by which a new host joins the site.", "minutes"),
     "sfence": Command("fence", "Isolate an address.", "address", "fenced"),
     "sunfence": Command("unfence", "Let an address come back.", "address", "unfenced"),
     "sabsent": Command("absent", "Say that an address is switched off.", "address", "absent"),

@@ -44,6 +44,8 @@ _WITHOUT_KEYS: Final = (
 AFTER_BEAT_S: Final = 0.1
 #: How long a removed address is still answered, so that it learns of its removal.
 FAREWELL_S: Final = 5.0
+#: How far the clock that stamps an entry may be behind ours.
+CLOCKS_APART_NS: Final = 600 * 1_000_000_000
 
 
 class ZmqEngine:
@@ -166,8 +168,10 @@ class ZmqEngine:
                 self._link(Endpoint(entry.name, entry.host, entry.port))
 
     def _take_key(self, entry: RosterEntry, store: KeyStore) -> None:
+        """An entry has the key of its day: one that was stored much later has replaced it."""
         try:
-            store.add(entry.name, entry.key)
+            if store.stored_ns(entry.name) < entry.stamp + CLOCKS_APART_NS:
+                store.add(entry.name, entry.key)
         except KeysError as error:
             self._fail(entry.name, str(error))
 

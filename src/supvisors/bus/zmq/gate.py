@@ -27,6 +27,7 @@ from typing import Any, Final, NamedTuple
 import zmq
 
 from supvisors.bus.endpoint import Endpoint
+from supvisors.bus.invitation import INVITATION_PORT_OFFSET
 from supvisors.bus.zmq.curve import ZAP_ENDPOINT, ZAP_VERSION
 from supvisors.bus.zmq.sockets import HANDSHAKE_MS, SocketReader
 from supvisors.system.far_ends import NOBODY_YET, FarEnds, surplus
@@ -226,7 +227,7 @@ class OwnUsers:
 
 
 def _ports_of(end: Endpoint) -> frozenset[int]:
-    return frozenset((end.port, end.ask_port))
+    return frozenset((end.port, end.ask_port, end.port + INVITATION_PORT_OFFSET))
 
 
 def _info_of(file: int) -> os.stat_result | None:

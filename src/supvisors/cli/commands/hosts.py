@@ -9,7 +9,7 @@ from __future__ import annotations
 
 import typer
 
-from supvisors.cli.commands import fleet
+from supvisors.cli.commands import fleet, roster
 from supvisors.cli.conf.supervisor_conf import ConfOption
 from supvisors.cli.remote import server
 from supvisors.cli.remote.invoke import confirm, order
@@ -17,6 +17,8 @@ from supvisors.cli.remote.names import AddressArgument, JsonOption, NoWaitOption
 from supvisors.cli.show.question import YesOption, ask_user
 
 site = typer.Typer(add_completion=False, rich_markup_mode=None, invoke_without_command=True)
+for _verb in (roster.add, roster.remove, roster.invite, roster.join, roster.leave):
+    site.command()(_verb)
 
 
 def drain(
@@ -53,7 +55,7 @@ def undrain(address: AddressArgument, as_json: JsonOption = False, conf: ConfOpt
 
 @site.callback()
 def _site(ctx: typer.Context) -> None:
-    """Look after all hosts: update, compare, check, restart or shut them down."""
+    """Look after all hosts: add, remove, update, check, restart or shut down."""
     if ctx.invoked_subcommand is None:
         print(ctx.get_help())
 

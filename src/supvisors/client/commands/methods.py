@@ -61,6 +61,10 @@ class CommandMethods:
         """Resolve all conflicts."""
         await self._call("conciliate", strategy)
 
+    async def invite(self, *, minutes: int = 60) -> str:
+        """Return a line by which one new host joins the site."""
+        return cast(str, await self._call("invite", minutes))
+
     async def reload_rules(self) -> str:
         """Put the rules files in force, on all addresses or on none."""
         return cast(str, await self._call("reload_rules"))
@@ -119,6 +123,14 @@ class CommandMethods:
     async def absent(self, name: str) -> None:
         """Say that a host is switched off, so that no quorum counts it."""
         await self._call("absent", name)
+
+    async def add_address(self, name: str, host: str, *, port: int = 0, key: str = "") -> None:
+        """Add an address to the site, or replace its key."""
+        await self._call("add_address", name, host, port, key)
+
+    async def remove_address(self, name: str) -> None:
+        """Take an address out of the site."""
+        await self._call("remove_address", name)
 
     async def get_versions(self, name: str) -> results.VersionsBody:
         """Return what is installed on a host, what runs, and what is to be restarted."""

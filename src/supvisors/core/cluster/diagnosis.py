@@ -83,7 +83,10 @@ def _about_peers(
             "there, else a host whose agent is down counts as lost"
         )
     for name, count in sorted(membership.dropped.items()):
-        if now < membership.dropped_s[name] + RECENT_S:
+        entry = coordinator.roster.get(name)
+        # its last words are expected; on a hub they go on until its credential is revoked
+        is_parting = entry is not None and entry.removed and coordinator.lease is None
+        if now < membership.dropped_s[name] + RECENT_S and not is_parting:
             yield f"{count} messages of {name} were dropped: it is isolated, or not in address_list"
 
 

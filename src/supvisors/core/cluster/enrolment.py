@@ -12,6 +12,7 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Sequence
 from dataclasses import replace
+from typing import Final
 
 from supvisors.core.cluster.absences import Absences
 from supvisors.core.cluster.directors import Directors
@@ -24,6 +25,11 @@ from supvisors.core.outputs import RosterChanged
 from supvisors.core.shared import Shared
 from supvisors.core.state.address import Address
 from supvisors.model import AddressState
+
+#: The argument of a request that may add an address, and may change none.
+ONLY_NEW: Final = "new"
+#: An agent uses ports up to so many above its first one.
+PORT_SPAN: Final = 4
 
 
 class Enrolment:
@@ -87,6 +93,8 @@ class Enrolment:
         """Add or remove an address; return why not, '' when it was done."""
         (name,) = request.names
         entry, peer = request.entry, self._addresses.get(name)
+        if peer is not None and request.argument == ONLY_NEW:
+            return f"the name {name} is taken: choose another one with --name"
         why_not = self._why_not_now() or (
             self._why_not_add(peer, entry) if entry is not None else self._why_not_remove(name)
         )
@@ -120,9 +128,12 @@ class Enrolment:
                     f"name, or run 'supvisors site remove {entry.name}' first"
                 )
         for other in self._roster.all():
-            is_there = (other.host, other.port) == (entry.host, entry.port)
+            is_there = other.host == entry.host and abs(other.port - entry.port) <= PORT_SPAN
             if is_there and not other.removed and other.name != entry.name:
-                return f"{other.name} has port {entry.port} of {entry.host}: choose another port"
+                return (
+                    f"{other.name} has the ports {other.port} to {other.port + PORT_SPAN} of "
+                    f"{entry.host}: choose a port that is 10 apart"
+                )
         return ""
 
     def _why_not_remove(self, name: str) -> str:
@@ -138,7 +149,7 @@ class Enrolment:
         if alive:
             return (
                 f"{', '.join(alive)} may run on {name}, and would be started a second time: "
-                f"run 'supvisors drain {name}' first"
+                f"run 'supvisors drain {name}' first, and stop what stays there"
             )
         return ""
 

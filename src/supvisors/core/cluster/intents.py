@@ -81,6 +81,10 @@ class Intents:
         self._stamp = self.version = 0
         self._is_loaded = False
 
+    def limit_arguments(self, extra_args: ExtraArgs) -> None:
+        """Take another value of the option, as the site has grown or shrunk."""
+        self._extra_args = extra_args
+
     def load(self, saved: Iterable[Intent]) -> None:
         """Take what was saved when the agent ended."""
         for intent in saved:

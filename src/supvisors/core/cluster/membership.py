@@ -141,6 +141,7 @@ class Membership(Reachability):
     def add(self, name: str) -> Address:
         """Wait for an address that was added to the site."""
         peer = self._addresses.add(name)
+        self.dropped.pop(name, None)
         peer.liveness.unknown_s = self._clock.now
         for judge in self._addresses.of(self._addresses.others & self.judges & ~peer.bit):
             self._take_report(judge, judge.report._replace(unheard=judge.report.unheard | peer.bit))

@@ -444,6 +444,33 @@ class SupvisorsRPCInterface:
         """
         return self._control("undrain", (address_name,))
 
+    def add_address(self, address_name: Any, host: Any, port: Any = 0, key: Any = "") -> Any:
+        """Add an address to the site, or replace its key.
+
+        @param string address_name  The name of the address.
+        @param string host  Its host name or IP address.
+        @param int port  Its internal_port; 0 for that of the host that is asked.
+        @param string key  Its public key; empty for the one that is held, or for none.
+        @return boolean result  Always true unless there is a fault.
+        """
+        return self._control("add_address", (address_name, host, port, key))
+
+    def remove_address(self, address_name: Any) -> Any:
+        """Take an address out of the site.
+
+        @param string address_name  The name of the address.
+        @return boolean result  Always true unless there is a fault.
+        """
+        return self._control("remove_address", (address_name,))
+
+    def invite(self, minutes: Any = 60) -> Any:
+        """Return a line by which one new host joins the site.
+
+        @param int minutes  How long the invitation counts.
+        @return string result  The line, which is a secret.
+        """
+        return self._control("invite", (minutes,))
+
     def fence(self, address_name: Any) -> Any:
         """Isolate an address from all others until it is unfenced; it goes on by itself.
 

@@ -1,0 +1,255 @@
+"""The invitations of one director, and the hosts that come with them.
+
+Must not touch: the roster, which only the master changes; the core but through `AdmissionServices`.
+Invariants: an invitation adds one new address and never changes one that is there. Invitations are
+in memory alone. The port is open only until the last of them has expired.
+Tests: tests/agent/test_admission.py, tests/live/test_site_roster.py.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import hmac
+import secrets
+import time
+from collections.abc import Callable, Sequence
+from dataclasses import dataclass, replace
+from functools import partial
+from typing import Final
+
+from supvisors.agent.command_runner import Invocation
+from supvisors.agent.newcomer import GIVE_KEYS, checked_entry
+from supvisors.bus import Answered
+from supvisors.bus.endpoint import Endpoint
+from supvisors.bus.invitation import (
+    INVITATION_PORT_OFFSET,
+    WELCOME_BYTES_MAX,
+    Invitation,
+    JoinRequest,
+    Welcome,
+    decode_request,
+    encode_join,
+)
+from supvisors.bus.zmq.reception import ReceptionPort
+from supvisors.bus.zmq.sockets import BusPortTaken
+from supvisors.commands import CommandRefused, Deferred
+from supvisors.config import Settings, shared_options
+from supvisors.config.addresslist import leaves_loopback
+from supvisors.core.cluster.enrolment import ONLY_NEW
+from supvisors.core.inputs import MasterRequest
+from supvisors.core.messages import Request, RosterEntry
+from supvisors.keys import Keys, KeysError, KeyStore
+from supvisors.model import Topology
+from supvisors.shared.files import read_whole
+from supvisors.system.log import Log
+
+INVITATIONS_MAX: Final = 1000
+MINUTES_MAX: Final = 7 * 24 * 60
+SECRET_BYTES: Final = 16
+_AGAIN: Final = "run 'supvisors site invite' for another one"
+
+
+@dataclass(frozen=True, slots=True)
+class AdmissionServices:
+    """The parts of the agent that invitations use.
+
+    Attributes:
+        settings, roster: return those in force.
+        order: gives the core an order, and the caller its outcome.
+        clock_s: returns the POSIX time.
+    """
+
+    settings: Callable[[], Settings]
+    roster: Callable[[], Sequence[RosterEntry]]
+    order: Callable[[Invocation, Deferred], None]
+    clock_s: Callable[[], float] = time.time
+
+
+@dataclass(slots=True)
+class _Ticket:
+    """One invitation.
+
+    Attributes:
+        entry: the address that has used it, or is about to.
+        is_granted: the master has added that address.
+        answer: of the caller that waits.
+    """
+
+    secret: bytes
+    expires_s: int
+    entry: RosterEntry | None = None
+    is_granted: bool = False
+    answer: Answered | None = None
+
+
+class Admission:
+    """What one agent does for new addresses. Made inside the running loop.
+
+    Args:
+        has_keys: this agent was started with keys.
+    """
+
+    def __init__(self, services: AdmissionServices, has_keys: bool, log: Log) -> None:
+        self._services, self._has_keys, self._log = services, has_keys, log
+        self._tickets: list[_Ticket] = []
+        self._port: ReceptionPort | None = None
+
+    # --- for operators ---------------------------------------------------------------------
+
+    def entry(self, name: str, host: str, port: int, key: str) -> RosterEntry:
+        """Return the entry of an address; see `checked_entry`."""
+        asked = RosterEntry(name, 0, host, port, key)
+        return checked_entry(self._services.settings(), self._keys(), asked)
+
+    def invite(self, minutes: int) -> str:
+        """Return the line of a new invitation.
+
+        Raises:
+            CommandRefused: this agent cannot invite.
+        """
+        settings = self._services.settings()
+        if not 0 < minutes <= MINUTES_MAX:
+            raise CommandRefused("BAD_ARGUMENTS", f"write minutes from 1 to {MINUTES_MAX}")
+        if why_not := self._why_not_invite(settings):
+            raise CommandRefused("FAILED", why_not)
+        own = Endpoint(settings.local.name, settings.local.host, settings.internal_port)
+        port = own.port + INVITATION_PORT_OFFSET
+        try:
+            self._port = self._port or ReceptionPort(own.bind_host, port, self._asked, self._log)
+        except BusPortTaken as error:
+            raise CommandRefused("FAILED", f"{error}: end it, or invite elsewhere") from error
+        expires_s = int(self._services.clock_s()) + 60 * minutes
+        secret = secrets.token_bytes(SECRET_BYTES)
+        self._tickets.append(_Ticket(secret, expires_s))
+        self._log.write("info", "a host is invited", [("minutes", minutes), ("port", port)])
+        key = self._port.key
+        return Invitation(own.name, own.host, port, key, secret, expires_s, self._has_keys).line
+
+    def _why_not_invite(self, settings: Settings) -> str:
+        local = settings.local
+        if settings.servers:
+            return (
+                "a hub needs no invitation, since it admits every host that has a credential: "
+                "see 'supvisors keys nats'"
+            )
+        if settings.directors and local.name not in settings.directors:
+            return f"{local.name} is no director: invite at {', '.join(settings.directors)}"
+        if local.name in settings.removed:
+            return f"{local.name} was removed from the site: invite at another host"
+        if not self._has_keys and leaves_loopback(local):
+            return f"agents need keys where they leave loopback, as for {local.host}: {GIVE_KEYS}"
+        if len(self._tickets) >= INVITATIONS_MAX:
+            return f"{INVITATIONS_MAX} invitations have not expired yet: wait, or invite elsewhere"
+        return ""
+
+    # --- for the agent ---------------------------------------------------------------------
+
+    def look(self) -> None:
+        """Welcome the hosts that the roster has now, and forget what has expired."""
+        if self._port is None:
+            return
+        for ticket in self._tickets:
+            self._welcome_if_listed(ticket)
+        now_s = self._services.clock_s()
+        self._tickets = [ticket for ticket in self._tickets if now_s < ticket.expires_s]
+        if not self._tickets:
+            self.close()
+
+    def close(self) -> None:
+        """Listen no more."""
+        if self._port is not None:
+            self._port.close()
+        self._port = None
+
+    # --- an invited host -------------------------------------------------------------------
+
+    def _asked(self, data: bytes, answer: Answered) -> None:
+        asked = decode_request(data)
+        try:
+            if asked is None:
+                raise CommandRefused("FAILED", "the request cannot be read: compare the versions")
+            self._take(self._ticket(asked.secret), asked, answer)
+        except CommandRefused as refused:
+            answer(encode_join(Welcome(refused.text)))
+
+    def _ticket(self, secret: bytes) -> _Ticket:
+        found = [ticket for ticket in self._tickets if hmac.compare_digest(ticket.secret, secret)]
+        if not found or self._services.clock_s() >= found[0].expires_s:
+            raise CommandRefused("FAILED", f"the invitation is too old: {_AGAIN}")
+        return found[0]
+
+    def _take(self, ticket: _Ticket, asked: JoinRequest, answer: Answered) -> None:
+        """The same host may ask again: its answer may have been lost."""
+        if (used := ticket.entry) is not None:
+            is_same = (used.name, used.port, used.key) == (asked.name, asked.port, asked.key)
+            if not is_same or used.name in self._services.settings().removed:
+                raise CommandRefused("FAILED", f"the invitation was used by {used.name}: {_AGAIN}")
+            ticket.answer = answer
+            self._welcome_if_listed(ticket)
+            return
+        if asked.identifier != asked.name and self._listed(asked.identifier) is not None:
+            cure = "write another identifier in [supervisord]"
+            raise CommandRefused("FAILED", f"{asked.identifier} is another host's name: {cure}")
+        entry = self.entry(asked.name, asked.host, asked.port, asked.key)
+        ticket.entry, ticket.answer = entry, answer
+        wanted = Request("add_address", (entry.name,), argument=ONLY_NEW, entry=entry)
+        reply = partial(self._decided, ticket)
+        call = Invocation(secrets.token_hex(5), wanted.verb, (), reply, "invitation")
+        self._services.order(call, Deferred(lambda id_: MasterRequest(id_, wanted, wait=False)))
+
+    def _decided(
+        self, ticket: _Ticket, *, result: object = None, fault: str = "", text: str = ""
+    ) -> None:
+        ticket.is_granted = bool(result) and not fault
+        if ticket.is_granted:  # not within the turn, which may not have told of the roster yet
+            asyncio.get_running_loop().call_soon(self._welcome_if_listed, ticket)
+            return
+        answer, ticket.entry, ticket.answer = ticket.answer, None, None
+        if answer is not None:
+            answer(encode_join(Welcome(text)))
+
+    def _welcome_if_listed(self, ticket: _Ticket) -> None:
+        entry, answer = ticket.entry, ticket.answer
+        if entry is None or answer is None or not ticket.is_granted or not self._listed(entry.name):
+            return
+        ticket.answer = None
+        try:
+            welcome = self._welcome(entry.name)
+        except CommandRefused as refused:
+            welcome = Welcome(refused.text)
+        answer(encode_join(welcome))
+
+    def _listed(self, name: str) -> RosterEntry | None:
+        return next((e for e in self._services.roster() if e.name == name and not e.removed), None)
+
+    def _welcome(self, name: str) -> Welcome:
+        settings, roster = self._services.settings(), tuple(self._services.roster())
+        pairs = (line.partition(" = ") for line in shared_options(settings))
+        options = {option: value for option, _, value in pairs}
+        if settings.quorum_follows:
+            del options["quorum"]
+        if settings.topology is not Topology.MESH:
+            options["cluster"] = settings.topology.value
+            known = (name, *settings.directors)
+            roster = tuple(replace(entry, key="") for entry in roster if entry.name in known)
+        told: dict[str, tuple[str, ...]] = {}
+        if (keys := self._keys()) is not None:
+            held = {**keys.peers, settings.local.name: keys.public}
+            names = [e.name for e in roster if not e.removed and e.name != name and e.name in held]
+            told = {n: tuple(filter(None, (held[n], keys.coming.get(n)))) for n in names}
+        return Welcome("", roster, told, options, _rules(settings.rules_file))
+
+    def _keys(self) -> Keys | None:
+        state_dir = self._services.settings().state_dir
+        try:
+            return KeyStore(state_dir).load() if self._has_keys and state_dir else None
+        except KeysError as error:
+            raise CommandRefused("FAILED", str(error)) from error
+
+
+def _rules(file: str | None) -> bytes | None:
+    try:
+        return read_whole(file, WELCOME_BYTES_MAX // 2) if file is not None else None
+    except OSError as error:
+        text = f"the director cannot read {file} ({error.strerror}): mend that, and join again"
+        raise CommandRefused("FAILED", text) from error

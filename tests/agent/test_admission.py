@@ -1,0 +1,248 @@
+"""Entries and invitations: a director with its real port, a master that is played, `site join`."""
+
+from __future__ import annotations
+
+import asyncio
+import os
+import re
+import socket
+import time
+from collections.abc import Awaitable, Callable
+from dataclasses import replace
+from pathlib import Path
+
+import msgspec
+import pytest
+
+from supvisors.agent.admission import Admission, AdmissionServices
+from supvisors.agent.command_runner import Invocation
+from supvisors.bus.invitation import (
+    Invitation,
+    JoinRequest,
+    decode_welcome,
+    encode_join,
+    read_invitation,
+)
+from supvisors.bus.zmq.reception import knock
+from supvisors.cli.commands.joining import join_site, leave_site
+from supvisors.cli.conf.key_target import site_of
+from supvisors.cli.errors import CommandError
+from supvisors.commands import CommandRefused, Deferred
+from supvisors.config import HostFacts, parse_settings
+from supvisors.core.cluster.enrolment import ONLY_NEW
+from supvisors.core.inputs import MasterRequest
+from supvisors.core.messages import RosterEntry
+from supvisors.keys import KeyStore
+from supvisors.keys.pairs import new_pair
+from supvisors.system.log import Log
+from tests.cli.harness import SERVER, write
+from tests.ports import HOST, internal_port
+
+KEY = new_pair()[0]
+
+
+class Director:
+    """Alpha, whose master adds every name that is new."""
+
+    def __init__(self, directory: Path, has_keys: bool = True, **options: str) -> None:
+        self.directory, self.port = directory, internal_port()
+        self.store = KeyStore(str(directory / "alpha"))
+        self.store.init()
+        self.store.add("beta", new_pair()[0])
+        listed = f"<alpha>{HOST}:{self.port}, <beta>{HOST}:9"
+        self.settings, _ = parse_settings(
+            {"address_list": listed, "state_dir": str(directory / "alpha"), **options},
+            {},
+            where=lambda _option: ("", 0),
+            identifier="alpha",
+            host=HostFacts(("alpha",), ()),
+        )
+        self.roster = [
+            RosterEntry(entry.name, slot, entry.host, entry.port or 0, stamp=1)
+            for slot, entry in enumerate(self.settings.addresses)
+        ]
+        self.later_s = 0
+        services = AdmissionServices(
+            lambda: self.settings,
+            lambda: self.roster,
+            self._order,
+            lambda: time.time() + self.later_s,
+        )
+        self.admission = Admission(services, has_keys, Log())
+
+    def _order(self, call: Invocation, order: Deferred) -> None:
+        asked = order.order(call.request)
+        assert isinstance(asked, MasterRequest)
+        assert asked.wanted.entry is not None
+        assert asked.wanted.argument == ONLY_NEW
+        if any(entry.name in asked.wanted.names for entry in self.roster):
+            call.reply(fault="FAILED", text="the name is taken")
+            return
+        self.roster.append(replace(asked.wanted.entry, slot=len(self.roster), stamp=2))
+        call.reply(result=True)
+
+    def host(self, name: str, more: str = "") -> str:
+        """Return the configuration of a host that has no Supvisors yet."""
+        text = f"{SERVER}[supervisord]\nidentifier = {name}\n{more}"
+        return str(write(self.directory / name, text))
+
+    async def join(self, line: str, conf: str, name: str = "") -> str:
+        """Return why a host has not joined, '' when it has."""
+        before = Path(conf).read_bytes()
+        try:
+            await asyncio.to_thread(join_site, line, name, "", internal_port(), conf)
+        except CommandError as error:
+            assert Path(conf).read_bytes() == before
+            return str(error)
+        return ""
+
+
+def play(director: Director, story: Callable[[], Awaitable[None]]) -> None:
+    async def main() -> None:
+        try:
+            await story()
+        finally:
+            director.admission.close()
+
+    asyncio.run(main())
+
+
+@pytest.mark.parametrize(
+    ("entry", "words"),
+    [
+        (("a b", "h", 0, KEY), "is no name of an address"),
+        (("../a", "h", 0, KEY), "is no name of an address"),
+        (("a" * 254, "h", 0, KEY), "is no name of an address"),
+        (("a", "", 0, KEY), "is no host"),
+        (("a", "h, i", 0, KEY), "is no host"),
+        (("a", "h:1", 0, KEY), "is no host"),
+        (("a", "1.2.3", 0, KEY), "is no host"),
+        (("a", "h", 65532, KEY), "is no internal_port"),
+        (("a", "h", -1, KEY), "is no internal_port"),
+        (("a", "h", 0, ""), "a has none"),
+        (("a", "h", 0, "short"), "a key has 40 characters"),
+        (("alpha", "h", 0, KEY), "alpha is this host"),
+    ],
+)
+def test_an_entry_is_refused(tmp_path: Path, entry: tuple[str, str, int, str], words: str) -> None:
+    with pytest.raises(CommandRefused, match=words):
+        Director(tmp_path).admission.entry(*entry)
+
+
+def test_an_entry_gets_our_port_and_the_key_that_is_held(tmp_path: Path) -> None:
+    it = Director(tmp_path)
+    held = it.store.peers()["beta"]
+    assert it.admission.entry("beta", "0::1", 0, "") == RosterEntry("beta", 0, "::1", it.port, held)
+    for key, owner in ((held, "beta"), (it.store.public(), "alpha")):
+        with pytest.raises(CommandRefused, match=f"the key of {owner} already"):
+            it.admission.entry("gamma", "gamma", 0, key)
+
+
+def test_without_keys_nothing_leaves_loopback(tmp_path: Path) -> None:
+    admission = Director(tmp_path, has_keys=False).admission
+    assert admission.entry("gamma", "localhost", 7, "").key == ""
+    with pytest.raises(CommandRefused, match="agents have no keys here"):
+        admission.entry("gamma", HOST, 7, KEY)
+    with pytest.raises(CommandRefused, match=r"leave loopback, as for far.*keys init"):
+        admission.entry("gamma", "far", 7, "")
+
+
+@pytest.mark.parametrize(
+    ("options", "words"),
+    [
+        ({"cluster": "nats://n1", "directors": "alpha"}, "needs no invitation.*keys nats"),
+        ({"directors": "beta"}, "alpha is no director: invite at beta"),
+        ({"address_list": "alpha"}, "agents need keys"),
+    ],
+)
+def test_an_agent_does_not_invite(tmp_path: Path, options: dict[str, str], words: str) -> None:
+    with pytest.raises(CommandRefused, match=words):
+        Director(tmp_path, False, **options).admission.invite(60)
+
+
+def test_every_change_of_a_line_is_noticed() -> None:
+    invitation = Invitation("alpha", "::1", 65004, KEY, os.urandom(16), 2**31, True)
+    line = invitation.line
+    assert re.fullmatch(r"[\w-]+", line)
+    assert read_invitation(f" {line}\n") == invitation
+    for at in range(len(line) - 1):  # the last character has bits that say nothing
+        for other in (line[:at], line[:at] + "AB"[line[at] == "A"] + line[at + 1 :]):
+            with pytest.raises(ValueError, match=r"damaged|no invitation"):
+                read_invitation(other)
+
+
+def test_a_host_gets_all_that_it_needs_and_leaves_without_a_trace(tmp_path: Path) -> None:
+    (tmp_path / "rules.xml").write_text("<root/>")
+    shared = {"quorum": "2", "auto_fence": "true", "starting_strategy": "LESS_LOADED"}
+    it = Director(tmp_path, True, rules_file=str(tmp_path / "rules.xml"), **shared)
+    it.store.expect("beta", KEY)
+    conf = it.host("gamma")
+    before = Path(conf).read_bytes()
+
+    async def story() -> None:
+        assert await it.join(it.admission.invite(60), conf) == ""
+        assert "belongs to a site already" in await it.join(it.admission.invite(60), conf)
+
+    play(it, story)
+    site = site_of(conf)
+    state_dir = Path(site.settings.state_dir or "")
+    assert site.store.public() == it.roster[-1].key
+    assert site.store.peers() == {**it.store.peers(), "alpha": it.store.public()}
+    assert site.store.coming() == {"beta": KEY}
+    assert Path(site.settings.rules_file or "").read_text() == "<root/>"
+    for option in shared:
+        assert getattr(site.settings, option) == getattr(it.settings, option)
+    (state_dir / "roster.json").unlink()
+    assert site_of(conf).names == ["alpha", "beta", "gamma"], "it never leads alone"
+    leave_site(conf, force=False)
+    assert Path(conf).read_bytes() == before
+    assert [path.name for path in state_dir.rglob("*") if path.is_file()] == ["self"]
+
+
+def test_an_invitation_counts_once_and_for_its_time(tmp_path: Path) -> None:
+    it = Director(tmp_path)
+    gamma, delta = it.host("gamma"), it.host("delta")
+
+    async def story() -> None:
+        line, short = it.admission.invite(60), it.admission.invite(1)
+        assert "the name is taken" in await it.join(line, gamma, "beta")
+        assert "beta is another host's name" in await it.join(line, it.host("beta"), "other")
+        assert "sets quorum" in await it.join(line, it.host("own", "[supvisors]\nquorum = 1"))
+        assert await it.join(line, gamma) == ""
+        assert "was used by gamma" in await it.join(line, delta)
+        it.later_s = 61
+        assert "too old" in await it.join(short, delta)
+        old = msgspec.structs.replace(read_invitation(short), expires_s=1)
+        assert "too old" in await it.join(old.line, delta)
+        it.later_s = 3601
+        it.admission.look()
+        assert "nobody takes invitations" in await it.join(line, delta)
+        it.admission.invite(60)
+        assert "of another site" in await it.join(line, delta)
+
+    play(it, story)
+    assert [entry.name for entry in it.roster] == ["alpha", "beta", "gamma"]
+
+
+def test_only_the_secret_adds_a_host_which_may_ask_again(tmp_path: Path) -> None:
+    it = Director(tmp_path)
+
+    async def story() -> None:
+        invitation = read_invitation(it.admission.invite(60))
+
+        async def refusal(data: bytes) -> str:
+            return decode_welcome(await asyncio.to_thread(knock, invitation, HOST, data)).refusal
+
+        with socket.create_connection((HOST, invitation.port)) as stranger:
+            stranger.sendall(os.urandom(1000))
+        asked = JoinRequest(invitation.secret, "gamma", HOST, 7001, KEY)
+        for data in (b"", b"\xff", b"[" * 4000, b'{"secret": 1}'):
+            assert "cannot be read" in await refusal(data)
+        for wrong in (replace(asked, secret=b""), replace(asked, name="a b")):
+            assert await refusal(encode_join(wrong))
+        assert len(it.roster) == 2
+        assert [await refusal(encode_join(asked)) for _ in range(2)] == ["", ""]
+        assert "was used" in await refusal(encode_join(replace(asked, key=new_pair()[0])))
+        assert len(it.roster) == 3
+
+    play(it, story)

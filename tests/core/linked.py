@@ -1,0 +1,204 @@
+"""Real cores on links that lose nothing, and that follow each core's roster as an engine does.
+
+Holds: `Linked`, the site; `Node`, one host of it.
+"""
+
+from __future__ import annotations
+
+from collections import deque
+from collections.abc import Sequence
+from dataclasses import dataclass, field, replace
+
+from supvisors.bus.validation import check_list
+from supvisors.core import ClusterView, Core, CoreOptions
+from supvisors.core.inputs import (
+    CallReceived,
+    CallResultReceived,
+    HeartbeatReceived,
+    Input,
+    LocalTick,
+    MasterRequest,
+    SnapshotReceived,
+    Started,
+    StreamRecordReceived,
+    Wake,
+)
+from supvisors.core.messages import Digests, Request, RosterEntry
+from supvisors.core.outputs import (
+    AppendRecord,
+    CompleteRequest,
+    FetchStream,
+    Output,
+    RosterChanged,
+    SendCall,
+    SendCallResult,
+    SendHeartbeat,
+)
+from supvisors.model import ProcessRule, Topology
+from tests.core.fixed_rules import FixedRules
+from tests.core.taps import Tap, tap
+
+#: As long as the ZeroMQ engine still talks with a removed address.
+FAREWELL_S = 5
+WALL_MS = 1_700_000_000_000
+
+
+def entry(name: str, slot: int = 0, key: str = "") -> RosterEntry:
+    """Return the entry of a host that has its own name."""
+    return RosterEntry(name, slot, name, 65001, key)
+
+
+@dataclass
+class Node:
+    """One host.
+
+    Attributes:
+        roster: as its disk has it.
+        unlinked_s: for a removed address, from when on it is heard no more.
+        is_old: its beats are those of a version without a roster.
+    """
+
+    core: Core
+    tap: Tap
+    boot: str
+    roster: tuple[RosterEntry, ...]
+    is_up: bool = True
+    is_old: bool = False
+    unlinked_s: dict[str, float] = field(default_factory=dict)
+    outputs: list[Output] = field(default_factory=list)
+
+    def hears(self, name: str, now: float) -> bool:
+        listed = any(each.name == name and not each.removed for each in self.roster)
+        return self.is_up and (listed or now < self.unlinked_s.get(name, 0))
+
+
+class Linked:
+    """A site that has begun with these hosts, and has a master. `shop:web` is managed."""
+
+    def __init__(self, *names: str, directors: Sequence[str] = (), is_star: bool = False) -> None:
+        self.now = 0.0
+        self.nodes: dict[str, Node] = {}
+        self._directors = directors
+        self._topology = Topology.STAR if is_star else Topology.MESH
+        self._queue: deque[tuple[str, Input]] = deque()
+        for name in names:
+            self.start(name, [entry(each, slot) for slot, each in enumerate(names)])
+        self.seconds(3)
+
+    def start(self, name: str, roster: Sequence[RosterEntry] | None = None) -> None:
+        """Start an agent with a roster, by default with the one that it has kept."""
+        before = self.nodes.get(name)
+        roster = tuple(self.nodes[name].roster if roster is None else roster)
+        if self._topology is Topology.STAR and name not in self._directors:
+            known = (name, *self._directors)
+            roster = tuple(entry(e.name, e.slot) for e in roster if e.name in known)
+        names, boot = [each.name for each in roster], f"{name}-{self.now}"
+        options = CoreOptions(quorum=None, directors=self._directors, topology=self._topology)
+        rules = FixedRules({"shop:web": ProcessRule()})
+        core = Core(
+            names, name, options, rules=rules, incarnation=boot, digests=Digests(" ".join(names))
+        )
+        own = before.tap if before is not None else tap(name, web="STOPPED")
+        self.nodes[name] = Node(core, own, boot, roster)
+        self.turn(name, Started(roster=roster))
+        self.turn(name, own.loaded())
+
+    def seconds(self, count: int) -> None:
+        """Let seconds pass."""
+        for _ in range(count):
+            self.now += 1
+            for name in self.nodes:
+                self.turn(name, LocalTick(name, self._ms, self._ms))
+            for name in self.nodes:
+                self.turn(name, Wake())
+
+    def turn(self, name: str, input_: Input) -> None:
+        """Let something happen at a host, and all that follows from it at once."""
+        self._queue.append((name, input_))
+        while self._queue:
+            name, input_ = self._queue.popleft()
+            if self.nodes[name].is_up:
+                for output in self.nodes[name].core.handle(self.now, input_):
+                    self._perform(name, output)
+
+    # --- what an operator does -------------------------------------------------------------
+
+    def ask(self, at: str, wanted: Request) -> str:
+        """Give an order; return why it was refused, '' when it was done."""
+        outputs = self.nodes[at].outputs
+        count = len(outputs)
+        self.turn(at, MasterRequest("1", wanted, wait=False))
+        (outcome,) = (each for each in outputs[count:] if isinstance(each, CompleteRequest))
+        self.seconds(2)
+        return outcome.text
+
+    def add(self, at: str, name: str, **fields: object) -> str:
+        """Have an address added."""
+        added = replace(entry(name), **fields)  # type: ignore[arg-type]
+        return self.ask(at, Request("add_address", (name,), entry=added))
+
+    def join(self, at: str, name: str) -> None:
+        """Add an address, and start it with the roster of that host."""
+        assert self.add(at, name) == ""
+        self.start(name, self.nodes[at].roster)
+        self.seconds(3)
+
+    def remove(self, at: str, name: str) -> str:
+        """Have an address removed."""
+        return self.ask(at, Request("remove_address", (name,)))
+
+    # --- what is known ---------------------------------------------------------------------
+
+    def view(self, name: str) -> ClusterView:
+        return self.nodes[name].core.view()
+
+    def states(self, name: str) -> dict[str, str]:
+        """Return the addresses that a host lists, with their states."""
+        return {each.address_name: each.state.name for each in self.view(name).addresses}
+
+    def agree(self, *names: str) -> str:
+        """Check that these hosts are the whole site and are well; return their master."""
+        for name in names:
+            assert self.states(name) == dict.fromkeys(names, "RUNNING"), name
+            assert self.view(name).warnings == (), (name, self.view(name).warnings)
+            assert self.view(name).supvisors.state.name == "OPERATION", name
+        (master,) = {self.view(name).master for name in names}
+        assert master in names
+        return master
+
+    # --- the links -------------------------------------------------------------------------
+
+    @property
+    def _ms(self) -> int:
+        return WALL_MS + round(self.now * 1000)
+
+    def _peers(self, name: str) -> list[str]:
+        node = self.nodes[name]
+        return [
+            other
+            for other, its in self.nodes.items()
+            if other != name and node.hears(other, self.now) and its.hears(name, self.now)
+        ]
+
+    def _perform(self, name: str, output: Output) -> None:
+        node, peers = self.nodes[name], self._peers(name)
+        node.outputs.append(output)
+        match output:
+            case SendHeartbeat(beat):
+                beat = replace(beat, roster=None) if node.is_old else beat
+                heard = HeartbeatReceived(name, self._ms, self._ms, node.boot, beat)
+                self._queue += ((peer, heard) for peer in peers)
+            case AppendRecord(record):
+                self._queue += ((p, StreamRecordReceived(name, node.boot, record)) for p in peers)
+            case FetchStream(address, _, _, None, had) if address in peers:
+                asked = self.nodes[address]
+                if (told := asked.core.peer_list(address, had)) is not None:
+                    check_list(told)
+                    self._queue.append((name, SnapshotReceived(address, asked.boot, told)))
+            case SendCall(address, call) if address in peers:
+                self._queue.append((address, CallReceived(name, call)))
+            case SendCallResult(address, answer) if address in peers:
+                self._queue.append((address, CallResultReceived(name, answer)))
+            case RosterChanged(entries, changed):
+                node.roster = entries
+                node.unlinked_s |= {e.name: self.now + FAREWELL_S for e in changed if e.removed}

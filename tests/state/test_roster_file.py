@@ -1,0 +1,98 @@
+"""The roster on disk wins over `address_list`, once it has changed."""
+
+from __future__ import annotations
+
+from dataclasses import replace
+from pathlib import Path
+
+from supvisors.config import HostFacts, Settings, parse_settings
+from supvisors.core.messages import RosterEntry
+from supvisors.model import ExtraArgs
+from supvisors.state.register_file import ROSTER, StateFile
+from supvisors.state.roster_file import first_roster, overruled, saved_roster, with_roster
+
+#: Beta was removed, and delta added.
+CHANGED = (
+    RosterEntry("alpha", 0, "alpha", 65001, stamp=1),
+    RosterEntry("beta", 1, "beta", 65001, stamp=7, removed=True),
+    RosterEntry("gamma", 2, "gamma", 65001, stamp=1),
+    RosterEntry("delta", 3, "192.0.2.4", 7001, "key", stamp=8),
+)
+
+
+def where(_option: str) -> tuple[str, int]:
+    return "supervisord.conf", 7
+
+
+def settings(address_list: str = "alpha, beta, gamma", at: str = "alpha", **more: str) -> Settings:
+    options = {"address_list": address_list, **more}
+    return parse_settings(options, {}, where=where, identifier=at, host=HostFacts((at,), ()))[0]
+
+
+def names(found: Settings) -> list[str]:
+    return [entry.name for entry in found.addresses]
+
+
+def test_without_a_file_the_site_is_address_list(tmp_path: Path) -> None:
+    begun = settings(state_dir=str(tmp_path))
+    roster = first_roster(begun, saved_roster(begun))
+    assert [(e.name, e.slot, e.stamp) for e in roster] == [
+        (name, slot, 0) for slot, name in enumerate(names(begun))
+    ]
+    assert with_roster(begun, roster) is begun
+    assert list(overruled(begun, roster, where)) == []
+
+
+def test_the_file_says_who_belongs_to_the_site_and_in_which_order(tmp_path: Path) -> None:
+    StateFile(str(tmp_path), ROSTER).save(CHANGED[::-1])
+    begun = settings(state_dir=str(tmp_path))
+    roster = first_roster(begun, saved_roster(begun))
+    assert roster == CHANGED
+    found = with_roster(begun, roster)
+    assert [str(entry) for entry in found.addresses[1:]] == ["gamma:65001", "<delta>192.0.2.4:7001"]
+    assert found.rule_names == ["alpha", "gamma", "delta", "beta"]
+    assert list(overruled(begun, roster, where)) == []
+
+
+def test_a_reader_leaves_a_damaged_file_to_the_agent(tmp_path: Path) -> None:
+    (tmp_path / "roster.json").write_text("{")
+    assert saved_roster(settings(state_dir=str(tmp_path))) == ()
+    assert (tmp_path / "roster.json").exists()
+
+
+def test_a_removed_host_still_knows_itself() -> None:
+    begun = settings(at="beta")
+    found = with_roster(begun, first_roster(begun, CHANGED))
+    assert (found.local in found.addresses, found.removed) == (True, ("beta",))
+
+
+def test_an_entry_that_only_address_list_has_does_not_count_but_rules_may_name_it() -> None:
+    begun = settings("alpha, beta, gamma, omega")
+    roster = first_roster(begun, CHANGED)
+    found = with_roster(with_roster(begun, roster), roster)
+    assert "omega" not in names(found)
+    assert "omega" in (found.rule_names or ())
+    (warning,) = overruled(begun, roster, where)
+    assert "'supvisors site add omega omega:65001 KEY'" in str(warning)
+
+
+def test_an_address_that_is_back_is_removed_no_more() -> None:
+    back = tuple(replace(entry, removed=False) for entry in CHANGED)
+    assert with_roster(with_roster(settings(), CHANGED), back).removed == ()
+
+
+def test_this_host_and_the_directors_are_always_known() -> None:
+    begun = settings("alpha, omega, psi, chi", at="omega", directors="psi")
+    added = first_roster(begun, CHANGED)[len(CHANGED) :]
+    assert [(entry.name, entry.slot) for entry in added] == [("omega", 4), ("psi", 5)]
+
+
+def test_a_member_knows_the_directors_whatever_the_file_says() -> None:
+    member = settings(at="gamma", cluster="star", directors="alpha")
+    assert [entry.name for entry in first_roster(member, CHANGED)] == ["alpha", "gamma"]
+
+
+def test_a_site_that_grows_from_one_machine_limits_arguments() -> None:
+    alone = settings("alpha")
+    assert alone.extra_args is ExtraArgs.ALL
+    assert with_roster(alone, CHANGED).extra_args is ExtraArgs.LOCAL
