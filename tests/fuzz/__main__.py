@@ -18,6 +18,7 @@ from tests.fuzz.calls import XmlRpc
 from tests.fuzz.clients import Clients
 from tests.fuzz.door import Door
 from tests.fuzz.envelopes import Envelopes
+from tests.fuzz.hub import Hub
 from tests.fuzz.journals import Journals
 from tests.fuzz.members import Members
 from tests.fuzz.options import Options
@@ -30,6 +31,7 @@ from tests.fuzz.taps import Taps
 DOORS: Final[dict[str, tuple[type[Door], int]]] = {
     "envelopes": (Envelopes, 3000),
     "members": (Members, 200),
+    "hub": (Hub, 1000),
     "tap": (Taps, 100),
     "clients": (Clients, 30),
     "calls": (XmlRpc, 400),
