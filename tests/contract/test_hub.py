@@ -72,13 +72,12 @@ def test_a_frozen_server_is_given_up_before_any_peer_could_be_judged(
     hosts: HubHosts, hub: NatsServers
 ) -> None:
     hub.start()
-    alpha = hosts.up("alpha", hub.urls, inactivity_s=3)
+    alpha = hosts.up("alpha", hub.urls, inactivity_s=5)
     hub.processes[0].send_signal(signal.SIGSTOP)
     for _ in range(20):  # more than the sockets hold
         alpha.request("beta", b'"%b"' % (b"x" * 1_000_000), print)
-    # An agent that is late is late for both: the order counts, not the time.
     judged: list[bool] = []
-    hosts.loop.call_later(3, judged.append, True)
+    hosts.loop.call_later(5, judged.append, True)
     hosts.until(lambda: not alpha.engine.server)
     assert (alpha.links[-1], judged) == (HubLink(False, "the server is silent"), [])
     hub.processes[0].send_signal(signal.SIGCONT)

@@ -184,7 +184,7 @@ ROOMS = {
     "client.commands": _room("api cli.errors cli.remote.server", "supervisor"),
     "cli.demo": _room(
         "model api state.tokens client.commands plugin.config_hook web.startup cli.errors cli.show "
-        "cli.commands.door bus.nats.nkey bus.nats.server_conf",
+        "cli.commands.door state.credentials bus.nats.nkey bus.nats.server_conf",
         "rich supervisor typer zmq",
     ),
 }

@@ -163,6 +163,18 @@ def test_it_kills_a_host_brings_it_back_and_freezes_another(
     assert "Traceback" not in demo.text()
 
 
+def test_a_cluster_has_servers_and_a_member_and_nothing_is_left_of_it(
+    tmp_path: Path, demos: list[Demo]
+) -> None:
+    demo = Demo(tmp_path, "--cluster", "--addresses", "2")
+    demos.append(demo)
+    demo.wait_text("Directors: alpha. Members: beta.", "OPERATION", r"address +beta +RUNNING")
+    (users,) = demo.tmpdir.glob("*/nats/n0.conf")
+    assert users.read_text().count("nkey:") == 2
+    demo.process.kill()
+    demo.check_nothing_left()
+
+
 def test_the_hosts_are_given_ports_of_their_own(tmp_path: Path, demos: list[Demo]) -> None:
     demo = Demo(tmp_path, "--addresses", "5")
     demos.append(demo)

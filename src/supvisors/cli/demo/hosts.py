@@ -25,6 +25,7 @@ from xmlrpc.client import ServerProxy
 from supervisor.xmlrpc import SupervisorTransport
 
 from supvisors.cli.demo import reaper
+from supvisors.cli.demo.servers import NatsServers, ServerPlace
 from supvisors.plugin.config_hook import TEMPORARY_DIRECTORY_BYTES_MAX, temporary_directory
 
 NAMES: Final = ("alpha", "beta", "gamma", "delta", "epsilon")
@@ -35,6 +36,9 @@ PORTS_PER_HOST: Final = 6
 #: of those takes one.
 PORTS: Final = range(10_000, 16_000, PORTS_PER_HOST)
 EVENT_PORT_OFFSET: Final = 1
+#: So many hosts of a cluster are directors, and so many servers it has.
+TRIO: Final = 3
+SITE: Final = "demo"
 
 CONFIGURATION: Final = """\
 [unix_http_server]
@@ -199,8 +203,14 @@ def _is_agent(pid: int) -> bool:
 
 
 @contextmanager
-def hosts(count: int, furnish: Furnish) -> Iterator[list[SupervisordHost]]:
-    """Run hosts on loopback in a temporary directory; end and remove all of it."""
+def hosts(
+    count: int, furnish: Furnish, server: str | None = None
+) -> Iterator[list[SupervisordHost]]:
+    """Run hosts on loopback in a temporary directory; end and remove all of it.
+
+    Args:
+        server: path of `nats-server`, for hosts on a hub; None for a mesh.
+    """
     directory = Path(tempfile.mkdtemp(prefix=PREFIX, dir=_parent()))
     keeper = subprocess.Popen(
         [sys.executable, "-m", reaper.__name__, str(directory)],
@@ -208,8 +218,13 @@ def hosts(count: int, furnish: Furnish) -> Iterator[list[SupervisordHost]]:
         start_new_session=True,
     )
     made: list[SupervisordHost] = []
+    hub: NatsServers | None = None
     try:
-        made += _make(directory, count, furnish)
+        if server is not None:
+            hub = _make_hub(directory / "nats", server)
+            hub.configure(hub.users(SITE, NAMES[:count], directors_of(NAMES[:count])))
+            hub.start()
+        made += _make(directory, count, furnish, hub)
         for host in made:
             host.start()
         yield made
@@ -217,6 +232,8 @@ def hosts(count: int, furnish: Furnish) -> Iterator[list[SupervisordHost]]:
         reaper.end(directory)
         for host in made:
             host.reap()
+        if hub is not None:
+            hub.kill()
         shutil.rmtree(directory)
         keeper.communicate()
 
@@ -228,7 +245,29 @@ def _parent() -> str:
     return directory if len(os.fsencode(directory)) <= room else "/tmp"
 
 
-def _make(directory: Path, count: int, furnish: Furnish) -> list[SupervisordHost]:
+def directors_of(names: Sequence[str]) -> Sequence[str]:
+    """Return the directors among the hosts on a hub."""
+    return names[: TRIO if len(names) >= TRIO else 1]
+
+
+def _make_hub(directory: Path, server: str) -> NatsServers:
+    """Return servers that carry the mark, so that they end with the demo."""
+    (first,), marked = _free_ports(1), ("env", f"{reaper.MARK}={directory}")
+    places = [ServerPlace(first + n, first + TRIO + n, prefix=marked) for n in range(TRIO)]
+    return NatsServers(directory, places, server)
+
+
+def _hub_options(hub: NatsServers, name: str, names: Sequence[str]) -> str:
+    return (
+        f"cluster = {','.join(hub.urls)}\ncluster_name = {SITE}\n"
+        f"cluster_credentials = %(here)s/../{hub.directory.name}/{hub.seed_of(name).name}\n"
+        f"directors = {', '.join(directors_of(names))}\n"
+    )
+
+
+def _make(
+    directory: Path, count: int, furnish: Furnish, hub: NatsServers | None
+) -> list[SupervisordHost]:
     made = [
         SupervisordHost(name, directory / name, port)
         for name, port in zip(NAMES, _free_ports(count), strict=False)
@@ -236,7 +275,8 @@ def _make(directory: Path, count: int, furnish: Furnish) -> list[SupervisordHost
     address_list = ", ".join(f"<{host.name}>127.0.0.1:{host.first_port}" for host in made)
     for host in made:
         host.directory.mkdir()
-        host.write(address_list, furnish(host, NAMES[:count]))
+        options = _hub_options(hub, host.name, NAMES[:count]) if hub is not None else ""
+        host.write(address_list, options + furnish(host, NAMES[:count]))
     return made
 
 
