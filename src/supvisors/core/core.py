@@ -140,7 +140,8 @@ class Core:
     ) -> None:
         self._addresses, self._outbox, self._clock = AddressTable(names, local), Outbox(), Clock()
         processes = ProcessTable(self._addresses, rules)
-        intents = Intents(local, processes, self._outbox, options.policy.extra_args)
+        has_members, extra_args = options.topology is not Topology.MESH, options.policy.extra_args
+        intents = Intents(local, processes, self._outbox, extra_args, has_members=has_members)
         self._publisher = StatusPublisher(
             processes, self._outbox, partial(has_loaded, intents=intents)
         )

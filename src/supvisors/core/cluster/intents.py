@@ -12,7 +12,7 @@ need not start the process any more. It does not outlive all agents, and is kept
 
 Where every address has a copy of a program, a copy that an operator stopped has a register of its
 own. Its name is `NAMESPEC at ADDRESS`, which no process can have: agents that do not know of copies
-pass it on unheeded. Only that address keeps such a stop on disk.
+pass it on unheeded. Only that address keeps such a stop on disk, unless the site has members.
 """
 
 from __future__ import annotations
@@ -63,14 +63,22 @@ class Intents:
 
     Args:
         extra_args: the option; it holds for programs whose rules say nothing.
+        has_members: the stops of all copies are kept here, since no director believes a member.
 
     Attributes:
         version: rises whenever a register changes that outlives a restart.
     """
 
     def __init__(
-        self, local: str, processes: ProcessTable, outbox: Outbox, extra_args: ExtraArgs
+        self,
+        local: str,
+        processes: ProcessTable,
+        outbox: Outbox,
+        extra_args: ExtraArgs,
+        *,
+        has_members: bool = False,
     ) -> None:
+        self._has_members = has_members
         self._local = local
         self._processes = processes
         self._extra_args = extra_args
@@ -346,7 +354,7 @@ class Intents:
     def _is_elsewhere(self, intent: Intent) -> bool:
         """Tell whether a copy is held on another host, whose disk has that."""
         _, at, address = intent.name.partition(_AT)
-        is_copy = intent.kind == "process" and at != ""
+        is_copy = intent.kind == "process" and at != "" and not self._has_members
         return is_copy and address != self._local and intent.wanted in HELD
 
     def _note(self, written: Sequence[Intent]) -> None:

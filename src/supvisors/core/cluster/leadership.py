@@ -92,8 +92,8 @@ class Leadership:
         """Learn from addresses that are no directors which epoch they would refuse.
 
         They may have outlived all directors. Each is believed once: else one of them could have the
-        master begin an epoch at every beat. It is believed anew when a director comes or goes, since
-        only then can an epoch have been missed here.
+        master begin an epoch at every beat. It is believed anew when a director comes or goes,
+        since only then can an epoch have been missed here.
 
         Args:
             changed: the peers of which anything may have changed since the last call.
