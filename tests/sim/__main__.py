@@ -9,7 +9,7 @@ from __future__ import annotations
 import argparse
 import sys
 
-from tests.sim.runs import replay, run_many
+from tests.sim.runs import WORLDS, replay, run_many
 
 
 def main() -> int:
@@ -21,11 +21,14 @@ def main() -> int:
     parser.add_argument("--trace", action="store_true", help="print every turn of every agent")
     parser.add_argument("--only", help="indexes of the faults to bring about: 0,3,4")
     parser.add_argument("--jobs", type=int, help="processes side by side; default: every core")
+    parser.add_argument("--world", choices=WORLDS, help="default: all, and of one seed the mesh")
     words = parser.parse_args()
     if words.seed is not None:
         only = None if words.only is None else [int(n) for n in words.only.split(",") if n]
-        return replay(words.seed, trace=words.trace, only=only)
-    return run_many(range(words.first, words.first + words.seeds), jobs=words.jobs)
+        return replay(words.seed, trace=words.trace, only=only, kind=words.world or "mesh")
+    seeds = range(words.first, words.first + words.seeds)
+    kinds = [words.world] if words.world else WORLDS
+    return max(run_many(seeds, words.jobs, kind) for kind in kinds)
 
 
 if __name__ == "__main__":

@@ -97,14 +97,15 @@ class Deaths:
                 self._absences(agent, beat.absences)
                 self._of(agent).away.update(away.address for away in beat.away)
                 if was not in SHUT_OUT:
-                    self._beat(self._said(agent, input_.address), input_, beat)
+                    self._beat(agent, input_, beat)
 
-    def _beat(self, said: Said, ticked: HeartbeatReceived, beat: Heartbeat) -> None:
+    def _beat(self, agent: Agent, ticked: HeartbeatReceived, beat: Heartbeat) -> None:
+        said = self._said(agent, ticked.address)
         said.heard_s, said.boot, said.beat = self._scheduler.now_s, ticked.incarnation, beat
         said.left = beat.leaving == "supervisord"
         said.grace_s, said.is_dead = 0.0, False
         if beat.leaving == "agent":
-            said.grace_s = self._scheduler.now_s + beat.grace_s
+            said.grace_s = self._scheduler.now_s + beat.grace_s / agent.host.setting.clock_rate
 
     def _fences(self, agent: Agent, fences: tuple[Fence, ...]) -> None:
         told = self._of(agent)
@@ -168,9 +169,10 @@ class Deaths:
 
     def _since(self, agent: Agent, since_s: float, limit_s: float, what: str) -> str:
         """Return what is wrong when less than a limit has passed while the agent was awake."""
-        passed_s = self._scheduler.now_s - since_s
+        rate = agent.host.setting.clock_rate
+        passed_s = (self._scheduler.now_s - since_s) * rate
         for begin_s, end_s in agent.pause.spans:
-            pause_s = end_s - max(begin_s, since_s)
+            pause_s = (end_s - max(begin_s, since_s)) * rate
             if pause_s > 2 * self._limits.tick_period_s:
                 passed_s -= pause_s - self._limits.tick_period_s
         if passed_s >= limit_s - SLACK_S:
@@ -188,6 +190,8 @@ class Deaths:
             fresh_s = self._scheduler.now_s - witness.heard_s
             if name == address or beat is None or fresh_s > 1.5 * self._limits.tick_period_s:
                 continue
+            if self._plan.directors and name not in self._plan.directors:
+                continue  # the word of a member keeps no director alive
             hears = address in beat.heard and agent.host.address in beat.heard
             hears = hears and not (is_dead and address in beat.late)
             runs = address in beat.running and agent.host.address in beat.running

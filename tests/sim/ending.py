@@ -17,6 +17,7 @@ from typing import Final
 from supvisors.core.cluster.intents import HELD
 from supvisors.core.view import Why
 from supvisors.model import (
+    BY_AUTORESTART,
     BY_COMMAND,
     BY_SHUTDOWN,
     PRESENT_STATES,
@@ -92,8 +93,18 @@ def left_down(hosts: Mapping[str, Host], site: Site, steering: Steering) -> list
         f"{ending.name} is {ending.why.status.state.name}: {ending.why}"
         for ending in _endings(hosts, site)
         if not ending.is_held and site.is_single(ending.name)
-        if _is_left_down(ending, site, steering)
+        if _is_left_down(ending, site, steering) and not _is_members_own(ending, hosts, steering)
     ]
+
+
+def _is_members_own(ending: Ending, hosts: Mapping[str, Host], steering: Steering) -> bool:
+    """Tell whether Supervisor's own command at a member started it: that is no wish of the site."""
+    record, where, _ = steering.last[ending.name]
+    return (
+        hosts[where].setting.is_member
+        and record.cause in (BY_COMMAND, BY_AUTORESTART)
+        and ending.name in steering.from_outside
+    )
 
 
 def unsaid(hosts: Mapping[str, Host], site: Site) -> list[str]:
@@ -106,7 +117,8 @@ def unsaid(hosts: Mapping[str, Host], site: Site) -> list[str]:
 
 
 def _endings(hosts: Mapping[str, Host], site: Site) -> Iterator[Ending]:
-    agents = [host.agent for host in hosts.values() if host.agent is not None]
+    # a member knows nothing of what was under way
+    agents = [h.agent for h in hosts.values() if h.agent is not None and not h.setting.is_member]
     master = next((a for a in agents if a.view.master == a.host.address), None)
     if master is None or not master.view.has_quorum:
         return

@@ -15,8 +15,10 @@ from random import Random
 from typing import Final
 
 from supvisors.core.cluster.membership import PeerLimits
+from supvisors.model import Topology
 
 NAMES: Final = ("alpha", "beta", "gamma", "delta", "omega")
+SERVERS: Final = ("n1", "n2", "n3")
 FIRST_FAULT_S: Final = 8.0
 HOUR_S: Final = 3600.0
 
@@ -52,6 +54,7 @@ class Plan:
         heal_s: when all faults end.
         absent: an address that is down at the end, '' for none.
         hushed: a gentle seed in which hosts may be SILENT, and nothing may be moved for that.
+        directors: none for every address.
     """
 
     gentle: bool
@@ -62,6 +65,8 @@ class Plan:
     heal_s: float
     absent: str = ""
     hushed: bool = False
+    topology: Topology = Topology.MESH
+    directors: tuple[str, ...] = ()
 
     @property
     def hinders(self) -> bool:
@@ -77,6 +82,7 @@ class Plan:
 _HINDERS: Final = frozenset(
     {"cut", "cut one way", "cut off", "partition", "loss", "slow", "fence"}
     | {"freeze host", "freeze agent", "freeze supervisord"}
+    | {"hub down", "kill server", "lone server", "split", "new leader", "late bucket", "new bucket"}
 )
 
 Dice = Callable[[Random, tuple[str, ...], float], Fault]
@@ -206,6 +212,81 @@ def unplugged(rng: Random) -> Plan:
     fault = Fault(rng.uniform(20.0, 25.0), "cut off", names[-1:], rng.uniform(1.0, 15.0))
     starts_s = {name: rng.uniform(0.0, 1.0) for name in names}
     return Plan(False, dict.fromkeys(names, names), starts_s, PeerLimits(), (fault,), 45.0)
+
+
+def _server(kind: str, low_s: float, high_s: float) -> Dice:
+    def dice(rng: Random, names: tuple[str, ...], at_s: float) -> Fault:
+        return Fault(at_s, kind, (rng.choice(SERVERS),), rng.uniform(low_s, high_s))
+
+    return dice
+
+
+def _split(rng: Random, names: tuple[str, ...], at_s: float) -> Fault:
+    """Cut a server off, and some hosts with it."""
+    side = sorted(rng.sample(names, rng.randrange(1, len(names))))
+    return Fault(at_s, "split", (rng.choice(SERVERS), *side), rng.uniform(3.0, 30.0))
+
+
+def _hub_down(rng: Random, names: tuple[str, ...], at_s: float) -> Fault:
+    return Fault(at_s, "hub down", (), rng.choice([rng.uniform(0.5, 10.0), rng.uniform(8.0, 40.0)]))
+
+
+#: What servers do by themselves lets no host look dead.
+_GENTLE_HUB: Final = (
+    _hub_down,
+    _hub_down,
+    _server("kill server", 0.5, 20.0),
+    _net("new leader", 0.0),
+    _net("late bucket", 0.2, 0.6),
+    _net("new bucket", 0.0),
+)
+_WILD_HOSTS: Final = (
+    _clock,
+    _LIFE,
+    _SLOW,
+    _one("cut off", 1.0, 25.0),
+    _one("freeze host", 1.0, 25.0),
+    _one("freeze agent", 1.0, 25.0),
+    _one("kill agent", 0.2, 12.0),
+    _one("restart agent", 0.2, 20.0),
+    _one("lose power", 1.0, 25.0),
+    _one("kill supervisord", 1.0, 25.0),
+    _one("shut down", 3.0, 25.0),
+    _net("restart directors", 0.0),
+)
+_WILD_HUB: Final = (*_WILD_HOSTS, *_GENTLE_HUB, _split, _split, _server("lone server", 3.0, 30.0))
+_WILD_STAR: Final = (*_WILD_HOSTS, _partition, _partition, _two("cut", 1.0, 25.0), _TWICE)
+
+
+def on_hub(rng: Random) -> Plan:
+    """Throw the dice for three directors and their members on three servers."""
+    return _with_members(rng, Topology.HUB, _GENTLE_HUB, _WILD_HUB)
+
+
+def in_star(rng: Random) -> Plan:
+    """Throw the dice for three directors and their members, without a server."""
+    return _with_members(rng, Topology.STAR, _GENTLE_CALM, _WILD_STAR)
+
+
+def _with_members(
+    rng: Random, topology: Topology, calm: tuple[Dice, ...], wild: tuple[Dice, ...]
+) -> Plan:
+    names = NAMES[: rng.choice([4, 4, 5])]
+    directors = tuple(rng.sample(names, 3))
+    gentle, limits = rng.random() < 0.3, PeerLimits(auto_fence=rng.random() < 0.35)
+    heal_s = rng.uniform(35.0, 70.0)
+    times = sorted(rng.uniform(FIRST_FAULT_S, heal_s) for _ in range(rng.randrange(1, 9)))
+    faults = [rng.choice(calm if gentle else wild)(rng, names, at_s) for at_s in times]
+    if gentle and topology is Topology.STAR:
+        faults = _apart(faults, FIRST_FAULT_S)
+    lists = {
+        name: tuple(each for each in names if name in directors or each in (name, *directors))
+        for name in names
+    }
+    starts_s = {name: rng.uniform(0.0, 1.0) for name in names}
+    absent = rng.choice(names) if not gentle and rng.random() < 0.15 else ""
+    usual = Plan(gentle, lists, starts_s, limits, tuple(faults), heal_s, absent)
+    return replace(usual, topology=topology, directors=directors)
 
 
 def _apart(faults: list[Fault], from_s: float) -> list[Fault]:

@@ -15,7 +15,7 @@ from functools import partial
 from random import Random
 from typing import Final, Literal, Protocol
 
-from supvisors.bus import LocalAgent
+from supvisors.bus import Interest, LocalAgent
 from supvisors.bus.memory import MemoryTransport
 from supvisors.core import ClusterView, Core, CoreOptions
 from supvisors.core.cluster.intents import HELD
@@ -53,19 +53,22 @@ from supvisors.core.outputs import (
     EventsBegin,
     FetchPast,
     FetchStream,
+    LeaseOutput,
     Output,
     PersistAbsences,
     PersistFences,
     PersistIntents,
     Publish,
+    ReadLease,
     RestoreLink,
     RunLocal,
     SendCall,
     SendCallResult,
     SendHeartbeat,
+    WriteLease,
 )
 from supvisors.journal.recall import EventRing
-from supvisors.model import ProcessInfo
+from supvisors.model import ProcessInfo, Topology
 from tests.sim.broken import Broken
 from tests.sim.scheduler import Action, Scheduler
 from tests.sim.site import PLAIN, Site
@@ -94,6 +97,18 @@ class Net(Protocol):
     def attach(self, address: str, peers: Sequence[str], agent: LocalAgent) -> MemoryTransport: ...
 
 
+class Servers(Protocol):
+    """What an agent wants of a hub, beside the network."""
+
+    def connect(self, agent: Agent) -> None: ...
+
+    def lease(self, agent: Agent, operation: LeaseOutput) -> None: ...
+
+    def store(self, agent: Agent, event: Publish) -> None: ...
+
+    def read_past(self, agent: Agent, wanted: PastWanted) -> None: ...
+
+
 class Listener(Protocol):
     """Who looks on: the invariants and the trace."""
 
@@ -115,6 +130,8 @@ class Setting:
         limits: options that judge a peer.
         site: its programs and its rules.
         make_core: the core of its agents, which a test of the simulator bends.
+        servers: of its hub, None without one.
+        clock_rate: the seconds that its monotonic clock counts in a true one.
     """
 
     address: str
@@ -122,6 +139,22 @@ class Setting:
     limits: PeerLimits
     site: Site = PLAIN
     make_core: type[Core] = Core
+    topology: Topology = Topology.MESH
+    directors: tuple[str, ...] = ()
+    servers: Servers | None = None
+    clock_rate: float = 1.0
+
+    @property
+    def interest(self) -> Interest:
+        """The broadcasts that its agent hears."""
+        if self.topology is Topology.MESH:
+            return Interest.ALL
+        return Interest.DIRECTOR if self.address in self.directors else Interest.MEMBER
+
+    @property
+    def is_member(self) -> bool:
+        """Whether it knows only itself and the directors."""
+        return self.interest is Interest.MEMBER
 
 
 class Pause:
@@ -216,7 +249,12 @@ class Agent:
             setting.addresses,
             host.address,
             CoreOptions(
-                setting.limits, setting.site.quorum, policy=setting.site.policy, is_batched=True
+                setting.limits,
+                setting.site.quorum,
+                setting.directors,
+                setting.site.policy,
+                is_batched=True,
+                topology=setting.topology,
             ),
             incarnation=boot,
             digests=Digests(
@@ -238,9 +276,11 @@ class Agent:
         self._waiting: list[Input] = []
         self._view: ClusterView | None = None
         peers = [name for name in host.setting.addresses if name != host.address]
-        self.bus = net.attach(
-            host.address, peers, LocalAgent(boot, self.core.peer_list, self.turn, self._recall)
+        local = LocalAgent(
+            boot, self.core.peer_list, self.turn, self._recall, interest=setting.interest
         )
+        self.bus = net.attach(host.address, peers, local)
+        self._servers = setting.servers
 
     @property
     def view(self) -> ClusterView:
@@ -294,7 +334,14 @@ class Agent:
                 self.host.perform(self, output)
             case Publish() | EventsBegin() | EventGap():
                 self._note(output)
-            case FetchStream() | SendCall() | FetchPast() | SendCallResult():
+            case (
+                FetchStream()
+                | SendCall()
+                | FetchPast()
+                | SendCallResult()
+                | ReadLease()
+                | WriteLease()
+            ):
                 self._send(output)
 
     def rule(self, order: RunLocal) -> None:
@@ -318,12 +365,22 @@ class Agent:
                 self.host.journal.pass_over((address, boot, number))
             case Publish() if output.source is not None:
                 self.host.journal.take(output)
+                if self._servers is not None and output.source[0] == self.host.address:
+                    self._servers.store(self, output)
 
     def _recall(self, wanted: PastWanted, answer: Callable[[Past], None]) -> None:
         answer(self.host.journal.answer(wanted))
 
-    def _send(self, output: FetchStream | SendCall | FetchPast | SendCallResult) -> None:
+    def _send(
+        self, output: FetchStream | SendCall | FetchPast | SendCallResult | LeaseOutput
+    ) -> None:
         match output:
+            case ReadLease() | WriteLease():
+                assert self._servers is not None, "only a hub has a lease"
+                self._servers.lease(self, output)
+            case FetchPast(self.host.address, wanted):
+                assert self._servers is not None, "only a hub has a durable stream"
+                self._servers.read_past(self, wanted)
             case FetchStream(address, boot, whole, via, had):
                 self.bus.fetch(address, boot, whole, via, had)
             case SendCall(address, call):
@@ -361,8 +418,9 @@ class Agent:
             raise Broken("a wake is not wanted again at once", what)
 
     def later(self, delay_s: float, action: Action) -> None:
-        """Perform an action of its own after a delay, if it lives then."""
-        self.host.scheduler.schedule(delay_s, lambda: self._due(action))
+        """Perform an action of its own after a delay by its clock, if it lives then."""
+        true_s = delay_s / self.host.setting.clock_rate
+        self.host.scheduler.schedule(true_s, lambda: self._due(action))
 
     def _due(self, action: Action) -> None:
         if self.alive:
@@ -394,6 +452,8 @@ class Agent:
         self.turn(Started(host.fences, host.intents, host.journal.lives, host.absences))
         self.tick()
         self.host.connect(self)
+        if self._servers is not None:
+            self._servers.connect(self)
 
     def tick(self) -> None:
         """Beat, and again after a period."""
@@ -458,7 +518,7 @@ class Host:
     @property
     def monotonic_s(self) -> float:
         """Time since this host came up, its pauses included."""
-        return self._up_s + self.scheduler.now_s
+        return self._up_s + self.scheduler.now_s * self.setting.clock_rate
 
     @property
     def wall_ns(self) -> int:

@@ -242,6 +242,7 @@ class Operators:
     def _some_agent(self) -> Agent | None:
         agents = [h.agent for h in self._hosts.values() if h.agent is not None]
         awake = [agent for agent in agents if agent.connected and not agent.pause.frozen]
+        awake = [agent for agent in awake if not agent.host.setting.is_member]  # those only relay
         return self._rng.choice(awake) if awake else None
 
     def _some_process(self, agent: Agent, *, managed: bool = False) -> str | None:

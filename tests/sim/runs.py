@@ -11,17 +11,25 @@ import statistics
 import time
 import traceback
 from collections import Counter
-from collections.abc import Collection, Iterable, Sequence
+from collections.abc import Callable, Collection, Iterable, Sequence
 from concurrent.futures import ProcessPoolExecutor
 from dataclasses import dataclass
+from functools import partial
 from typing import Final
 
 from tests.sim.broken import Broken
+from tests.sim.faults import in_star, on_hub
+from tests.sim.star_world import StarWorld
 from tests.sim.trace import Trace
 from tests.sim.world import World
 
 #: Every so many seeds one is run twice, with traces, which must be the same.
 TWICE_EVERY: Final = 20
+WORLDS: Final[dict[str, Callable[[int, Trace | None, Collection[int] | None], World]]] = {
+    "mesh": World,
+    "hub": partial(StarWorld, plans=on_hub),
+    "star": partial(StarWorld, plans=in_star),
+}
 
 
 @dataclass(frozen=True)
@@ -33,6 +41,7 @@ class Outcome:
         what: how it broke it.
         actions: how much happened in it.
         converged_s: how long convergence took after the last fault, None when it did not come.
+        world: a key of `WORLDS`.
     """
 
     seed: int
@@ -40,11 +49,13 @@ class Outcome:
     what: str = ""
     actions: int = 0
     converged_s: float | None = None
+    world: str = "mesh"
 
     @property
     def command(self) -> str:
         """What replays it."""
-        return f"make sim SEED={self.seed} TRACE=1"
+        words = "" if self.world == "mesh" else f' ARGS="--world {self.world}"'
+        return f"make sim SEED={self.seed} TRACE=1{words}"
 
 
 def outcome(
@@ -53,13 +64,15 @@ def outcome(
     only: Collection[int] | None = None,
     *,
     accounts: bool = False,
+    kind: str = "mesh",
 ) -> Outcome:
     """Run a seed.
 
     Args:
         accounts: ask for all that is down in the end.
+        kind: a key of `WORLDS`.
     """
-    world = World(seed, trace, only)
+    world = WORLDS[kind](seed, trace, only)
     rule = what = ""
     try:
         world.run()
@@ -70,28 +83,30 @@ def outcome(
     except Exception:  # noqa: BLE001 - whatever ends a core ends its seed, and is told
         lines = traceback.format_exc().splitlines()
         rule, what = f"an exception: {lines[-1][:70]}", "\n".join(lines[-9:])
-    return Outcome(seed, rule, what, world.scheduler.performed, world.converged_s)
+    return Outcome(seed, rule, what, world.scheduler.performed, world.converged_s, kind)
 
 
-def outcome_and_again(seed: int) -> Outcome:
+def outcome_and_again(seed: int, kind: str = "mesh") -> Outcome:
     """Run a seed; run some of them twice, and compare every line."""
     if seed % TWICE_EVERY:
-        return outcome(seed, accounts=True)
+        return outcome(seed, accounts=True, kind=kind)
     first, second = Trace(), Trace()
-    one, _ = outcome(seed, first, accounts=True), outcome(seed, second)
+    one, _ = outcome(seed, first, accounts=True, kind=kind), outcome(seed, second, kind=kind)
     if one.rule:
         return one
     for number, (line, again) in enumerate(zip(first.lines, second.lines, strict=False)):
         if line != again:
             what = f"line {number} of the trace:\n{line}\n{again}"
-            return Outcome(seed, "the same seed does the same", what)
+            return Outcome(seed, "the same seed does the same", what, world=kind)
     return one
 
 
-def replay(seed: int, *, trace: bool, only: Collection[int] | None = None) -> int:
+def replay(
+    seed: int, *, trace: bool, only: Collection[int] | None = None, kind: str = "mesh"
+) -> int:
     """Run one seed and print what came of it; return 1 when it failed."""
     lines = Trace()
-    result = outcome(seed, lines if trace else None, only, accounts=True)
+    result = outcome(seed, lines if trace else None, only, accounts=True, kind=kind)
     print("\n".join(lines.lines))
     if result.rule:
         print(f"seed {seed} FAILED: {result.what}")
@@ -100,12 +115,12 @@ def replay(seed: int, *, trace: bool, only: Collection[int] | None = None) -> in
     return 0
 
 
-def run_many(seeds: Sequence[int], jobs: int | None = None) -> int:
+def run_many(seeds: Sequence[int], jobs: int | None = None, kind: str = "mesh") -> int:
     """Run seeds on all cores and print a summary; return 1 when one failed."""
     began_s = time.monotonic()
     with ProcessPoolExecutor(jobs or os.cpu_count()) as pool:
-        outcomes = list(pool.map(outcome_and_again, seeds, chunksize=4))
-    print("\n".join(summary(outcomes, time.monotonic() - began_s)))
+        outcomes = list(pool.map(partial(outcome_and_again, kind=kind), seeds, chunksize=4))
+    print(f"{kind}:", *summary(outcomes, time.monotonic() - began_s), sep="\n", flush=True)
     return int(any(result.rule for result in outcomes))
 
 

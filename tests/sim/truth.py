@@ -15,7 +15,7 @@ from dataclasses import replace
 from typing import Final
 
 from supvisors.core import ClusterView
-from supvisors.core.cluster.intents import copy_name
+from supvisors.core.cluster.intents import HELD, copy_name
 from supvisors.core.messages import Vote
 from supvisors.model import (
     BY_COMMAND,
@@ -78,6 +78,9 @@ def differences(hosts: Mapping[str, Host], absent: str, site: Site) -> list[str]
             agents[name] = host.agent
     views = {name: agent.view for name, agent in agents.items()}
     found = [*_of_addresses(views, absent), *_of_masters(agents, views)]
+    members = [agent for agent in agents.values() if agent.host.setting.is_member]
+    views = {name: view for name, view in views.items() if not hosts[name].setting.is_member}
+    found += [line for member in members for line in _of_member(member, views)]
     found += _of_conflicts(views, conflicts(hosts, site), site)
     found += _of_stops(views, hosts)
     for name, view in views.items():
@@ -99,6 +102,23 @@ def _of_addresses(views: Mapping[str, ClusterView], absent: str) -> list[str]:
 
 _ABSENT = {AddressState.SILENT, AddressState.ISOLATED}
 _AWAKE = {ProcessState.STARTING, ProcessState.RUNNING, ProcessState.BACKOFF}
+
+
+def _of_member(member: Agent, views: Mapping[str, ClusterView]) -> list[str]:
+    """Return the processes that the disk of a member holds otherwise than the directors want.
+
+    What was stopped by Supervisor's own command at a member is known there alone.
+    """
+    (*_, view), host = views.values(), member.host
+    named = [info.namespec for info in _tap_of(host).known.values()]
+    wanted = {i.name: i.wanted for i in view.intents if i.wanted in HELD}
+    kept = {i.name: i.wanted for i in host.intents if i.wanted in HELD}
+    own = {i.name for i in host.intents if i.by == host.address}
+    return [
+        f"{host.address} keeps {name} as {kept.get(name)}, and {wanted.get(name)} is wanted"
+        for name in (*named, *(copy_name(each, host.address) for each in named))
+        if kept.get(name) != wanted.get(name) and (name not in own or name not in kept)
+    ]
 
 
 def _of_conflicts(views: Mapping[str, ClusterView], truth: list[str], site: Site) -> list[str]:

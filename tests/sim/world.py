@@ -12,7 +12,7 @@ from functools import partial
 from random import Random
 from typing import Final
 
-from supvisors.bus.memory import Network
+from supvisors.bus.memory import DeliveryRule, Network
 from supvisors.core import Core
 from supvisors.core.inputs import SetFence
 from supvisors.model import AddressState
@@ -63,6 +63,11 @@ class World:
         converged_s: how long convergence took after the last fault, None before it.
     """
 
+    #: How long a fault may act after its end.
+    _aftermath_s = 0.5
+    #: For how many ticks agents may differ again once they have agreed.
+    _relapse_ticks = 1.5
+
     def __init__(
         self,
         seed: int,
@@ -75,7 +80,8 @@ class World:
         self._rng = Random(seed)
         self.plan: Plan = plans(self._rng)
         dice = Random(f"site of {seed}")
-        self.site = PLAIN if seed % RULED_EVERY else ruled(dice, tuple(self.plan.lists))
+        is_plain = seed % RULED_EVERY and not self.plan.directors
+        self.site = PLAIN if is_plain else ruled(dice, tuple(self.plan.lists))
         self.site = site or self.site
         if self.plan.hushed:  # nobody leads where too few agents are
             self.site = replace(self.site, quorum=None)
@@ -88,18 +94,26 @@ class World:
             self._rng, self.scheduler, self.hosts, self.site, gentle=self.plan.gentle
         )
         self.steering = Steering(self.plan, self.scheduler, self.hosts, self.site, self.operators)
-        self.watch = Watch(
-            self.plan, self.scheduler, self.weather, self.hosts, self.steering, trace
-        )
-        network = Network(self.scheduler.schedule, self.weather.law)
+        self.watch, law = self._equip()
+        network = Network(self.scheduler.schedule, law)
         network.wall_ms = lambda address: self.hosts[address].wall_ns // 1_000_000
         for name, addresses in self.plan.lists.items():
             setting = Setting(name, addresses, self.plan.limits, self.site, make_core)
+            setting = self._placed(setting)
             self.hosts[name] = Host(setting, self.scheduler, self._rng, network, self.watch)
             self.hosts[name].secret = "secret"
         self.witnesses = Witnessing(self._rng, self.scheduler, self.weather.is_cut, self.hosts)
         self.converged_s: float | None = None
         self._living = True
+
+    def _equip(self) -> tuple[Watch, DeliveryRule]:
+        """Return the judge of all turns, and the law of the network."""
+        parts = self.plan, self.scheduler, self.weather, self.hosts, self.steering, self._trace
+        return Watch(*parts), self.weather.law
+
+    def _placed(self, setting: Setting) -> Setting:
+        """Return the setting of a host with its place in this world."""
+        return setting
 
     # --- the run ---------------------------------------------------------------------------
 
@@ -344,7 +358,7 @@ class World:
     def _converge(self) -> None:
         healed_s = self.scheduler.now_s
         # what the host that stays away said last, perhaps after a pause, has to arrive first
-        self.scheduler.run(healed_s + 0.5)
+        self.scheduler.run(healed_s + self._aftermath_s)
         limit_s = CONVERGENCE_S + (ABSENCE_S if self.plan.absent else 0.0)
         limit_s += PLANS_S if self.site.has_rules else 0.0
         while faults := self._differences() or self._unfinished():
@@ -368,7 +382,7 @@ class World:
 
     def _lasting_differences(self) -> list[str]:
         """Return what differs even after a beat of everybody: then they look whose copies lack."""
-        until_s = self.scheduler.now_s + 1.5 * self.plan.limits.tick_period_s
+        until_s = self.scheduler.now_s + self._relapse_ticks * self.plan.limits.tick_period_s
         while (faults := self._differences()) and self.scheduler.now_s < until_s:
             self.scheduler.run(self.scheduler.now_s + 0.1)
         return faults

@@ -1,0 +1,131 @@
+"""A world of three directors and their members, in a star or on a hub.
+
+Holds: `StarWorld`, and how the faults of servers and of the bucket are brought about.
+Must not touch: what is right (`star_watch.py`, `truth.py`).
+"""
+
+from __future__ import annotations
+
+from dataclasses import replace
+from functools import partial
+from typing import Final
+
+from supvisors.bus.memory import DeliveryRule
+from supvisors.core.cluster.lease import HOLD_S
+from supvisors.model import Topology
+from tests.sim.broken import Broken
+from tests.sim.faults import SERVERS, Fault
+from tests.sim.host import Setting
+from tests.sim.hub import LOOK_S, Hub
+from tests.sim.star_watch import StarWatch
+from tests.sim.watch import Watch
+from tests.sim.world import UNFENCE_SPREAD_S, World
+
+#: By how much the monotonic clock of a host may be fast or slow; quartz is far better.
+DRIFT: Final = 0.01
+#: Within this time after the healing, or the last start of an agent, all obey one master.
+#: Servers elect for 9 s, then a key runs out for 10 s.
+MASTER_S: Final = 22.0
+
+
+class StarWorld(World):
+    """One run of a seed whose plan has directors.
+
+    Attributes:
+        hub: nobody connects to it in a star.
+    """
+
+    hub: Hub
+    _aftermath_s = HOLD_S + 0.5  # a master may hold a lease that it can renew no more
+    _relapse_ticks = 4.0  # a new master makes up for stops, and those take their time
+    _healed_s = 0.0
+
+    def _equip(self) -> tuple[Watch, DeliveryRule]:
+        self.hub = Hub(self._rng, self.scheduler, self.weather, self.hosts)
+        parts = self.plan, self.scheduler, self.weather, self.hosts, self.steering, self._trace
+        if self.plan.topology is not Topology.HUB:
+            return StarWatch(*parts, None), self.weather.law
+        self._every(LOOK_S, self.hub.look)
+        return StarWatch(*parts, self.hub), self.hub.law
+
+    def _placed(self, setting: Setting) -> Setting:
+        return replace(
+            setting,
+            topology=self.plan.topology,
+            directors=self.plan.directors,
+            servers=self.hub if self.plan.topology is Topology.HUB else None,
+            clock_rate=1.0 + self._rng.uniform(-DRIFT, DRIFT),
+        )
+
+    # --- faults ----------------------------------------------------------------------------
+
+    def _fault_partition(self, fault: Fault) -> None:
+        others = [name for name in (*self.hosts, *SERVERS) if name not in fault.who]
+        self._cut(fault, [pair for a in fault.who for b in others for pair in ((a, b), (b, a))])
+
+    _fault_cut_off = _fault_split = _fault_partition
+
+    def _fault_lone_server(self, fault: Fault) -> None:
+        """Cut the routes of a server; all hosts still reach it."""
+        (lone,) = fault.who
+        self._cut(fault, [pair for s in SERVERS if s != lone for pair in ((lone, s), (s, lone))])
+
+    def _fault_kill_server(self, fault: Fault) -> None:
+        for server in fault.who:
+            self.hub.kill(server)
+            delay_s = fault.for_s + self._rng.uniform(0.0, 1.0)
+            self.scheduler.schedule(delay_s, partial(self.hub.start, server))
+
+    def _fault_hub_down(self, fault: Fault) -> None:
+        self._fault_kill_server(replace(fault, who=SERVERS))
+
+    def _fault_new_leader(self, _fault: Fault) -> None:
+        self.hub.depose()
+
+    def _fault_late_bucket(self, fault: Fault) -> None:
+        self.hub.lateness = fault.value
+        self.scheduler.schedule(fault.for_s, lambda: setattr(self.hub, "lateness", 0.0))
+
+    def _fault_new_bucket(self, _fault: Fault) -> None:
+        self.hub.bucket.make_anew()
+
+    def _fault_restart_directors(self, fault: Fault) -> None:
+        """Kill their agents at once: only members remember the epoch, and a bucket may."""
+        for name in self.plan.directors:
+            self._fault_kill_agent(replace(fault, who=(name,), for_s=self._rng.uniform(0.2, 3.0)))
+        if self._rng.random() < 0.5:
+            self.hub.bucket.make_anew()
+
+    # --- the end ---------------------------------------------------------------------------
+
+    def account(self) -> None:
+        """Ask as in a mesh, unless a date has jumped.
+
+        A new master tells by dates whether a run died while nobody led, which is common on a hub.
+        """
+        if all(fault.kind != "clock" for fault in self.plan.faults):
+            super().account()
+
+    def _heal(self) -> None:
+        self.hub.heal()
+        super()._heal()
+        self._healed_s = self.scheduler.now_s
+
+    def _differences(self) -> list[str]:
+        found = super()._differences()
+        starts_s = [host.agent.started_s for host in self.hosts.values() if host.agent is not None]
+        is_late = self.scheduler.now_s > max([self._healed_s, *starts_s]) + MASTER_S
+        if is_late and any(line.startswith("masters") for line in found):
+            raise Broken("all obey one master in time", "; ".join(found))
+        return found
+
+    def _unfence(self) -> None:
+        """Lift every fence that a director knows; nobody goes to a member for that."""
+        for host in (self.hosts[name] for name in self.plan.directors):
+            fenced = [fence.address for fence in host.fences if fence.fenced]
+            for address in dict.fromkeys(
+                fenced + (self.watch.shut_out(host.agent) if host.agent else [])
+            ):
+                order = partial(self._order_at, host, address, fenced=False)
+                self.scheduler.schedule(self._rng.uniform(0.0, UNFENCE_SPREAD_S), order)
+        self.scheduler.run(self.scheduler.now_s + UNFENCE_SPREAD_S)
