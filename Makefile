@@ -93,7 +93,8 @@ live: $(DEV)  ## only the tests with real supervisords: ARGS="-k reload"
 
 live-long: $(DEV)  ## the tests of several hosts, as long as what is claimed of them takes
 	@sh $(SETUP) net
-	SUPVISORS_LIVE_LONG=1 $(BIN)/pytest tests/live -k "cluster or netns or hub" $(ARGS)
+	SUPVISORS_LIVE_LONG=1 $(BIN)/pytest tests/live tests/docs/test_operations.py \
+		-k "cluster or netns or hub or fleet or playbook" $(ARGS)
 
 events-long: $(DEV)  ## floods of 200,000 updates at readers that sleep; restarts and kills, 100 times
 	SUPVISORS_EVENTS_LONG=1 $(BIN)/pytest tests/publisher/test_events.py tests/journal/test_killed.py $(ARGS)

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import re
+import sys
 from pathlib import Path
 from typing import Any
 
@@ -57,7 +58,8 @@ def test_the_playbook_puts_programs_in_force(tmp_path: Path) -> None:
     (book,) = re.findall(r"^```yaml\n(.*?)^```$", TEXT, re.M | re.S)
     (tmp_path / "site.yml").write_text(book)
     (tmp_path / "programs.conf").write_text("[program:radio]\ncommand = sleep 1000\n")
-    (tmp_path / "hosts").write_text("[supvisors]\nalpha ansible_connection=local\n")
+    local = f"ansible_connection=local ansible_python_interpreter={sys.executable}"
+    (tmp_path / "hosts").write_text(f"[supvisors]\nalpha {local}\n")
     with serving(tmp_path, "[include]\nfiles = conf.d/*.conf\n") as site:
         words = ("-i", "hosts", "site.yml", "--tags", "programs", "-e", f"etc={tmp_path}")
         status, said = run(tmp_path, "ansible-playbook", *words)

@@ -151,6 +151,7 @@ def only_what_was_shown_is_done(hosts: Cluster) -> None:
 def the_hosts_are_updated_in_turn(hosts: Cluster) -> None:
     """What the update stops starts again, and what an operator has stopped does not."""
     hosts.sites["alpha"].rpc().supvisors.stop_process("shop:db", True)
+    wait_copies(hosts, "shop:db", [])
     since, plain = now(), pid_of(hosts, "ntp", "beta")
     said = say(hosts, fleet.update, yes=True)
     assert said.endswith("alpha: updated\nbeta: updated\ngamma: updated\nstatus 0\n"), said

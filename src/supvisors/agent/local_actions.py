@@ -12,7 +12,6 @@ from __future__ import annotations
 import asyncio
 import time
 from collections.abc import Awaitable, Callable
-from functools import partial
 from typing import Final, Protocol, get_args
 
 from supvisors.agent.startup import Refusal
@@ -90,7 +89,10 @@ class LocalActions:
             arguments["extra_args"] = action.argument
         elif action.verb == "tail":
             arguments["argument"] = action.argument
-        do = partial(self._supervisord.do, **arguments)
+
+        def do(verb: str, **more: object) -> Awaitable[DoneFrame]:
+            return self._supervisord.do(verb, **arguments, **more)
+
         is_upkeep = action.verb in get_args(UpkeepVerb)
         try:
             done = await (
