@@ -91,6 +91,10 @@ def test_hello_is_read() -> None:
         "problems": {},
         "roll": "a.pid.programs",
         "witness": "5e",
+        "conf": "supervisord.conf",
+        "plugin": "0.1.0",
+        "supervisor": "4.3.0",
+        "python": "3.11.2",
     }
     hello = decode_stream(plugin.frame({"type": "hello", **content}))
     assert isinstance(hello, HelloFrame)

@@ -40,6 +40,7 @@ from tests.fuzz.door import Door
 FITTING: Final[dict[str, tuple[object, ...]]] = {
     "named": (*RULES, "shop:*", "tool:plain"),
     "name": ("shop", "shop", "beta", "gamma", "tool"),
+    "digest": ("0123456789abcdef",),
     "strategy": ("", "CONFIG", "LESS_LOADED", "SENICIDE", 1),
     "extra_args": ("", "-v 'x y'"),
     "address": ("", "beta"),

@@ -12,6 +12,7 @@ from contextlib import suppress
 from pathlib import Path
 from typing import Any
 
+from supvisors import __version__
 from supvisors.agent.input_trace import TRACE_VARIABLE
 from tests.live.harness import Site, wait_for
 
@@ -118,6 +119,7 @@ class Probe:
             folder.mkdir()
             folder.joinpath("__init__.py").write_text(
                 "from pkgutil import extend_path\n__path__ = extend_path(__path__, __name__)\n"
+                f"__version__ = {__version__!r}\n"
             )
         stand_in = Path(__file__).with_name("probe_agent.py")
         package.joinpath("agent", "__main__.py").symlink_to(stand_in)

@@ -29,12 +29,13 @@ RULES: Final = """
 <root>
   <application name="shop">
     <start_sequence>1</start_sequence>
+    <program name="cache"><addresses>alpha</addresses><start_sequence>1</start_sequence></program>
     <program name="db"><addresses>beta</addresses><start_sequence>1</start_sequence></program>
     <program name="web"><addresses>beta</addresses><start_sequence>2</start_sequence></program>
   </application>
 </root>
 """
-SHOP: Final = {"shop": ("db", "web")}
+SHOP: Final = {"shop": ("cache", "db", "web")}
 #: It does not end at SIGTERM, but when it finds a file, which it takes.
 SLOW: Final = (
     """sh -c 'trap "" TERM; echo deaf; until rm %(here)s/go 2>/dev/null; do sleep 0.1; done'"""
@@ -158,7 +159,8 @@ def the_hosts_are_updated_in_turn(hosts: Cluster) -> None:
     wait_copies(hosts, "mail:mail", hosts.names)
     heard = changes(hosts, "alpha", since)
     steps = [
-        ("mail:mail", "alpha", "RUNNING"),
+        ("shop:cache", "alpha", "STOPPING"),
+        ("shop:cache", "alpha", "RUNNING"),
         ("shop:web", "beta", "STOPPING"),
         ("shop:web", "beta", "RUNNING"),
         ("mail:mail", "gamma", "STARTING"),

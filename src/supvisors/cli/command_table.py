@@ -74,9 +74,7 @@ COMMANDS: Final = {
     "absent": CommandRow(
         "commands.fence", "Say that a host is switched off, so that nobody waits for it."
     ),
-    "site": CommandRow(
-        "commands.hosts", "Look after all hosts: add, remove, update, check, restart or shut down."
-    ),
+    "site": CommandRow("commands.hosts", "Add, remove, update, check, restart or shut down hosts."),
     "keys": CommandRow("commands.keys", "Say by their keys who may join the system."),
     "page": CommandRow("commands.door", "Open the HTTP door in a browser, signed in."),
     "tokens": CommandRow("commands.tokens", "Say by tokens who may call the HTTP door."),

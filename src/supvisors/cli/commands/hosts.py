@@ -19,6 +19,8 @@ from supvisors.cli.show.question import YesOption, ask_user
 site = typer.Typer(add_completion=False, rich_markup_mode=None, invoke_without_command=True)
 for _verb in (roster.add, roster.remove, roster.invite, roster.join, roster.leave):
     site.command()(_verb)
+for _asks in (fleet.reread, fleet.update, fleet.versions, fleet.check):
+    site.command()(_asks)
 
 
 def drain(
@@ -55,13 +57,9 @@ def undrain(address: AddressArgument, as_json: JsonOption = False, conf: ConfOpt
 
 @site.callback()
 def _site(ctx: typer.Context) -> None:
-    """Look after all hosts: add, remove, update, check, restart or shut down."""
+    """Add, remove, update, check, restart or shut down hosts."""
     if ctx.invoked_subcommand is None:
         print(ctx.get_help())
-
-
-for _command in (fleet.reread, fleet.update, fleet.versions, fleet.check):
-    site.command()(_command)
 
 
 @site.command("restart")
