@@ -119,12 +119,12 @@ def test_status_and_clients_of_a_member_have_the_whole_site(site: tuple[Cluster,
 def test_a_console_orders_and_a_plain_member_only_asks(site: tuple[Cluster, Caller]) -> None:
     hosts, door = site
     far = hosts.sites["far"]
-    with pytest.raises(Fault, match="far gives no orders to other hosts.*option consoles"):
+    with pytest.raises(Fault, match=r"far gives no orders to other hosts.*option consoles"):
         far.rpc().supvisors.stop_application("shop", True)
     assert far.rpc().supvisors.tail_process("shop:db", "", "stdout", 100) == ""  # its own
     assert door.post("applications/shop/stop").status == 200
     wait_copies(hosts, "shop:db", [])
-    assert "ann at desk)" in json.dumps(far.rpc().supvisors.why("shop:db"))
+    assert "(ann by http at desk)" in json.dumps(far.rpc().supvisors.why("shop:db"))
     hosts.sites["desk"].rpc().supvisors.disable("shop:db")
     # the member has to know it by itself: its supervisord refuses without any director
     saved = hosts.directory / "far/state/intents.json"
