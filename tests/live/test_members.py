@@ -129,7 +129,9 @@ def test_a_console_orders_and_a_plain_member_only_asks(site: tuple[Cluster, Call
     # the member has to know it by itself: its supervisord refuses without any director
     saved = hosts.directory / "far/state/intents.json"
     wait_for(lambda: saved.exists() and '"disabled"' in saved.read_text(), hosts.logs)
-    wait_for(lambda: "disabled" in far.ctl("start", "shop:db"), hosts.logs)
+    hosts.status("far")  # an answer of the agent comes behind what it has told its supervisord
+    with pytest.raises(Fault, match="shop:db is disabled"):
+        far.rpc().supervisor.startProcess("shop:db")
     desk = hosts.sites["desk"].rpc().supvisors
     desk.enable("shop:db")
     wait_for(lambda: '"disabled"' not in saved.read_text(), hosts.logs)

@@ -20,7 +20,7 @@ from supvisors.journal import Journal, PageRead
 from supvisors.journal.directory import size_of
 from supvisors.journal.recall import EventRing, recall
 from supvisors.journal.system_history import SystemHistory
-from supvisors.model import AddressStatus, ProcessFacts
+from supvisors.model import AddressState, AddressStatus, ProcessFacts
 from supvisors.publisher import ClientAuth, Port, Publisher
 from supvisors.publisher.publisher import ReplaySource
 from supvisors.system.clock import wall_clock_ms
@@ -136,7 +136,10 @@ class EventService:
                 self._publisher.publish(body, source, facts, gone)
                 self._drain_soon()
             case PublishRemoval(body):
-                self._publisher.remove(body)  # a host that goes with its feed stays UNKNOWN
+                self._publisher.remove(body)
+                # a host that was removed is ISOLATED; one that only goes with its feed comes back
+                is_removed = isinstance(body, AddressStatus) and body.state is AddressState.ISOLATED
+                self._has_lost_address |= is_removed
                 self._drain_soon()
 
     def has_clients(self) -> bool:
