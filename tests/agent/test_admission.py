@@ -14,8 +14,8 @@ from pathlib import Path
 import msgspec
 import pytest
 
-from supvisors.agent.admission import Admission, AdmissionServices
 from supvisors.agent.command_runner import Invocation
+from supvisors.agent.newcomer import NewcomerDesk
 from supvisors.bus.invitation import (
     Invitation,
     JoinRequest,
@@ -62,13 +62,14 @@ class Director:
             for slot, entry in enumerate(self.settings.addresses)
         ]
         self.later_s = 0
-        services = AdmissionServices(
+        self.admission = NewcomerDesk(
             lambda: self.settings,
             lambda: self.roster,
             self._order,
+            has_keys,
+            Log(),
             lambda: time.time() + self.later_s,
         )
-        self.admission = Admission(services, has_keys, Log())
 
     def _order(self, call: Invocation, order: Deferred) -> None:
         asked = order.order(call.request)

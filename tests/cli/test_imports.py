@@ -29,7 +29,7 @@ def imported(*arguments: str) -> set[str]:
         ),
         (
             ["supvisors.agent"],
-            216,
+            218,
             ["rich", "typer", "supervisor", "supvisors.cli", "supvisors.relay", "nats"],
         ),
     ],

@@ -137,9 +137,12 @@ ROOMS = {
     ),
     "agent.forked": _room("api commands"),
     "agent.command_runner": _room("commands core.inputs core.outputs agent.forked"),
-    "agent.newcomer": _room("bus.validation commands config core.messages keys"),
     "agent.admission": _room(
-        "model bus commands config core keys shared system agent.command_runner agent.newcomer"
+        "model bus commands config core keys shared system agent.command_runner"
+    ),
+    "agent.newcomer": _room(
+        "bus.validation commands config core.messages keys system agent.command_runner "
+        "agent.admission"
     ),
     "agent.lane": _room(),
     "agent.desk": _room("api core.outputs agent.command_runner agent.lane", "msgspec"),

@@ -25,8 +25,9 @@ from supvisors.client.subscriber import SupvisorsEventInterface
 from supvisors.keys import KeyStore
 from supvisors.keys.pairs import new_pair
 from tests.cli.harness import RPC, check_one_line, run
-from tests.live.cluster import EVERY_S, HOST, PROGRAMS, Cluster, cluster, now
+from tests.live.cluster import EVERY_S, HOST, LONG, PROGRAMS, Cluster, cluster, now
 from tests.live.harness import BASE, Site, listen, wait_for
+from tests.live.hub import on_hub, servers
 from tests.live.managed import programs
 from tests.ports import internal_port
 
@@ -139,7 +140,7 @@ class Growing:
             warnings = [w for w in status["warnings"] if "refused for their key" not in w]
             return states, status["supvisors"]["statename"], warnings
 
-        well = [(name, "RUNNING") for name in names], "OPERATION", []
+        well: object = [(name, "RUNNING") for name in names], "OPERATION", []
         for name in names:
             wait_for(
                 lambda name=name: shown(name) == well,  # type: ignore[misc]
@@ -234,6 +235,13 @@ def shrink(site: Growing, plain: bytes) -> None:
     assert site.store("delta").peers() == {}
     assert not (hosts.directory / "delta/state/roster.json").exists()
     assert "delta was removed from the site" in hosts.status("delta")["warnings"][0]
+
+    # a host that was removed by mistake, and whose key is forgotten, comes back as it runs
+    roster.remove("epsilon", conf=site.conf("alpha"))
+    wait_for(lambda: "epsilon" not in site.store("gamma").peers(), hosts.logs)
+    key = site.store("epsilon").public()
+    roster.add("epsilon", hosts.places["epsilon"], key, conf=site.conf("alpha"))
+    site.wait_site("alpha", "beta", "gamma", "epsilon", "zeta")
 
     hosts.sites["zeta"].stop()
     for name in ("zeta", "epsilon"):
@@ -380,3 +388,24 @@ def test_a_star_gets_a_member(tmp_path: Path, capsys: pytest.CaptureFixture[str]
         roster.leave(force=True, conf=site.conf("m1"))
         site.wait_site("alpha")
         assert hosts.sites["alpha"].agent_pid() == agent
+
+
+@pytest.mark.skipif(not LONG, reason="'make live-long' runs it")
+def test_a_hub_keeps_a_removed_member_out_until_it_is_added(
+    tmp_path: Path, capsys: pytest.CaptureFixture[str]
+) -> None:
+    with servers(tmp_path, 1) as hub:
+        options = f"{PATIENT}\n{STATE}\n{on_hub(hub, 'alpha')}"
+        with growing(tmp_path, capsys, names=["alpha", "m1"], options=options) as site:
+            hosts = site.hosts
+            hosts.start()
+
+            def shown() -> dict[str, str]:
+                return dict(hosts.shows("alpha")["addresses"])
+
+            roster.remove("m1", conf=site.conf("alpha"))
+            wait_for(lambda: "of m1 were dropped" in str(hosts.status("alpha")["warnings"]))
+            assert list(shown()) == ["alpha"]
+            roster.add("m1", hosts.places["m1"], conf=site.conf("alpha"))
+            wait_for(lambda: shown()["m1"] == "RUNNING", hosts.logs, 30, every_s=EVERY_S)
+            hosts.poke("m1", witnesses=["alpha"])

@@ -11,18 +11,15 @@ from __future__ import annotations
 import asyncio
 import hmac
 import secrets
-import time
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass, replace
 from functools import partial
 from typing import Final
 
 from supvisors.agent.command_runner import Invocation
-from supvisors.agent.newcomer import GIVE_KEYS, checked_entry
 from supvisors.bus import Answered
-from supvisors.bus.endpoint import Endpoint
+from supvisors.bus.endpoint import INVITATION_PORT_OFFSET, Endpoint
 from supvisors.bus.invitation import (
-    INVITATION_PORT_OFFSET,
     WELCOME_BYTES_MAX,
     Invitation,
     JoinRequest,
@@ -34,17 +31,15 @@ from supvisors.bus.zmq.reception import ReceptionPort
 from supvisors.bus.zmq.sockets import BusPortTaken
 from supvisors.commands import CommandRefused, Deferred
 from supvisors.config import Settings, shared_options
-from supvisors.config.addresslist import leaves_loopback
 from supvisors.core.cluster.enrolment import ONLY_NEW
 from supvisors.core.inputs import MasterRequest
 from supvisors.core.messages import Request, RosterEntry
-from supvisors.keys import Keys, KeysError, KeyStore
+from supvisors.keys import Keys
 from supvisors.model import Topology
 from supvisors.shared.files import read_whole
 from supvisors.system.log import Log
 
 INVITATIONS_MAX: Final = 1000
-MINUTES_MAX: Final = 7 * 24 * 60
 SECRET_BYTES: Final = 16
 _AGAIN: Final = "run 'supvisors site invite' for another one"
 
@@ -56,13 +51,16 @@ class AdmissionServices:
     Attributes:
         settings, roster: return those in force.
         order: gives the core an order, and the caller its outcome.
+        entry, keys: as `NewcomerDesk` has them.
         clock_s: returns the POSIX time.
     """
 
     settings: Callable[[], Settings]
     roster: Callable[[], Sequence[RosterEntry]]
     order: Callable[[Invocation, Deferred], None]
-    clock_s: Callable[[], float] = time.time
+    entry: Callable[[str, str, int, str], RosterEntry]
+    keys: Callable[[], Keys | None]
+    clock_s: Callable[[], float]
 
 
 @dataclass(slots=True)
@@ -83,7 +81,7 @@ class _Ticket:
 
 
 class Admission:
-    """What one agent does for new addresses. Made inside the running loop.
+    """The invitations of one agent. Made inside the running loop.
 
     Args:
         has_keys: this agent was started with keys.
@@ -96,11 +94,6 @@ class Admission:
 
     # --- for operators ---------------------------------------------------------------------
 
-    def entry(self, name: str, host: str, port: int, key: str) -> RosterEntry:
-        """Return the entry of an address; see `checked_entry`."""
-        asked = RosterEntry(name, 0, host, port, key)
-        return checked_entry(self._services.settings(), self._keys(), asked)
-
     def invite(self, minutes: int) -> str:
         """Return the line of a new invitation.
 
@@ -108,10 +101,9 @@ class Admission:
             CommandRefused: this agent cannot invite.
         """
         settings = self._services.settings()
-        if not 0 < minutes <= MINUTES_MAX:
-            raise CommandRefused("BAD_ARGUMENTS", f"write minutes from 1 to {MINUTES_MAX}")
-        if why_not := self._why_not_invite(settings):
-            raise CommandRefused("FAILED", why_not)
+        if len(self._tickets) >= INVITATIONS_MAX:
+            text = f"{INVITATIONS_MAX} invitations have not expired yet: wait, or invite elsewhere"
+            raise CommandRefused("FAILED", text)
         own = Endpoint(settings.local.name, settings.local.host, settings.internal_port)
         port = own.port + INVITATION_PORT_OFFSET
         try:
@@ -124,23 +116,6 @@ class Admission:
         self._log.write("info", "a host is invited", [("minutes", minutes), ("port", port)])
         key = self._port.key
         return Invitation(own.name, own.host, port, key, secret, expires_s, self._has_keys).line
-
-    def _why_not_invite(self, settings: Settings) -> str:
-        local = settings.local
-        if settings.servers:
-            return (
-                "a hub needs no invitation, since it admits every host that has a credential: "
-                "see 'supvisors keys nats'"
-            )
-        if settings.directors and local.name not in settings.directors:
-            return f"{local.name} is no director: invite at {', '.join(settings.directors)}"
-        if local.name in settings.removed:
-            return f"{local.name} was removed from the site: invite at another host"
-        if not self._has_keys and leaves_loopback(local):
-            return f"agents need keys where they leave loopback, as for {local.host}: {GIVE_KEYS}"
-        if len(self._tickets) >= INVITATIONS_MAX:
-            return f"{INVITATIONS_MAX} invitations have not expired yet: wait, or invite elsewhere"
-        return ""
 
     # --- for the agent ---------------------------------------------------------------------
 
@@ -190,7 +165,7 @@ class Admission:
         if asked.identifier != asked.name and self._listed(asked.identifier) is not None:
             cure = "write another identifier in [supervisord]"
             raise CommandRefused("FAILED", f"{asked.identifier} is another host's name: {cure}")
-        entry = self.entry(asked.name, asked.host, asked.port, asked.key)
+        entry = self._services.entry(asked.name, asked.host, asked.port, asked.key)
         ticket.entry, ticket.answer = entry, answer
         wanted = Request("add_address", (entry.name,), argument=ONLY_NEW, entry=entry)
         reply = partial(self._decided, ticket)
@@ -233,18 +208,11 @@ class Admission:
             known = (name, *settings.directors)
             roster = tuple(replace(entry, key="") for entry in roster if entry.name in known)
         told: dict[str, tuple[str, ...]] = {}
-        if (keys := self._keys()) is not None:
+        if (keys := self._services.keys()) is not None:
             held = {**keys.peers, settings.local.name: keys.public}
             names = [e.name for e in roster if not e.removed and e.name != name and e.name in held]
             told = {n: tuple(filter(None, (held[n], keys.coming.get(n)))) for n in names}
         return Welcome("", roster, told, options, _rules(settings.rules_file))
-
-    def _keys(self) -> Keys | None:
-        state_dir = self._services.settings().state_dir
-        try:
-            return KeyStore(state_dir).load() if self._has_keys and state_dir else None
-        except KeysError as error:
-            raise CommandRefused("FAILED", str(error)) from error
 
 
 def _rules(file: str | None) -> bytes | None:

@@ -23,12 +23,12 @@ import msgspec
 import zmq
 
 from supvisors import __version__, commands
-from supvisors.agent.admission import Admission, AdmissionServices
 from supvisors.agent.command_runner import CommandRunner, Invocation
 from supvisors.agent.desk import Desk, DeskServices, order_facts
 from supvisors.agent.engines import interest_of, make_engine
 from supvisors.agent.input_trace import InputTrace
 from supvisors.agent.local_actions import LocalActions
+from supvisors.agent.newcomer import NewcomerDesk
 from supvisors.agent.orphan_keeper import OrphanKeeper
 from supvisors.agent.outlet import Outlet, OutletServices
 from supvisors.agent.peers import PeerBus
@@ -185,10 +185,13 @@ class Agent:
             self._link, self._turn, rules, self._read_rules, measure, HostUpkeep(hello).perform
         )
         keys = security_of(settings, hello, self._log)
-        used = AdmissionServices(
-            lambda: self._settings_in_use, lambda: self._roster, self._commands.defer
+        self._newcomers = NewcomerDesk(
+            lambda: self._settings_in_use,
+            lambda: self._roster,
+            self._commands.defer,
+            keys is not None,
+            self._log,
         )
-        self._admission = Admission(used, keys is not None, self._log)
         make_room(settings, hello, self._context, keys)
         incarnation = secrets.token_hex(8)
         witnesses = WitnessMonitor(settings, hello.witness, self._link, self._from_bus, self._log)
@@ -236,7 +239,7 @@ class Agent:
     async def close(self) -> None:
         """Let the last messages leave and close everything."""
         self._link.close()
-        self._admission.close()
+        self._newcomers.close()
         self._outlet.close()
         await self._peers.close()
         self._events.close()
@@ -282,7 +285,7 @@ class Agent:
         self._roster, before = changed.entries, self._settings_in_use
         self._settings_in_use = settings = with_roster(before, changed.entries)
         self._peers.perform(changed)
-        self._admission.look()
+        self._newcomers.look()
         if settings.extra_args is not before.extra_args:
             self._loop.call_soon(self._turn, ExtraArgsChanged(settings.extra_args))
 
@@ -307,7 +310,7 @@ class Agent:
         wall_ms = time.time_ns() // 1_000_000
         self._peers.look()
         self._outlet.look()
-        self._admission.look()
+        self._newcomers.look()
         self._turn(LocalTick(settings.local.name, wall_ms, wall_ms, self._troubles()))
         count = None if settings.is_member else len(settings.addresses)
         delay_s = until_next_tick_s(settings.tick_period_s, time.time(), count)
@@ -369,7 +372,7 @@ class Agent:
             ),
             self._events.stream,
             self._outlet.cluster(),
-            newcomers=self._admission,
+            newcomers=self._newcomers,
         )
 
     def _called(self, call: CallFrame) -> None:

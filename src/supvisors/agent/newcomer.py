@@ -1,20 +1,109 @@
-"""The checks of a new address: is its entry one with which all agents can talk?
+"""The agent's side of a new address: the checks of its entry, and the way to invitations.
 
 Must not touch: whether its name or its port is taken, which the master decides.
 Invariants: what passes here passes `bus/validation.py`, and can be written in an `address_list`.
+An agent that never invites loads nothing for invitations.
 Tests: tests/agent/test_admission.py.
 """
 
 from __future__ import annotations
 
+import time
+from collections.abc import Callable, Sequence
+from typing import TYPE_CHECKING, Final
+
+from supvisors.agent.command_runner import Invocation
 from supvisors.bus.validation import ADDRESS_NAME, PORT_MAX
-from supvisors.commands import CommandRefused
+from supvisors.commands import CommandRefused, Deferred
 from supvisors.config import AddressEntry, Settings
 from supvisors.config.addresslist import is_name, leaves_loopback, parse_address_list
 from supvisors.core.messages import RosterEntry
-from supvisors.keys import Keys, read_key
+from supvisors.keys import Keys, KeysError, KeyStore, read_key
+from supvisors.system.log import Log
 
+if TYPE_CHECKING:
+    from supvisors.agent.admission import Admission
+
+MINUTES_MAX: Final = 7 * 24 * 60
 GIVE_KEYS = "run 'supvisors keys init' on every host, exchange the keys, and restart the agents"
+
+
+class NewcomerDesk:
+    """What one agent does for new addresses.
+
+    Args:
+        settings, roster, order, clock_s: as in `AdmissionServices`.
+        has_keys: this agent was started with keys.
+    """
+
+    def __init__(
+        self,
+        settings: Callable[[], Settings],
+        roster: Callable[[], Sequence[RosterEntry]],
+        order: Callable[[Invocation, Deferred], None],
+        has_keys: bool,
+        log: Log,
+        clock_s: Callable[[], float] = time.time,
+    ) -> None:
+        self._settings, self._roster, self._order = settings, roster, order
+        self._has_keys, self._log, self._clock_s = has_keys, log, clock_s
+        self._admission: Admission | None = None
+
+    def entry(self, name: str, host: str, port: int, key: str) -> RosterEntry:
+        """Return the entry of an address; see `checked_entry`."""
+        asked = RosterEntry(name, 0, host, port, key)
+        return checked_entry(self._settings(), self._keys(), asked)
+
+    def invite(self, minutes: int) -> str:
+        """Return the line of a new invitation.
+
+        Raises:
+            CommandRefused: this agent cannot invite.
+        """
+        if not 0 < minutes <= MINUTES_MAX:
+            raise _wrong(f"write minutes from 1 to {MINUTES_MAX}")
+        if why_not := self._why_not_invite(self._settings()):
+            raise CommandRefused("FAILED", why_not)
+        if self._admission is None:
+            from supvisors.agent.admission import Admission, AdmissionServices
+
+            used = AdmissionServices(
+                self._settings, self._roster, self._order, self.entry, self._keys, self._clock_s
+            )
+            self._admission = Admission(used, self._has_keys, self._log)
+        return self._admission.invite(minutes)
+
+    def look(self) -> None:
+        """Do what is due at each beat, and after a change of the roster."""
+        if self._admission is not None:
+            self._admission.look()
+
+    def close(self) -> None:
+        """Listen for invited hosts no more."""
+        if self._admission is not None:
+            self._admission.close()
+
+    def _why_not_invite(self, settings: Settings) -> str:
+        local = settings.local
+        if settings.servers:
+            return (
+                "a hub needs no invitation, since it admits every host that has a credential: "
+                "see 'supvisors keys nats'"
+            )
+        if settings.directors and local.name not in settings.directors:
+            return f"{local.name} is no director: invite at {', '.join(settings.directors)}"
+        if local.name in settings.removed:
+            return f"{local.name} was removed from the site: invite at another host"
+        if not self._has_keys and leaves_loopback(local):
+            return f"agents need keys where they leave loopback, as for {local.host}: {GIVE_KEYS}"
+        return ""
+
+    def _keys(self) -> Keys | None:
+        state_dir = self._settings().state_dir
+        try:
+            return KeyStore(state_dir).load() if self._has_keys and state_dir else None
+        except KeysError as error:
+            raise CommandRefused("FAILED", str(error)) from error
 
 
 def checked_entry(settings: Settings, keys: Keys | None, asked: RosterEntry) -> RosterEntry:

@@ -18,6 +18,8 @@ from typing import Final
 
 #: Requests come in two ports above the beats: `event_port` has its default between them.
 ASK_PORT_OFFSET: Final = 2
+#: Where a director listens while it has invitations.
+INVITATION_PORT_OFFSET: Final = 3
 #: Look-ups at the same time; a name server that does not answer holds each for many seconds.
 LOOKUPS_MAX: Final = 8
 

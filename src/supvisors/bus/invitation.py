@@ -17,8 +17,6 @@ import msgspec
 from supvisors.core.messages import RosterEntry
 
 PREFIX: Final = "supvisors1_"
-#: Where a director listens while it has invitations, counted from `internal_port`.
-INVITATION_PORT_OFFSET: Final = 3
 APPLICATION_BYTES_MAX: Final = 4096
 #: A welcome has the roster, the keys and the rules of the site.
 WELCOME_BYTES_MAX: Final = 32 * 1024 * 1024

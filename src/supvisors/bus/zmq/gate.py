@@ -26,8 +26,7 @@ from typing import Any, Final, NamedTuple
 
 import zmq
 
-from supvisors.bus.endpoint import Endpoint
-from supvisors.bus.invitation import INVITATION_PORT_OFFSET
+from supvisors.bus.endpoint import INVITATION_PORT_OFFSET, Endpoint
 from supvisors.bus.zmq.curve import ZAP_ENDPOINT, ZAP_VERSION
 from supvisors.bus.zmq.sockets import HANDSHAKE_MS, SocketReader
 from supvisors.system.far_ends import NOBODY_YET, FarEnds, surplus
