@@ -204,9 +204,9 @@ class LargeSite:
         return len(picture.running) == self.shape.size and picture.operates_since(0)
 
     def master(self) -> str:
-        """Return the master of the first director."""
-        name: str = next(iter(self.directors.values())).rpc().supvisors.get_master_address()
-        return name
+        """Return the master of the first director, by its log."""
+        log = next(iter(self.directors.values())).agent_log()
+        return log.rpartition("master changed master=")[2].split()[0]
 
     def logged(self, words: str) -> int:
         """Return how often the logs of the directors have some words."""

@@ -48,6 +48,8 @@ HAND_OVER_PERIOD_S: Final = 10.0
 #: How long a witness may be out of reach, while its agent is heard, until an operator is told.
 UNREACHED_S: Final = 15.0
 WARNINGS_MAX: Final = 10
+#: A port that has never answered is tried ever more rarely, while its agent is heard; in ticks.
+PAUSE_TICKS_MAX: Final = 15
 
 
 Fate = Literal["runs", "stopped", "refused", "dies"]
@@ -160,7 +162,7 @@ class WitnessAttendant:
         self._line: WitnessConnection | None = None
         self._connecting: asyncio.Task[None] | None = None
         self._proven_ip = ""
-        self._refusals = 0
+        self._refusals = self._tries = self._pause_ticks = 0
         self._is_told_gone = False
         self._reloads_until_s = 0.0
         self._unreached_since_s = self._loop.time()
@@ -179,12 +181,15 @@ class WitnessAttendant:
             self.close()
             self._proven_ip, self._is_told_gone, self._reloads_until_s = "", False, 0.0
             self._unreached_since_s = self._loop.time()
+            self._tries = self._pause_ticks = 0
         self._attended = attended
         self.look()
 
     def look(self) -> None:
         """Do what is due. Called at every tick, and when the core wants something else."""
-        if self._line is None:
+        if self._line is None and self._pause_ticks and not self._attended.ask:
+            self._pause_ticks -= 1
+        elif self._line is None:
             self._connect()
         elif self._line.waits:
             self._silent()
@@ -222,7 +227,8 @@ class WitnessAttendant:
             for ip in [self._proven_ip] if self._proven_ip else await self._look_up():
                 if await self._opened(ip):
                     return
-            self._proven_ip = ""
+            self._proven_ip, self._tries = "", self._tries + 1
+            self._pause_ticks = min(PAUSE_TICKS_MAX, (self._tries - 1) ** 2)
             self._silent()
         except ConnectionRefusedError:
             self._refused()
@@ -284,7 +290,7 @@ class WitnessAttendant:
             self._take(WitnessReport(self._address, "silent"))
 
     def _heard(self, answer: WitnessAnswer, ip: str) -> None:
-        self._proven_ip, self._refusals = ip, 0
+        self._proven_ip, self._refusals, self._tries, self._pause_ticks = ip, 0, 0, 0
         self._unreached_since_s = math.inf
         self._reloads_until_s = self._loop.time() + RELOAD_S if answer.reloads else 0.0
         if self._attended.ask or self._is_told_gone:

@@ -22,6 +22,7 @@ from supvisors.core.orchestration.update_recovery import UpdateRecovery
 from supvisors.core.shared import Shared
 from supvisors.core.state.address import Address
 from supvisors.core.state.history import remember
+from supvisors.core.state.mask import with_member
 from supvisors.core.state.process import Process
 from supvisors.model import (
     BY_COMMAND,
@@ -75,7 +76,7 @@ class ProcessWatch:
         info = process.infos.get(address)
         if info is not None and info.state is ProcessState.RUNNING:
             # so that its crash is one, though its start was not heard
-            process.ran |= address.bit
+            process.ran = with_member(process.ran, address.bit, True)
         if info is not None:
             self._repair.changed(process, address, info)
 

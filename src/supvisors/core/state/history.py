@@ -14,6 +14,7 @@ from typing import Final
 
 from supvisors.core.clock import NS_PER_MS
 from supvisors.core.state.address import Address
+from supvisors.core.state.mask import with_member
 from supvisors.core.state.process import Process
 from supvisors.model import (
     BY_AUTORESTART,
@@ -39,7 +40,7 @@ def remember(
     state_before = before.state if before is not None else None
     _add(process, Transition(info.event_ns, address.name, state_before, info.state, why(info)))
     if info.state is ProcessState.RUNNING:
-        process.ran |= address.bit
+        process.ran = with_member(process.ran, address.bit, True)
     elif info.state in (ProcessState.STOPPING, ProcessState.STOPPED):
         process.ran &= ~address.bit
     elif info.state is ProcessState.STARTING and _is_new_start(before, info):

@@ -38,7 +38,9 @@ def lowest(mask: Mask) -> Mask:
 
 def with_member(mask: Mask, bit: Mask, is_member: bool) -> Mask:
     """Return a set with one address in it, or without it."""
-    return mask | bit if is_member else mask & ~bit
+    if not is_member:
+        return mask & ~bit
+    return mask | bit if mask else bit  # all sets of one address share its number
 
 
 def format_mask(mask: Mask) -> str:

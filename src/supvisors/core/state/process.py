@@ -9,6 +9,7 @@ Tests: tests/core/state/test_process_table.py, tests/core/test_properties.py.
 from __future__ import annotations
 
 from bisect import bisect_left
+from collections.abc import Mapping
 from dataclasses import dataclass, field
 from operator import attrgetter
 from typing import Final
@@ -16,7 +17,7 @@ from typing import Final
 from supvisors.core.clock import NS_PER_S
 from supvisors.core.inputs import ProcessChanged
 from supvisors.core.state.address import Address
-from supvisors.core.state.mask import Mask, lowest
+from supvisors.core.state.mask import Mask, lowest, with_member
 from supvisors.model import (
     PRESENT_STATES,
     USUAL_TIMING,
@@ -44,6 +45,7 @@ _COUNT_BITS: Final = 20
 #: What one address in such a state adds to the counts, which share one number.
 _UNITS: Final = {state: 1 << _COUNT_BITS * place for place, state in enumerate(_PRECEDENCE)}
 _NOWHERE: Final[frozenset[Address]] = frozenset()
+_NOT_FORCED: Final[Mapping[Address, LostHostState]] = {}
 _NO_RULE: Final = ProcessRule()
 _INDEX: Final = attrgetter("index")
 
@@ -135,7 +137,7 @@ class Process:
     _counts: int = field(init=False, default=0)
     newest_ns: int = field(init=False, default=NEVER_NS)
     newest: Address | None = field(init=False, default=None)
-    forced: dict[Address, LostHostState] = field(default_factory=dict)
+    forced: Mapping[Address, LostHostState] = field(default_factory=lambda: _NOT_FORCED)
     decided: Override | None = None
     history: tuple[Transition, ...] = ()
     ran: Mask = 0
@@ -209,13 +211,17 @@ class Process:
             on how many addresses more it is present now: 1, 0 or -1.
         """
         before = self.infos.pop(address, None)
+        if address in self.forced:
+            left = dict(self.forced)
+            del left[address]
+            self.forced = left
         was, now = _is_present(before), _is_present(info)
         if now != was:
             place = bisect_left(self.present, address.index, key=_INDEX)
             self.present[place : place + was] = [address] * now
             self._names = self._names[:place] + (address.name,) * now + self._names[place + was :]
         if (before is not None and not was) != (info is not None and not now):
-            self.absent ^= address.bit
+            self.absent = with_member(self.absent, address.bit, info is not None and not now)
         if before is not None:
             self._counts -= _UNITS.get(before.state, 0)
         if info is not None:

@@ -11,6 +11,7 @@ from __future__ import annotations
 from collections import defaultdict
 from collections.abc import Iterable, Iterator
 from dataclasses import replace
+from functools import lru_cache
 from operator import attrgetter
 
 from supvisors.core.inputs import ProcessChanged
@@ -27,7 +28,7 @@ from supvisors.core.state.process import (
     ProcessOnAddress,
     info_after,
 )
-from supvisors.model import ApplicationRule, ProcessInfo, ProcessState, ProcessStatus
+from supvisors.model import ApplicationRule, ProcessInfo, ProcessState, ProcessStatus, Timing
 
 
 class ChangeFeed:
@@ -62,7 +63,8 @@ class ProcessTable:
         self._groups: dict[str, dict[str, Process]] = {}
         self._overrides: dict[str, Override] = {}
         self._loadings: defaultdict[Address, int] = defaultdict(int)
-        self._known: defaultdict[Address, set[Process]] = defaultdict(set)
+        #: a set would take three times the memory
+        self._known: defaultdict[Address, dict[Process, None]] = defaultdict(dict)
         self._feeds: list[ChangeFeed] = []
         self.conflicts: set[Process] = set()
 
@@ -189,15 +191,13 @@ class ProcessTable:
             included. They come in the order of `infos`, then by application and name.
         """
         touched, kept = [], set()
-        for info in infos:
-            if info.pid and info.state not in SPAWNED_STATES:
-                info = replace(info, pid=0)
+        for info in map(_as_kept, infos):
             process = self._find_or_create(info.group, info.name)
             if address in process.forced or process.infos.get(address) != info:
                 self._put(address, process, info)
                 touched.append(process)
             kept.add(process)
-        for process in in_order(self._known[address] - kept):
+        for process in in_order(self._known[address].keys() - kept):
             if group in (None, process.group):
                 self._put(address, process, None)
                 touched.append(process)
@@ -232,7 +232,8 @@ class ProcessTable:
             self._put(address, process, gone)
             stopping = left or info.state is ProcessState.STOPPING
             verdict = ProcessState.STOPPED if stopping else ProcessState.FATAL
-            process.forced[address] = LostHostState(verdict, max(at_ns, info.event_ns), at_ns, why)
+            lost = LostHostState(verdict, max(at_ns, info.event_ns), at_ns, why)
+            process.forced = {**process.forced, address: lost}
             touched.append(process)
         return touched
 
@@ -262,12 +263,11 @@ class ProcessTable:
 
     def _put(self, address: Address, process: Process, info: ProcessInfo | None) -> None:
         """Set what an address says of a process, None for nothing; keep its loading right."""
-        process.forced.pop(address, None)
         self._loadings[address] += process.put(address, info) * process.rule.expected_loading
         if info is None:
-            self._known[address].discard(process)
+            self._known[address].pop(process, None)
         else:
-            self._known[address].add(process)
+            self._known[address][process] = None
         if process.managed:
             self._judge_conflict(process)
             self.touch(process)
@@ -277,6 +277,18 @@ class ProcessTable:
             self.conflicts.add(process)
         else:
             self.conflicts.discard(process)
+
+
+def _as_kept(info: ProcessInfo) -> ProcessInfo:
+    """Return an info of a list without the pid of what is gone, and with its usual parts shared."""
+    group, cause, timing = _shared(info.group, info.cause, info.timing)
+    pid = info.pid if info.state in SPAWNED_STATES else 0
+    return replace(info, group=group, pid=pid, cause=cause, timing=timing)
+
+
+@lru_cache(maxsize=256)
+def _shared(group: str, cause: str, timing: Timing) -> tuple[str, str, Timing]:
+    return group, cause, timing
 
 
 def in_order(processes: Iterable[Process]) -> list[Process]:
