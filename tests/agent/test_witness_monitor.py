@@ -141,6 +141,21 @@ async def test_one_that_is_only_held_says_nothing_until_it_dies() -> None:
 
 
 @story
+async def test_a_port_that_never_answers_is_tried_rarely_until_the_core_asks() -> None:
+    peer, tries = Peer(internal_port()), 0
+    peer.attend(ask=False)
+    for _ in range(60):
+        await peer.settle()
+        peer.attendant.look()
+        tries += peer.attendant._connecting is not None
+    assert 3 <= tries <= 8
+    await peer.settle()
+    peer.attend()
+    await peer.settle()
+    assert peer.told == [SILENT]
+
+
+@story
 async def test_one_that_is_back_lives_even_where_nobody_asks() -> None:
     async with two() as (supervisord, peer):
         peer.attend(ask=False)

@@ -4,12 +4,15 @@ from __future__ import annotations
 
 from dataclasses import replace
 
-from supvisors.core.ingest.list_fetches import FETCHES_MAX
+from supvisors.core import Core, CoreOptions
+from supvisors.core.ingest.list_fetches import FETCHES_MAX, MEMBER_FETCHES_MAX
+from supvisors.core.inputs import HubLink, Started
 from supvisors.core.messages import HostLost, HostSets, PeerSets
 from supvisors.core.outputs import AppendRecord, FetchStream, SendHeartbeat
 from supvisors.core.report import PAGE_HOSTS
 from supvisors.model import AddressState as A
 from supvisors.model import ProcessState as S
+from supvisors.model import Topology
 from tests.core.stage import LOCAL, Stage, changed, of, published, stage
 from tests.core.taps import tap
 
@@ -24,6 +27,16 @@ def meeting() -> Stage:
     return it
 
 
+def meeting_on_a_hub() -> Stage:
+    """Return the same of a director on a hub; the last peer is a director too."""
+    options = CoreOptions(directors=(LOCAL, NAMES[-1]), topology=Topology.HUB)
+    it = Stage(Core((LOCAL, *NAMES), LOCAL, options), stage(*NAMES, met=False).peers)
+    for input_ in (Started(), HubLink(True), tap(LOCAL).loaded()):
+        it.turn(input_)
+    it.seconds(1)
+    return it
+
+
 def asked(it: Stage) -> list[str]:
     return list(dict.fromkeys(fetch.address for fetch in of(FetchStream, it.outputs)))
 
@@ -33,6 +46,20 @@ def test_sixteen_are_asked_and_each_list_makes_room_for_the_next() -> None:
     assert asked(it) == NAMES[:16]
     it.turn(it.peers[NAMES[3]].fetched())
     assert asked(it) == NAMES[:17]
+
+
+def test_more_members_are_asked_at_a_time_and_no_director_waits_behind_them() -> None:
+    assert asked(meeting_on_a_hub()) == [*NAMES[:MEMBER_FETCHES_MAX], NAMES[-1]]
+
+
+def test_members_that_fall_silent_together_before_their_lists_come_get_one_more_limit() -> None:
+    it = meeting_on_a_hub()
+    for peer in it.peers.values():
+        peer.beats = False
+    it.seconds(8)
+    assert {it.state(name) for name in NAMES} == {A.CHECKING}
+    it.seconds(4)
+    assert {it.state(name) for name in NAMES} == {A.SILENT}
 
 
 def test_the_clock_of_checking_starts_when_the_list_is_asked_for() -> None:

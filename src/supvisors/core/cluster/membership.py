@@ -300,7 +300,8 @@ class Membership(Reachability):
             or now < (next_s or _FOREVER_S)
         ):
             return
-        count = (self._addresses.in_state(AddressState.RUNNING) & self.late).bit_count()
+        there = self._addresses.in_state(AddressState.CHECKING, AddressState.RUNNING)
+        count = (there & self.late).bit_count()
         if count > max(MASS_COUNT, MASS_SHARE * len(self._addresses)):
             self._held_s, self._mass_s = now + limit_s, now + 3 * limit_s
             reason = "many hosts fell silent together: nobody is judged for one more limit"

@@ -1,8 +1,9 @@
 """The whole lists that are asked of peers, a few at a time.
 
 Must not touch: why a list is wanted; what becomes of it.
-Invariants: at most `FETCHES_MAX` lists are under way; a peer waits for its turn in the order in
-which it was wanted; a request is repeated ever more rarely, and hardly while other lists come in.
+Invariants: only so many lists are under way; a peer waits for its turn in the order in which it was
+wanted, but no director behind members; a request is repeated ever more rarely, and hardly while
+other lists come in.
 Tests: tests/core/ingest/test_list_fetches.py, tests/sim/test_collapse.py.
 
 An agent that asked all peers at once would be too busy for their beats. It would judge them, and
@@ -20,6 +21,8 @@ from supvisors.core.cluster.membership import Membership
 from supvisors.core.state.address import NEVER, Address
 
 FETCHES_MAX: Final = 16
+#: The same at a director of members. Their lists have nothing of other hosts, and are a thousand.
+MEMBER_FETCHES_MAX: Final = 32
 #: Beats that waited for a busy agent come all at once, and each would ask again.
 REPEAT_MIN_S: Final = 0.02
 
@@ -39,6 +42,7 @@ class ListFetches:
     Args:
         send: asks a peer for its list.
         timeout_s: after this time without any list, those under way give their places to others.
+        has_members: this address is a director of members.
     """
 
     def __init__(
@@ -47,7 +51,12 @@ class ListFetches:
         membership: Membership,
         send: Callable[[Address], None],
         timeout_s: float,
+        *,
+        has_members: bool = False,
     ) -> None:
+        self._most = MEMBER_FETCHES_MAX if has_members else FETCHES_MAX
+        #: the peers that never wait: their lists bring the roster
+        self._first = membership.directors if has_members else 0
         self._clock, self._membership = clock, membership
         self._send, self._timeout_s = send, timeout_s
         self._under_way: dict[Address, _Fetch] = {}
@@ -58,10 +67,13 @@ class ListFetches:
     def want(self, peer: Address) -> None:
         """Ask for the list of a peer: now, once more, or when its turn comes."""
         now, fetch = self._clock.now, self._under_way.get(peer)
-        if fetch is None:
-            self._waiting[peer] = None
+        if fetch is None and peer.bit & self._first:
+            self._begin(peer)
+        elif fetch is None:
+            is_new, self._waiting[peer] = peer not in self._waiting, None
             self._membership.await_list(peer, is_asked=False)
-            self.advance()
+            if is_new:  # else the next list or the next tick makes room
+                self.advance()
         elif fetch.incarnation != peer.incarnation or fetch.first_s < peer.liveness.checking_s:
             self._begin(peer)
         elif now >= self._repeat_s(fetch):
@@ -91,7 +103,7 @@ class ListFetches:
             for peer, fetch in self._under_way.items()
             if peer.is_followed and max(fetch.first_s, self._came_s) > begun_s
         }
-        while self._waiting and len(self._under_way) < FETCHES_MAX:
+        while self._waiting and len(self._under_way) < self._most:
             peer = next(iter(self._waiting))
             del self._waiting[peer]
             if peer.is_followed:

@@ -67,7 +67,11 @@ class PeerStreams:
         #: the lost hosts that the pages of a list had; a page may come again after the last one
         self._had: dict[Address, Mask] = {}
         self._lists = ListFetches(
-            shared.clock, self._membership, self._ask_list, limits.inactivity_s
+            shared.clock,
+            self._membership,
+            self._ask_list,
+            limits.inactivity_s,
+            has_members=coordinator.directors.has_members,
         )
         self._directors = coordinator.directors
         self._roster, self._enrolment = coordinator.roster, coordinator.enrolment
