@@ -32,10 +32,13 @@ RULES: Final = """
     <program name="cache"><addresses>alpha</addresses><start_sequence>1</start_sequence></program>
     <program name="db"><addresses>beta</addresses><start_sequence>1</start_sequence></program>
     <program name="web"><addresses>beta</addresses><start_sequence>2</start_sequence></program>
+    <program name="copy">
+      <addresses>beta</addresses><instances>each</instances><start_sequence>1</start_sequence>
+    </program>
   </application>
 </root>
 """
-SHOP: Final = {"shop": ("cache", "db", "web")}
+SHOP: Final = {"shop": ("cache", "copy", "db", "web")}
 #: It does not end at SIGTERM, but when it finds a file, which it takes.
 SLOW: Final = (
     """sh -c 'trap "" TERM; echo deaf; until rm %(here)s/go 2>/dev/null; do sleep 0.1; done'"""
@@ -51,6 +54,8 @@ def hosts(request: pytest.FixtureRequest, tmp_path: Path) -> Iterator[Cluster]:
         if request.param == "hub":
             options = on_hub(stack.enter_context(servers(tmp_path)), "alpha")
         hosts = stack.enter_context(managed(tmp_path, RULES, options, programs(SHOP)))
+        hosts.options = hosts.options.partition("\nstate_dir")[0]  # its default is no change
+        write(hosts, hosts.programs)
         own, package = hosts.sites["gamma"].module_path("supvisors"), Path(supvisors.__file__)
         own.mkdir()
         (own / package.name).write_text(package.read_text())
@@ -167,6 +172,7 @@ def the_hosts_are_updated_in_turn(hosts: Cluster) -> None:
     ]
     assert [change for change in heard if change in steps] == steps
     assert [change for change in heard if change[0] == "shop:db"] == []
+    assert ("shop:copy", "beta", "RUNNING") in heard
     assert pid_of(hosts, "ntp", "beta") == plain
     assert "shop:web" not in hosts.sites["gamma"].states()
     assert say(hosts, fleet.update) == "alpha, beta, gamma:\n  no group to update\nstatus 0\n"

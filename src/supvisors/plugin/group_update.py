@@ -93,7 +93,7 @@ class GroupUpdate:
             **{w: [s.name for s in steps if s.word == w] for w in ("added", "changed", "removed")},
             "digest": self._digest(steps),
             "spared": [step.name for step in found if step.has_agent],
-            "options": self._supervisord.options.supvisors.options,
+            "options": self._supervisord.options.supvisors.in_force,
         }
 
     def begin(self, digest: str) -> dict[str, Any]:
