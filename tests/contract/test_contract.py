@@ -520,7 +520,12 @@ def test_the_good_bye_has_left_when_the_close_was_awaited(driver: Driver, alpha:
     beta = driver.puppet("beta", alpha)
     beta.listen("alpha")
     driver.until(lambda: beta.heard, alpha.tick)
-    alpha.tick(leaving="agent")
+
+    def leave() -> None:
+        alpha.bus.tick(Heartbeat(10**6, SupvisorsState.OPERATION, leaving="agent"))
+        alpha.bus.close()
+
+    alpha.run(leave)
     driver.end(
         alpha, lambda: any(isinstance(e, HeartbeatEnvelope) and e.beat.leaving for e in beta.heard)
     )

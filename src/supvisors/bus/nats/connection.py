@@ -131,8 +131,8 @@ class HubConnection:
         self._work = asyncio.Event()
         #: why the present connection is to be ended, '' while it is not
         self._ending = ""
-        #: the first error while it is made: the library raises one that says less
-        self._cause: Exception | None = None
+        #: the errors while it is made: the library raises one that says less than the first
+        self._causes: list[Exception] = []
         self._quiet_looks = 0
         self._claimed_s = self._rival_s = -CLAIM_PERIOD_S
         self._rival = ""
@@ -247,7 +247,8 @@ class HubConnection:
 
     async def _connect(self, client: HubClient, url: str) -> str:
         """Connect and subscribe; return why that has failed, else ''."""
-        options, self._cause = self._options, None
+        options = self._options
+        self._causes.clear()
         try:
             async with asyncio.timeout(CONNECT_TIMEOUT_S):
                 await client.connect(
@@ -268,7 +269,7 @@ class HubConnection:
                         subject, cb=self._taker(take), pending_bytes_limit=PENDING_BYTES_MAX
                     )
         except Exception as error:  # noqa: BLE001 - the library trusts any greeting and any seed
-            return why_no_connection(self._cause or error)
+            return why_no_connection([*self._causes, error][0])
         return _CLOSED * self._is_closed  # the library swallows a cancellation in places
 
     async def _serve(self, client: HubClient) -> str:
@@ -325,7 +326,7 @@ class HubConnection:
 
     async def _error(self, error: Exception) -> None:
         if self._client is None:
-            self._cause = self._cause or error
+            self._causes.append(error)
         elif isinstance(error, errors.UnexpectedEOF | OSError):
             self.turn_away(why_no_connection(self._client.last_error or error))
         elif isinstance(error, errors.Error):

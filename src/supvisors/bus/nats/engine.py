@@ -14,7 +14,7 @@ from typing import Final
 
 from supvisors.bus import Interest, LocalAgent
 from supvisors.bus.nats.connection import HubOptions
-from supvisors.bus.nats.jetstream import EventStream, LeaseStore
+from supvisors.bus.nats.jetstream import DurableStream, LeaseStore
 from supvisors.bus.nats.subjects import Subjects
 from supvisors.bus.nats.transport import NatsTransport
 from supvisors.core.inputs import HubLink, LeaseResult
@@ -54,7 +54,7 @@ class NatsEngine:
             options, address, peers, directors, replace(agent, take_hub=self._changed), log
         )
         self._connection, subjects = self.bus.connection, Subjects(options.site)
-        self.events = EventStream(self._connection, subjects)
+        self.events = DurableStream(self._connection, subjects)
         is_director = agent.interest is Interest.DIRECTOR
         self._store = LeaseStore(self._connection, subjects) if is_director else None
         self._tasks: set[asyncio.Task[LeaseResult]] = set()

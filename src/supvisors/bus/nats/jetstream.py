@@ -131,7 +131,7 @@ async def _get(connection: HubConnection, stream: str, **which: object) -> Store
     return StoredMessage(found.seq, found.data) if found is not None else None
 
 
-class EventStream:
+class DurableStream:
     """The process events of all hosts; see `journal/outbox.py`. Its methods raise `StoreError`."""
 
     def __init__(self, connection: HubConnection, subjects: Subjects) -> None:
