@@ -184,7 +184,7 @@ class Tap:
             self._hold_back(hooks)
 
     def _read_intents(self) -> None:
-        options = self._supervisord.options.supvisors.options
+        options = self._supervisord.options.supvisors.in_force
         agent = user_of(agent_of(self._supervisord))
         self._guard.wrap(self._autostart_hold.read, None)(options, agent)
 
