@@ -24,6 +24,7 @@ Answer = Any
 
 class _Server(ThreadingMixIn, SimpleXMLRPCServer):
     daemon_threads = True
+    request_queue_size = 1024  # as supervisord has it
 
 
 class Stub:

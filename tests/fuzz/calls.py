@@ -9,7 +9,7 @@ import inspect
 import random
 from datetime import UTC, datetime
 from pathlib import Path
-from typing import Any, Final
+from typing import Any, Final, NoReturn
 
 import msgspec
 from supervisor.xmlrpc import Faults, RPCError
@@ -79,6 +79,16 @@ BOOK: Final = FixedRules(RULES, {"shop": ApplicationRule(1)})
 LIFE: Final = 200
 
 
+class _NoNewcomers:
+    """A host without keys and ports, which can let nobody in."""
+
+    def entry(self, name: str, host: str, port: int, key: str) -> NoReturn:
+        raise CommandRefused("FAILED", "no address is added here")
+
+    def invite(self, minutes: int) -> NoReturn:
+        raise CommandRefused("FAILED", "nobody is invited here")
+
+
 class Supervisord:
     """Its connection to the agent."""
 
@@ -130,7 +140,14 @@ class XmlRpc(Door):
         site, core = self._site, self._site.core
         params = [msgspec.json.decode(param) for param in call.params]
         sight = CommandContext(
-            core.view, core.addresses(), core.infos, core.why, BOOK, lambda _: (), STRATEGIES
+            core.view,
+            core.addresses(),
+            core.infos,
+            core.why,
+            BOOK,
+            lambda _: (),
+            STRATEGIES,
+            newcomers=_NoNewcomers(),
         )
         try:
             result = perform(sight, call.method, params)

@@ -43,7 +43,7 @@ WANTED = {"stopped": "stopped", "disabled": "disabled", "other": "auto"}
 @pytest.fixture
 def held(site: Site, probe: Probe) -> Probe:
     """A host whose operator wants two of its four programs stopped."""
-    state_dir = site.directory / "state"
+    state_dir = site.directory / "supervisord.state"  # the default
     state_dir.mkdir()
     wishes = [
         {"kind": "process", "name": f"band:{name}", "wanted": wanted, "stamp": 1, "by": "alpha"}
@@ -52,7 +52,7 @@ def held(site: Site, probe: Probe) -> Probe:
     wishes.append({**wishes[0], "name": "supvisors:supvisors"})
     content = {"v": 1, "intents": [{**wish, "why": WHY} for wish in wishes]}
     (state_dir / "intents.json").write_text(json.dumps(content))
-    options = f"address_list = alpha\nevent_port = {free_port()}\nstate_dir = {state_dir}\n"
+    options = f"address_list = alpha\nevent_port = {free_port()}\n"
     site.write(PROGRAMS, options)
     site.start()
     return probe
@@ -109,7 +109,7 @@ def test_a_stop_in_order_to_remove_is_no_wish(site: Site, held: Probe) -> None:
     one_connection = SupervisorTransport(None, None, url)
     rpc = ServerProxy("http://127.0.0.1", transport=one_connection).supervisor
     rpc.stopProcessGroup("band")
-    path = site.directory / "state" / "intents.json"
+    path = site.directory / "supervisord.state" / "intents.json"
     content = json.loads(path.read_text())
     for wish in content["intents"]:
         wish.update(wanted="stopped", why=BY_COMMAND)
@@ -135,7 +135,7 @@ def test_a_later_start_works_as_ever(site: Site, held: Probe) -> None:
 def test_a_damaged_file_holds_nothing_back(site: Site, held: Probe) -> None:
     wait_others(held, 1)
     site.wait_executed()
-    (site.directory / "state" / "intents.json").write_text("{")
+    (site.directory / "supervisord.state" / "intents.json").write_text("{")
     site.rpc().supervisor.restart()
     held.told.wait("GroupsReset")
     held.told.wait("ProcessChanged", name="disabled", state=RUNNING)
