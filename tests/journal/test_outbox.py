@@ -9,8 +9,10 @@ from contextlib import asynccontextmanager
 from pathlib import Path
 
 import nats
+import pytest
 
 from supvisors.bus import Interest, LocalAgent
+from supvisors.bus.nats import jetstream
 from supvisors.bus.nats.connection import HubOptions
 from supvisors.bus.nats.engine import NatsEngine
 from supvisors.cli.demo.servers import NatsServers
@@ -106,6 +108,10 @@ async def story(hub: NatsServers) -> None:
         assert (await read_past(host.store, PastWanted(8, "other", FIRST, 0))).events == ()
 
 
-def test_each_event_is_stored_once_over_outages_and_restarts(tmp_path: Path) -> None:
+def test_each_event_is_stored_once_over_outages_and_restarts(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    # as after a long outage: the server has forgotten which messages it has had
+    monkeypatch.setattr(jetstream, "DUPLICATE_WINDOW_NS", 100_000_000)
     with servers(tmp_path, 1, started=False) as hub:
         asyncio.run(story(hub))
