@@ -88,7 +88,7 @@ class FeedFollower:
         tick_s: time between two beats.
 
     Attributes:
-        source: whose feed is followed, `OWN` for this host's, None for none.
+        source: the director that is followed, `OWN` for this host, None for none.
         is_ready: the published statuses are those of that feed.
         safe: its journal and position, as `Journal.safe`; None where it has none.
         board: the director's, while a door wants it.

@@ -2,7 +2,7 @@
 
 Must not touch: the streams of directors, which a member never follows; what an intent means.
 Invariants: a director is RUNNING from its first beat on. The master is asked until it has told the
-intents that its last beat stands for, so that supervisord holds back what is stopped or disabled.
+intents that its last beat stands for. So supervisord holds back what is stopped or disabled.
 Tests: tests/core/cluster/test_roles.py, tests/sim/test_hub.py.
 """
 
