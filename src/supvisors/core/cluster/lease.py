@@ -167,7 +167,7 @@ class Lease:
             self._write(LeaseValue("", "", self._highest))
         elif self._is_ours or (may_hold and self._clock.now >= self._free_s):
             if self._token is None:
-                self._token = self._highest = self._highest + 1
+                self._token = self._highest + 1
             self._is_hurried = False
             self._write(LeaseValue(*self._own, self._token))
         else:

@@ -292,16 +292,12 @@ class Membership(Reachability):
 
     def _wait_for_mass(self) -> None:
         """Give hosts one more limit that fall silent together: they look for another server."""
-        now, next_s, limit_s = self._clock.now, self._expiries.next_s, self._limits.inactivity_s
-        if (
-            self._mass_s is None
-            or now < self._mass_s
-            or self.is_held
-            or now < (next_s or _FOREVER_S)
-        ):
+        now, limit_s = self._clock.now, self._limits.inactivity_s
+        if self._mass_s is None or now < self._mass_s or self.is_held:
             return
         there = self._addresses.in_state(AddressState.CHECKING, AddressState.RUNNING)
-        count = (there & self.late).bit_count()
+        late = there & self.late & ~self.relayed
+        count = late.bit_count() if late & ~self.vouched else 0  # once the first one is due
         if count > max(MASS_COUNT, MASS_SHARE * len(self._addresses)):
             self._held_s, self._mass_s = now + limit_s, now + 3 * limit_s
             reason = "many hosts fell silent together: nobody is judged for one more limit"
