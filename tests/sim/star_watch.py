@@ -134,7 +134,11 @@ class StarWatch(Watch):
             case SendCall(call=call) if call.leader is not None:
                 self._holds(hub, agent, f"orders {call.verb} {call.namespec}")
             case RunLocal(verb="start" | "stop") if agent.boot in output.call_id:
-                self._orders_itself(hub, agent, seen, output)
+                if not output.cause.startswith("operator"):
+                    self._holds(hub, agent, f"orders {output.verb} {output.namespec} of itself")
+            case LogEntry(reason="plan begins") if seen.linked_s is None:
+                # one that is under way goes on, on the master's own host, while the lease lasts
+                raise Broken("without a server no plan begins", f"{agent.host.address}: {output}")
             case Publish(AddressStatus() as status):
                 self._shows(agent, seen, status)
             case AppendRecord(HostLost() as lost) if _is_declared(lost, outputs):
@@ -145,14 +149,6 @@ class StarWatch(Watch):
         if hub.bucket.holder != agent.boot:
             what = f"{agent.host.address} {deed}, and the key is {hub.bucket.value}"
             raise Broken("one director holds the lease", what)
-
-    def _orders_itself(self, hub: Hub, agent: Agent, seen: _Seen, order: RunLocal) -> None:
-        if order.cause.startswith("operator"):
-            return
-        deed = f"orders {order.verb} {order.namespec} ({order.cause})"
-        self._holds(hub, agent, deed)
-        if seen.linked_s is None:
-            raise Broken("without a server nothing is ordered", f"{agent.host.address} {deed}")
 
     def _shows(self, agent: Agent, seen: _Seen, status: AddressStatus) -> None:
         name = status.address_name

@@ -1,0 +1,109 @@
+"""The core of alpha as a director or as a member, among peers that do as they are told.
+
+Holds: `RoleStage`, a stage with the key of the lease; `director` and `member`, which set it up.
+"""
+
+from __future__ import annotations
+
+from dataclasses import dataclass, field, replace
+from typing import Final
+
+from supvisors.core import Core, CoreOptions, PeerLimits
+from supvisors.core.inputs import HubLink, Input, LeaseResult, Started
+from supvisors.core.messages import Heartbeat, LeaseValue
+from supvisors.core.outputs import LeaseOutput, Output, ReadLease, WriteLease
+from supvisors.core.rulebook import NO_RULES, RuleBook
+from supvisors.model import SupvisorsState, Topology
+from tests.core.stage import LOCAL, USUAL, Peer, Stage
+from tests.core.taps import Tap, tap
+
+DIRECTORS: Final = (LOCAL, "beta", "gamma")
+UP, DOWN = HubLink(is_up=True), HubLink(is_up=False)
+
+
+@dataclass
+class Key:
+    """The key of the lease in its bucket."""
+
+    revision: int = 0
+    value: LeaseValue | None = None
+
+    def perform(self, operation: LeaseOutput) -> LeaseResult:
+        """Read, or compare and set."""
+        if isinstance(operation, ReadLease):
+            return LeaseResult(operation.number, "done", self.revision, self.value)
+        if operation.revision != self.revision:
+            return LeaseResult(operation.number, "refused")
+        self.revision, self.value = self.revision + 1, operation.value
+        return LeaseResult(operation.number, "done", self.revision)
+
+
+@dataclass
+class RoleStage(Stage):
+    """A stage whose servers answer at once.
+
+    Attributes:
+        own: the supervisord of alpha.
+        answers: they do; else `unanswered` gets the operations.
+    """
+
+    own: Tap = field(default_factory=lambda: tap(LOCAL, web="STOPPED"))
+    key: Key = field(default_factory=Key)
+    answers: bool = True
+    unanswered: list[LeaseOutput] = field(default_factory=list)
+
+    def turn(self, input_: Input) -> list[Output]:
+        outputs = super().turn(input_)
+        for operation in [o for o in outputs if isinstance(o, ReadLease | WriteLease)]:
+            if self.answers:
+                outputs += self.turn(self.key.perform(operation))
+            else:
+                self.unanswered.append(operation)
+        return outputs
+
+    def hush(self, *names: str) -> None:
+        """Let these peers beat no more."""
+        for name in names:
+            self.peers[name].beats = False
+
+    def say(self, name: str, **fields: object) -> None:
+        """Let a peer say something else from its next beat on."""
+        self.peers[name].beat = replace(self.peers[name].beat, **fields)  # type: ignore[arg-type]
+
+
+def _stage(names: tuple[str, ...], options: CoreOptions, rules: RuleBook = NO_RULES) -> RoleStage:
+    beat = Heartbeat(0, SupvisorsState.OPERATION, ready=True, heard=(LOCAL,))
+    peers = {name: Peer(name, beat, tap(name, web="STOPPED")) for name in names if name != LOCAL}
+    made = RoleStage(Core(names, LOCAL, options, rules=rules, incarnation="1"), peers)
+    made.turn(Started())
+    if options.topology is Topology.HUB:
+        made.turn(UP)
+    made.turn(made.own.loaded())
+    return made
+
+
+def director(
+    topology: Topology, member_count: int = 2, limits: PeerLimits = USUAL, quorum: int | None = 1
+) -> RoleStage:
+    """Return alpha as the master in epoch 1, with beta, gamma, and the members m0, m1 and so on."""
+    names = (*DIRECTORS, *(f"m{number}" for number in range(member_count)))
+    made = _stage(names, CoreOptions(limits, quorum, DIRECTORS, topology=topology))
+    made.seconds(1)
+    for peer in made.peers.values():
+        made.turn(peer.fetched())
+    made.seconds(1)
+    if topology is not Topology.HUB:
+        made.follow()
+    made.seconds(limits.inactivity_ticks + 1)
+    made.follow()
+    assert (made.core.view().master, made.core.view().epoch) == (LOCAL, 1)
+    made.forget()
+    return made
+
+
+def member(topology: Topology, rules: RuleBook = NO_RULES) -> RoleStage:
+    """Return alpha as a member that hears beta, gamma and delta, of which none leads yet."""
+    names = ("beta", "gamma", "delta")
+    made = _stage((*names, LOCAL), CoreOptions(directors=names, topology=topology), rules)
+    made.seconds(6)
+    return made

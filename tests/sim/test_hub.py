@@ -1,0 +1,121 @@
+"""Directors and members under faults of hosts, servers and bucket; bent cores that must be caught.
+
+`make sim SEEDS=1000 ARGS="--world hub"` runs many seeds.
+"""
+
+from __future__ import annotations
+
+from dataclasses import replace
+from typing import Any
+
+import pytest
+
+from supvisors.core import Core, PeerLimits
+from supvisors.core.inputs import HubLink, Input, SnapshotReceived, Wake
+from supvisors.core.outputs import Output
+from supvisors.model import Topology
+from tests.sim.broken import Broken
+from tests.sim.faults import NAMES, Fault, Plan, on_hub
+from tests.sim.runs import outcome
+from tests.sim.site import PLAIN
+from tests.sim.star_world import StarWorld
+
+HOSTS, DIRECTORS = NAMES[:4], NAMES[:3]
+QUIET = replace(PLAIN, is_quiet=True)
+
+
+def scripted(
+    *faults: Fault, topology: Topology = Topology.HUB, make_core: type[Core] = Core
+) -> StarWorld:
+    """Return a quiet site with these faults; alpha leads, and delta is the member."""
+    lists, starts_s = dict.fromkeys(HOSTS, HOSTS), dict.fromkeys(HOSTS, 0.0)
+    heal_s = max(fault.at_s + fault.for_s for fault in faults) + 4.0
+    plan = Plan(False, lists, starts_s, PeerLimits(), faults, heal_s)
+    plan = replace(plan, topology=topology, directors=DIRECTORS)
+    return StarWorld(1, make_core=make_core, plans=lambda _rng: plan, site=QUIET)
+
+
+@pytest.mark.parametrize(
+    ("kind", "seed"), [("hub", 1), ("hub", 8), ("hub", 61), ("hub", 145), ("star", 7), ("star", 53)]
+)
+def test_a_few_seeds(kind: str, seed: int) -> None:
+    result = outcome(seed, accounts=True, kind=kind)
+    assert result.rule == "", f"{result.command}\n{result.what}"
+
+
+@pytest.mark.parametrize("topology", Topology)
+def test_a_member_that_outlives_all_directors_obeys_again_and_never_less(
+    topology: Topology,
+) -> None:
+    restarts = [
+        Fault(8.0 + 3 * n, "restart agent", (name,), 1.0) for n, name in enumerate(DIRECTORS)
+    ]
+    ends = [Fault(22.0, "kill agent", (name,), 1.0) for name in DIRECTORS]
+    world = scripted(*restarts, *ends, Fault(22.5, "new bucket"), topology=topology)
+    obeyed: list[int] = []
+
+    def look() -> None:
+        agent = world.hosts["delta"].agent
+        assert agent is not None
+        obeyed.append(agent.view.epoch)
+
+    world.scheduler.schedule(21.9, look)
+    world.run()
+    look()
+    assert 1 < obeyed[0] < obeyed[1]
+
+
+# --- each rule is seen broken ----------------------------------------------------------------
+
+
+class Unguarded(Core):
+    """It judges whatever has become of the hub."""
+
+    def handle(self, now: float, input_: Input) -> list[Output]:
+        is_down = isinstance(input_, HubLink) and not input_.is_up
+        return super().handle(now, Wake() if is_down else input_)
+
+
+class Hasty(Core):
+    """It declares a loss without a renewal."""
+
+    def __init__(self, *args: Any, **options: Any) -> None:
+        super().__init__(*args, **options)
+        self._coordinator.detector._lease = None
+
+
+class Clinging(Core):
+    """It does not step down when its lease runs out."""
+
+    def handle(self, now: float, input_: Input) -> list[Output]:
+        if self._lease is not None and self._lease.held is not None:
+            self._lease.renewed_s = now
+        return super().handle(now, input_)
+
+
+class Heedless(Core):
+    """As a member it takes no intents."""
+
+    def handle(self, now: float, input_: Input) -> list[Output]:
+        if self._member is not None and isinstance(input_, SnapshotReceived):
+            input_ = replace(input_, peer_list=replace(input_.peer_list, intents=()))
+        return super().handle(now, input_)
+
+
+@pytest.mark.parametrize(
+    ("bent", "fault", "rule"),
+    [
+        (Unguarded, Fault(10.0, "hub down", (), 8.0), "nobody is judged while the hub is away"),
+        (Hasty, Fault(10.0, "lose power", ("delta",), 12.0), "a loss needs a renewal"),
+        (Clinging, Fault(10.0, "cut off", ("alpha",), 20.0), "one director holds the lease"),
+    ],
+)
+def test_a_bent_core_is_caught(bent: type[Core], fault: Fault, rule: str) -> None:
+    scripted(fault).run()
+    with pytest.raises(Broken, match=rule):
+        scripted(fault, make_core=bent).run()
+
+
+def test_a_member_that_holds_nothing_is_caught() -> None:
+    with pytest.raises(Broken, match=r"keeps \S+ as None"):
+        StarWorld(8, make_core=Heedless, plans=on_hub).run()
