@@ -95,8 +95,10 @@ class NetworkTransport(ABC):
         via: str | None = None,
         had: HostSets | None = None,
     ) -> None:
+        # Each list has the next one asked for. If that left at once, one turn of the loop could
+        # take the lists of all peers, and nobody's beats meanwhile.
         peer = via or address
-        self._send(peer, self._session.ask(address, boot, whole, peer, had))
+        self._loop.call_soon(self._send, peer, self._session.ask(address, boot, whole, peer, had))
 
     def ask_past(self, address: str, wanted: PastWanted) -> None:
         self._send(address, self._session.ask_past(wanted))
