@@ -346,4 +346,7 @@ def _is_too_early(deed: Deed, before: Deed) -> bool:
     wave, wave_before = _AUTOMATIC.match(deed.order.cause), _AUTOMATIC.match(before.order.cause)
     if wave is None or wave_before is None:
         return False
+    number, number_before = (int(d.order.call_id.rpartition("-")[2]) for d in (deed, before))
+    if number < number_before:  # it was ordered first, and was longer on its way
+        return False
     return int(wave["rank"]) > int(wave_before["rank"])

@@ -20,7 +20,8 @@ from tests.sim.runs import outcome
 from tests.sim.site import PLAIN
 from tests.sim.star_world import StarWorld
 
-HOSTS, DIRECTORS = NAMES[:4], NAMES[:3]
+HOSTS: tuple[str, ...] = NAMES[:4]
+DIRECTORS = NAMES[:3]
 QUIET = replace(PLAIN, is_quiet=True)
 
 
