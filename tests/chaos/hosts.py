@@ -400,7 +400,8 @@ def chaos_hosts(
         net, members = cluster.net, (*NAMES, *guests)
         cluster.places.update({guest: f"{net.ip(guest)}:{INTERNAL_PORT}" for guest in guests})
         for name, site in cluster.sites.items():
-            cluster.write(name, members)
+            if guests:
+                cluster.write(name, members)
             (site.directory / "rules.xml").write_text(_rules())
 
         def guest(seed: int) -> subprocess.Popen[bytes]:

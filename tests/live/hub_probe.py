@@ -37,7 +37,8 @@ class HubProbe:
         """Return the events of a host in the order of the stream."""
 
         async def read(client: Client) -> list[PastEvent]:
-            found, seq = [], 1
+            found: list[PastEvent] = []
+            seq = 1
             while True:
                 which = {"seq": seq, "next_by_subj": SUBJECTS.event(address, "*")}
                 answer = await _ask(client, api("MSG.GET", SUBJECTS.event_stream), which)

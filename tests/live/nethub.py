@@ -2,16 +2,12 @@
 
 from __future__ import annotations
 
-import os
 from collections.abc import Iterator, Sequence
 from contextlib import contextmanager
 from typing import Final
 
-import nkeys
-
-from supvisors.bus.nats.server_conf import account
 from supvisors.cli.demo.servers import NatsServers, ServerPlace, find_server
-from tests.live.hub import on_hub
+from tests.live.hub import as_user, on_hub
 from tests.live.netns import NetCluster
 
 #: The namespaces of the servers, which are guests of the net.
@@ -29,16 +25,10 @@ def net_servers(hosts: NetCluster, directors: Sequence[str]) -> Iterator[NatsSer
         for name in SERVERS
     ]
     made = NatsServers(hosts.directory / "nats", places, program)
-    hosts.options += f"\n{on_hub(made, ', '.join(directors))}"
-    hosts.options += "\ncluster_credentials = %(here)s/nats.nk"
-    users = {}
-    for name, site in hosts.sites.items():
-        seed = nkeys.encode_seed(os.urandom(32), nkeys.PREFIX_BYTE_USER)
-        (site.directory / "nats.nk").touch(0o600)
-        (site.directory / "nats.nk").write_bytes(seed)
-        users[name] = nkeys.from_seed(bytearray(seed)).public_key.decode()
-        hosts.write(name, hosts.names)
-    made.configure(account("supvisors", users, directors))
+    options = f"{hosts.options}\n{on_hub(made, ', '.join(directors))}"
+    for name in hosts.names:
+        hosts.write(name, hosts.names, f"{options}\n{as_user(made, name)}")
+    made.configure(made.users("supvisors", hosts.names, directors))
     try:
         made.start()
         yield made
