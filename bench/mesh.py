@@ -97,10 +97,11 @@ def _since(began_s: float) -> float:
 
 
 @contextmanager
-def busy_loops() -> Iterator[None]:
+def busy_loops(*, own_sessions: bool = False) -> Iterator[None]:
     """Keep two processors busy."""
+    command = [sys.executable, "-c", "while True: pass"]
     with ExitStack() as stack:
         for _ in range(2):
-            loop = stack.enter_context(subprocess.Popen([sys.executable, "-c", "while True: pass"]))
+            loop = stack.enter_context(subprocess.Popen(command, start_new_session=own_sessions))
             stack.callback(loop.kill)
         yield

@@ -198,7 +198,7 @@ def _run(directory: Path, table: Table, options: argparse.Namespace) -> None:
         table.begin(f"{hub.size:,} hosts over three servers")
     for number in range(1, options.launches + 1) if "launches" in parts else ():
         is_busy = number % 2 == 0
-        with busy_loops() if is_busy else nullcontext():
+        with busy_loops(own_sessions=True) if is_busy else nullcontext():
             on_site(f"launch {number}{' beside two busy loops' * is_busy}", hub, [])
     if steps:
         on_site("launch", hub, steps)

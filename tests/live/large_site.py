@@ -145,12 +145,16 @@ class LargeSite:
         return keys
 
     def launch(self, stack: ExitStack) -> None:
-        """Start servers, directors and members at once; the stack ends them."""
+        """Start servers, directors and members at once; the stack ends them.
+
+        Each has a session of its own, since Linux may share the processors out by sessions.
+        """
         self.launched_s = time.monotonic()
         if self.hub is not None:
             self.hub.start()
         for site in self.directors.values():
             stack.callback(shutil.rmtree, site.tmpdir)
+            site.prefix = ("setsid",)
             site.launch()
             stack.callback(_kill_host, site)
         log = stack.enter_context((self.directory / "members.log").open("wb"))
@@ -162,6 +166,7 @@ class LargeSite:
                 stdin=subprocess.PIPE,
                 stdout=subprocess.PIPE,
                 stderr=log,
+                start_new_session=True,
             )
             self.crowds.append(stack.enter_context(crowd))
             stack.callback(crowd.kill)
