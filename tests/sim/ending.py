@@ -191,7 +191,9 @@ def _is_forgotten(ending: Ending, site: Site, steering: Steering, now_s: float) 
     if ending.why.status.addresses or ending.why.decided or not ending.fits:
         return False
     group = ending.name.partition(":")[0]
-    updated_s = steering.updated_s.get(ending.name)
+    updated_s, wanted = steering.updated_s.get(ending.name), ending.why.wanted
+    if wanted is not None and wanted.wanted == "auto" and wanted.why.endswith("enable"):
+        return False  # it may have been held when its turn came
     if updated_s is not None and now_s - updated_s > SOON_S:  # and nothing was heard of it since
         return not any(given_up == group for _, given_up in steering.given_up)
     if not any(info.event_ns for info in ending.infos) and ending.why.wanted is None:

@@ -37,7 +37,8 @@ def scripted(
 
 
 @pytest.mark.parametrize(
-    ("kind", "seed"), [("hub", 1), ("hub", 8), ("hub", 61), ("hub", 145), ("star", 7), ("star", 53)]
+    ("kind", "seed"),
+    [("hub", 1), ("hub", 8), ("hub", 61), ("hub", 145), ("star", 7), ("star", 53), ("star", 100)],
 )
 def test_a_few_seeds(kind: str, seed: int) -> None:
     result = outcome(seed, accounts=True, kind=kind)

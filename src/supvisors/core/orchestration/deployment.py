@@ -22,6 +22,7 @@ from supvisors.core.messages import Vote
 from supvisors.core.orchestration.plan import Plan, start_steps
 from supvisors.core.orchestration.plan_executor import PlanExecutor
 from supvisors.core.orchestration.prerequisites import awaited
+from supvisors.core.orchestration.restart_limit import TRIES_MAX
 from supvisors.core.orchestration.rollout import ApplicationMembers, Rollout, start_waves
 from supvisors.core.orchestration.update_recovery import UpdateRecovery
 from supvisors.core.orchestration.vanished_runs import VanishedRuns
@@ -65,6 +66,8 @@ class Deployment:
         self._starts: Rollout | None = None
         self._early: list[Rollout] = []
         self._tried: set[str] = set()
+        #: how often the start of each process was given up for another one
+        self._put_off: dict[str, int] = {}
         self._left_alone: set[str] = set()
         self._given_up: dict[str, frozenset[str]] = {}
         self._is_heir = False
@@ -83,6 +86,7 @@ class Deployment:
         self._early.clear()
         self._is_heir = False
         self._tried.clear()
+        self._put_off.clear()
         self._left_alone.clear()
         self._given_up.clear()
         self._heed_by_s = None
@@ -161,6 +165,8 @@ class Deployment:
     def _begin_anew(self, names: Iterable[str]) -> None:
         """Their groups come anew: what became of these before does not matter any more."""
         self._tried.difference_update(names)
+        for name in names:
+            self._put_off.pop(name, None)
         self._left_alone.difference_update(names)
 
     def _due(self) -> ApplicationMembers:
@@ -201,13 +207,16 @@ class Deployment:
     def _ordered(self, application: str, due: list[Process]) -> list[Process]:
         """Leave out what follows a required process that is down and not due itself.
 
-        What was interrupted had begun without it.
+        What was interrupted had begun without it. It has its application tried `TRIES_MAX` times.
         """
         members = self._processes.members(application)
         return [
             process
             for process in due
-            if self.recovery.home(process.namespec) is not None
+            if (
+                self.recovery.home(process.namespec) is not None
+                and self._put_off.get(process.namespec, 0) < TRIES_MAX
+            )
             or all(other in due for other in awaited(process, members, self._intents))
         ]
 
@@ -288,7 +297,9 @@ class Deployment:
     def _ended(self, names: frozenset[str], plan: Plan) -> None:
         for name in plan.nowhere:
             self._given_up[name] = names
-        self._tried -= {name for name in names if self._follows_a_failure(name)}
+        for name in filter(self._follows_a_failure, names):
+            self._tried.discard(name)
+            self._put_off[name] = self._put_off.get(name, 0) + 1
 
     def _follows_a_failure(self, name: str) -> bool:
         """Tell whether a process was given up for another one: it is due when that runs."""
