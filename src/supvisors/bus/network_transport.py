@@ -24,6 +24,7 @@ from supvisors.bus.codec import (
     RelayRequest,
 )
 from supvisors.bus.session import BusSession
+from supvisors.bus.stream import INBOX_RECORDS_MAX, MEMBER_RECORDS_MAX
 from supvisors.core.inputs import BusFact, LinkCut, StreamRecord
 from supvisors.core.messages import Call, CallResult, Heartbeat, HostSets, PastWanted
 from supvisors.system.clock import wall_clock_ms
@@ -51,8 +52,9 @@ class NetworkTransport(ABC):
     ) -> None:
         self._agent, self._log = agent, log
         self._loop = asyncio.get_running_loop()
+        kept = MEMBER_RECORDS_MAX if agent.interest is Interest.DIRECTOR else INBOX_RECORDS_MAX
         self._session = BusSession(
-            address, agent.incarnation, peers, agent.lists, codec, self._dropped
+            address, agent.incarnation, peers, agent.lists, codec, self._dropped, kept
         )
         self._is_closed = False
 

@@ -39,7 +39,7 @@ from supvisors.bus.codec import (
     SnapshotReply,
     StreamRequest,
 )
-from supvisors.bus.stream import StreamInbox, StreamOutbox
+from supvisors.bus.stream import INBOX_RECORDS_MAX, StreamInbox, StreamOutbox
 from supvisors.core.inputs import (
     BusFact,
     CallReceived,
@@ -84,6 +84,7 @@ class BusSession:
         lists: asked when a peer fetches.
         codec: what we speak.
         noticed: told peer, reason and total of each message that is dropped.
+        kept: how many records of each peer a third host can fetch here.
     """
 
     def __init__(
@@ -94,14 +95,15 @@ class BusSession:
         lists: PeerLists,
         codec: Codec | None = None,
         noticed: Callable[[str, str, int], None] = _no_line,
+        kept: int = INBOX_RECORDS_MAX,
     ) -> None:
         assert address not in peers, f"{address} is its own peer"
         self.address = address
         self.codec = codec or Codec()
         self._lists = lists
-        self._noticed = noticed
+        self._noticed, self._kept = noticed, kept
         self._outbox = StreamOutbox(boot)
-        self._inboxes = {peer: StreamInbox(peer, partial(self.drop, peer)) for peer in peers}
+        self._inboxes = {peer: StreamInbox(peer, partial(self.drop, peer), kept) for peer in peers}
         self._allowances = {peer: Allowance() for peer in peers}
         self._cut: set[str] = set()
         self._asks = 0
@@ -335,7 +337,7 @@ class BusSession:
 
     def add(self, peer: str) -> None:
         """Take what an address sends that is new, as if nothing was ever heard under its name."""
-        self._inboxes[peer] = StreamInbox(peer, partial(self.drop, peer))
+        self._inboxes[peer] = StreamInbox(peer, partial(self.drop, peer), self._kept)
         self._allowances[peer] = Allowance()
         self._cut.discard(peer)
 

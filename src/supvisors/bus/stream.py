@@ -28,6 +28,8 @@ from supvisors.core.messages import Heartbeat
 OUTBOX_RECORDS_MAX: Final = 2000
 #: Records of a peer that a third host can fetch here.
 INBOX_RECORDS_MAX: Final = 200
+#: The same at a director of members: as many of each of a thousand would double its memory.
+MEMBER_RECORDS_MAX: Final = 20
 #: Records that wait for an earlier one or for the list.
 EARLY_RECORDS_MAX: Final = 500
 #: Boots of dead agents that are remembered for each peer.
