@@ -23,6 +23,7 @@ from typing import Any, Final
 
 import nats
 import zmq
+from nats.errors import Error as NatsError
 from nats.js.api import AckPolicy, ConsumerConfig
 
 from supvisors.cli.demo.servers import NatsServers
@@ -304,6 +305,8 @@ async def _read_stream(urls: list[str]) -> dict[str, list[Event]]:
                 left -= 1
                 body = json.loads(message.data)["body"]
                 found[body["address"]].append((body["group"], body["name"], body["state"]))
+    except (NatsError, TimeoutError):  # the stream is not made yet, or has no leader
+        found.clear()
     finally:
         await client.close()
     return found
