@@ -37,7 +37,7 @@ class StarWorld(World):
 
     hub: Hub
     _aftermath_s = HOLD_S + 0.5  # a master may hold a lease that it can renew no more
-    _relapse_ticks = 4.0  # a new master makes up for stops, and those take their time
+    _relapse_ticks = 7.0  # a new master starts and stops copies, and a lack is shown seconds later
     _healed_s = 0.0
 
     def _equip(self) -> tuple[Watch, DeliveryRule]:
