@@ -12,7 +12,6 @@ from typing import Any
 
 import pytest
 
-from supvisors.agent import desk as limits
 from supvisors.agent.command_runner import Invocation
 from supvisors.agent.desk import Desk, DeskServices
 from supvisors.agent.lane import BURST_S, TIME_SHARE

@@ -103,7 +103,7 @@ def test_status_and_clients_of_a_member_have_the_whole_site(site: tuple[Cluster,
     hosts, door = site
     shown = hosts.wait_true()  # every host's client and status, against all supervisords
     assert set(shown["addresses"]) == set(hosts.names)
-    words = [sys.executable, "-m", "supvisors.cli", "status", "-c", hosts.sites["far"].conf]
+    words = [sys.executable, "-m", "supvisors.cli", "status", "-c", str(hosts.sites["far"].conf)]
     line = subprocess.check_output(words, text=True, timeout=60).splitlines()[1]
     hub = r"; server nats://127\.0\.0\.1:\d+; lease of d\d, token \d+, renewed \d+\.\d s ago"
     assert re.fullmatch(rf"member (in a star|on a hub); shown through d\d({hub})?", line)
