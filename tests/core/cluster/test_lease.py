@@ -155,7 +155,7 @@ def test_one_write_without_an_outcome_costs_no_lease(fate: Fate, before: int) ->
     bench = Bench()
     bench.fates = [*[Key.perform] * before, fate]
     assert bench.run(30.0).tokens == [1]
-    assert bench.terms[0][0] < 2.0
+    assert bench.terms[0][0] < 3.5
 
 
 @pytest.mark.parametrize("fate", [applied_and_failed, applied_in_silence, failed, silence])

@@ -266,6 +266,17 @@ def test_many_that_fall_silent_together_get_one_more_limit(
     assert any("together" in reason for reason in reasons(stage.outputs)) == (silent_s == 10)
 
 
+@both
+def test_a_member_that_beats_has_as_long_for_its_list_as_for_its_start(topology: Topology) -> None:
+    stage = director(topology)
+    stage.hush("m0")
+    stage.seconds(6)
+    stage.peers["m0"].beats = True  # it is back, and answers no request
+    stage.seconds(15)
+    assert stage.state("m0") is A.CHECKING
+    assert "its process list did not come" in str(stage.seconds(1))
+
+
 @pytest.mark.parametrize("is_accepted", [True, False])
 def test_a_loss_waits_for_a_renewal_that_is_sent_after_the_verdict(is_accepted: bool) -> None:
     stage = director(HUB, limits=PeerLimits(auto_fence=True))

@@ -35,7 +35,7 @@ from supvisors.core.plausibility import is_count
 
 VERSION_MIN: Final = (2, 11)
 REPLICAS: Final = 3
-TIMEOUT_S: Final = 1.5
+TIMEOUT_S: Final = 3.0
 #: To make a stream, its servers elect a leader.
 CREATE_TIMEOUT_S: Final = 5.0
 #: How often a director looks at the streams: while they are well, and while they are not.

@@ -30,7 +30,8 @@ CONFIRM_S: Final = 0.1
 POLL_S: Final = 0.5
 #: What each director waits longer than the one before it, so that they do not all write at once.
 RANK_S: Final = 0.2
-ANSWER_TIMEOUT_S: Final = 1.5
+#: An answer waits behind the beats of all members while a large site starts.
+ANSWER_TIMEOUT_S: Final = 3.0
 
 
 @dataclass(frozen=True, slots=True)
