@@ -149,7 +149,10 @@ class Steering:
             self._is_kept(agent, asked)
             if isinstance(asked.order, SetIntent):  # what is disabled while it runs goes on
                 return
-            racing = {n for o in self._operators.unanswered() if o.starts for n in o.names}
+            # a start that was ordered while the stop waited for its hosts is the later wish
+            later = [o for o in self._operators.book.values() if o.at_s > asked.at_s]
+            others = (*self._operators.unanswered(), *later)
+            racing = {n for o in others if o.starts for n in o.names}
             for name in (set(asked.names) & set(self._site.ranks)) - racing:
                 self.stopped_s[name] = self._scheduler.now_s
 

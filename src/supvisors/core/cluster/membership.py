@@ -78,6 +78,7 @@ class Membership(Reachability):
         assembled: everyone is usable or was judged, or the time to wait for that is over; once
             true, it stays so.
         due_s: when `judge` is wanted, None for never.
+        list_timeout_s: how long a peer that beats may stay CHECKING after its list was asked for.
     """
 
     def __init__(
@@ -97,9 +98,9 @@ class Membership(Reachability):
         self._expiries = Deadlines()
         self._away = self._fencing = self.unlike = self.leaving = self.answering = 0
         self._start_s = 0.0
-        #: the lists of members may be late when a large site starts, while their beats are in time
+        # the lists of members may be late when a large site starts, while their beats are in time
         patience_s = limits.synchro_timeout_s if directors.has_members else 0.0
-        self._list_timeout_s = max(limits.inactivity_s, patience_s)
+        self.list_timeout_s = max(limits.inactivity_s, patience_s)
         #: until when nobody is judged; when a mass silence may be waited for again, None in a mesh
         self._held_s = NEVER
         self._mass_s: float | None = None
@@ -318,7 +319,7 @@ class Membership(Reachability):
                 self.step(peer, AddressTrigger.TOLD)
             case AddressState.CHECKING if now >= live.heard_s + limits.inactivity_s:
                 self.step(peer, AddressTrigger.INACTIVE)
-            case AddressState.CHECKING if now >= live.asked_s + self._list_timeout_s:
+            case AddressState.CHECKING if now >= live.asked_s + self.list_timeout_s:
                 self.step(peer, AddressTrigger.CHECK_FAILED)
             case AddressState.RUNNING if now >= live.heard_s + limits.inactivity_s:
                 self._judge_silence(peer)
@@ -518,7 +519,7 @@ class Membership(Reachability):
             case AddressState.UNKNOWN:
                 return live.unknown_s + limits.synchro_timeout_s
             case AddressState.CHECKING:
-                return min(live.heard_s + limits.inactivity_s, live.asked_s + self._list_timeout_s)
+                return min(live.heard_s + limits.inactivity_s, live.asked_s + self.list_timeout_s)
             case AddressState.SILENT if peer.is_orphaned:
                 return self._kept_until_s(peer)
             case AddressState.RUNNING:

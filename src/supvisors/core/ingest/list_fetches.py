@@ -41,7 +41,7 @@ class ListFetches:
 
     Args:
         send: asks a peer for its list.
-        timeout_s: after this time without any list, those under way give their places to others.
+        timeout_s: after this time a request is repeated, though other lists come in.
         has_members: this address is a director of members.
     """
 
@@ -97,7 +97,7 @@ class ListFetches:
 
     def advance(self) -> None:
         """Give the places of lists that will not come to those that wait."""
-        begun_s = self._clock.now - self._timeout_s
+        begun_s = self._clock.now - self._membership.list_timeout_s
         self._under_way = {
             peer: fetch
             for peer, fetch in self._under_way.items()
