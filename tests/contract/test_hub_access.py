@@ -197,12 +197,36 @@ def test_a_credential_is_revoked_and_given_back_by_a_reload(
 
 
 def test_a_missing_permission_is_named(hosts: HubHosts, hub: NatsServers) -> None:
-    hosts.directors = ["m"]  # the servers do not know that
-    host, subjects = hosts.up("m", hub.urls, credentials=str(hub.seed_of("m"))), hosts.subjects
-    host.tick()
-    hosts.told(host, f"subscribe to {subjects.say('*', '*')}", CURE)
-    hosts.told(host, f"publish on {subjects.lead('m')}", CURE)
-    hosts.told(host, f"publish on {api('INFO', subjects.lease_stream)}", CURE)
+    subjects, users = hosts.subjects, hub.users(hosts.subjects.site, NAMES, DIRECTORS)
+    alpha = hosts.up("alpha", hub.urls, credentials=str(hub.seed_of("alpha")))
+    hub.configure(users.replace(subjects.lead("alpha"), subjects.lead("nobody")))
+    hub.reload()
+    hosts.until(lambda: alpha.shown("publish on"), alpha.tick)
+    hosts.told(alpha, f"publish on {subjects.lead('alpha')}", CURE)
+
+
+@pytest.mark.parametrize("at_first", [False, True], ids=["never given", "taken away"])
+def test_a_director_that_may_not_listen_stays_away_until_it_may(
+    hosts: HubHosts, hub: NatsServers, at_first: bool
+) -> None:
+    """A server forgets a subscription that it refuses. A deaf director would judge its members."""
+    hosts.directors, site = [*DIRECTORS, "new"], hosts.subjects.site
+    member = hosts.up("m", hub.urls, credentials=str(hub.seed_of("m")))
+
+    def allow(is_director: bool) -> None:
+        hub.configure(hub.users(site, (*NAMES, "new"), hosts.directors[: 2 + is_director]))
+        hub.reload()
+
+    allow(at_first)
+    new = hosts.start("new", hub.urls, credentials=str(hub.seed_of("new")))
+    if at_first:
+        hosts.until(lambda: new.engine.server)
+        allow(False)
+    hosts.told(new, f"subscribe to {hosts.subjects.say('*', '*')}", CURE)
+    assert [link.is_up for link in new.links] == [True, False] * at_first
+    allow(True)
+    hosts.until(lambda: new.of(HeartbeatReceived, "m"), member.tick)
+    hosts.until(lambda: not new.shown("subscribe to"))
 
 
 def test_the_credential_of_another_host_gives_no_link(hosts: HubHosts, hub: NatsServers) -> None:

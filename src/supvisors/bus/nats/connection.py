@@ -3,7 +3,7 @@
 Must not touch: what is said.
 Invariants: nothing waits for a server. What is sent without one is lost, not kept: old news would
 come first. A connection that is silent is ended within 0.7 of the inactivity limit. An agent speaks
-only while no older one uses its name.
+only while no older one uses its name, and while the server lets it hear all that it has to.
 Tests: tests/contract/test_hub.py, tests/live/test_hub.py.
 
 The library's own reconnection is not used. It ends for good at a refused credential, keeps what was
@@ -26,7 +26,7 @@ from nats import errors
 from nats.aio.msg import Msg
 
 from supvisors.bus.nats.client import CLOSE_TIMEOUT_S, HubClient, proof
-from supvisors.bus.nats.refusals import HubTroubles, why_no_connection
+from supvisors.bus.nats.refusals import HubTroubles, why_deaf, why_no_connection
 from supvisors.core.inputs import HubLink
 from supvisors.system.log import Log
 
@@ -274,7 +274,8 @@ class HubConnection:
 
     async def _serve(self, client: HubClient) -> str:
         """Send what is queued until the connection is to be ended; return why it is."""
-        self._client, self._ending, self._quiet_looks, self._has_echo = client, "", 0, False
+        self._client, self._quiet_looks, self._has_echo = client, 0, False
+        self._ending = next(filter(None, map(why_deaf, self._causes)), "")
         self._connected_s = self._loop.time()
         self._outbox.clear()
         self._claim()
@@ -327,6 +328,8 @@ class HubConnection:
     async def _error(self, error: Exception) -> None:
         if self._client is None:
             self._causes.append(error)
+        elif why := why_deaf(error):  # the server forgets it, so only a new connection can hear
+            self.turn_away(why)
         elif isinstance(error, errors.UnexpectedEOF | OSError):
             self.turn_away(why_no_connection(self._client.last_error or error))
         elif isinstance(error, errors.Error):

@@ -60,6 +60,21 @@ def why_no_connection(error: Exception) -> str:
     return next(known, words or type(error).__name__)
 
 
+def _denial(error: Exception, verb: str) -> str:
+    """Return the line for a permission of this kind that the server has refused, else ''."""
+    denied = _DENIED.search(str(error))
+    if denied is None or denied[1].lower() != verb:
+        return ""
+    words = "publish on" if verb == "publish" else "subscribe to"
+    subject = _LEASE_KEY.sub(r"\1>", denied[2])[:200]
+    return f"the server does not let this host {words} {subject}: {_USERS_CURE}"
+
+
+def why_deaf(error: Exception) -> str:
+    """Return which subscription the server has refused, and the cure; '' for another error."""
+    return _denial(error, "subscription")
+
+
 class HubTroubles:
     """The troubles of one agent with its hub."""
 
@@ -75,10 +90,7 @@ class HubTroubles:
 
     def take(self, error: errors.Error) -> None:
         """Take an error that the library tells on the side."""
-        if (denied := _DENIED.search(str(error))) is not None:
-            verb = "publish on" if denied[1].lower() == "publish" else "subscribe to"
-            subject = _LEASE_KEY.sub(r"\1>", denied[2])[:200]
-            line = f"the server does not let this host {verb} {subject}: {_USERS_CURE}"
+        if line := _denial(error, "publish"):
             self.say(line, line)
         elif isinstance(error, errors.SlowConsumerError):
             self.say("slow", "messages come faster than this agent takes them, and are dropped")
