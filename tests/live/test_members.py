@@ -8,6 +8,7 @@ from __future__ import annotations
 import asyncio
 import json
 import re
+import shutil
 import signal
 import sqlite3
 import subprocess
@@ -23,6 +24,8 @@ import pytest
 from supvisors.api.roles import Role
 from supvisors.client import Event, connect
 from supvisors.state.tokens import TokenStore, new_token
+from tests.clients.followers import Follower, Followers
+from tests.clients.test_three_live import commands_of_all
 from tests.live.cluster import EVERY_S, LONG, Cluster, pause
 from tests.live.harness import wait_for
 from tests.live.hub import on_hub, servers
@@ -99,6 +102,13 @@ def replayed(port: int) -> list[Any]:
     return asyncio.run(asyncio.wait_for(replay(), 60))
 
 
+def foreign_followers(port: int, directory: Path) -> Followers:
+    """Return the clients of Java and C++, where this machine can build them."""
+    commands = commands_of_all() if shutil.which("mvn") and shutil.which("cmake") else {}
+    commands.pop("python", None)
+    return Followers(Follower(name, words, port, directory) for name, words in commands.items())
+
+
 def test_status_and_clients_of_a_member_have_the_whole_site(site: tuple[Cluster, Caller]) -> None:
     hosts, door = site
     shown = hosts.wait_true()  # every host's client and status, against all supervisords
@@ -143,8 +153,10 @@ def test_no_event_is_lost_when_the_director_of_a_member_is_killed(
 ) -> None:
     hosts, _ = site
     reader = Reader("stream", hosts.sites["desk"].event_port, tmp_path / "told")
+    foreign = foreign_followers(hosts.sites["desk"].event_port, tmp_path)
     reader.start()
     try:
+        foreign.start()
         flips, told = hosts.sites["far"].rpc().supervisor, reader.told
         flips.startProcessGroup("flip", False)
         for _ in range(2):
@@ -162,10 +174,14 @@ def test_no_event_is_lost_when_the_director_of_a_member_is_killed(
             return [number for address, _, number in ids if address == "far"]
 
         reader.wait(lambda: max(of_far(told.ids)) == max(of_far(own_events(hosts))), "all came")
+        numbers = of_far(told.ids)
+        foreign.wait(lambda: all(of_far(t.ids)[-1:] == numbers[-1:] for t in foreign.told()), "all")
     finally:
         reader.kill()
-    numbers = of_far(told.ids)
+        foreign.kill()
     assert numbers == list(range(numbers[0], numbers[-1] + 1))
+    for each in foreign.told():
+        assert (of_far(each.ids), each.missed) == (numbers, [])
     assert (told.gaps, told.other_gaps) == ([], 0)
     spawned = len(re.findall(r"spawned: '\d+' with pid", hosts.sites["far"].log()))
     plain = hosts.heard["desk"].bodies("event", group="flip", state=10)
