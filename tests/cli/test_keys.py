@@ -146,7 +146,7 @@ def test_the_own_key_is_not_added(conf: Path) -> None:
 @pytest.mark.parametrize(
     ("options", "said"),
     [
-        ("", ["[supvisors] state_dir is not set", "state_dir = %(here)s/state"]),
+        ("state_dir = none\n", ["[supvisors] state_dir is none", "state_dir = %(here)s/state"]),
         ("state_dir = x\n", ["state_dir = 'x': not an absolute path"]),
         ("event_port = x\n", ["event_port = 'x': not a whole number"]),
     ],

@@ -44,7 +44,7 @@ def test_refusals(tmp_path: Path) -> None:
             add(name, conf=conf)
     with pytest.raises(CommandError, match="known: bot"):
         remove("boot", conf)
-    with pytest.raises(CommandError, match="state_dir is not set, and tokens lie there"):
+    with pytest.raises(CommandError, match="state_dir is none, and tokens lie there"):
         add("bot", conf=str(write(tmp_path, f"{BASE}[supvisors]\nstate_dir = none\n")))
 
 

@@ -129,7 +129,7 @@ def test_configuration_blocks_are_accepted(tmp_path: Path, page: str, text: str)
     base.conf.write_text(f"{written}\n{text}")
     shutil.copy(ROOT / "examples" / "rules.xml", tmp_path)
     words = [["check"]]
-    if "state_dir" in text:  # the page says that keys are needed then
+    if "address_list" in text or "state_dir" in text:  # the page says that keys are needed then
         words.insert(0, ["keys", "init"])
     for command in words:
         done = subprocess.run(

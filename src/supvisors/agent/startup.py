@@ -221,7 +221,7 @@ async def _open_port(
 def open_journal(settings: Settings, log: Log) -> Journal | None:
     """Return the journal, None where none is kept, which the log then says."""
     if settings.journal_max_mb == 0 or settings.state_dir is None:
-        option = "journal_max_mb is 0" if settings.journal_max_mb == 0 else "state_dir is not set"
+        option = "journal_max_mb is 0" if settings.journal_max_mb == 0 else "state_dir is none"
         log.write("info", "no journal of events is kept", [("why", option)])
         return None
     limits = JournalLimits(settings.journal_max_mb * _BYTES_PER_MB, settings.journal_max_days)

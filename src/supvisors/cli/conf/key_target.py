@@ -77,7 +77,7 @@ def site_of(conf: str | None, kept: str = "keys") -> KeyTarget:
     file, settings = settings_in(conf)
     if settings.state_dir is None:
         raise CommandError(
-            f"{file}: [supvisors] state_dir is not set, and {kept} lie there",
+            f"{file}: [supvisors] state_dir is none, and {kept} lie there",
             "write an absolute path, for example: state_dir = %(here)s/state",
         )
     return KeyTarget(settings, KeyStore(settings.state_dir))
