@@ -13,6 +13,8 @@ from pathlib import Path
 
 import msgspec
 import pytest
+from hypothesis import given
+from hypothesis import strategies as st
 
 from supvisors.agent.command_runner import Invocation
 from supvisors.agent.newcomer import NewcomerDesk
@@ -29,6 +31,7 @@ from supvisors.cli.conf.key_target import site_of
 from supvisors.cli.errors import CommandError
 from supvisors.commands import CommandRefused, Deferred
 from supvisors.config import HostFacts, parse_settings
+from supvisors.config.addresslist import AddressEntry, parse_address_list
 from supvisors.core.cluster.enrolment import ONLY_NEW
 from supvisors.core.inputs import MasterRequest
 from supvisors.core.messages import RosterEntry
@@ -128,6 +131,32 @@ def play(director: Director, story: Callable[[], Awaitable[None]]) -> None:
 def test_an_entry_is_refused(tmp_path: Path, entry: tuple[str, str, int, str], words: str) -> None:
     with pytest.raises(CommandRefused, match=words):
         Director(tmp_path).admission.entry(*entry)
+
+
+def test_any_entry_is_refused_in_one_line_or_fits_an_address_list(tmp_path: Path) -> None:
+    desk = Director(tmp_path).admission
+    words = st.text("a1²٣.:[]<>%,- \n\0", max_size=8) | st.text() | st.ip_addresses().map(str)
+    keys = st.just(KEY) | st.text(max_size=41) | st.text("09az#%é", min_size=40, max_size=40)
+
+    @given(st.just("new") | words, st.just("h") | words, st.just(0) | st.integers(), keys)
+    def check(name: str, host: str, port: int, key: str) -> None:
+        try:
+            entry = desk.entry(name, host, port, key)
+        except CommandRefused as refused:
+            text = refused.text
+        else:
+            listed = AddressEntry(name, entry.host, entry.port)
+            (read,), problems = parse_address_list(str(listed), int)
+            assert (read.name.lower(), read.host, read.port) == (
+                name.lower(),
+                entry.host,
+                entry.port,
+            )
+            text = "".join(map(str, problems))
+            assert not text
+        assert "\n" not in text
+
+    check()
 
 
 def test_an_entry_gets_our_port_and_the_key_that_is_held(tmp_path: Path) -> None:
