@@ -13,7 +13,7 @@ import signal
 import sqlite3
 import subprocess
 import sys
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator
 from contextlib import closing
 from pathlib import Path
 from typing import Any, Final
@@ -94,6 +94,10 @@ def own_events(hosts: Cluster) -> set[Id]:
     return found
 
 
+def of_far(ids: Iterable[Id]) -> list[int]:
+    return [number for address, _, number in ids if address == "far"]
+
+
 def replayed(port: int) -> list[Any]:
     async def replay() -> list[Any]:
         async with connect(port=port, since=0.0) as stream:
@@ -169,10 +173,6 @@ def test_no_event_is_lost_when_the_director_of_a_member_is_killed(
             flips.stopProcessGroup("flip")
             pause(0.3)  # one between two runs goes on
         hosts.wait_true()
-
-        def of_far(ids: Any) -> list[int]:
-            return [number for address, _, number in ids if address == "far"]
-
         reader.wait(lambda: max(of_far(told.ids)) == max(of_far(own_events(hosts))), "all came")
         numbers = of_far(told.ids)
         foreign.wait(lambda: all(of_far(t.ids)[-1:] == numbers[-1:] for t in foreign.told()), "all")
