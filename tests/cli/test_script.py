@@ -23,6 +23,7 @@ RUNNING, SILENT = AddressState.RUNNING, AddressState.SILENT
 CAMERA = ProcessStatus(
     "station", "camera", ProcessState.RUNNING, addresses=("alpha", "beta", "gamma")
 )
+WITHOUT_BETA = dataclasses.replace(CAMERA, addresses=("alpha", "gamma"))
 PROBE = ProcessStatus("survey", "probe", ProcessState.STARTING)
 BOTH_RUN = (AddressStatus("alpha", RUNNING), AddressStatus("beta", RUNNING))
 
@@ -70,13 +71,14 @@ def test_the_whole_plan() -> None:
     all_run = [AddressStatus(name, RUNNING) for name in ("alpha", "beta", "gamma")]
     assert show.hear(0.5, OPERATION) == []
     assert show.hear(1.0, *all_run) == []
-    assert show.hear(1.1, dataclasses.replace(CAMERA, addresses=("alpha", "gamma"))) == []
+    assert show.hear(1.1, WITHOUT_BETA) == []
     assert show.hear(1.2, CAMERA, PROBE) == []
     probe = dataclasses.replace(PROBE, state=ProcessState.RUNNING)
     assert show.hear(2.0, probe) == ["kill beta"]
     assert show.hear(3.0) == []
-    assert show.hear(6.0, AddressStatus("beta", SILENT)) == ["start beta"]
-    assert show.hear(7.0, AddressStatus("beta", AddressState.CHECKING)) == []
+    assert show.hear(6.0, AddressStatus("beta", SILENT)) == []
+    assert show.hear(6.0, WITHOUT_BETA) == ["start beta"]
+    assert show.hear(7.0, AddressStatus("beta", AddressState.CHECKING), CAMERA) == []
     assert show.hear(8.0, AddressStatus("beta", RUNNING)) == ["freeze gamma"]
     assert show.hear(9.0, AddressStatus("beta", SILENT)) == []
     assert show.hear(11.5, AddressStatus("gamma", SILENT)) == ["thaw gamma"]
@@ -99,7 +101,8 @@ def test_a_host_is_frozen_only_when_supvisors_operates_again() -> None:
     show = Show("alpha", "beta")
     show.hear(1.0, OPERATION, CAMERA, *BOTH_RUN)
     show.hear(2.0, SupvisorsStatus(SupvisorsState.INITIALIZATION), AddressStatus("beta", SILENT))
-    assert show.hear(3.0, AddressStatus("beta", RUNNING)) == []
+    assert show.hear(2.0, WITHOUT_BETA) == ["start beta"]
+    assert show.hear(3.0, AddressStatus("beta", RUNNING), CAMERA) == []
     assert show.hear(4.0, OPERATION) == ["freeze beta"]
 
 

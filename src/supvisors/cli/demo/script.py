@@ -49,6 +49,8 @@ class DemoStep:
         address: the address whose state is awaited.
         needs_all: it begins only when all addresses run, Supvisors is in OPERATION, and all
             programs were started. So all is seen before something is taken away.
+        needs_loss: it begins only when the programs of its address are shown there no more. A host
+            that dies before its witness has answered once is SILENT some seconds before that.
     """
 
     says: str
@@ -56,6 +58,7 @@ class DemoStep:
     address: str
     state: AddressState
     needs_all: bool = False
+    needs_loss: bool = False
 
 
 def steps_for(hosts: Sequence[DemoHost]) -> list[DemoStep]:
@@ -76,7 +79,11 @@ def steps_for(hosts: Sequence[DemoHost]) -> list[DemoStep]:
             needs_all=True,
         ),
         DemoStep(
-            f"brings {lost.name} back: starts its supervisord", lost.start, lost.name, running
+            f"brings {lost.name} back: starts its supervisord",
+            lost.start,
+            lost.name,
+            running,
+            needs_loss=True,
         ),
         DemoStep(
             f"freezes {frozen.name}: SIGSTOP of its supervisord and its agent",
@@ -145,6 +152,8 @@ class DemoScript:
             raise CommandError(self._what_was_awaited(), "a machine this slow is not meant")
 
     def _may_begin(self, step: DemoStep) -> bool:
+        if step.needs_loss:
+            return step.address not in self._processes[EVERYWHERE].addresses
         return not step.needs_all or (
             self._supvisors is SupvisorsState.OPERATION
             and all(state is AddressState.RUNNING for state in self._states.values())
