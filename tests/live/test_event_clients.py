@@ -98,7 +98,10 @@ def test_killed_and_killed_again_nothing_is_missed(site: Site, clients: list[Cli
             reading(client, functools.partial(has_more_than, client, len(client.events) + 40)),
             "events",
         )
-        os.kill(wait_for(site.agent_pid, site.log), signal.SIGKILL)
+        killed = wait_for(site.agent_pid, site.log)
+        os.kill(killed, signal.SIGKILL)
+        # events that were on their way may come before supervisord has seen that end
+        wait_for(lambda: site.agent_pid() != killed, site.log)  # noqa: B023
     cursor = client.sync.cursor
     had = len(client.events)
     site.wait_ready()
