@@ -5,6 +5,7 @@ Invariants: nothing waits for a server. What is sent without one is lost, not ke
 come first. A connection that is silent is ended within 0.7 of the inactivity limit. An agent speaks
 only while no older one uses its name, and while the server lets it hear all that it has to.
 Tests: tests/contract/test_hub.py, tests/live/test_hub.py.
+Longer than 400 lines because the claim of the name is also the probe of the connection.
 
 The library's own reconnection is not used. It ends for good at a refused credential, keeps what was
 sent meanwhile, and notices a dead line only after minutes.
