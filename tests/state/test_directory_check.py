@@ -10,7 +10,7 @@ from pathlib import Path
 import pytest
 import zmq
 
-from supvisors.agent.startup import Refusal, open_log, security_of
+from supvisors.agent.startup import Refusal, keys_in, open_log, security_of
 from supvisors.agent.tap_frames import HelloFrame
 from supvisors.config import HostFacts, Settings, parse_settings
 from supvisors.keys import KeyStore
@@ -150,7 +150,7 @@ def test_a_directory_that_others_may_write_to_is_refused(tmp_path: Path) -> None
     (fault,) = map(str, look(NEAR, tmp_path / "a" / "state").faults)
     assert f"state_dir = '{tmp_path}/a/state': {tmp_path}: everybody may write there" in fault
     with pytest.raises(Refusal, match=r"everybody may write there .mode 0777."):
-        security_of(settings(NEAR, tmp_path), hello(), Heard())
+        keys_in(security_of(settings(NEAR, tmp_path), hello()), Heard())
 
 
 @needs_root
@@ -160,12 +160,12 @@ def test_a_directory_of_another_user_is_refused(tmp_path: Path) -> None:
     os.chown(state, NOBODY.pw_uid, NOBODY.pw_gid)
     assert look(NEAR, state).faults == (), "the agent may run as he"
     with pytest.raises(Refusal, match=r"it belongs to nobody, so .* Run 'chown -R root /"):
-        security_of(settings(NEAR, state), hello(), Heard())
+        keys_in(security_of(settings(NEAR, state), hello()), Heard())
 
 
 def test_the_agent_makes_it_before_somebody_else_does(tmp_path: Path) -> None:
     tmp_path.chmod(0o1777)
-    security_of(settings(NEAR, tmp_path / "state"), hello(), Heard())
+    keys_in(security_of(settings(NEAR, tmp_path / "state"), hello()), Heard())
     assert (tmp_path / "state").stat().st_mode & 0o777 == 0o700
 
 
@@ -189,20 +189,23 @@ def hello() -> HelloFrame:
 def test_the_agent_refuses_with_these_words() -> None:
     log = Heard()
     with pytest.raises(Refusal, match=f"^{FILE}: .supvisors. state_dir: it is not set, and agents"):
-        security_of(settings(FAR, None), hello(), log)
+        keys_in(security_of(settings(FAR, None), hello()), log)
     assert log.lines == []
 
 
 def test_the_agent_logs_what_is_only_to_be_looked_at(tmp_path: Path) -> None:
     log = Heard()
     KeyStore(str(tmp_path)).init()
-    assert security_of(settings(FAR, tmp_path), hello(), log) == KeyStore(str(tmp_path)).load()
+    assert (
+        keys_in(security_of(settings(FAR, tmp_path), hello()), log)
+        == KeyStore(str(tmp_path)).load()
+    )
     (said,) = log.lines
     assert "no key is held for beta" in said
 
 
 def test_the_agent_talks_in_the_clear_on_loopback_alone(tmp_path: Path) -> None:
-    assert security_of(settings(NEAR, tmp_path), hello(), Heard()) is None
+    assert keys_in(security_of(settings(NEAR, tmp_path), hello()), Heard()) is None
 
 
 def test_event_host_needs_a_key_of_this_host_and_warns_without_clients(tmp_path: Path) -> None:

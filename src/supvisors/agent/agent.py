@@ -34,6 +34,7 @@ from supvisors.agent.outlet import Outlet, OutletServices
 from supvisors.agent.peers import PeerBus
 from supvisors.agent.startup import (
     Refusal,
+    keys_in,
     make_room,
     open_engine,
     open_events,
@@ -176,15 +177,17 @@ class Agent:
         open_log(settings, hello, self._log)
         self._hello = hello
         self._registers = Registers(settings.state_dir, self._log, self._link.disabled)
-        security_of(settings, hello, None)  # before anything in `state_dir` is believed
-        settings, self._roster = read_roster(settings, hello, self._registers, self._log)
+        written, found = settings, security_of(settings, hello)  # before `state_dir` is believed
+        settings, self._roster = read_roster(written, hello, self._registers, self._log)
         self._settings_in_use, name = settings, settings.local.name
         rules = self._read_rules()
         measure = LocalStatistics(name, settings.statistics, self._local_infos).read
         self._actions = LocalActions(
             self._link, self._turn, rules, self._read_rules, measure, HostUpkeep(hello).perform
         )
-        keys = security_of(settings, hello, self._log)
+        if settings is not written:  # other hosts need other keys
+            found = security_of(settings, hello)
+        keys = keys_in(found, self._log)
         self._newcomers = NewcomerDesk(
             lambda: self._settings_in_use,
             lambda: self._roster,

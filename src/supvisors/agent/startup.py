@@ -25,7 +25,7 @@ from supvisors.publisher import HOST, ClientAuth, EventPortTaken, Port
 from supvisors.publisher.service import EventService
 from supvisors.rules import SiteRules, load_rules
 from supvisors.state.credentials import hub_faults
-from supvisors.state.directory_check import examine, examine_logfile
+from supvisors.state.directory_check import StateDir, examine, examine_logfile
 from supvisors.state.registers import Registers
 from supvisors.state.roster_file import first_roster, overruled, with_roster
 from supvisors.system.atomic_file import make_directory
@@ -118,13 +118,8 @@ def open_log(settings: Settings, hello: HelloFrame, log: Log) -> None:
         ) from error
 
 
-def security_of(settings: Settings, hello: HelloFrame, log: Log | None) -> Keys | None:
-    """Return the keys for the bus, None when its agents may talk in the clear.
-
-    With a key of our own it is never in the clear, on loopback neither.
-
-    Args:
-        log: for the warnings, None to say none.
+def security_of(settings: Settings, hello: HelloFrame) -> StateDir:
+    """Return what `state_dir` has, once it and the credentials were found sound.
 
     Raises:
         Refusal: agents leave loopback and there is no key, or it is not as it must be; or others
@@ -137,8 +132,15 @@ def security_of(settings: Settings, hello: HelloFrame, log: Log | None) -> Keys 
     faults = (*found.faults, *(hub_faults(settings, _where(hello)) if settings.servers else ()))
     if faults:
         raise Refusal(" ".join(map(str, faults)))
-    for warning in found.warnings if log is not None else ():
-        assert log is not None
+    return found
+
+
+def keys_in(found: StateDir, log: Log) -> Keys | None:
+    """Return the keys for the bus, None when its agents may talk in the clear; log the warnings.
+
+    With a key of our own it is never in the clear, on loopback neither.
+    """
+    for warning in found.warnings:
         log.write("warn", "configuration", [("what", warning)])
     return found.keys
 

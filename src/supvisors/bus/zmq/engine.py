@@ -83,7 +83,8 @@ class ZmqEngine:
         self._unlinked: dict[str, str] = {}
         self._security = CurveSecurity(context, keys[0], own.name, log) if keys else None
         self._own_users: OwnUsers | None = None
-        self._gate = Gate(own, peers, _users() if keys is None and knows_users() else None)
+        self._checks_users = keys is None and knows_users()
+        self._gate = Gate(own, peers, _users() if self._checks_users else None)
         try:
             if peers:
                 self._guard()
@@ -96,7 +97,7 @@ class ZmqEngine:
 
     def _guard(self) -> None:
         """Without keys, have the user of every connection checked."""
-        if self._keys is None and self._own_users is None and knows_users():
+        if self._checks_users and self._own_users is None:
             self._own_users = OwnUsers(self._context, self._gate)
 
     def _tell_of_users(self) -> None:
