@@ -24,7 +24,7 @@ from supvisors.config import Settings
 from supvisors.core.messages import PastEvent
 from supvisors.core.outputs import EventOutput, Publish
 from supvisors.journal.outbox import EventOutbox
-from supvisors.model import PRESENT_STATES, ProcessEvent, ProcessFacts
+from supvisors.model import PRESENT_STATES, ProcessEvent
 from supvisors.relay.follower import FeedFollower, RelayHost
 from supvisors.system.log import Log
 from supvisors.system.mapped_position import MappedPosition
@@ -102,10 +102,9 @@ class RelayOutlet(Outlet):
             self._events.keep(output)
         self._relay.take(output)
         if self._outbox is not None and isinstance(output, Publish):
-            source, body, facts = output.source, output.body, output.facts or ProcessFacts()
+            source, body = output.source, output.body
             if source is not None and source[0] == self._address and isinstance(body, ProcessEvent):
-                event = PastEvent(source[2], body, facts.exit, facts.restarts, facts.reason)
-                self._outbox.take(source[1], event)
+                self._outbox.take(source[1], PastEvent.of(source[2], body, output.facts))
 
     def run(self, call: Invocation) -> None:
         """Begin a command of a caller on this host."""

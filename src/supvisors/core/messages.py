@@ -14,6 +14,7 @@ from typing import Final, Literal
 from supvisors.model import (
     ExitFacts,
     ProcessEvent,
+    ProcessFacts,
     ProcessInfo,
     ProcessState,
     StartingStrategy,
@@ -500,6 +501,18 @@ class PastEvent:
     exit: ExitFacts | None = None
     restarts: int = 0
     reason: str = ""
+
+    @classmethod
+    def of(cls, number: int, body: ProcessEvent, facts: ProcessFacts | None) -> PastEvent:
+        """Return an event that was told with these facts, or with none."""
+        if facts is None:
+            return cls(number, body)
+        return cls(number, body, facts.exit, facts.restarts, facts.reason)
+
+    @property
+    def facts(self) -> ProcessFacts:
+        """The facts with which it is told."""
+        return ProcessFacts.of(self.exit, self.restarts, self.reason)
 
 
 @dataclass(frozen=True, slots=True)

@@ -23,7 +23,6 @@ from supvisors.bus import Recall, StoreError
 from supvisors.bus.engine import EventStore
 from supvisors.core.messages import Past, PastEvent, PastWanted
 from supvisors.journal.recall import PAGE_EVENTS, event_of
-from supvisors.model import ProcessFacts
 from supvisors.system.mapped_position import BOOT_BYTES, MappedPosition
 from supvisors.wire.dialect2 import encode_record
 from supvisors.wire.dialect2_decode import decode_records
@@ -122,9 +121,8 @@ class EventOutbox:
             events = await self._recalled(boot, after)
         for event in events:
             source = self._address, boot, event.number
-            facts = ProcessFacts.of(event.exit, event.restarts, event.reason)
             _, body = wire.encode(event.body)
-            data = encode_record(event.number, event.body.now_s * 1000, source, facts, body)
+            data = encode_record(event.number, event.body.now_s * 1000, source, event.facts, body)
             await self._store.append(source, data)
             self._note(boot, event.number)
             self._trouble = ""

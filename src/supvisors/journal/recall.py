@@ -15,7 +15,7 @@ from typing import Final
 from supvisors.core.messages import Past, PastEvent, PastWanted
 from supvisors.core.outputs import Publish
 from supvisors.journal import Journal
-from supvisors.model import ProcessEvent, ProcessFacts
+from supvisors.model import ProcessEvent
 from supvisors.wire.dialect2 import RecordMessage
 from supvisors.wire.dialect2_decode import decode_records
 from supvisors.wire.requests import NUMBER_MAX
@@ -46,9 +46,7 @@ class EventRing:
         if not self._high.take(event.source):
             return
         address, boot, number = event.source
-        facts = event.facts
-        ended = (facts.exit, facts.restarts, facts.reason) if facts is not None else ()
-        self._events.append((address, boot, PastEvent(number, event.body, *ended)))
+        self._events.append((address, boot, PastEvent.of(number, event.body, event.facts)))
 
     def pass_over(self, source: tuple[str, str, int]) -> None:
         """Take note that events up to this one were told, or never will be."""
@@ -82,5 +80,4 @@ def recall(journal: Journal, wanted: PastWanted, answer: Callable[[Past], None])
 
 def event_of(record: RecordMessage) -> PastEvent:
     """Return a record of a journal as peers get it."""
-    facts = record.facts or ProcessFacts()
-    return PastEvent(record.id[2], record.body, facts.exit, facts.restarts, facts.reason)
+    return PastEvent.of(record.id[2], record.body, record.facts)

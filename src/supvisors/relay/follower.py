@@ -25,7 +25,7 @@ from supvisors.core.messages import Past
 from supvisors.core.outputs import EventOutput
 from supvisors.core.view import DirectorHeard
 from supvisors.journal import PageRead
-from supvisors.model import ProcessFacts, SupvisorsState
+from supvisors.model import SupvisorsState
 from supvisors.relay.feed import KEEP_ALIVE_S
 from supvisors.relay.messages import (
     Batch,
@@ -239,9 +239,8 @@ class FeedFollower:
             past = await self._ask(source, RecallEvents(address, boot, after), Past)
             events = [event for event in past.events if after < event.number <= last]
             for event in events:
-                facts = ProcessFacts.of(event.exit, event.restarts, event.reason)
                 origin = address, boot, event.number
-                self._tell(FeedItem(event=event.body, source=origin, facts=facts))
+                self._tell(FeedItem(event=event.body, source=origin, facts=event.facts))
             after = events[-1].number if events else last
 
     async def _ask(self, source: DirectorHeard, asked: RelayCall, kind: type[Message]) -> Message:

@@ -355,9 +355,8 @@ class EventSequencer:
         for event in events:
             if event.number == life.told + 1:
                 life.told = event.number
-                facts = ProcessFacts.of(event.exit, event.restarts, event.reason)
                 origin = (address.name, life.boot, event.number)
-                self._outbox.emit(Publish(event.body, origin, facts))
+                self._outbox.emit(Publish(event.body, origin, event.facts))
         life.known = max(life.known, life.told)
         if life.told >= first:
             self._outbox.note(
