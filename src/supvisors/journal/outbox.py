@@ -24,6 +24,7 @@ from supvisors.bus.engine import EventStore
 from supvisors.core.messages import Past, PastEvent, PastWanted
 from supvisors.journal.recall import PAGE_EVENTS, event_of
 from supvisors.system.mapped_position import BOOT_BYTES, MappedPosition
+from supvisors.system.tasks import start_task
 from supvisors.wire.dialect2 import encode_record
 from supvisors.wire.dialect2_decode import decode_records
 
@@ -63,8 +64,7 @@ class EventOutbox:
         self._recent: deque[tuple[str, PastEvent]] = deque(maxlen=RECENT_MAX)
         self._work = asyncio.Event()
         self._trouble, self._trouble_s = "", 0.0
-        self._task = asyncio.get_running_loop().create_task(self._run())
-        self._task.add_done_callback(lambda task: task.cancelled() or task.result())
+        self._task = start_task(self._run())
 
     def take(self, boot: str, event: PastEvent) -> None:
         """Have an event written that the journal has taken."""

@@ -40,6 +40,7 @@ from supvisors.relay.messages import (
 )
 from supvisors.relay.mirror import SiteMirror
 from supvisors.system.log import Log
+from supvisors.system.tasks import start_task
 
 #: How often a director that does not answer is looked at; when it is asked again, and given up.
 LOOK_S: Final = 0.25
@@ -109,8 +110,7 @@ class FeedFollower:
         self.is_ready = False
         self.safe: tuple[str, int] | None = None
         self.board: Board | None = None
-        self._task = self._loop.create_task(self._run())
-        self._task.add_done_callback(lambda task: task.cancelled() or task.result())
+        self._task = start_task(self._run())
 
     def want(self) -> None:
         """Follow a feed: a client is there."""

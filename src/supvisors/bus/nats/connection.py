@@ -30,6 +30,7 @@ from supvisors.bus.nats.client import CLOSE_TIMEOUT_S, HubClient, proof
 from supvisors.bus.nats.refusals import HubTroubles, why_deaf, why_no_connection
 from supvisors.core.inputs import HubLink
 from supvisors.system.log import Log
+from supvisors.system.tasks import start_task
 
 #: The connection is looked at so often in one inactivity limit.
 LOOKS: Final = 10
@@ -142,8 +143,7 @@ class HubConnection:
         self._failures: dict[str, str] = {}
         self.server = ""
         self.troubles = HubTroubles(log)
-        self._task = self._loop.create_task(self._run())
-        self._task.add_done_callback(lambda task: task.cancelled() or task.result())
+        self._task = start_task(self._run())
         self._looking = self._loop.call_later(options.inactivity_s / LOOKS, self._look)
 
     @property

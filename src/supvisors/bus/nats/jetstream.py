@@ -32,6 +32,7 @@ from supvisors.core.inputs import LeaseResult
 from supvisors.core.messages import LeaseValue
 from supvisors.core.outputs import LeaseOutput, WriteLease
 from supvisors.core.plausibility import is_count
+from supvisors.system.tasks import start_task
 
 VERSION_MIN: Final = (2, 11)
 REPLICAS: Final = 3
@@ -167,8 +168,7 @@ class LeaseStore:
         self._is_sound = False
         self._failing_s: dict[str, float] = {}
         self._again = asyncio.Event()
-        self._task = asyncio.get_running_loop().create_task(self._keep())
-        self._task.add_done_callback(lambda task: task.cancelled() or task.result())
+        self._task = start_task(self._keep())
 
     async def perform(self, operation: LeaseOutput) -> LeaseResult:
         """Read or write the key; whatever goes wrong is an outcome."""
