@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterator
 from contextlib import contextmanager
 from pathlib import Path
 
@@ -30,20 +30,6 @@ def servers(directory: Path, count: int = 3, *, started: bool = True) -> Iterato
 def on_hub(hub: NatsServers, directors: str) -> str:
     """Return the lines of `[supvisors]` for a host on these servers."""
     return f"cluster = {','.join(hub.urls)}\ndirectors = {directors}"
-
-
-@contextmanager
-def guarded_servers(
-    directory: Path, names: Sequence[str], directors: Sequence[str], count: int = 3
-) -> Iterator[NatsServers]:
-    """Give some servers that let in these hosts of `SITE` alone, each with its permissions.
-
-    Another set of hosts: `hub.configure(hub.users(SITE, names, directors))`, then `hub.reload()`.
-    """
-    with servers(directory, count, started=False) as hub:
-        hub.configure(hub.users(SITE, names, directors))
-        hub.start()
-        yield hub
 
 
 def as_user(hub: NatsServers, name: str) -> str:

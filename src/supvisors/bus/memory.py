@@ -211,12 +211,6 @@ class MemoryTransport:
             data = self._session.request(address, request, answered)
             self._network.ask(self._session.address, address, data)
 
-    def add(self, address: str) -> None:
-        """Talk with an address that is new."""
-        self._session.add(address)
-        self._peers = tuple(dict.fromkeys((*self._peers, address)))
-        self._waiting_count[address] = 0
-
     def cut(self, address: str) -> None:
         self._session.cut(address)
         self._network.later(partial(self._tell_facts, address, [LinkCut(address)]))

@@ -207,9 +207,8 @@ class Core:
             self._settle()
         input_ = self._coordinator.directors.filter(input_)
         if isinstance(input_, HeartbeatReceived) and self._take_if_unchanged(input_):
-            return (
-                self._outbox.take()
-            )  # it puts a deadline off at most; an early `Wake` is harmless
+            # it puts a deadline off at most, and an early `Wake` does no harm
+            return self._outbox.take()
         self._due_s = None
         if self._is_batched and isinstance(input_, HeartbeatReceived | SnapshotReceived):
             self._add_to_batch(input_)

@@ -530,12 +530,12 @@ class Past:
     events: tuple[PastEvent, ...] = ()
 
 
+#: The verbs by which an operator looks after one host.
+UpkeepVerb = Literal["reread", "update", "progress", "versions", "check"]
 #: What a supervisord can be made to do by an agent: the processes, the whole, and the end of
 #: an output of a process. What an agent can be made to do: read its rules anew and hold them, take
 #: a request as the master, keep registers before it answers, measure its host. `rules`, to read
 #: them and have them in force at once, is what an agent of the version before asks for.
-#: The verbs by which an operator looks after one host.
-UpkeepVerb = Literal["reread", "update", "progress", "versions", "check"]
 Verb = Literal[
     "start",
     "stop",

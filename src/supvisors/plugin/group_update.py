@@ -30,6 +30,7 @@ from supvisors.plugin.tap.process_hooks import hooks_of
 KILL_PATIENCE_S: Final = 30
 PROBLEM_LENGTH_MAX: Final = 800
 _DIGEST_LENGTH: Final = 16
+_LEAVING: Final = "supervisord is ending or reloading, and reads all anew when it starts"
 #: Connections have the numbers from 0 up.
 _callers: Final = itertools.count(-1, -1)
 
@@ -176,7 +177,7 @@ class GroupUpdate:
         run, step = self._run, self._run.steps[0]
         group = self._supervisord.process_groups.get(step.name)
         if self._is_leaving() and run.deadline_s is None:
-            run.problem = "supervisord is ending or reloading, and reads all anew when it starts"
+            run.problem = _LEAVING
         elif (group.config if group else None) is not step.old:
             run.problem = f"somebody else has added or removed {step.name}: look at it again"
         elif group is None or self._remove(group):
@@ -206,7 +207,7 @@ class GroupUpdate:
         run = self._run
         run.deadline_s = None
         if step.new is not None and self._is_leaving():
-            run.problem = "supervisord is ending or reloading, and reads all anew when it starts"
+            run.problem = _LEAVING
             return
         try:
             if step.new is not None:

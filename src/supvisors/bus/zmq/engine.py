@@ -177,8 +177,7 @@ class ZmqEngine:
             self._fail(entry.name, str(error))
 
     def _link(self, peer: Endpoint) -> None:
-        if peer.name not in self._peers:
-            self._peers[peer.name] = None
+        self._peers[peer.name] = None
         self._gate.add(peer)
         self._guard()
         try:

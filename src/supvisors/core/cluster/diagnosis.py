@@ -57,9 +57,7 @@ def diagnose(
         return
     if coordinator.leadership.master is None:
         yield _why_no_master(coordinator)
-    if (
-        not coordinator.membership.is_cut_off
-    ):  # else the engine says why nothing is known of any peer
+    if not coordinator.membership.is_cut_off:  # else the engine says why no peer is known
         yield from _about_peers(coordinator, digests, has_witness, now)
 
 

@@ -75,10 +75,11 @@ class Enrolment:
 
     def note_applicant(self, name: str, beat: Heartbeat) -> bool:
         """Remember a member that the hub has let in; return whether it is one that may join."""
-        is_new = self._roster.get(name) is None and beat.endpoint is not None
-        if is_new and beat.endpoint is not None and len(self._applicants) < ENTRIES_MAX:
+        if self._roster.get(name) is not None or beat.endpoint is None:
+            return False
+        if len(self._applicants) < ENTRIES_MAX:
             self._applicants[name] = beat.endpoint
-        return is_new
+        return True
 
     def admit(self, leads: bool) -> None:
         """As the master: add the members that have beaten since the last tick, all at once."""
