@@ -14,29 +14,18 @@ from supvisors.bus.nats.subjects import Subjects
 from supvisors.core.inputs import HubLink, LeaseResult
 from supvisors.core.messages import LeaseValue
 from supvisors.core.outputs import ReadLease, WriteLease
-from supvisors.system.log import Facts, Log, line
 from tests.contract.drivers import Agent, HubPuppet, LoopDriver
+from tests.journal.harness import Heard
 
 DIRECTORS = ("alpha", "beta")
 _numbers = itertools.count(1)
-
-
-class KeptLog(Log):
-    """Keeps its lines."""
-
-    def __init__(self) -> None:
-        super().__init__()
-        self.lines: list[str] = []
-
-    def write(self, level: str, reason: str, facts: Facts = ()) -> None:
-        self.lines.append(f"{level} {line(reason, facts)}")
 
 
 class HubHost(Agent):
     """An agent without a core."""
 
     engine: NatsEngine
-    log: KeptLog
+    log: Heard
 
     @property
     def links(self) -> list[HubLink]:
@@ -73,7 +62,7 @@ class HubHosts(LoopDriver):
     def start(self, name: str, urls: Sequence[str], boot: str = "b1", **options: Any) -> HubHost:
         """Return a host that begins to connect."""
         host = HubHost(name, self.run)
-        host.log = KeptLog()
+        host.log = Heard()
         interest = Interest.DIRECTOR if name in self.directors else Interest.MEMBER
         peers = [director for director in self.directors if director != name]
         chosen = HubOptions(urls, self.subjects.site, **{"inactivity_s": 60, **options})

@@ -29,9 +29,9 @@ from supvisors.model import ProcessEvent, ProcessFacts, ProcessState
 from supvisors.relay.messages import Batch, FeedItem, RelayCall, RelayedPage, decode
 from supvisors.wire.dialect2 import encode_record
 from tests.contract.anything import Anything
-from tests.contract.hub_hosts import KeptLog
 from tests.fuzz.door import WORDS, Door, bend
 from tests.fuzz.envelopes import CODEC
+from tests.journal.harness import Heard
 
 SUBJECTS: Final = Subjects("s")
 #: Turns of one life of the engine.
@@ -104,7 +104,7 @@ class Hub(Door):
     async def _begin(self) -> None:
         self._facts: asyncio.Queue[HubLink | LeaseResult] = asyncio.Queue()
         self._pongs: asyncio.Queue[None] = asyncio.Queue()
-        self._log, interest = KeptLog(), Interest.DIRECTOR
+        self._log, interest = Heard(), Interest.DIRECTOR
         agent = LocalAgent(
             "b1",
             lambda *_: None,

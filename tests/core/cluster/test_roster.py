@@ -15,7 +15,6 @@ from supvisors.core.inputs import (
     HeartbeatReceived,
     HubLink,
     Input,
-    LeaseResult,
     LocalTick,
     Started,
 )
@@ -31,6 +30,7 @@ from supvisors.core.outputs import (
 )
 from supvisors.model import ExtraArgs, ProcessState, SupvisorsState, Topology
 from tests.core.linked import Linked, entry
+from tests.core.roles import Key
 from tests.core.stage import of
 from tests.core.taps import tap
 
@@ -264,15 +264,12 @@ def test_the_master_of_a_hub_admits_all_new_members_in_one_change() -> None:
     core.handle(0, Started(roster=(entry("alpha"),)))
     core.handle(0, HubLink(is_up=True))
     core.handle(0, tap().loaded())
-    bucket = LeaseResult(0, "done")
+    key = Key()
 
     def turn(now: float, input_: Input) -> list[Output]:
-        nonlocal bucket
         outputs = core.handle(now, input_)
         for asked in (*of(ReadLease, outputs), *of(WriteLease, outputs)):
-            if isinstance(asked, WriteLease):
-                bucket = replace(bucket, revision=bucket.revision + 1, value=asked.value)
-            outputs += turn(now, replace(bucket, number=asked.number))
+            outputs += turn(now, key.perform(asked))
         return outputs
 
     for now in range(1, 30):
