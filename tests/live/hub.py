@@ -7,6 +7,8 @@ from contextlib import contextmanager
 from pathlib import Path
 
 from supvisors.cli.demo.servers import NatsServers, ServerPlace, find_server
+from tests.live.cluster import EVERY_S, Cluster
+from tests.live.harness import wait_for
 from tests.ports import free_port
 
 SITE = "supvisors"
@@ -35,3 +37,8 @@ def on_hub(hub: NatsServers, directors: str) -> str:
 def as_user(hub: NatsServers, name: str) -> str:
     """Return the further line of `[supvisors]` for one host on guarded servers."""
     return f"cluster_credentials = {hub.seed_of(name)}"
+
+
+def wait_lease(hosts: Cluster, name: str) -> None:
+    """Wait until a host shows the lease: a director may obey its holder before it has read it."""
+    wait_for(lambda: "lease" in hosts.status(name)["cluster"], hosts.logs, every_s=EVERY_S)

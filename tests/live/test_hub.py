@@ -20,7 +20,7 @@ from supvisors.model import ProcessState
 from tests.cli.harness import run
 from tests.live.cluster import LIMIT_S, LONG, Cluster, now, pause
 from tests.live.harness import wait_for
-from tests.live.hub import on_hub, servers
+from tests.live.hub import on_hub, servers, wait_lease
 from tests.live.hub_probe import HubProbe
 from tests.live.hub_site import DIRECTORS, MEMBERS, OPTIONS, PROGRAMS, ROUND_S, RULES, Observer
 from tests.live.managed import managed, told
@@ -112,6 +112,7 @@ def test_hosts_that_began_without_a_server_start_everything_once(site: HubSite) 
     master, token = site.observer.wait_master()
     lease = rf"server nats://127.0.0.1:\d+; lease of {master}, token {token}, renewed [\d.]+ s ago"
     assert re.search(f"director on a hub; {lease}", site.status(master))
+    wait_lease(site.hosts, MEMBER)
     assert re.search(rf"member on a hub; shown through \w+; {lease}", site.status(MEMBER))
 
 

@@ -28,7 +28,7 @@ from tests.clients.followers import Follower, Followers
 from tests.clients.test_three_live import commands_of_all
 from tests.live.cluster import EVERY_S, LONG, Cluster, pause
 from tests.live.harness import wait_for
-from tests.live.hub import on_hub, servers
+from tests.live.hub import on_hub, servers, wait_lease
 from tests.live.managed import managed, programs, wait_copies
 from tests.ports import free_port
 from tests.soak.processes import Id, Reader
@@ -76,6 +76,8 @@ def site(
             TokenStore(str(directory / "desk/state")).add(record)
             hosts.start()
             wait_copies(hosts, "shop:db", ["far"])
+            if hub.processes:
+                wait_lease(hosts, "far")
             yield hosts, Caller(port, token)
 
 
