@@ -89,6 +89,22 @@ def test_a_loader_that_has_ended_meanwhile_is_not_run_again() -> None:
     assert it.obey() == [f"start {WEB} at {LOCAL}"]
 
 
+@pytest.mark.parametrize(("cause", "loads"), [(f"{PLAN.why}, rank 1", 0), ("an earlier plan", 1)])
+def test_the_work_of_a_loader_counts_though_its_supervisord_forgot_it(
+    cause: str, loads: int
+) -> None:
+    it = led_by_beta()
+    tell(it, PLAN)
+    gamma = it.peers["gamma"]
+    for state in (S.STARTING, S.RUNNING, S.EXITED):
+        it.turn(gamma.got(gamma.tap.change("shop", "load", state, wall_ns=5, cause=cause)))
+    fresh = [ProcessInfo("shop", name, S.STOPPED) for name in ("load", "web")]
+    it.turn(gamma.got(gamma.tap.reset(fresh)))
+    it.answers[LOAD] = (S.STARTING, S.RUNNING, S.EXITED)
+    succeed(it)
+    assert it.obey() == [*[f"start {LOAD} at {LOCAL}"] * loads, f"start {WEB} at {LOCAL}"]
+
+
 def test_a_loader_that_has_failed_meanwhile_ends_the_start() -> None:
     it = led_by_beta()
     tell(it, PLAN)

@@ -202,6 +202,14 @@ def test_a_rolling_restart_ends_at_the_first_failure() -> None:
     assert answered(it, request).fault == "ABNORMAL_TERMINATION"
 
 
+def test_a_stop_that_fails_leaves_nothing_down_that_was_stopped_beside_it() -> None:
+    it = rolling()
+    it.refuses["shop:w0"] = "FAILED"
+    request = it.ask_master("rolling_restart", "shop:w0", "shop:w1", "shop:w2", k=2)
+    assert it.obey() == ["stop shop:w0 at alpha", "stop shop:w1 at alpha", "start shop:w1 at alpha"]
+    assert answered(it, request).fault == "ABNORMAL_TERMINATION"
+
+
 def test_a_drain_moves_one_after_the_other() -> None:
     it = rolling()
     request = it.ask_master("drain", "alpha")
@@ -336,6 +344,13 @@ def test_a_rolling_restart_counts_copies(managed: bool) -> None:
         "start tool:tool at gamma",
     ]
     assert answered(it, request).fault == ""
+
+
+def test_a_copy_that_does_not_stop_leaves_no_other_one_down() -> None:
+    it = copies(True)
+    it.refuses["tool:tool at alpha"] = "FAILED"
+    it.ask_master("rolling_restart", "tool:tool", k=2)
+    assert it.obey()[2:] == ["start tool:tool at beta"]
 
 
 def test_what_runs_without_a_rank_restarts_with_its_application() -> None:

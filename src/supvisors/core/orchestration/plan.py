@@ -11,7 +11,7 @@ from __future__ import annotations
 
 from collections import deque
 from collections.abc import Callable, Iterable, Mapping
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from typing import Final, Literal
 
 from supvisors.core.messages import CallResult, PlanStatus
@@ -107,7 +107,7 @@ class Plan:
         application: the one that it starts or stops as a whole, '' for single processes.
         strategy: how addresses are chosen, None for the rules' way.
         by_hand: single processes that an operator starts: `wait_exit` does not count.
-        is_careful: any failure ends it.
+        is_careful: any failure ends it, when what it has stopped is started again.
         is_automatic: nobody asked for it: what is started by itself later waits for its end.
         is_final: it is part of the end of everything, and of no other master's.
         homes: where a process should start again if it can, by namespec.
@@ -169,6 +169,19 @@ class Plan:
         self.hosts.update(process.alive)
         if process.newest is not None and process.newest_ns:
             self.hosts.add(process.newest)
+
+    def end_after_batch(self, failed: Job) -> None:
+        """A stop has failed: start what is stopped beside it again, and go no further."""
+        start = self.steps[0] if self.steps and self.steps[0].verb == "start" else None
+        self.steps.clear()
+        if start is None:
+            return
+        name = failed.process.namespec
+        others = tuple(each for each in start.where.get(name, ()) if each is not failed.address)
+        names = tuple(each for each in start.names if each != name or others)
+        if names:
+            where = {**start.where, name: others} if others else start.where
+            self.steps.append(replace(start, names=names, where=where))
 
     def status(self) -> PlanStatus:
         """Return how far it has come."""

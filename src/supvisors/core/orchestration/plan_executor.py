@@ -232,6 +232,9 @@ class PlanExecutor:
         begun = []
         if plan.known is not None:
             begun = self._jobs.begun(plan, process, is_given=not is_one)
+            if is_one and not begun and self._plans.has_loaded(plan.plan_id, process.namespec):
+                self._note_start(plan, process)
+                return
         jobs = begun or ([self._jobs.start_one(process)] if is_one else [])
         plan.jobs += jobs
         self._judge(plan, jobs, advances=False)
@@ -268,11 +271,13 @@ class PlanExecutor:
     # --- outcomes --------------------------------------------------------------------------
 
     def _succeed(self, plan: Plan, job: Job) -> None:
-        if job.verb == "stop":
-            return
-        name = job.process.namespec
+        if job.verb == "start":
+            self._note_start(plan, job.process)
+
+    def _note_start(self, plan: Plan, process: Process) -> None:
+        name = process.namespec
         plan.started.append(name)
-        if job.process.managed and not self._intents.is_held(name):  # its date counts too
+        if process.managed and not self._intents.is_held(name):  # its date counts too
             self._intents.write("process", [name], "started", plan.why, self._clock.wall_ns)
 
     def _fail(self, plan: Plan, job: Job, why: str) -> None:
@@ -282,7 +287,7 @@ class PlanExecutor:
         held = self._jobs.is_held(job)
         if job.verb == "stop":
             if plan.is_careful:
-                plan.steps.clear()
+                plan.end_after_batch(job)
             return
         info = job.info
         is_told = info is not None and info.state is ProcessState.EXITED

@@ -19,7 +19,7 @@ from supvisors.core.outputs import AppendRecord
 from supvisors.core.shared import Shared
 from supvisors.core.state.address import Address
 from supvisors.core.state.process import Process
-from supvisors.model import ProcessState
+from supvisors.model import ProcessInfo, ProcessState
 
 #: How long the end of a plan may be ahead of what it did.
 LATE_S: Final = 1.0
@@ -52,6 +52,8 @@ class PlanLog:
         self.left: tuple[PlanStatus, ...] = ()
         self._overheard: dict[str, PlanStatus] = {}
         self._has_obeyed = False
+        #: by namespec, the plan for which a loader has done its work last
+        self._loaded: dict[str, str] = {}
 
     @property
     def shown(self) -> tuple[PlanStatus, ...]:
@@ -71,6 +73,18 @@ class PlanLog:
     def covers(self, namespec: str) -> bool:
         """Tell whether a plan under way concerns a process."""
         return any(namespec in plan.active or namespec in plan.waiting for plan in self.shown)
+
+    def note_load(self, info: ProcessInfo) -> None:
+        """A loader has ended well: its supervisord may forget that before the next master looks."""
+        name = info.namespec
+        for plan in self._shown.values():
+            is_awaited = plan.rest is not None and name in plan.active and plan.verb == "start"
+            if is_awaited and info.cause.startswith(plan.why):
+                self._loaded[name] = plan.plan_id
+
+    def has_loaded(self, plan_id: str, namespec: str) -> bool:
+        """Tell whether a loader was heard to end well, after a plan had started it."""
+        return self._loaded.get(namespec) == plan_id
 
     # --- as the master ---------------------------------------------------------------------
 

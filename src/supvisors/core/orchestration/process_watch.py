@@ -66,6 +66,8 @@ class ProcessWatch:
             self._heed_operator(process, before, info)
         if address is self._local and info.cause == BY_COMMAND and info.state in _BEGINS:
             self._forget_arguments(process, info)
+        if process.rule.wait_exit and info.state is ProcessState.EXITED and info.expected:
+            self._plans.note_load(info)
         self._recovery.changed(process, info)
         self._plans.take_back(process)
         self._repair.changed(process, address, info)
