@@ -119,7 +119,7 @@ def show_status(console: Console, found: Body, now_ms: int) -> None:
     if "cluster" in found:
         console.print(Text(printable(_cluster(found["cluster"])), QUIET))
     intents = {(each["kind"], each["name"]): each["wanted"] for each in found["intents"]}
-    rules = found.get("rules", {})
+    rules, copies = found.get("rules", {}), _held_copies(intents)
     has_rules = any(rules.values())
     print_table(
         console,
@@ -152,7 +152,7 @@ def show_status(console: Console, found: Body, now_ms: int) -> None:
                 printable(name := namespec(body["application_name"], body["process_name"])),
                 state_text(body, is_bad=not body["expected_exit"]),
                 _where(body),
-                _held(name, intents),
+                _held(intents.get(("process", name), ""), copies.get(name, ())),
             )
             for body in found["processes"]
         ),
@@ -190,17 +190,20 @@ def _marks(
     return Text(", ").join(Text(*mark) for mark in marks)
 
 
-def _held(process: str, intents: Mapping[tuple[str, str], str]) -> Text:
+def _held_copies(intents: Mapping[tuple[str, str], str]) -> dict[str, list[str]]:
+    """Return by namespec the addresses whose copies operators hold back."""
+    copies: dict[str, list[str]] = {}
+    for (kind, name), wanted in intents.items():
+        process, _, address = name.partition(" at ")
+        if kind == "process" and address and wanted in _HELD:
+            copies.setdefault(process, []).append(address)
+    return copies
+
+
+def _held(wanted: str, copies: Collection[str]) -> Text:
     """Return what operators hold back of a process: all of it, or its copies on some hosts."""
-    whole = _HELD.get(intents.get(("process", process), ""), "")
-    begin = f"{process} at "
-    copies = (
-        printable(name.removeprefix(begin))
-        for (kind, name), wanted in intents.items()
-        if kind == "process" and name.startswith(begin) and wanted in _HELD
-    )
-    places = ", ".join(copies)
-    return Text(whole or (f"stopped by an operator on {places}" if places else ""), QUIET)
+    places = f"stopped by an operator on {printable(', '.join(copies))}" if copies else ""
+    return Text(_HELD.get(wanted, places), QUIET)
 
 
 def _digest(digest: str | None) -> Text:
