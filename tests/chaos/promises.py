@@ -94,7 +94,11 @@ def _doubles(evidence: Evidence) -> Iterator[str]:
                 continue
             if ended_s < began_s + RESOLVED_S and any(
                 by_hand(evidence.asked, life)
-                and (life.began_s == began_s or _is_unheard(evidence, life))
+                and (
+                    life.began_s == began_s
+                    or _is_unheard(evidence, life)
+                    or _has_crossed(evidence, life, began_s)
+                )
                 for life in (one, other)
             ):
                 continue
@@ -112,6 +116,16 @@ def _overlapping(lives: Sequence[Life]) -> Iterator[tuple[Life, Life]]:
         running = [earlier for earlier in running if earlier.ended_s > life.began_s]
         yield from ((earlier, life) for earlier in running)
         running.append(life)
+
+
+def _has_crossed(evidence: Evidence, life: Life, second_s: float) -> bool:
+    """Tell whether a start by hand came while the order for the second copy was on its way."""
+    return second_s - life.began_s < FIRST_WORDS_S and any(
+        asked.verb in (Verb.START, Verb.RESTART)
+        and asked.subject in (life.program, life.program.partition(":")[0])
+        and asked.asked_s < life.began_s < asked.answered_s
+        for asked in evidence.asked
+    )
 
 
 def _is_unheard(evidence: Evidence, life: Life) -> bool:

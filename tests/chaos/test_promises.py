@@ -102,6 +102,14 @@ WRONG: Final = {
         ),
         Promise.ONE_COPY,
     ),
+    "the second was ordered after an operator had started the first": (
+        lambda evidence: replace(
+            evidence,
+            lives=[replace(LATE, began_s=50.7), SECOND],
+            asked=[order(Verb.START_HERE, 50.6, host="alpha"), order(Verb.START, 50.8)],
+        ),
+        Promise.ONE_COPY,
+    ),
     "two on one host": (_lives(LATE, replace(SECOND, host="alpha")), Promise.ONE_COPY),
     "two, and a third host was away": (
         _lives(LATE, SECOND, away=[Span("gamma", 40.0, 60.0)]),
@@ -236,6 +244,11 @@ EXCUSED: Final = {
     ),
     "an operator started the second": lambda evidence: replace(
         evidence, lives=[LATE, SECOND], asked=[order(Verb.START_HERE, 50.8, host="beta")]
+    ),
+    "an operator started the first while the second was ordered": lambda evidence: replace(
+        evidence,
+        lives=[replace(LATE, began_s=50.8), SECOND],
+        asked=[order(Verb.START, 50.6), order(Verb.START_HERE, 50.7, host="alpha")],
     ),
     "an operator started the first on a host that had just come back": lambda evidence: replace(
         evidence,
