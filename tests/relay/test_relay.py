@@ -14,9 +14,10 @@ from supvisors.agent.command_runner import Invocation
 from supvisors.agent.relay_service import RelayService, RelayServices
 from supvisors.api.desk import Board, as_json
 from supvisors.bus import Answered
+from supvisors.core.messages import Checkpoint
 from supvisors.core.outputs import EventOutput, EventsBegin, Publish, PublishRemoval
 from supvisors.core.view import DirectorHeard
-from supvisors.journal import Journal, JournalLimits
+from supvisors.journal import Journal, JournalLimits, PageRead
 from supvisors.model import (
     AddressState,
     AddressStatus,
@@ -28,7 +29,8 @@ from supvisors.model import (
 )
 from supvisors.publisher import HOST, Port
 from supvisors.publisher.service import EventService
-from supvisors.relay import feed, follower
+from supvisors.relay import checkpoints, feed, follower
+from supvisors.relay.checkpoints import CHECKPOINTS_MAX, MARGIN_MS, PERIOD_MS, Checkpoints
 from supvisors.relay.follower import OWN, FeedFollower, RelayHost
 from supvisors.relay.messages import RunCommand
 from supvisors.system.clock import wall_clock_ms
@@ -56,8 +58,13 @@ class Source:
         journal = Journal(str(directory / name), JournalLimits(1 << 24, 1), Log(), deliver)
         self.events = EventService([Port(context, HOST, free_port())], journal, None, Log())
         self.calls: list[Invocation] = []
+        self.name = name
+        self.relay = self.new_relay()
+
+    def new_relay(self) -> RelayService:
+        """Return the relay of an agent that has just begun with this journal."""
         services = RelayServices(self.events, self.calls.append, Board, lambda _note: None)
-        self.relay = RelayService(name, ["desk"], 1, services)
+        return RelayService(self.name, ["desk"], 1, services)
 
     def say(self, *outputs: EventOutput) -> None:
         for output in outputs:
@@ -74,18 +81,21 @@ class Site:
         self.told: list[EventOutput] = []
         self.has_clients, self.requests, self.lose = True, 0, 0
         host = RelayHost(
-            self._directors,
+            self.directors,
             self._request,
             self.told.append,
             lambda: self.has_clients,
             lambda: False,
             lambda: None,
         )
-        self.follower = FeedFollower(("m", ["d1", "d2"]), TICK_S, host, Log())
+        self.saved: list[tuple[Checkpoint, ...]] = []
+        passed = Checkpoints((), self.saved.append)
+        self.follower = FeedFollower(("m", ["d1", "d2"]), TICK_S, host, passed, Log())
         self.say(EventsBegin("far", "b1", 0), application("shop"))
 
-    def _directors(self) -> list[DirectorHeard]:
-        return [DirectorHeard(name, name, 0, SupvisorsState.OPERATION) for name in self.heard]
+    def directors(self) -> list[DirectorHeard]:
+        now_ms = wall_clock_ms()
+        return [DirectorHeard(name, name, now_ms, SupvisorsState.OPERATION) for name in self.heard]
 
     def _request(self, name: str, request: bytes, answered: Answered) -> None:
         def answer(data: bytes) -> None:
@@ -141,6 +151,63 @@ def test_another_director_adds_what_was_missed_and_nothing_twice(tmp_path: Path)
         assert application("shop") not in site.told
 
     play(story, tmp_path)
+
+
+def test_a_director_whose_agent_has_just_begun_adds_what_was_missed(tmp_path: Path) -> None:
+    async def story(site: Site) -> None:
+        await site.follow("d1")
+        d2 = site.sources["d2"]
+        d2.say(event(1), event(2))
+        d2.relay.close()
+        d2.relay = d2.new_relay()
+        await site.follow("d2")
+        assert site.numbers == [1, 2]
+
+    play(story, tmp_path)
+
+
+@pytest.mark.parametrize("last", ["d1", ""])
+def test_a_cursor_goes_on_by_its_date_in_the_journal_of_another_director(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, last: str
+) -> None:
+    monkeypatch.setattr(checkpoints, "MARGIN_MS", 0)
+
+    async def story(site: Site) -> None:
+        site.say(*(event(1, f"life-{number}") for number in range(6)))
+        d1, pages, old_ms = site.sources["d1"].events, list[PageRead | None](), wall_clock_ms()
+        await until(lambda: wall_clock_ms() > old_ms + 20)
+        await until(lambda: all((s.events.own_position or ("", 0))[1] == 6 for s in both(site)))
+        await site.follow("d1")
+        assert site.follower.safe == d1.own_position
+        site.sources["d2"].say(event(2, "life-5"))
+        new_ms = wall_clock_ms()
+        await until(lambda: wall_clock_ms() > new_ms + 20)
+        await site.follow(last)
+        cursor = site.follower.safe
+        await site.follow("d2")
+        site.follower.read(pages.append, 10, after=cursor)
+        await until(lambda: pages)
+        assert pages[0] is not None
+        assert pages[0].gone == 7
+
+    def both(site: Site) -> list[Source]:
+        return [site.sources["d1"], site.sources["d2"]]
+
+    play(story, tmp_path)
+
+
+def test_checkpoints_are_few_outlive_the_agent_and_never_date_a_cursor_late() -> None:
+    saved: list[tuple[Checkpoint, ...]] = []
+    passed = Checkpoints((), saved.append)
+    for second in range(10_000):
+        passed.take("j1", second, second * 1000)
+    assert (len(saved), len(saved[-1]) <= CHECKPOINTS_MAX) == (10_000_000 // PERIOD_MS, True)
+    again = Checkpoints(saved[-1], saved.append)
+    ages_ms = {seq: again.age_ms("j1", seq, 10_000_000) or 0 for seq in range(0, 10_000, 7)}
+    assert all(age_ms >= (10_000 - seq) * 1000 + MARGIN_MS for seq, age_ms in ages_ms.items())
+    assert ages_ms[9996] <= PERIOD_MS + MARGIN_MS
+    assert again.age_ms("j2", 5, 10_000_000) is None
+    assert again.age_ms("j1", 9996, 1) is None  # the clock was set back
 
 
 def test_a_director_that_is_behind_repeats_nothing(tmp_path: Path) -> None:

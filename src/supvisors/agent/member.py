@@ -3,13 +3,13 @@
 Must not touch: the supervision of this host; what a director allows.
 Invariants: every command has one answer. Without a director, questions are answered of this host
 alone and say so, and orders for other hosts are refused.
-Tests: tests/live/test_members.py.
+Tests: tests/relay/test_orders.py, tests/live/test_members.py.
 """
 
 from __future__ import annotations
 
 import asyncio
-import itertools
+import secrets
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass
 from functools import partial
@@ -18,7 +18,7 @@ from typing import Any, Final
 import msgspec
 
 from supvisors.agent.command_runner import Invocation
-from supvisors.agent.relay_service import OWN_COMMANDS
+from supvisors.agent.relay_service import OWN_COMMANDS, UNKNOWN_OUTCOME
 from supvisors.api.desk import UNAVAILABLE, Board, DeskAnswer, as_json
 from supvisors.api.table import ROUTED
 from supvisors.bus import Answered
@@ -26,10 +26,12 @@ from supvisors.bus.codec import ASK_BYTES_MAX
 from supvisors.core.operators.forwarding import LIMIT_S
 from supvisors.core.view import DirectorHeard
 from supvisors.relay.follower import FeedFollower
-from supvisors.relay.messages import RunCommand, decode
+from supvisors.relay.messages import AwaitCommand, RunCommand, decode
 
 #: Below the time that supervisord gives a call.
 QUESTION_TIMEOUT_S: Final = 8.0
+#: How long an order waits for its answer before the director is asked for it, at every beat.
+AWAIT_S: Final = 2.0
 #: The commands that concern one host, with the place of its address among their parameters.
 _OF_HOST: Final = {
     "tail_process": 1,
@@ -70,7 +72,7 @@ class _Forwarded:
 
     call: Invocation
     director: DirectorHeard
-    deadline_s: float
+    sent_s: float
 
 
 class MemberCommands:
@@ -79,8 +81,7 @@ class MemberCommands:
     def __init__(self, follower: FeedFollower, services: MemberServices) -> None:
         self._follower, self._services = follower, services
         self._loop = asyncio.get_running_loop()
-        self._forwarded: dict[int, _Forwarded] = {}
-        self._numbers = itertools.count()
+        self._forwarded: dict[str, _Forwarded] = {}
 
     def run(self, call: Invocation) -> None:
         """Do a command here, or have a director do it."""
@@ -94,20 +95,28 @@ class MemberCommands:
         elif director is None:
             self._services.run(call)
         else:
-            self._forward(call, director, LIMIT_S + 10 if spec.acts else QUESTION_TIMEOUT_S)
+            self._forward(call, director, acts=spec.acts)
 
     def look(self) -> None:
-        """End the commands whose director is gone, or takes too long. Called at every beat."""
+        """Ask for answers that may be lost, and end the commands of a director that is gone.
+
+        Called at every beat.
+        """
         heard = {each.incarnation for each in self._services.directors()} if self._forwarded else ()
-        for number, each in list(self._forwarded.items()):
-            is_late = self._loop.time() >= each.deadline_s
+        for key, each in list(self._forwarded.items()):
+            acts, waited_s = ROUTED[each.call.method].acts, self._loop.time() - each.sent_s
+            is_late = waited_s >= (LIMIT_S + 10 if acts else QUESTION_TIMEOUT_S)
             if not is_late and each.director.incarnation in heard:
+                if acts and waited_s >= AWAIT_S:
+                    request = as_json(AwaitCommand(key))
+                    self._services.request(
+                        each.director.name, request, partial(self._answered, key)
+                    )
                 continue
-            del self._forwarded[number]
+            del self._forwarded[key]
             text = f"the director {each.director.name} did not answer"
-            if ROUTED[each.call.method].acts:
-                text += ": whether it was done is unknown; see 'supvisors status'"
-                each.call.reply(fault="FAILED", text=text)
+            if acts:
+                each.call.reply(fault="FAILED", text=f"{text}: {UNKNOWN_OUTCOME}")
             elif is_late:
                 each.call.reply(fault=UNAVAILABLE, text=f"{text}: try again")
             else:
@@ -131,19 +140,20 @@ class MemberCommands:
             return self._services.runs_here(str(call.params[0]))
         return address == self._services.address
 
-    def _forward(self, call: Invocation, director: DirectorHeard, patience_s: float) -> None:
+    def _forward(self, call: Invocation, director: DirectorHeard, *, acts: bool) -> None:
         params: list[Any] = list(call.params)
-        request = as_json(RunCommand(call.method, params, call.by, director.sent_ms))
+        key = secrets.token_hex(8)
+        asked = RunCommand(call.method, params, call.by, director.sent_ms, key if acts else "")
+        request = as_json(asked)
         if len(request) > ASK_BYTES_MAX // 2:
             call.reply(fault="BAD_ARGUMENTS", text="it is too long for the bus: ask a director")
             return
-        number = next(self._numbers)
-        self._forwarded[number] = _Forwarded(call, director, self._loop.time() + patience_s)
-        self._services.request(director.name, request, partial(self._answered, number))
+        self._forwarded[key] = _Forwarded(call, director, self._loop.time())
+        self._services.request(director.name, request, partial(self._answered, key))
 
-    def _answered(self, number: int, data: bytes) -> None:
+    def _answered(self, key: str, data: bytes) -> None:
         answer = decode(data, DeskAnswer)
-        forwarded = self._forwarded.pop(number, None)
+        forwarded = self._forwarded.pop(key, None)
         if forwarded is None:
             return
         call = forwarded.call

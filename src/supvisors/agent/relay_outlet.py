@@ -25,7 +25,10 @@ from supvisors.core.messages import PastEvent
 from supvisors.core.outputs import EventOutput, Publish
 from supvisors.journal.outbox import EventOutbox
 from supvisors.model import PRESENT_STATES, ProcessEvent
+from supvisors.relay.checkpoints import Checkpoints
 from supvisors.relay.follower import FeedFollower, RelayHost
+from supvisors.state.background_save import RegisterSaver
+from supvisors.state.register_file import CHECKPOINTS
 from supvisors.system.log import Log
 from supvisors.system.mapped_position import MappedPosition
 
@@ -79,7 +82,9 @@ class RelayOutlet(Outlet):
             changed,
         )
         names = self._address, self._settings.directors
-        self._follower = FeedFollower(names, self._settings.tick_period_s, host, log)
+        saver = RegisterSaver(self._settings.state_dir, CHECKPOINTS, log)
+        checkpoints = Checkpoints(saver.load(), saver.save)
+        self._follower = FeedFollower(names, self._settings.tick_period_s, host, checkpoints, log)
         events.relay_from(self._follower)
         self._member = MemberCommands(
             self._follower,

@@ -33,6 +33,7 @@ from supvisors.journal import PageRead
 from supvisors.publisher.service import EventService
 from supvisors.relay.feed import KEEP_ALIVE_S, SiteFeed
 from supvisors.relay.messages import (
+    AwaitCommand,
     Follow,
     RecallEvents,
     RelayCall,
@@ -41,6 +42,7 @@ from supvisors.relay.messages import (
     RunCommand,
     decode,
 )
+from supvisors.relay.orders import RelayedOrders
 from supvisors.shared.plain_text import printable
 from supvisors.system.clock import wall_clock_ms
 from supvisors.wire.requests import PAGE_RECORDS_MAX
@@ -66,6 +68,7 @@ ORDER_TICKS: Final = 2
 ORDER_MS: Final = 5000
 #: Of the name of a caller, which a member claims and nobody proves.
 CALLER_LENGTH_MAX: Final = 100
+UNKNOWN_OUTCOME: Final = "whether it was done is unknown; see 'supvisors status'"
 _ENVELOPE_BYTES: Final = 1024
 
 
@@ -97,8 +100,11 @@ class RelayService:
     ) -> None:
         self._address, self._consoles, self._services = address, consoles, services
         self._order_ms = ORDER_TICKS * tick_s * 1000 + ORDER_MS
-        self._feed = SiteFeed(lambda: services.events.own_position, self._recent_board)
+        self._feed = SiteFeed(
+            lambda: services.events.own_position, self._recent_board, services.events.told
+        )
         self._feeds, self._questions, self._orders = Lane(FEED_SHARE), Lane(), Lane()
+        self._taken = RelayedOrders()
         self._waiting: Counter[str] = Counter()
         self._refused: set[str] = set()
         self._board, self._board_due_s = Board(), 0.0
@@ -119,9 +125,18 @@ class RelayService:
             return
         if isinstance(asked, Follow) and self._feed.knows(member, asked):
             self._feed.follow(member, asked, answer)
-        elif self._waiting[member] < WAITING_MAX and self._lane_of(member, asked).add(
-            partial(self._perform, member, asked, answer)
-        ):
+        elif not isinstance(asked, AwaitCommand):
+            self._queue(member, asked, answer)
+        elif not self._taken.ask(member, asked.key, answer):
+            text = f"the director {self._address} knows nothing of this order: {UNKNOWN_OUTCOME}"
+            _reply(answer, fault="FAILED", text=text)
+
+    def _queue(self, member: str, asked: RelayCall, answer: Answered) -> None:
+        lane = self._lane_of(member, asked)
+        if isinstance(asked, RunCommand) and asked.key and member in self._consoles:
+            answer = self._taken.begin(member, asked.key, answer)
+        job = partial(self._perform, member, asked, answer)
+        if self._waiting[member] < WAITING_MAX and lane.add(job):
             self._waiting[member] += 1
         elif isinstance(asked, RunCommand):
             _reply(answer, fault=UNAVAILABLE, text=f"{self._address} is too busy: try again later")

@@ -323,6 +323,7 @@ class Intent:
         by: address whose agent wrote it.
         why: in words, for `why`.
         argument: extra arguments of a process, until it is stopped; see `Intents.argument`.
+        at: the member whose stop by Supervisor's own command the master has adopted, else ''.
     """
 
     kind: Literal["process", "address"]
@@ -332,6 +333,20 @@ class Intent:
     by: str
     why: str = ""
     argument: str = ""
+    at: str = ""
+
+
+@dataclass(frozen=True, slots=True)
+class Checkpoint:
+    """How far the journal of a director went at some time; a member keeps these.
+
+    Attributes:
+        at_ms: by the member's clock, in POSIX ms.
+    """
+
+    journal: str
+    seq: int
+    at_ms: int
 
 
 #: What only a master does.

@@ -179,7 +179,8 @@ class Journal:
         Args:
             count: records in it, at the most.
             after: identity of a journal and number in it: from the record after that on.
-            since_ms: without `after`, from this POSIX time on, in ms.
+            since_ms: without `after`, from this POSIX time on, in ms. If `after` is of another
+                journal, the page says to go on from this time.
         """
         identity, number = after or (None, None)
         self._pages.ask(paging.PageRequest(identity, number, since_ms, self._seq, count, answer))

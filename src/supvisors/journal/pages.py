@@ -54,7 +54,7 @@ class PageRequest:
     Attributes:
         identity, after: a journal and a number in it: from the record after that on; None for a
             request by time.
-        since_ms: from this POSIX time on, in ms.
+        since_ms: from this POSIX time on, in ms; also where another journal is named.
         upto: number of the last event that was taken when it was asked for.
         count: records in the page, at the most.
         answer: is called in the loop.
@@ -231,7 +231,9 @@ def _page(records: JournalReader, tail: JournalTail, request: PageRequest) -> Pa
     else:
         is_covered = request.identity == tail.identity and first - 1 <= after <= request.upto
     if not is_covered:
-        return PageRead(tail.identity, tail.safe, gone=first)
+        is_dated = request.since_ms > 0 and request.identity not in (None, tail.identity)
+        gone = records.first_since(request.since_ms) if is_dated else first
+        return PageRead(tail.identity, tail.safe, gone=gone)
     data, count, last = records.page(after, request.upto, request.count)
     page = [data] if count else []
     begin = bisect_right(tail.waiting, last, key=attrgetter("seq"))

@@ -21,6 +21,7 @@ from supvisors.bus import Answered
 from supvisors.core.outputs import EventOutput
 from supvisors.relay.messages import Batch, Follow, encode_item
 from supvisors.relay.mirror import PublishedState
+from supvisors.wire.sync.watermarks import Lives
 
 BATCH_ITEMS: Final = 1000
 #: A follower that is so far behind gets a snapshot, and recalls the events from the journal.
@@ -62,14 +63,18 @@ class SiteFeed:
     Args:
         journal: returns identity and safe position of the journal, None without one.
         board: returns the board.
+        lives: the events that earlier agents have told, which a follower may lack.
     """
 
     def __init__(
-        self, journal: Callable[[], tuple[str, int] | None], board: Callable[[], Board]
+        self,
+        journal: Callable[[], tuple[str, int] | None],
+        board: Callable[[], Board],
+        lives: Lives,
     ) -> None:
         self._journal, self._board = journal, board
         self._loop = asyncio.get_running_loop()
-        self._state = PublishedState()
+        self._state = PublishedState(lives)
         self._followers: dict[str, _Follower] = {}
         self._flushing: asyncio.TimerHandle | None = None
         self._flushed_s = 0.0

@@ -26,6 +26,7 @@ from supvisors.core.outputs import EventOutput
 from supvisors.core.view import DirectorHeard
 from supvisors.journal import PageRead
 from supvisors.model import SupvisorsState
+from supvisors.relay.checkpoints import Checkpoints
 from supvisors.relay.feed import KEEP_ALIVE_S
 from supvisors.relay.messages import (
     Batch,
@@ -39,6 +40,7 @@ from supvisors.relay.messages import (
     decode,
 )
 from supvisors.relay.mirror import SiteMirror
+from supvisors.system.clock import wall_clock_ms
 from supvisors.system.log import Log
 from supvisors.system.tasks import start_task
 
@@ -87,6 +89,7 @@ class FeedFollower:
     Args:
         names: of this address, and of all directors.
         tick_s: time between two beats.
+        checkpoints: in the journals that were followed.
 
     Attributes:
         source: the director that is followed, `OWN` for this host, None for none.
@@ -96,8 +99,14 @@ class FeedFollower:
     """
 
     def __init__(
-        self, names: tuple[str, Sequence[str]], tick_s: float, host: RelayHost, log: Log
+        self,
+        names: tuple[str, Sequence[str]],
+        tick_s: float,
+        host: RelayHost,
+        checkpoints: Checkpoints,
+        log: Log,
     ) -> None:
+        self._checkpoints = checkpoints
         self._host, self._tick_s, self._log = host, tick_s, log
         own, directors = names
         first = zlib.crc32(own.encode()) % len(directors)  # members spread over the directors
@@ -146,7 +155,15 @@ class FeedFollower:
                 answer(PageRead(page.identity, *found) if page.identity is not None else None)
 
         if source is not None:
+            since_ms = since_ms if after is None else self._date_ms(source, *after)
             self._host.request(source.name, as_json(ReplayPage(after, since_ms)), take)
+
+    def _date_ms(self, source: DirectorHeard, journal: str, seq: int) -> int:
+        """Return from when a cursor of another journal goes on at a source; 0 if unknown."""
+        now_ms = wall_clock_ms()
+        age_ms = self._checkpoints.age_ms(journal, seq, now_ms)
+        there = (each.sent_ms for each in self._host.directors() if each.name == source.name)
+        return 0 if age_ms is None else max(0, next(there, now_ms) - age_ms)
 
     def close(self) -> None:
         """Follow no more."""
@@ -211,6 +228,9 @@ class FeedFollower:
                 self.is_ready, catches_up = True, True
             # a position stands for all events before it, so it waits while some are under way
             self.safe = batch.journal or self.safe
+            if batch.journal is not None:  # our own journal brings nothing new of other hosts
+                at_ms = self._checkpoints.last_ms if source is OWN else wall_clock_ms()
+                self._checkpoints.take(*batch.journal, at_ms)
             self.board = None if source is OWN else batch.board or self.board
             self._host.changed()
 

@@ -53,7 +53,11 @@ class RecallEvents(msgspec.Struct, frozen=True, tag="recall"):
 
 
 class ReplayPage(msgspec.Struct, frozen=True, tag="replay"):
-    """Asks for a page of the journal, as `Journal.read` does; the answer is a `RelayedPage`."""
+    """Asks for a page of the journal, as `Journal.read` does; the answer is a `RelayedPage`.
+
+    Attributes:
+        since_ms: by the director's clock.
+    """
 
     after: tuple[Name, Number] | None
     since_ms: Number
@@ -64,15 +68,23 @@ class RunCommand(msgspec.Struct, frozen=True, tag="command"):
 
     Attributes:
         heard_ms: date of the director's last beat by its own clock, so that no order is done late.
+        key: of an order, by which `AwaitCommand` asks for its answer.
     """
 
     method: Name
     params: list[str | int | bool]
     by: Name
     heard_ms: Number
+    key: Name = ""
 
 
-RelayCall = Follow | RecallEvents | ReplayPage | RunCommand
+class AwaitCommand(msgspec.Struct, frozen=True, tag="await"):
+    """Asks again for the answer to an order, which may be lost; it does not repeat the order."""
+
+    key: Name
+
+
+RelayCall = Follow | RecallEvents | ReplayPage | RunCommand | AwaitCommand
 
 
 class FeedItem(msgspec.Struct, frozen=True, omit_defaults=True):

@@ -20,7 +20,7 @@ from supvisors.model import (
     SupvisorsStatus,
 )
 from supvisors.relay.messages import FeedItem
-from supvisors.wire.sync.watermarks import HighWatermarks
+from supvisors.wire.sync.watermarks import HighWatermarks, Lives
 
 #: The place of a status in a snapshot: processes come before their applications.
 StatusKey = tuple[int, str, str]
@@ -43,14 +43,17 @@ def key_of(body: Body) -> StatusKey:
 class PublishedState:
     """All outputs of a core, folded.
 
+    Args:
+        lives: the events that were told before.
+
     Attributes:
         statuses: the last one of everything that exists.
         marks: how far the events of each address go.
     """
 
-    def __init__(self) -> None:
+    def __init__(self, lives: Lives | None = None) -> None:
         self.statuses: dict[StatusKey, Publish] = {}
-        self.marks = HighWatermarks()
+        self.marks = HighWatermarks(lives)
 
     def take(self, output: EventOutput) -> bool:
         """Take an output; return False for an event that was taken before."""

@@ -17,11 +17,11 @@ from typing import Any, Final, Generic, TypeVar
 
 import msgspec
 
-from supvisors.core.messages import Absence, Fence, Intent, RosterEntry
+from supvisors.core.messages import Absence, Checkpoint, Fence, Intent, RosterEntry
 from supvisors.shared.files import UnreadableFile, read_whole
 from supvisors.system.atomic_file import make_directory, sync_directory, write_file
 
-Register = TypeVar("Register", Fence, Intent, Absence, RosterEntry)
+Register = TypeVar("Register", Fence, Intent, Absence, RosterEntry, Checkpoint)
 
 #: Of the files; there are only additions.
 VERSION: Final = 1
@@ -87,6 +87,12 @@ ROSTER: Final = RegisterKind(
     "the site is that of address_list until a director is heard",
     "Wait for that, then see 'supvisors status'",
 )
+CHECKPOINTS: Final = RegisterKind(
+    "checkpoints",
+    Checkpoint,
+    "a client that comes back may be told old events again",
+    "Let clients that were away begin without their cursors",
+)
 
 
 class StateFile(Generic[Register]):
@@ -94,13 +100,15 @@ class StateFile(Generic[Register]):
 
     Args:
         state_dir: the option; it is made at the first save.
+        address: of this host, for the plugin, which does not know it; '' to leave it out.
 
     Attributes:
         directory: `state_dir`.
     """
 
-    def __init__(self, state_dir: str, kind: RegisterKind[Register]) -> None:
+    def __init__(self, state_dir: str, kind: RegisterKind[Register], address: str = "") -> None:
         self.directory = state_dir
+        self._head = {"v": VERSION, "address": address} if address else {"v": VERSION}
         self._kind: RegisterKind[Register] = kind
         self._path = os.path.join(state_dir, kind.file_name)
 
@@ -134,7 +142,7 @@ class StateFile(Generic[Register]):
         Raises:
             StateError: the disk is full, or refuses for another reason; the last save holds.
         """
-        content = {"v": VERSION, self._kind.name: registers}
+        content = {**self._head, self._kind.name: registers}
         try:
             make_directory(self.directory)
             write_file(self._path, msgspec.json.encode(content) + b"\n")
