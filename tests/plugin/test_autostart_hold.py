@@ -10,8 +10,12 @@ from typing import Any
 
 import pytest
 
+from supvisors.core.messages import Intent
+from supvisors.core.outputs import PersistIntents
 from supvisors.plugin.guard import Guard
 from supvisors.plugin.tap.autostart_hold import FILE_NAME, AutostartHold
+from supvisors.state.registers import Registers
+from supvisors.system.log import Log
 from tests.intruder import NOBODY, needs_root
 
 OWN = os.geteuid()
@@ -33,6 +37,14 @@ def guard(logger: Any) -> Guard:
     guard = Guard()
     guard.log_to(logger)
     return guard
+
+
+def test_the_copy_of_another_host_holds_nothing_back_here(tmp_path: Path, guard: Guard) -> None:
+    stops = [Intent("process", name, "stopped", 5, "d1") for name in ("g:a at d1", "g:b at m1")]
+    Registers(str(tmp_path), Log(), lambda _names: None, "d1").keep(PersistIntents(tuple(stops)))
+    intents = AutostartHold(guard)
+    intents.read({"state_dir": str(tmp_path)}, OWN)
+    assert [intents.why_held_back(name) != "" for name in ("g:a", "g:b")] == [True, False]
 
 
 def test_what_an_operator_wants_stopped_is_held_back(

@@ -27,11 +27,14 @@ class RegisterSaver(Generic[Register]):
 
     Args:
         state_dir: the option, None without one.
+        address: as in `StateFile`.
     """
 
-    def __init__(self, state_dir: str | None, kind: RegisterKind[Register], log: Log) -> None:
+    def __init__(
+        self, state_dir: str | None, kind: RegisterKind[Register], log: Log, address: str = ""
+    ) -> None:
         self._file: StateFile[Register] | None = (
-            StateFile(state_dir, kind) if state_dir is not None else None
+            StateFile(state_dir, kind, address) if state_dir is not None else None
         )
         self._kind: RegisterKind[Register] = kind
         self._log = log

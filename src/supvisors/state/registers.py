@@ -33,15 +33,20 @@ class Registers:
     Args:
         state_dir: the option, None without one: then nothing does.
         disabled: is told which processes nobody may start, whenever that may have changed.
+        address: of this host.
     """
 
     def __init__(
-        self, state_dir: str | None, log: Log, disabled: Callable[[Sequence[str]], None]
+        self,
+        state_dir: str | None,
+        log: Log,
+        disabled: Callable[[Sequence[str]], None],
+        address: str = "",
     ) -> None:
         self._tell = disabled
         self._log = log
         self._fences = RegisterSaver(state_dir, FENCES, log)
-        self._intents = RegisterSaver(state_dir, INTENTS, log)
+        self._intents = RegisterSaver(state_dir, INTENTS, log, address)
         self._absences = RegisterSaver(state_dir, ABSENCES, log)
         self._roster = RegisterSaver(state_dir, ROSTER, log)
 

@@ -103,8 +103,8 @@ def is_stopped(why: str) -> bool:
 def of_processes(data: bytes) -> dict[str, dict[str, Any]]:
     """Return namespec -> register of the processes that a file of intents tells of.
 
-    `NAMESPEC at ADDRESS` is the copy of a program of which every address has one. Of those that are
-    held the file has only that of this address.
+    `NAMESPEC at ADDRESS` is the copy of a program of which every address has one. A director of
+    members keeps their copies too, which are left out here.
 
     Raises:
         ValueError: it is not what the agent writes.
@@ -115,7 +115,9 @@ def of_processes(data: bytes) -> dict[str, dict[str, Any]]:
     intents = content.get("intents")
     if not isinstance(intents, list) or not all(isinstance(i, dict) for i in intents):
         raise ValueError("it has no list of intents")
-    return {str(i.get("name")): i for i in intents if i.get("kind") == "process"}
+    named = {str(i.get("name")): i for i in intents if i.get("kind") == "process"}
+    here = content.get("address")
+    return {n: i for n, i in named.items() if not here or n.partition(" at ")[2] in ("", here)}
 
 
 def _holds_back(intent: dict[str, Any]) -> bool:
