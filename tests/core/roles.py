@@ -83,11 +83,18 @@ def _stage(names: tuple[str, ...], options: CoreOptions, rules: RuleBook = NO_RU
 
 
 def director(
-    topology: Topology, member_count: int = 2, limits: PeerLimits = USUAL, quorum: int | None = 1
+    topology: Topology,
+    member_count: int = 2,
+    limits: PeerLimits = USUAL,
+    quorum: int | None = 1,
+    *,
+    rules: RuleBook = NO_RULES,
+    consoles: tuple[str, ...] = (),
 ) -> RoleStage:
     """Return alpha as the master in epoch 1, with beta, gamma, and the members m0, m1 and so on."""
     names = (*DIRECTORS, *(f"m{number}" for number in range(member_count)))
-    made = _stage(names, CoreOptions(limits, quorum, DIRECTORS, topology=topology))
+    options = CoreOptions(limits, quorum, DIRECTORS, topology=topology, consoles=consoles)
+    made = _stage(names, options, rules)
     made.seconds(1)
     for peer in made.peers.values():
         made.turn(peer.fetched())

@@ -154,6 +154,34 @@ def test_a_console_orders_and_a_plain_member_only_asks(site: tuple[Cluster, Call
     wait_copies(hosts, "shop:db", ["far"])
 
 
+def test_a_stop_by_supervisorctl_at_a_member_holds_for_the_site(
+    site: tuple[Cluster, Caller],
+) -> None:
+    hosts, _ = site
+    far = hosts.sites["far"]
+
+    def update() -> None:
+        text, group = far.conf.read_text(), "[group:shop]\n"
+        other = f"{group}priority = 7\n"
+        far.conf.write_text(text.replace(*((other, group) if other in text else (group, other))))
+        assert "shop: updated process group" in far.ctl("update")
+
+    def held() -> list[list[str]]:
+        said = (hosts.status(name)["intents"] for name in DIRECTORS)
+        return [[each["name"] for each in one if each["wanted"] == "stopped"] for one in said]
+
+    update()  # its stop is nobody's wish
+    wait_copies(hosts, "shop:db", ["far"])
+    far.ctl("stop", "shop:db")
+    wait_for(lambda: held() == [["shop:db"]] * 3, hosts.logs)
+    update()
+    pause(3)  # the master would start it at its next tick
+    assert (far.states()["shop:db"], held()) == ("STOPPED", [["shop:db"]] * 3)
+    far.ctl("start", "shop:db")
+    wait_for(lambda: held() == [[]] * 3, hosts.logs)
+    wait_copies(hosts, "shop:db", ["far"])
+
+
 def test_no_event_is_lost_when_the_director_of_a_member_is_killed(
     site: tuple[Cluster, Caller], tmp_path: Path
 ) -> None:

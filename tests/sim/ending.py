@@ -17,7 +17,6 @@ from typing import Final
 from supvisors.core.cluster.intents import HELD
 from supvisors.core.view import Why
 from supvisors.model import (
-    BY_AUTORESTART,
     BY_COMMAND,
     BY_SHUTDOWN,
     PRESENT_STATES,
@@ -93,18 +92,8 @@ def left_down(hosts: Mapping[str, Host], site: Site, steering: Steering) -> list
         f"{ending.name} is {ending.why.status.state.name}: {ending.why}"
         for ending in _endings(hosts, site)
         if not ending.is_held and site.is_single(ending.name)
-        if _is_left_down(ending, site, steering) and not _is_members_own(ending, hosts, steering)
+        if _is_left_down(ending, site, steering)
     ]
-
-
-def _is_members_own(ending: Ending, hosts: Mapping[str, Host], steering: Steering) -> bool:
-    """Tell whether Supervisor's own command at a member started it: that is no wish of the site."""
-    record, where, _ = steering.last[ending.name]
-    return (
-        hosts[where].setting.is_member
-        and record.cause in (BY_COMMAND, BY_AUTORESTART)
-        and ending.name in steering.from_outside
-    )
 
 
 def unsaid(hosts: Mapping[str, Host], site: Site) -> list[str]:

@@ -255,6 +255,7 @@ class Agent:
                 setting.site.policy,
                 is_batched=True,
                 topology=setting.topology,
+                consoles=[name for name in setting.addresses if name not in setting.directors],
             ),
             incarnation=boot,
             digests=Digests(

@@ -105,19 +105,15 @@ _AWAKE = {ProcessState.STARTING, ProcessState.RUNNING, ProcessState.BACKOFF}
 
 
 def _of_member(member: Agent, views: Mapping[str, ClusterView]) -> list[str]:
-    """Return the processes that the disk of a member holds otherwise than the directors want.
-
-    What was stopped by Supervisor's own command at a member is known there alone.
-    """
+    """Return the processes that the disk of a member holds otherwise than the directors want."""
     (*_, view), host = views.values(), member.host
     named = [info.namespec for info in _tap_of(host).known.values()]
     wanted = {i.name: i.wanted for i in view.intents if i.wanted in HELD}
     kept = {i.name: i.wanted for i in host.intents if i.wanted in HELD}
-    own = {i.name for i in host.intents if i.by == host.address}
     return [
         f"{host.address} keeps {name} as {kept.get(name)}, and {wanted.get(name)} is wanted"
         for name in (*named, *(copy_name(each, host.address) for each in named))
-        if kept.get(name) != wanted.get(name) and (name not in own or name not in kept)
+        if kept.get(name) != wanted.get(name)
     ]
 
 

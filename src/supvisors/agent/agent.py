@@ -176,7 +176,8 @@ class Agent:
         settings = read_settings(hello, self._log)
         open_log(settings, hello, self._log)
         self._hello = hello
-        self._registers = Registers(settings.state_dir, self._log, self._link.disabled)
+        state_dir, name = settings.state_dir, settings.local.name
+        self._registers = Registers(state_dir, self._log, self._link.disabled, name)
         written, found = settings, security_of(settings, hello)  # before `state_dir` is believed
         settings, self._roster = read_roster(written, hello, self._registers, self._log)
         self._settings_in_use, name = settings, settings.local.name
@@ -449,6 +450,7 @@ def _core_options(settings: Settings) -> CoreOptions:
         topology=settings.topology,
         endpoint=(settings.local.host, settings.internal_port) if settings.servers else None,
         changed_digests=_digests(settings, is_growing=True),
+        consoles=settings.consoles,
     )
 
 

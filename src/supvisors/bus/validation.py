@@ -247,6 +247,7 @@ def _check_rest(plan: PlanStatus) -> None:
 def check_intent(intent: Intent) -> None:
     """Refuse a register that no agent writes."""
     word("a register's name or writer", intent.name, intent.by)
+    word("the member of a register", intent.at or intent.by)
     count(intent.stamp)
 
 

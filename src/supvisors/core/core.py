@@ -100,6 +100,7 @@ class CoreOptions:
             member is made with the names of the directors and its own alone.
         endpoint: host and `internal_port` of this address, which a member on a hub tells.
         changed_digests: see `Roster`.
+        consoles: the members whose operators give orders.
     """
 
     limits: PeerLimits = field(default_factory=PeerLimits)
@@ -110,6 +111,7 @@ class CoreOptions:
     topology: Topology = Topology.MESH
     endpoint: tuple[str, int] | None = None
     changed_digests: Digests | None = None
+    consoles: Sequence[str] = ()
 
 
 NO_DIGESTS: Final = Digests()
@@ -150,7 +152,7 @@ class Core:
             shared,
             incarnation,
             options.limits,
-            Mastership(options.quorum, options.directors, options.topology),
+            Mastership(options.quorum, options.directors, options.topology, options.consoles),
             Roster(local, digests, options.changed_digests),
             self._host_lost,
         )
@@ -162,7 +164,12 @@ class Core:
         )
         changes = ProcessChangeHandler(shared, self._sequencer, orchestrator.process_watch)
         self._streams = PeerStreams(
-            shared, coordinator, changes, intents, orchestrator.plans, options.limits
+            shared,
+            coordinator,
+            changes,
+            orchestrator.intent_exchange,
+            orchestrator.plans,
+            options.limits,
         )
         self._tap = LocalTap(shared, coordinator.membership, changes)
         self._report = SelfReport(
@@ -386,6 +393,7 @@ class Core:
         self._clock.set_date(tick.local_ms)
         self._coordinator.absences.be_there(self._clock.wall_ns)
         self._tap.beat(tick)
+        self._orchestrator.intents.save()
         (self._member or self._streams).tick()
 
     def _hear(self, said: ProcessListLoaded | TapRecord | SupervisordDied | LocalResult) -> None:

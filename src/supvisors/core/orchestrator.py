@@ -12,6 +12,7 @@ from dataclasses import dataclass
 from typing import Final
 
 from supvisors.core.cluster.coordinator import Coordinator
+from supvisors.core.cluster.intent_exchange import IntentExchange
 from supvisors.core.cluster.intents import Intents
 from supvisors.core.cluster.system_state import ENDING, StateTrigger
 from supvisors.core.inputs import DirectCommand, MasterRequest, RemoteQuery, RulesRead, SetIntent
@@ -64,6 +65,7 @@ class Orchestrator:
 
     Attributes:
         intents, plans: what is wanted, and what the master does about it.
+        intent_exchange: the way of intents from peers, and to members.
         process_watch: the observer of every change of a process.
         copies: the programs of which every address has one.
         orphans: the programs that outlived a supervisord.
@@ -88,8 +90,8 @@ class Orchestrator:
         self._publisher = shared.publisher
         self._membership, self._enrolment = coordinator.membership, coordinator.enrolment
         self._leadership, self._policy = leadership, policy
-        self.intents = intents
-        self.plans = PlanLog(shared)
+        self.intents, self.plans = intents, PlanLog(shared)
+        self.intent_exchange = IntentExchange(shared, coordinator.directors, intents, calls)
         self._placer = Placer(shared, self.intents, policy.starting)
         self._executor = PlanExecutor(
             shared, self.intents, self.plans, calls, self._placer, detector, self._leader
@@ -204,6 +206,7 @@ class Orchestrator:
 
     def respond(self) -> None:
         """Respond to operators whose orders have come to their end."""
+        self.intent_exchange.send()
         self.plans.flush()
         self._direct_commands.respond()
         self._forwarder.respond()
@@ -256,6 +259,7 @@ class Orchestrator:
         self._acts = self._leader() is not None and stays
         if not self._acts:
             return None
+        self.intent_exchange.adopt()
         self._executor.advance()
         if state in ENDING:
             if self.ending is None:  # the master before said so, and no operator

@@ -36,6 +36,7 @@ class Mastership:
     quorum: int | None = 1
     directors: Sequence[str] = ()
     topology: Topology = Topology.MESH
+    consoles: Sequence[str] = ()
 
 
 class Coordinator:
@@ -64,7 +65,11 @@ class Coordinator:
         self.absences = Absences(shared, mastership.quorum)
         self.witnesses = Witnesses(shared, limits.tick_period_s, limits.inactivity_s)
         self.directors = directors = Directors(
-            mastership.directors, self._local.name, shared.outbox, mastership.topology
+            mastership.directors,
+            self._local.name,
+            shared.outbox,
+            self.topology,
+            mastership.consoles,
         )
         self.membership = membership = Membership(
             shared, limits, self.absences, self.witnesses, directors, roster

@@ -2,7 +2,8 @@
 
 Must not touch: what is done with what passes.
 Invariants: an address that is no director reports on itself and on the peers that it hears. Its
-orders, intents, fences, verdicts and claims of mastership do not count.
+orders, fences, verdicts and claims of mastership do not count. Nor do its intents, but those of a
+member are passed on to `intent_exchange.py`.
 Tests: tests/core/cluster/test_directors.py.
 """
 
@@ -47,12 +48,18 @@ class Directors:
     Attributes:
         has_members: the other addresses are members, which know only themselves and the directors.
         is_member: this address is one of those.
+        consoles: the members whose operators give orders.
     """
 
     def __init__(
-        self, names: Iterable[str], local: str, outbox: Outbox, topology: Topology = Topology.MESH
+        self,
+        names: Iterable[str],
+        local: str,
+        outbox: Outbox,
+        topology: Topology = Topology.MESH,
+        consoles: Iterable[str] = (),
     ) -> None:
-        self.names = tuple(names)
+        self.names, self.consoles = tuple(names), frozenset(consoles)
         self.has_members = topology is not Topology.MESH
         self.is_member = self.has_members and local not in self.names
         self._local = local
@@ -85,6 +92,8 @@ class Directors:
                 why = f"{self._local} takes orders of {self.words} alone, the directors"
                 self._outbox.emit(SendCallResult(address, CallResult(call.call_id, "FAILED", why)))
                 return Wake()
+            case StreamRecordReceived(record=Intent()) if self.has_members:
+                return input_
             case StreamRecordReceived(
                 address=address,
                 record=HostLost() | HostRecovered() | Intent() | PlanStatus() | StateOverride(),
@@ -95,7 +104,8 @@ class Directors:
                     return replace(input_, beat=_of_itself(address, beat))
             case SnapshotReceived(address=address, peer_list=said) if not self.may(address):
                 said = replace(said, lost=(), silent=(), left_out=None, roster=())
-                said = replace(said, intents=(), plans=(), decided=(), left_plans=())
+                intents = said.intents if self.has_members else ()
+                said = replace(said, intents=intents, plans=(), decided=(), left_plans=())
                 return replace(input_, peer_list=said)
             case PastReceived(address=address, past=past) if not self._tells_of(
                 address, past.address

@@ -6,6 +6,7 @@ agents agree whatever the order in which they hear; a stamp that is written is a
 writer had seen for the name, so no older wish undoes it. The extra arguments of a process hold for
 every start of it, until an operator stops it or starts it with others.
 Tests: tests/core/cluster/test_intents.py, tests/sim/.
+Longer than 400 lines because every way in which a register changes stands on one page.
 
 Source: semantics, section 4 ("Intent is stored"). `started` is no wish: it says that the rules
 need not start the process any more. It does not outlive all agents, and is kept as `auto`.
@@ -37,12 +38,26 @@ _PASSING: Final[frozenset[Wanted]] = frozenset({"stopped", "started"})
 
 Kind = Literal["process", "address"]
 
+#: Why a stop by Supervisor's own command is taken back.
+GROUP_REMOVED: Final = "its group was removed"
+
 _AT: Final = " at "
 
 
 def copy_name(namespec: str, address: str) -> str:
     """Return the name of the register of one copy."""
     return f"{namespec}{_AT}{address}"
+
+
+def split_name(name: str) -> tuple[str, str]:
+    """Return the namespec of a register, and the address of its copy or ''."""
+    namespec, _, address = name.partition(_AT)
+    return namespec, address
+
+
+def is_stop_by_command(intent: Intent, address: str) -> bool:
+    """Tell whether a register stands for a stop by Supervisor's own command on an address."""
+    return (intent.wanted, intent.why, intent.at or intent.by) == ("stopped", BY_COMMAND, address)
 
 
 @dataclass(frozen=True, slots=True)
@@ -87,7 +102,8 @@ class Intents:
         self._tentative: dict[str, _TentativeStop] = {}
         self._once_held: set[str] = set()
         self._stamp = self.version = 0
-        self._is_loaded = False
+        self._is_loaded = self._is_unsaved = False
+        self._written: list[Intent] = []
 
     def limit_arguments(self, extra_args: ExtraArgs) -> None:
         """Take another value of the option, as the site has grown or shrunk."""
@@ -107,6 +123,8 @@ class Intents:
         why: str,
         wall_ns: int,
         argument: str | None = None,
+        *,
+        at: str = "",
     ) -> tuple[Intent, ...]:
         """Write registers, tell peers, and have kept what outlives a restart.
 
@@ -116,6 +134,7 @@ class Intents:
         Args:
             wall_ns: now, in POSIX ns.
             argument: extra arguments from now on, None for those that each has.
+            at: as in `Intent`.
 
         Returns:
             the registers that were written.
@@ -127,39 +146,51 @@ class Intents:
             if becomes != wanted and before is not None and extra == before.argument:
                 continue
             self._stamp = max(self._stamp + 1, wall_ns)
-            intent = Intent(kind, name, becomes, self._stamp, self._local, why, extra)
+            intent = Intent(kind, name, becomes, self._stamp, self._local, why, extra, at)
             written.append(intent)
         self._commit(written)
         return tuple(written)
 
     def _commit(self, written: Sequence[Intent]) -> None:
         self._note(written)
-        if self._take_all(written):
-            self._keep()
+        lasting = self._take_all(written)
+        if self._has_members:
+            self._written += lasting
         for intent in written:
             self._outbox.emit(AppendRecord(intent))
 
-    def stop_tentatively(self, name: str, wall_ns: int) -> None:
+    def take_written(self) -> list[Intent]:
+        """Return and forget what this agent has written that members have to know."""
+        written, self._written = self._written, []
+        return written
+
+    def stop_tentatively(self, name: str, wall_ns: int, at: str = "") -> None:
         """Write a stop by Supervisor's own command, so that `take_back` can undo it.
 
         Args:
             wall_ns: when it stopped, in POSIX ns.
+            at: the member where it did, '' for this address.
         """
         covered = self.get("process", name)
-        for written in self.write("process", [name], "stopped", BY_COMMAND, wall_ns):
+        for written in self.write("process", [name], "stopped", BY_COMMAND, wall_ns, at=at):
             self._tentative[name] = _TentativeStop(written, covered)
 
-    def take_back(self, name: str) -> None:
-        """Undo a tentative stop of this agent, and keep an operator's wish that crossed it."""
+    def take_back(self, name: str, at: str = "") -> None:
+        """Undo a tentative stop, and keep an operator's wish that crossed it.
+
+        Args:
+            at: as in `stop_tentatively`.
+        """
         stop = self.get("process", name)
-        if stop is None or (stop.wanted, stop.why, stop.by) != ("stopped", BY_COMMAND, self._local):
+        if stop is None or not is_stop_by_command(stop, at or self._local):
             return
         tentative = self._tentative.get(name)  # an agent that began after the stop has none
         self._uncover(stop, tentative.covered if tentative is not None else None)
 
     def _uncover(self, ours: Intent, covered: Intent | None) -> None:
         # The lowest stamp that wins: a wish that was written since, and is on its way, wins too.
-        written = replace(ours, wanted="auto", why="its group was removed", stamp=ours.stamp + 1)
+        written = replace(ours, stamp=ours.stamp + 1, by=self._local, at="")
+        written = replace(written, wanted="auto", why=GROUP_REMOVED)
         if covered is not None and covered.wanted in HELD and covered.why != BY_COMMAND:
             written = replace(written, wanted=covered.wanted, why=covered.why)
         if written.wanted != ours.wanted or ours.why == BY_COMMAND:
@@ -198,21 +229,30 @@ class Intents:
 
     def merge(self, intents: Sequence[Intent]) -> None:
         """Take registers that others wrote."""
-        if self._take_all(map(self._with_own_argument, intents)):
-            self._keep()
+        self._take_all(map(self._with_own_argument, intents))
         for intent in intents:
             self._cover(intent)
 
     def obey(self, intents: Sequence[Intent]) -> None:
         """As a member: take the master's registers; one that holds a process beats any of ours.
 
-        Directors never hear what a member writes, so that their stamps need not be above it.
+        Directors believe no stamp of a member, so that theirs need not be above it. A stop of ours
+        that the master has adopted does not come back after it was lifted here.
         """
+        obeyed = []
         for intent in intents:
             ours = self._registers.get((intent.kind, intent.name))
             if intent.wanted in HELD and ours is not None and ours.by == self._local:
+                if intent.at == self._local and not is_stop_by_command(ours, self._local):
+                    continue
                 del self._registers[intent.kind, intent.name]
-        self.merge(intents)
+            obeyed.append(intent)
+        self.merge(obeyed)
+
+    def save(self) -> None:
+        """Have kept what nobody has waited for. Called at every tick."""
+        if self._is_unsaved:
+            self._keep()
 
     def confirm(self, intents: Sequence[Intent], wall_ns: int) -> None:
         """As the master: take registers whose operator still waits for the answer.
@@ -310,10 +350,20 @@ class Intents:
         names = (each for name in named for each in (name, copy_name(name, address.name)))
         return tuple(filter(None, (self.get("process", name) for name in names)))
 
-    def _take_all(self, intents: Iterable[Intent]) -> bool:
-        """Take registers; return whether what has to be kept is another one now."""
-        taken = [self._take(intent) for intent in intents]  # all of them, not up to the first
-        return any(taken)
+    def _take_all(self, intents: Iterable[Intent]) -> list[Intent]:
+        """Take registers; have those kept that outlive a restart, and return them."""
+        lasting, is_urgent = [], False
+        for intent in intents:
+            before = self._registers.get((intent.kind, intent.name))
+            if self._take(intent):
+                lasting.append(intent)
+                # an update of many members stops and lifts thousands: they share a write a tick
+                member = before.at if before and intent.why == GROUP_REMOVED else intent.at
+                is_urgent |= member in ("", self._local)
+        self._is_unsaved |= lasting != []
+        if is_urgent:
+            self._keep()
+        return lasting
 
     def _take(self, intent: Intent) -> bool:
         self._stamp = max(self._stamp, intent.stamp)
@@ -341,20 +391,21 @@ class Intents:
         if intent.kind == "address":
             self._processes.touch_all(intent.name)
             return
-        named = intent.name.partition(_AT)[0]
+        named, _ = split_name(intent.name)
         if intent.wanted in HELD:
             self._once_held.add(named)
         if (process := self._processes.find(named)) is not None:
             self._processes.touch(process)
 
     def _keep(self) -> None:
+        self._is_unsaved = False
         kept = [replace(i, wanted=_kept(i)) for i in self.all() if not self._is_elsewhere(i)]
         self._outbox.emit(PersistIntents(tuple(kept)))
 
     def _is_elsewhere(self, intent: Intent) -> bool:
         """Tell whether a copy is held on another host, whose disk has that."""
-        _, at, address = intent.name.partition(_AT)
-        is_copy = intent.kind == "process" and at != "" and not self._has_members
+        _, address = split_name(intent.name)
+        is_copy = intent.kind == "process" and address != "" and not self._has_members
         return is_copy and address != self._local and intent.wanted in HELD
 
     def _note(self, written: Sequence[Intent]) -> None:

@@ -170,6 +170,12 @@ class PeerCalls:
         pending.again_s = self._clock.now + AGAIN_S
         self._outbox.emit(SendCall(address.name, pending.call))
 
+    def tell(self, address: Address, intents: tuple[Intent, ...]) -> None:
+        """Send registers to a peer once, and wait for no answer."""
+        boot, beat = address.incarnation, _last_beat(address)
+        call = Call(self.new_id(), "intend", "", "", None, boot, beat, TIMEOUT_S, intents=intents)
+        self._outbox.emit(SendCall(address.name, call))
+
     def new_id(self) -> str:
         """Return an identity that no call and no plan of any agent ever had."""
         self._count += 1

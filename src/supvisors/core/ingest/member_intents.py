@@ -51,7 +51,7 @@ class MemberIntents:
         master = self._leadership.master
         if master is None or master.beat is None:
             return
-        if self._intents.version != self._version:  # a command of Supervisor here has changed one
+        if self._intents.version != self._version:  # by a command here, or a call of a director
             self._had, self._asked, self._version = ("", 0), None, self._intents.version
         wanted = master.incarnation, master.beat.intents
         is_had = self._had[0] == master.incarnation and self._had[1] >= master.beat.intents

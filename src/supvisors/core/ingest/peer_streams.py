@@ -11,7 +11,7 @@ from __future__ import annotations
 from typing import assert_never
 
 from supvisors.core.cluster.coordinator import Coordinator
-from supvisors.core.cluster.intents import Intents
+from supvisors.core.cluster.intent_exchange import IntentExchange
 from supvisors.core.cluster.membership import PeerLimits
 from supvisors.core.ingest.list_fetches import ListFetches
 from supvisors.core.ingest.process_changes import ProcessChangeHandler
@@ -51,7 +51,7 @@ class PeerStreams:
         shared: Shared,
         coordinator: Coordinator,
         changes: ProcessChangeHandler,
-        intents: Intents,
+        intents: IntentExchange,
         plan_log: PlanLog,
         limits: PeerLimits,
     ) -> None:
@@ -178,11 +178,12 @@ class PeerStreams:
         peer.stream.boot, peer.stream.seq, peer.stream.has_hole = told.tap_boot, told.tap_seq, False
         peer.stream.keeps_past = told.tap_number is not None
         peer.stream.number = told.tap_seq if told.tap_number is None else told.tap_number
-        self._intents.merge(told.intents)
+        self._intents.director_listed(peer, told.intents)
         self._plans.listed(peer, told.plans, told.decided, told.left_plans)
         has_news = self._take_hosts(peer, told, leads)
         is_whole = not self._paged & peer.bit
         self._changes.load(peer, told.processes, is_same_life=is_same_life)
+        self._intents.member_listed(peer, told.intents)
         peer.stream.loaded_incarnation = fetched.incarnation
         if is_whole:
             self._membership.step(peer, AddressTrigger.CHECKED)
@@ -218,7 +219,7 @@ class PeerStreams:
             case HostLost() | HostRecovered() as verdict:
                 self._losses.hear(peer, verdict)
             case Intent() as intent:
-                self._intents.merge((intent,))
+                self._intents.hear(peer, intent)
             case PlanStatus() | StateOverride() as said:
                 self._plans.hear(peer, said)
             case record if record.address == peer.name and record.boot == peer.stream.boot:

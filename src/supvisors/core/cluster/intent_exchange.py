@@ -1,0 +1,141 @@
+"""The intents between agents: those of directors count, those of members are adopted.
+
+Must not touch: the rules of the registers (`intents.py`); what a member does with them.
+Invariants: only the master adopts, under its own name and stamp. A member holds only a process
+that it has, and lifts only its own stop; a console lifts any stop. Neither ends a `disable`.
+Tests: tests/core/cluster/test_intent_exchange.py, tests/sim/, tests/live/test_members.py.
+
+Source: semantics, section 3 ("Members").
+"""
+
+from __future__ import annotations
+
+from collections import defaultdict
+from collections.abc import Sequence
+from typing import Final
+
+from supvisors.core.clock import NS_PER_MS
+from supvisors.core.cluster.directors import Directors
+from supvisors.core.cluster.intent_scope import lift_at, said_ms, stopped_at
+from supvisors.core.cluster.intents import (
+    GROUP_REMOVED,
+    HELD,
+    Intents,
+    is_stop_by_command,
+    split_name,
+)
+from supvisors.core.cluster.peer_rpc import PeerCalls
+from supvisors.core.messages import Intent, Wanted
+from supvisors.core.shared import Shared
+from supvisors.core.state.address import Address
+from supvisors.core.state.process import Process
+from supvisors.model import BY_COMMAND, AddressState
+
+#: Registers in one call, which has to fit one message.
+CALL_INTENTS_MAX: Final = 50
+
+
+class IntentExchange:
+    """Takes the registers of peers, and sends ours to members, which follow no stream."""
+
+    def __init__(
+        self, shared: Shared, directors: Directors, intents: Intents, calls: PeerCalls
+    ) -> None:
+        self._addresses, self._processes = shared.addresses, shared.processes
+        self._clock = shared.clock
+        self._directors, self._intents, self._calls = directors, intents, calls
+        #: by member and name, what waits for this agent to lead; with its date here in POSIX ms
+        self._said: dict[str, dict[str, tuple[Intent, int]]] = {}
+
+    def hear(self, peer: Address, intent: Intent) -> None:
+        """Take a register that a peer has written."""
+        if self._directors.may(peer.name):
+            self._intents.merge((intent,))
+        elif intent.kind == "process" and intent.by == peer.name:
+            self._note(peer, intent)
+
+    def director_listed(self, peer: Address, intents: Sequence[Intent]) -> None:
+        """Take the registers of a list that count as they are, before its processes."""
+        if self._directors.may(peer.name):
+            self._intents.merge(intents)
+
+    def member_listed(self, peer: Address, intents: Sequence[Intent]) -> None:
+        """Take those of a member's list, after its processes."""
+        if not self._directors.may(peer.name):
+            self._said.pop(peer.name, None)
+            for intent in intents:
+                self.hear(peer, intent)
+
+    def _note(self, member: Address, intent: Intent) -> None:
+        namespec, copy = split_name(intent.name)
+        process, held = self._processes.find(namespec), self._intents.get("process", intent.name)
+        is_there = process is not None and member in process.infos and copy in ("", member.name)
+        is_pending = intent.name in self._said.get(member.name, ())
+        if is_there or is_pending or (held is not None and held.at == member.name):
+            date_ms = min(member.here_ms(intent.stamp), self._clock.wall_ns // NS_PER_MS)
+            self._said.setdefault(member.name, {})[intent.name] = intent, date_ms
+
+    def adopt(self) -> None:
+        """As the master: write what operators have done at the supervisords of members."""
+        said, self._said = self._said, {}
+        for name, intents in said.items():
+            if (member := self._addresses.peer(name)) is not None:
+                for intent, date_ms in intents.values():
+                    self._adopt(member, intent, date_ms)
+
+    def _adopt(self, member: Address, intent: Intent, date_ms: int) -> None:
+        process = self._processes.find(split_name(intent.name)[0])
+        ours, wall_ns = self._intents.get("process", intent.name), self._clock.wall_ns
+        is_newer = ours is None or said_ms(ours, self._addresses) < date_ms
+        if is_stop_by_command(intent, member.name):
+            if process is not None and self._may_hold(member, process, intent.name, is_newer):
+                self._intents.stop_tentatively(intent.name, wall_ns, member.name)
+        elif intent.wanted in HELD or intent.why == GROUP_REMOVED:
+            self._intents.take_back(intent.name, member.name)
+        elif ours is not None and is_stop_by_command(ours, member.name):
+            wanted: Wanted = "started" if intent.wanted == "started" else "auto"
+            self._intents.write("process", [intent.name], wanted, BY_COMMAND, wall_ns)
+        elif process is not None and is_newer and member.name in self._directors.consoles:
+            lift_at(process, member, self._intents, BY_COMMAND, wall_ns)
+
+    def _may_hold(self, member: Address, process: Process, name: str, is_newer: bool) -> bool:
+        wanted = self._intents.wanted(name)
+        if wanted in HELD or not process.managed or name != stopped_at(process, member):
+            return False
+        # `started` is written when the start is heard of, which may be after the stop
+        return is_newer or (wanted == "started" and _is_last(member, process))
+
+    def send(self) -> None:
+        """Tell the members that are concerned what this agent has written, as a mesh would.
+
+        A call that is lost is not repeated: members ask the master too.
+        """
+        written = self._intents.take_written()
+        if not written or self._directors.is_member:
+            return
+        concerned: defaultdict[Address, list[Intent]] = defaultdict(list)
+        for intent in written:
+            for member in self._members_of(intent):
+                concerned[member].append(intent)
+        for member, intents in sorted(concerned.items()):
+            for first in range(0, len(intents), CALL_INTENTS_MAX):
+                self._calls.tell(member, tuple(intents[first : first + CALL_INTENTS_MAX]))
+
+    def _members_of(self, intent: Intent) -> list[Address]:
+        namespec, copy = split_name(intent.name)
+        process = self._processes.find(namespec) if intent.kind == "process" else None
+        if process is None or intent.at:  # that member knows it, and others are in no hurry
+            return []
+        having = [self._addresses.get(copy)] if copy else list(process.infos)
+        return [
+            address
+            for address in filter(None, having)
+            if address.state is AddressState.RUNNING and not self._directors.may(address.name)
+        ]
+
+
+def _is_last(member: Address, process: Process) -> bool:
+    """Tell whether the last that happened to a process is a stop by command on a member."""
+    info = process.infos.get(member)
+    is_stopped = info is not None and info.cause == BY_COMMAND and not process.awake
+    return is_stopped and process.newest is member
