@@ -69,6 +69,8 @@ class Leadership:
         self._epoch = 0
         #: the highest epoch that an address without a vote has obeyed, and those that were believed
         self._floor = self._believed = 0
+        #: the highest one that a director has obeyed, which may have no master now
+        self._directors_obeyed = 0
         #: the directors that were usable when those were believed
         self._believed_among = 0
         self.vote: Vote | None = None
@@ -83,6 +85,7 @@ class Leadership:
             if peer.beat is None:
                 continue
             self._ballots.cast(peer, _voter(peer))
+            self._directors_obeyed = max(self._directors_obeyed, peer.beat.obeyed)
             if peer.beat.vote is not None:
                 self._epoch = max(self._epoch, peer.beat.vote.epoch)
             is_alike = peer.beat.digests.addresses == self._roster.digests.addresses
@@ -108,7 +111,7 @@ class Leadership:
     @property
     def highest_epoch(self) -> int:
         """The highest epoch that was heard of."""
-        return max(self._epoch, self._floor, self.highest_epoch_obeyed)
+        return max(self._epoch, self._floor, self._directors_obeyed, self.highest_epoch_obeyed)
 
     def follow(self, usable: Mask, held: Vote | None) -> bool:
         """Obey the highest claim, without an election; return whether there is another master.
