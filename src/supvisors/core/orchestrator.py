@@ -264,7 +264,8 @@ class Orchestrator:
         if state in ENDING:
             if self.ending is None:  # the master before said so, and no operator
                 return StateTrigger.CALLED_OFF
-            self._system_stop.advance(self.ending)
+            if may_act:
+                self._system_stop.advance(self.ending)
             return None
         if self.ending is not None:
             return _ORDERED[self.ending.verb]

@@ -11,6 +11,7 @@ from supvisors.bus.session import BusSession
 from supvisors.core import PeerLimits
 from supvisors.core.inputs import (
     CallReceived,
+    MasterRequest,
     PeerSnapshot,
     SetAbsence,
     SetFence,
@@ -18,7 +19,17 @@ from supvisors.core.inputs import (
     SnapshotReceived,
     WitnessReport,
 )
-from supvisors.core.messages import Absence, Call, Fence, HostLost, HostSets, Intent, Vote, Wanted
+from supvisors.core.messages import (
+    Absence,
+    Call,
+    Fence,
+    HostLost,
+    HostSets,
+    Intent,
+    Request,
+    Vote,
+    Wanted,
+)
 from supvisors.core.outputs import (
     AppendRecord,
     FetchStream,
@@ -33,6 +44,7 @@ from supvisors.core.outputs import (
 from supvisors.model import (
     BY_COMMAND,
     AddressState,
+    ApplicationRule,
     ProcessInfo,
     ProcessRule,
     ProcessState,
@@ -233,6 +245,35 @@ def test_a_member_is_believed_anew_when_a_director_was_away(topology: Topology) 
     stage.hush("gamma")
     stage.seconds(10)
     assert (stage.core.view().master, stage.core.view().epoch) == (LOCAL, 10)
+
+
+def test_no_token_is_used_again_that_another_director_has_obeyed() -> None:
+    stage = director(HUB)
+    stage.say("beta", obeyed=7, vote=None)  # its master is gone, and the bucket with it
+    stage.seconds(15)
+    assert (stage.core.view().master, stage.core.view().epoch) == (LOCAL, 8)
+
+
+@pytest.mark.parametrize("verb", ["start", "stop"])
+def test_no_further_rank_begins_while_no_server_answers(verb: str) -> None:
+    ranks = {"shop": ApplicationRule(1), "lab": ApplicationRule(2)}
+    rule = ProcessRule(start_sequence=1, addresses=(LOCAL,))
+    stage = director(HUB, rules=FixedRules({"shop:db": rule, "lab:db": rule}, ranks))
+    state = ProcessState.STOPPED if verb == "start" else ProcessState.RUNNING
+    for group in ranks:
+        stage.turn(stage.own.add(group, [ProcessInfo(group, "db", state)]))
+    if verb == "stop":
+        stage.turn(MasterRequest(1, Request("shutdown"), wait=False))
+    stage.seconds(2)
+    (first,) = of(RunLocal, stage.outputs)
+    stage.turn(DOWN)
+    after = ProcessState.RUNNING if verb == "start" else ProcessState.STOPPED
+    stage.turn(stage.own.change(first.namespec.partition(":")[0], "db", after, wall_ns=5))
+    stage.seconds(2)
+    assert len(of(RunLocal, stage.outputs)) == 1
+    stage.turn(UP)
+    stage.seconds(1)
+    assert [order.verb for order in of(RunLocal, stage.outputs)] == [verb] * 2
 
 
 # --- verdicts on a hub ---------------------------------------------------------------------

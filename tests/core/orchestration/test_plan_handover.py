@@ -8,8 +8,9 @@ import pytest
 
 from supvisors.core.inputs import PeerSnapshot
 from supvisors.core.messages import PlanRemainder, PlanStatus, RemainingStep, Vote
+from supvisors.core.orchestrator import Policy
 from supvisors.core.outputs import AppendRecord
-from supvisors.model import BY_RELOAD, ProcessInfo, ProcessRule
+from supvisors.model import BY_RELOAD, ConciliationStrategy, ProcessInfo, ProcessRule
 from supvisors.model import ProcessState as S
 from tests.core.managed import Managed
 from tests.core.stage import LOCAL, of
@@ -125,6 +126,17 @@ def test_the_end_of_an_earlier_run_does_not_count() -> None:
     it.answers[LOAD] = (S.STARTING, S.RUNNING, S.EXITED)
     succeed(it)
     assert it.obey() == [f"start {LOAD} at {LOCAL}", f"start {WEB} at {LOCAL}"]
+
+
+@pytest.mark.parametrize("strategy", [ConciliationStrategy.RESTART, ConciliationStrategy.STOP])
+def test_a_conciliation_is_passed_on_if_it_has_a_start_to_make(
+    strategy: ConciliationStrategy,
+) -> None:
+    it = Managed({WEB: RULES[WEB]}, policy=Policy(conciliation=strategy))
+    it.obey()
+    it.tell(WEB, "beta", S.STARTING, S.RUNNING)
+    (plan,) = it.core.view().plans
+    assert (plan.rest is not None) == (strategy is ConciliationStrategy.RESTART)
 
 
 def test_followers_hear_at_once_that_the_plan_goes_on() -> None:

@@ -302,3 +302,36 @@ def test_an_update_keeps_the_wish_that_it_crosses(wanted: Wanted, written: str, 
 @CROSSINGS
 def test_an_update_brings_back_no_wish_that_has_ended(written: str, heard: str) -> None:
     assert crossed(["disabled", "auto"], written, heard).live(10) == ["start shop:web at alpha"]
+
+
+@pytest.mark.parametrize(("rank", "waits"), [(3, True), (1, False)])
+def test_what_is_updated_waits_for_an_earlier_rank_of_its_application(
+    rank: int, waits: bool
+) -> None:
+    rules = {
+        "shop:slow": ProcessRule(start_sequence=2, addresses=("gamma",)),
+        "shop:web": ProcessRule(start_sequence=rank, addresses=("beta",)),
+    }
+    it = Managed(rules, only={"shop:slow": ["gamma"], "shop:web": ["beta"]}, waits=True)
+    it.taps["beta"].change("shop", "web", S.RUNNING, wall_ns=1)
+    it.answers["shop:slow"] = (S.STARTING,)
+    it.meet()
+    assert it.obey() == ["start shop:slow at gamma"]
+    update(it, "beta", ["web"])
+    assert it.live(2) == ([] if waits else ["start shop:web at beta"])
+    it.tell("shop:slow", "gamma", S.RUNNING)
+    assert it.live(2) == (["start shop:web at beta"] if waits else [])
+
+
+@pytest.mark.parametrize(("state", "starts"), [(S.RUNNING, 1), (S.EXITED, 0)])
+def test_a_start_by_hand_is_made_again_when_its_host_is_back_before_a_verdict(
+    state: S, starts: int
+) -> None:
+    it = Managed({"shop:web": ProcessRule()})
+    it.tell("shop:web", "beta", S.STARTING, S.RUNNING, state, cause=BY_COMMAND)
+    beta = it.peers["beta"]
+    beta.boot, beta.tap.boot, beta.tap.seq, beta.number = "2", "b2", 0, 0
+    beta.tap.known = {("shop", "web"): ProcessInfo("shop", "web", S.STOPPED)}
+    it.seconds(1)
+    it.turn(beta.fetched())
+    assert it.live(10) == ["start shop:web at beta"] * starts

@@ -49,6 +49,9 @@ class ProcessObserver(Protocol):
     def replaced(self, address: Address, group: str | None) -> None:
         """An address is about to tell a group anew, or that it is gone; None for all groups."""
 
+    def rebooted(self, address: Address) -> None:
+        """An address is about to tell the list of another supervisord than before, or its first."""
+
     def listed(self, address: Address, process: Process) -> None:
         """A list of an address told something new of a process."""
 
@@ -79,6 +82,8 @@ class ProcessChangeHandler:
         listed = tuple(infos)
         if is_same_life:
             self._observer.replaced(address, None)
+        else:
+            self._observer.rebooted(address)
         touched = self._processes.replace(address, listed)
         self._outbox.note(
             "process list loaded",

@@ -98,6 +98,8 @@ class Deployment:
 
         What has come since the last time, with a host that was late, is started too.
         """
+        if self._starts is not None and not may_act:  # no further rank begins
+            return False
         if self._starts is None and self._executor.parked:
             if not may_act or not self._is_heeded():
                 return False
@@ -113,8 +115,7 @@ class Deployment:
             for _, processes in due.values():
                 self._tried.update(process.namespec for process in processes)
             self._starts = Rollout(self._waves(due), self._begin)
-        if may_act and self.recovery.is_due:
-            self._early += self._renew()
+        self._early += self._renew() if self.recovery.is_due else []
         self._early = [rollout for rollout in self._early if not rollout.go_on()]
         if not self._early and self._starts.go_on():
             self._starts = None
@@ -129,6 +130,7 @@ class Deployment:
             group: (rule, processes)
             for group, (rule, processes) in self._due().items()
             if any(self.recovery.home(process.namespec) is not None for process in processes)
+            and not self._is_behind_a_plan(group, processes)
         }
         rollouts = [self._starts, *self._early] if self._starts is not None else self._early
         plans = [plan for rollout in rollouts for plan in rollout.under_way if plan.application]
@@ -139,6 +141,13 @@ class Deployment:
         first = {group: each for group, each in due.items() if each[0].start_sequence == rank}
         self._tried.update(p.namespec for _, processes in first.values() for p in processes)
         return [Rollout(self._waves(first), self._begin)]
+
+    def _is_behind_a_plan(self, application: str, due: list[Process]) -> bool:
+        """Tell whether a plan has still to do with an earlier rank of an application than these."""
+        members = self._processes.members(application)
+        planned = (m for m in members if self._executor.plan_for(m.namespec) is not None)
+        first = min(process.rule.start_sequence for process in due)
+        return any(0 < member.rule.start_sequence < first for member in planned)
 
     def _taken_over(self) -> list[Plan]:
         """Go on with what the master before has begun; return what later starts wait for."""

@@ -5,8 +5,8 @@ Invariants: what is told is enough to go on with the plan where it stood; the ho
 report its outcome since its turn came. So it runs once and to its end.
 Tests: tests/core/orchestration/test_plan_handover.py, tests/sim/test_succession.py.
 
-Repairs, conciliations and the stop of everything are not passed on. Every agent knows the failures,
-and the next master makes its own plans.
+Repairs, the stop of everything and conciliations that only stop are not passed on. Every agent
+knows the failures, and the next master makes its own plans.
 """
 
 from __future__ import annotations

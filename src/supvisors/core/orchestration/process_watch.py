@@ -86,6 +86,13 @@ class ProcessWatch:
         """An address is about to tell a group anew, or that it is gone; None for all groups."""
         self._recovery.replaced(address, group)
 
+    def rebooted(self, address: Address) -> None:
+        """An address is about to tell the list of another supervisord than before, or its first.
+
+        What the master has started there is seen to by `vanished_runs.py`.
+        """
+        self._recovery.rebooted(address, lambda name: self._intents.wanted(name) != "started")
+
     def group_removed(self, removed: GroupRemoved) -> None:
         """The local supervisord stopped some processes only to remove them: that was no wish."""
         names = [namespec(removed.group, name) for name in removed.stopped]

@@ -324,12 +324,12 @@ class Repair:
         where = ", ".join(a.name for a in awake)
         why = f"{strategy.value}: {name} runs on {where}"
         steps = deque([Step("stop", (name,), where={name: tuple(stopped)})])
-        at_end = None
+        plan = Plan(self._new_id(), steps, why, subjects=(name,))
         if strategy is ConciliationStrategy.RESTART:
             steps.append(Step("start", (name,)))
+            plan.subjects = ()  # it is passed on: the next master would find no conflict
         elif strategy is ConciliationStrategy.RUNNING_FAILURE:
-            at_end = self._fail_after_stop
-        plan = Plan(self._new_id(), steps, why, at_end=at_end, subjects=(name,))
+            plan.at_end = self._fail_after_stop
         self._executor.begin(plan)
 
     def _fail_after_stop(self, plan: Plan) -> None:

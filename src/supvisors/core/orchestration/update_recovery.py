@@ -71,6 +71,13 @@ class UpdateRecovery:
         self._loaded -= {p.namespec for p in members if p.newest is address}
         self._begin_anew(ended)
 
+    def rebooted(self, address: Address, is_by_hand: Callable[[str], bool]) -> None:
+        """An address has another supervisord, and nobody has declared it lost meanwhile."""
+        ran = (p for p in self._processes.known_to(address) if p.awake == [address])
+        ended = [p.namespec for p in ran if p.managed and p.rule.single and is_by_hand(p.namespec)]
+        self._ended.update((name, InterruptedRun(address, self._clock.now)) for name in ended)
+        self._begin_anew(ended)
+
     def changed(self, process: Process, info: ProcessInfo) -> None:
         """Somebody has seen to a process since."""
         self._ended.pop(process.namespec, None)
