@@ -61,6 +61,12 @@ class Ending:
         return self.why.wanted is not None and self.why.wanted.wanted in HELD
 
     @property
+    def is_enabled(self) -> bool:
+        """Whether it may have been held when its turn came."""
+        wanted = self.why.wanted
+        return wanted is not None and wanted.wanted == "auto" and wanted.why.endswith("enable")
+
+    @property
     def is_warned_of(self) -> bool:
         return any(line.startswith(f"{self.name} ") for line in self.master.view.warnings)
 
@@ -168,6 +174,7 @@ def _is_left_down(ending: Ending, site: Site, steering: Steering) -> bool:
     if is_lost:  # and the master has heard that it ran there
         heard = [change for change in why.transitions[-1:] if change.after in PRESENT_STATES]
         return [change.address for change in heard] == [where] and not dict(why.places)[where]
+    is_to_start = is_to_start and not ending.is_enabled
     return is_to_start and ending.fits and any(agent.started_s < at_s for agent in ending.agents)
 
 
@@ -181,13 +188,15 @@ def _is_forgotten(ending: Ending, site: Site, steering: Steering, now_s: float) 
         return False
     group = ending.name.partition(":")[0]
     updated_s, wanted = steering.updated_s.get(ending.name), ending.why.wanted
-    if wanted is not None and wanted.wanted == "auto" and wanted.why.endswith("enable"):
-        return False  # it may have been held when its turn came
+    if ending.is_enabled:
+        return False
+    is_ranked = site.rules.application(group).start_sequence > 0 < ending.why.rule.start_sequence
     if updated_s is not None and now_s - updated_s > SOON_S:  # and nothing was heard of it since
-        return not any(given_up == group for _, given_up in steering.given_up)
-    if not any(info.event_ns for info in ending.infos) and ending.why.wanted is None:
-        automatic = site.rules.application(group).start_sequence > 0
-        is_ranked = automatic and ending.why.rule.start_sequence > 0
+        # what no rule starts is started again only by a master that has heard of its run
+        is_known = is_ranked or ending.why.transitions != ()
+        return is_known and not any(given_up == group for _, given_up in steering.given_up)
+    has_run = ending.why.transitions != () or ending.why.status.last_event_time_s != 0
+    if not (has_run or any(info.event_ns for info in ending.infos)) and wanted is None:
         given_up = (ending.master.boot, group) in steering.given_up
         return is_ranked and not given_up and ending.why.status.state is S.STOPPED
     if ending.why.wanted is not None and ending.why.wanted.wanted == "auto":

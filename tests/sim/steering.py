@@ -110,6 +110,8 @@ class Steering:
         self._deeds: dict[tuple[str, str], Deed] = {}
         self.stopped_s: dict[str, float] = {}
         self._seen: set[str] = set()
+        self._begun: list[str] = []
+        self._by_hand_s: dict[str, float] = {}
         self._tries: dict[str, Counter[str]] = {}
         self._ran: set[str] = set()
         self.from_outside: set[str] = set()
@@ -139,9 +141,15 @@ class Steering:
                 case AppendRecord(record=Progress() as progress):
                     self._goes_on(agent, progress)
                     self._is_no_end(agent, progress)
-                case LogEntry(reason="start given up", facts=facts):
-                    self.given_up.add((agent.boot, str(dict(facts)["application"])))
+                case LogEntry():
+                    self._read(agent, output)
         self._keeps_limits(agent)
+
+    def _read(self, agent: Agent, note: LogEntry) -> None:
+        if note.reason in ("plan begins", "plan goes on"):
+            self._begun.append(str(dict(note.facts)["why"]))
+        elif note.reason == "start given up":
+            self.given_up.add((agent.boot, str(dict(note.facts)["application"])))
 
     def _responded(self, agent: Agent, response: CompleteRequest) -> None:
         asked = self._operators.responded(agent, response)
@@ -153,6 +161,7 @@ class Steering:
             later = [o for o in self._operators.book.values() if o.at_s > asked.at_s]
             others = (*self._operators.unanswered(), *later)
             racing = {n for o in others if o.starts for n in o.names}
+            racing |= {n for n, at_s in self._by_hand_s.items() if at_s > asked.at_s}
             for name in (set(asked.names) & set(self._site.ranks)) - racing:
                 self.stopped_s[name] = self._scheduler.now_s
 
@@ -243,6 +252,7 @@ class Steering:
             return
         if record.cause == BY_COMMAND:
             self.from_outside.add(name)
+            self._by_hand_s[name] = self._scheduler.now_s
             self.stopped_s.pop(name, None)
         stopped_s = self.stopped_s.get(name)
         if stopped_s is None or not self._plan.gentle:
@@ -296,7 +306,8 @@ class Steering:
                 before = self._deeds.get((other.address, info.namespec))
                 if before is None or (other is host and info.namespec == deed.order.namespec):
                     continue
-                if self._is_under_way(other, before, info) and _is_too_early(deed, before):
+                is_under_way = self._is_under_way(other, before, info)
+                if is_under_way and _is_too_early(deed, before, self._begun):
                     what = f"{deed.order.cause}: {deed.order.namespec} at {host.address}, while "
                     what += f"{info.namespec} is {info.state.name} at {other.address}"
                     raise Broken("ranks are kept", f"{what}: {before.order.cause}")
@@ -338,10 +349,17 @@ def _is_own(agent: Agent, order: RunLocal) -> bool:
     return order.call_id.startswith(f"{agent.host.address}-{agent.boot}-")
 
 
-def _is_too_early(deed: Deed, before: Deed) -> bool:
-    """Tell whether a deed has to wait for one that is under way, by the ranks of one plan."""
+def _is_too_early(deed: Deed, before: Deed, begun: list[str]) -> bool:
+    """Tell whether a deed has to wait for one that is under way, by the ranks of one plan.
+
+    Args:
+        begun: the causes of all plans, in the order of their beginnings.
+    """
     now, then = _RANKED.fullmatch(deed.order.cause), _RANKED.fullmatch(before.order.cause)
     if now is None or then is None or deed.by != before.by or deed.order.verb != before.order.verb:
+        return False
+    number, number_before = (int(d.order.call_id.rpartition("-")[2]) for d in (deed, before))
+    if number < number_before:  # it was ordered first, and was longer on its way
         return False
     rank, rank_before = int(now["rank"]), int(then["rank"])
     if now["base"] == then["base"]:
@@ -349,7 +367,6 @@ def _is_too_early(deed: Deed, before: Deed) -> bool:
     wave, wave_before = _AUTOMATIC.match(deed.order.cause), _AUTOMATIC.match(before.order.cause)
     if wave is None or wave_before is None:
         return False
-    number, number_before = (int(d.order.call_id.rpartition("-")[2]) for d in (deed, before))
-    if number < number_before:  # it was ordered first, and was longer on its way
-        return False
+    if next(why for why in reversed(begun) if why in (now["base"], then["base"])) == then["base"]:
+        return False  # an update has made a lower rank due again, and a plan under way goes on
     return int(wave["rank"]) > int(wave_before["rank"])
