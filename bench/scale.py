@@ -28,6 +28,7 @@ STEPS = (
     "list",
     "own event",
     "event of a peer",
+    "order",
 )
 
 
@@ -57,6 +58,9 @@ def _measure(size: int, is_same: bool) -> list[int]:
     beat_bytes = site.beat_bytes
     site.changed_beats()
     site.events(200)
+    LargeSite(
+        size, lambda name, step: probe(name, step) if name == "order" else step(), is_same=is_same
+    ).restart()
     for _ in range(3):
         site.loss()
     return [*(round(statistics.median(spent_ns[step]) / 1000) for step in STEPS), beat_bytes]

@@ -16,6 +16,7 @@ import tempfile
 import time
 from collections.abc import Callable, Iterator, Mapping
 from contextlib import ExitStack, contextmanager, nullcontext, suppress
+from dataclasses import replace
 from pathlib import Path
 
 sys.path.insert(0, str(Path(__file__).parents[1]))
@@ -25,16 +26,18 @@ from bench.sites import cpu_s, wait_until
 from bench.table import row
 from tests.live.harness import wait_for
 from tests.live.large_site import DIRECTORS, Event, LargeSite, Shape, launched
+from tests.live.members import PROCESSES
 
 #: In the order in which they are done to one site: the last ones leave it smaller.
 STEPS = ("rest", "events", "server", "servers", "member", "master")
-PARTS = ("launches", *STEPS, "star")
+PARTS = ("launches", *STEPS, "rules", "star")
 #: A verdict that is on its way has come after this time: the inactivity limit and a tick.
 VERDICT_S = 6
 #: A hub gives one limit after its return, and one more to hosts that fall silent together.
 HUB_VERDICT_S = 16
 OUTAGE_S = 8
 PATIENCE_S = 60
+RULES_PATIENCE_S = 300
 
 
 class Table:
@@ -65,6 +68,21 @@ class Trial:
         wait_until(VERDICT_S)
         by_members = sum(verdicts for _, verdicts in site.order("count").values())
         self._table.add("SILENT at directors, at members", site.verdicts(), by_members, most=0)
+
+    def rules(self) -> None:
+        site, table = self._site, self._table
+        site.wait_starts(PROCESSES, RULES_PATIENCE_S)
+        table.add("launch → all processes started by rules, s", time.monotonic() - site.launched_s)
+        site.wait_all(site.is_up, PATIENCE_S)
+        wrong = sum(events != 2 * PROCESSES for events, _ in site.order("count").values())
+        table.add("members where not each process was started once", wrong, most=0)
+        began_s = time.monotonic()
+        site.directors[site.master()].rpc().supvisors.restart_application("", "app0", False)
+        site.wait_starts(PROCESSES + PROCESSES // 5, RULES_PATIENCE_S)
+        table.add("restart of an application of a fifth of them, s", time.monotonic() - began_s)
+        table.add("SILENT meanwhile", site.verdicts(), most=0)
+        table.add("leases given up", site.logged("the lease is given up"), most=0)
+        self.rest()
 
     def rest(self) -> None:
         with self._nobody_judged("at rest"), self._costs("at rest"):
@@ -185,7 +203,8 @@ def _run(directory: Path, table: Table, options: argparse.Namespace) -> None:
         with launched(directory / name.replace(" ", "-"), shape) as site:
             trial = Trial(site, table, options)
             try:
-                trial.launch(name)
+                if not shape.is_managed:
+                    trial.launch(name)
                 for step in steps:
                     getattr(trial, step)()
                 assert not site.errors(), site.summary()
@@ -202,6 +221,9 @@ def _run(directory: Path, table: Table, options: argparse.Namespace) -> None:
             on_site(f"launch {number}{' beside two busy loops' * is_busy}", hub, [])
     if steps:
         on_site("launch", hub, steps)
+    if "rules" in parts:
+        table.begin(f"{hub.size:,} hosts whose processes the rules start")
+        on_site("rules", replace(hub, is_managed=True), ["rules"])
     if "star" in parts:
         table.begin(f"a star of {options.star_members:,} members with keys")
         star = Shape(options.star_members + len(DIRECTORS), True, *rest)

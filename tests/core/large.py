@@ -5,7 +5,8 @@ Holds: `LargeSite`, whose steps the tests count and `bench/scale.py` times.
 
 from __future__ import annotations
 
-from collections.abc import Callable
+from collections import deque
+from collections.abc import Callable, Iterator
 from dataclasses import replace
 from functools import partial
 from typing import Final
@@ -13,9 +14,12 @@ from typing import Final
 from supvisors.bus.codec import Codec, HeartbeatEnvelope
 from supvisors.core import Core, CoreOptions
 from supvisors.core.inputs import (
+    CallResultReceived,
     HeartbeatReceived,
     Input,
+    LocalResult,
     LocalTick,
+    MasterRequest,
     PeerSnapshot,
     ProcessChanged,
     ProcessListLoaded,
@@ -24,8 +28,16 @@ from supvisors.core.inputs import (
     StreamRecordReceived,
     Wake,
 )
-from supvisors.core.messages import Digests, Heartbeat, HostLost, PeerSets, Vote
-from supvisors.core.outputs import AppendRecord, Output, SendHeartbeat
+from supvisors.core.messages import (
+    CallResult,
+    Digests,
+    Heartbeat,
+    HostLost,
+    PeerSets,
+    Request,
+    Vote,
+)
+from supvisors.core.outputs import AppendRecord, Output, RunLocal, SendCall, SendHeartbeat
 from supvisors.model import ApplicationRule, ProcessInfo, ProcessRule, ProcessState, SupvisorsState
 
 PROCESSES: Final = 30
@@ -83,6 +95,8 @@ class LargeSite:
             witness=SECRET,
         )
         self._now, self._number, self._seq = 0.0, 0, 0
+        self._seqs: dict[str, int] = {}
+        self.most_orders = 0
         self._beating = self.names[1:]
         self._beat = Heartbeat(
             0,
@@ -135,6 +149,31 @@ class LargeSite:
             self._probe("own event", partial(self._handle, own))
             record = StreamRecordReceived(other.address, BOOT, other)
             self._probe("event of a peer", partial(self._handle, record))
+
+    def restart(self) -> int:
+        """Let an operator restart a fifth of all processes; return how many orders that took.
+
+        The step is one order, with its answer and the changes of its process.
+        """
+        request = Request("restart_application", ("app0",))
+        orders, count = deque(_orders(self._handle(MasterRequest(1, request, wait=False)))), 0
+        while orders:
+            count += 1
+            self.most_orders = max(self.most_orders, len(orders))
+            orders += _orders(self._probe("order", partial(self._obey, *orders.popleft())))
+        return count
+
+    def _obey(self, host: str, call_id: str, verb: str, namespec: str) -> list[Output]:
+        is_here, (group, _, name) = host == "", namespec.partition(":")
+        answer = CallResultReceived(host, CallResult(call_id))
+        outputs = self._handle(LocalResult(call_id, "", "") if is_here else answer)
+        state = ProcessState.RUNNING if verb == "start" else ProcessState.STOPPED
+        seq = self._seqs[host] = self._seqs.get(host, self._seq) + 1
+        source = host or self.names[0], BOOT, seq, WALL_MS * 1_000_000 + seq
+        change = ProcessChanged(*source, group, name, state, pid=1, number=seq)
+        return outputs + self._handle(
+            change if is_here else StreamRecordReceived(host, BOOT, change)
+        )
 
     def loss(self) -> None:
         """Let the last host that beats fall silent; the step is the tick that declares it lost."""
@@ -198,3 +237,12 @@ class LargeSite:
 
     def _process(self, host: str, number: int) -> tuple[str, str]:
         return f"app{number % 5}", f"p{number}" if self._is_same else f"{host}-{number}"
+
+
+def _orders(outputs: list[Output]) -> Iterator[tuple[str, str, str, str]]:
+    """Yield host, identity, verb and process of each order; the master's host is ''."""
+    for output in outputs:
+        if isinstance(output, RunLocal):
+            yield "", output.call_id, output.verb, output.namespec
+        elif isinstance(output, SendCall):
+            yield output.address, output.call.call_id, output.call.verb, output.call.namespec

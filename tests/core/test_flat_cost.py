@@ -11,8 +11,9 @@ from typing import Any
 
 import pytest
 
+from supvisors.core.orchestration.plan_executor import CALLS_MAX
 from supvisors.core.outputs import Output
-from tests.core.large import LargeSite
+from tests.core.large import PROCESSES, LargeSite
 
 #: Of each kind of step so many are counted: tracing is slow.
 SAMPLES = 9
@@ -21,10 +22,14 @@ SAMPLES = 9
 class Visits:
     """The lines that each step of a site runs through."""
 
-    def __init__(self, size: int, *, is_same: bool) -> None:
+    def __init__(self, size: int, *, is_same: bool, restarts: bool = False) -> None:
         self._lines = 0
         self.counts: defaultdict[str, list[int]] = defaultdict(list)
         site = LargeSite(size, self._count, is_same=is_same)
+        if restarts:
+            assert site.restart() == 2 * size * PROCESSES // 5
+            self.most_orders = site.most_orders
+            return
         site.ticks(3)
         self.beat_bytes = site.beat_bytes
         site.changed_beats()
@@ -85,3 +90,13 @@ def test_a_step_visits_no_more_among_1000_than_among_10(
 
 def test_a_beat_has_500_bytes_at_most_in_a_site_of_any_size(small: Visits, large: Visits) -> None:
     assert small.beat_bytes == large.beat_bytes <= 500
+
+
+def test_an_order_of_a_plan_visits_no_more_among_300_hosts_than_among_50(is_same: bool) -> None:
+    def lines_and_orders(size: int) -> tuple[float, int]:
+        visits = Visits(size, is_same=is_same, restarts=True)
+        return statistics.median(visits.counts["order"]), visits.most_orders
+
+    (few, _), (many, most_orders) = lines_and_orders(50), lines_and_orders(300)
+    assert many <= 1.2 * few
+    assert most_orders < CALLS_MAX + (300 if is_same else 1)  # the copies of one go together

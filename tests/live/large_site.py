@@ -28,6 +28,7 @@ from nats.js.api import AckPolicy, ConsumerConfig
 
 from supvisors.cli.demo.servers import NatsServers
 from supvisors.keys import KeyStore
+from supvisors.model import ProcessState
 from tests.live.harness import BASE, Site, wait_for
 from tests.live.hub import servers
 from tests.live.members import nth_event
@@ -35,6 +36,10 @@ from tests.ports import free_port, internal_port
 
 DIRECTORS: Final = ("d1", "d2", "d3")
 STREAM: Final = "sv_supvisors_ev"
+
+_APPLICATION: Final = """<application name="app{}"><start_sequence>1</start_sequence>
+  <program pattern="-"><start_sequence>1</start_sequence></program></application>"""
+RULES: Final = f"<root>{''.join(map(_APPLICATION.format, range(5)))}</root>"
 
 Event = tuple[str, str, int]
 
@@ -49,6 +54,7 @@ class Shape:
         is_listed: the directors of a hub have all members in `address_list`, as those of a star do.
         is_walled: each member names a witness, whose port refuses.
         processes: among which the members are shared out.
+        is_managed: the processes of the members are stopped at first, and rules start them.
     """
 
     size: int
@@ -56,6 +62,7 @@ class Shape:
     is_listed: bool = False
     is_walled: bool = False
     processes: int = 1
+    is_managed: bool = False
 
 
 @dataclass(slots=True)
@@ -66,6 +73,7 @@ class Picture:
         silent: each address that became SILENT, and when.
         states: each Supvisors state, and when it came.
         events: by address, in their order.
+        counts: of the events, by their state.
     """
 
     addresses: dict[str, str] = field(default_factory=dict)
@@ -73,10 +81,12 @@ class Picture:
     silent: list[tuple[str, float]] = field(default_factory=list)
     states: list[tuple[str, float]] = field(default_factory=list)
     events: dict[str, list[Event]] = field(default_factory=lambda: defaultdict(list))
+    counts: Counter[int] = field(default_factory=Counter)
 
     def take(self, header: bytes, body: dict[str, Any]) -> None:
         if header == b"event":
             self.events[body["address"]].append((body["group"], body["name"], body["state"]))
+            self.counts[body["state"]] += body["address"] not in DIRECTORS
         elif header == b"supvisors":
             self.states.append((body["statename"], time.monotonic()))
         elif self.addresses.get(name := body["address_name"]) != (state := body["statename"]):
@@ -121,12 +131,17 @@ class LargeSite:
         for name, site in self.directors.items():
             site.directory.mkdir()
             own = {"address_list": listed, "event_port": site.event_port, **options}
+            if self.shape.is_managed:
+                own["rules_file"] = site.directory / "rules.xml"
+                (site.directory / "rules.xml").write_text(RULES)
             lines = "".join(f"{option} = {value}\n" for option, value in own.items())
             base = BASE.replace("alpha", name).replace("debug", "warn")
             site.write(supvisors=f"{lines}state_dir = %(here)s/state\n", base=base)
         keys = self._exchange_keys(members) if self.shape.is_star else {}
         plan = {"options": options, "directors": directors, "members": members, "keys": keys}
-        text = json.dumps({**plan, "has_witness": self.shape.is_walled})
+        text = json.dumps(
+            {**plan, "has_witness": self.shape.is_walled, "is_managed": self.shape.is_managed}
+        )
         (self.directory / "plan.json").write_text(text)
 
     def _exchange_keys(self, members: dict[str, dict[str, str]]) -> dict[str, str]:
@@ -209,6 +224,11 @@ class LargeSite:
         """Tell whether a client shows OPERATION, and every host as RUNNING."""
         return len(picture.running) == self.shape.size and picture.operates_since(0)
 
+    def wait_starts(self, count: int, timeout_s: float) -> None:
+        """Wait until all clients have heard of so many processes for each member that they run."""
+        total = count * len(self.members)
+        self.wait_all(lambda picture: picture.counts[ProcessState.RUNNING] >= total, timeout_s)
+
     def master(self) -> str:
         """Return the master of the first director, by its log."""
         log = next(iter(self.directors.values())).agent_log()
@@ -238,6 +258,7 @@ class LargeSite:
         """Return where the site stands, for the message of a failure."""
         lines = [
             f"{name}: {picture.states[-1:]} {dict(Counter(list(picture.addresses.values())))}"
+            f" {dict(picture.counts)}"
             for name, picture in self.pictures.items()
         ]
         return "\n".join([*lines, *self.errors()[:20]])

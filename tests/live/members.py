@@ -29,9 +29,25 @@ from supvisors.bus.zmq.peer_link import LocalEnd
 from supvisors.bus.zmq.transport import ZmqTransport
 from supvisors.config import Settings, digests, parse_settings, shared_options
 from supvisors.core import Core, CoreOptions
-from supvisors.core.inputs import Input, LocalTick, ProcessChanged, ProcessListLoaded, Started, Wake
+from supvisors.core.inputs import (
+    Input,
+    LocalResult,
+    LocalTick,
+    ProcessChanged,
+    ProcessListLoaded,
+    Started,
+    Wake,
+)
 from supvisors.core.messages import Digests, Past, PastEvent, PastWanted
-from supvisors.core.outputs import AppendRecord, FetchStream, Output, Publish, SendHeartbeat
+from supvisors.core.outputs import (
+    AppendRecord,
+    FetchStream,
+    Output,
+    Publish,
+    RunLocal,
+    SendCallResult,
+    SendHeartbeat,
+)
 from supvisors.journal.outbox import EventOutbox
 from supvisors.journal.recall import PAGE_EVENTS
 from supvisors.keys import Keys
@@ -68,12 +84,20 @@ class Member:
     Args:
         keys: in a star; None on a hub.
         has_witness: it names a witness, whose port refuses.
+        state: of its processes at first.
 
     Attributes:
         verdicts: how often it has shown a director as SILENT.
     """
 
-    def __init__(self, settings: Settings, keys: Keys | None, log: Log, has_witness: bool) -> None:
+    def __init__(
+        self,
+        settings: Settings,
+        keys: Keys | None,
+        log: Log,
+        has_witness: bool,
+        state: ProcessState,
+    ) -> None:
         self.name, self._settings = settings.local.name, settings
         self._loop, self._boot = asyncio.get_running_loop(), secrets.token_hex(16)
         self._timer: asyncio.TimerHandle | None = None
@@ -109,7 +133,7 @@ class Member:
         )
         self._bus = self._join_hub(agent, log) if keys is None else self._join(agent, keys, log)
         infos = tuple(
-            ProcessInfo(*_process(self.name, index), ProcessState.RUNNING, pid=index + 1)
+            ProcessInfo(*_process(self.name, index), state, pid=index + 1)
             for index in range(PROCESSES)
         )
         self._turn(Started(roster=roster))
@@ -123,8 +147,16 @@ class Member:
 
     def change(self) -> None:
         """Let its next event happen."""
+        self._tell(*nth_event(self.name, self.events + 1))
+
+    def _obey(self, order: RunLocal) -> None:
+        self._turn(LocalResult(order.call_id, "", ""))
+        group, _, name = order.namespec.partition(":")
+        for state in _RESTART[2:] if order.verb == "start" else _RESTART[:2]:
+            self._tell(group, name, state)
+
+    def _tell(self, group: str, name: str, state: ProcessState) -> None:
         number = self.events + 1
-        group, name, state = nth_event(self.name, number)
         source = self.name, self._boot, number, time.time_ns()
         self._turn(ProcessChanged(*source, group, name, state, pid=number, number=number))
 
@@ -178,6 +210,10 @@ class Member:
                 self._bus.record(record)
             case FetchStream(address, incarnation, whole, via, had):
                 self._bus.fetch(address, incarnation, whole, via, had)
+            case SendCallResult(address, answer):
+                self._bus.answer(address, answer)
+            case RunLocal():
+                self._loop.call_soon(self._obey, output)
             case Publish(ProcessEvent() as body, (_, boot, number)):
                 self._past.append(PastEvent(number, body))
                 if self._outbox is not None:
@@ -196,7 +232,8 @@ def _member(plan: dict[str, Any], name: str, log: Log) -> Member:
         options, {}, where=lambda _: ("", 0), identifier=name, host=plan["host"]
     )
     keys = Keys(own["public"], own["secret"], plan["keys"], {}) if plan["keys"] else None
-    return Member(settings, keys, log, plan["has_witness"])
+    state = ProcessState.STOPPED if plan["is_managed"] else ProcessState.RUNNING
+    return Member(settings, keys, log, plan["has_witness"], state)
 
 
 async def _tell(members: list[Member], count: int, seconds: float) -> None:

@@ -140,6 +140,7 @@ class _Copy:
         self._executor = executor = PlanExecutor(
             shared, intents, plans, parts.calls, placer, detector, lambda: None
         )
+        executor.is_paced = False
         self._repair = Repair(
             shared, intents, plans, executor, detector, parts.calls.new_id, lambda _names: None
         )
@@ -227,4 +228,4 @@ class _Copy:
             )
             shared.processes.change(shared.addresses[order.address], change)
             shared.publisher.process(process)
-            self._executor.changed(process)
+            self._executor.changed(shared.addresses[order.address], process)

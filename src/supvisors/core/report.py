@@ -177,6 +177,8 @@ class SelfReport:
         if had is not None and had.member:
             return self._intents_of(had.member) if is_ours else None
         has_roster = had is not None and had.roster
+        # a large site has megabytes of registers, and none counts from the list of a member
+        is_members = self._directors.has_members and not (is_ours or self._directors.may(address))
         lost, silent, left_out = self._page(known, None if has_roster else had)
         return PeerSnapshot(
             known.stream.boot,
@@ -184,7 +186,7 @@ class SelfReport:
             self._processes.infos_of(known),
             lost,
             tuple(self._tap.recent) if is_ours else (),
-            self._orchestrator.intents.all(),
+            () if is_members else self._orchestrator.intents.all(),
             tuple(known.claims.plans.values()),
             tuple(known.claims.overrides.values()),
             known.stream.number,

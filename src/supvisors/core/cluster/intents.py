@@ -320,6 +320,8 @@ class Intents:
 
     def held_copies(self, namespec: str) -> list[str]:
         """Return the names of the registers by which copies of a process are held."""
+        if not self.may_be_held(namespec):
+            return []
         begin = copy_name(namespec, "")
         named = (name for kind, name in self._registers if kind == "process")
         return sorted(n for n in named if n.startswith(begin) and self.wanted(n) in HELD)

@@ -94,6 +94,8 @@ class PeerCalls:
         self._incarnation = incarnation
         self._outbox = shared.outbox
         self._count = 0
+        #: no call is due before then
+        self._due_s = FOREVER_S
         self._pending: dict[str, _Pending] = {}
         self._callers: dict[str, str] = {}
         self._answers: dict[str, CallResult | None] = {}
@@ -101,7 +103,12 @@ class PeerCalls:
 
     @property
     def due_s(self) -> float | None:
-        return min((min(p.deadline_s, p.again_s) for p in self._pending.values()), default=None)
+        return self._due_s if self._pending else None
+
+    @property
+    def count(self) -> int:
+        """How many calls of ours have no outcome yet."""
+        return len(self._pending)
 
     def beat(self, number: int) -> None:
         """Remember when a beat was said: calls are dated by it."""
@@ -141,6 +148,8 @@ class PeerCalls:
             patience_s=patience_s,
             is_void=is_void,
         )
+        first_s = pending.deadline_s if address is self._local else self._clock.now + AGAIN_S
+        self._due_s = min(self._due_s, first_s) if self._pending else first_s
         self._pending[number] = pending
         self._outbox.note(
             "ordered",
@@ -189,6 +198,7 @@ class PeerCalls:
         is_start = pending.call is not None and pending.call.verb == "start"
         if answer.not_yet and not is_start and self._clock.now + AGAIN_S < pending.deadline_s:
             pending.again_s, pending.is_refused = self._clock.now + AGAIN_S, True
+            self._find_due()
         elif answer.after in (0, len(pending.received)) and answer.after < RESULT_LENGTH_MAX:
             pending.received = answer.result + (pending.received if answer.after else "")
             if not answer.before:
@@ -200,6 +210,8 @@ class PeerCalls:
         Args:
             is_over: tells whether a mastership has ended, whose orders are then not repeated.
         """
+        if self._clock.now < self._due_s:
+            return
         for number, pending in list(self._pending.items()):
             leader = pending.call.leader if pending.call is not None else None
             if leader is not None and is_over is not None and is_over(leader):
@@ -213,6 +225,11 @@ class PeerCalls:
                 pending.again_s = FOREVER_S
             elif self._clock.now >= pending.again_s:
                 self._ask_again(number, pending)
+        self._find_due()
+
+    def _find_due(self) -> None:
+        dues_s = (min(each.deadline_s, each.again_s) for each in self._pending.values())
+        self._due_s = min(dues_s, default=FOREVER_S)
 
     def _ask_again(self, number: str, pending: _Pending) -> None:
         """Repeat a call that may be lost; make one that was refused anew, of who is there now."""

@@ -218,7 +218,9 @@ class Deployment:
 
         What was interrupted had begun without it. It has its application tried `TRIES_MAX` times.
         """
+        are_due = set(due)
         members = self._processes.members(application)
+        others = [m for m in members if m.rule.required and not m.alive and m not in are_due]
         return [
             process
             for process in due
@@ -226,7 +228,7 @@ class Deployment:
                 self.recovery.home(process.namespec) is not None
                 and self._put_off.get(process.namespec, 0) < TRIES_MAX
             )
-            or all(other in due for other in awaited(process, members, self._intents))
+            or not any(awaited(process, others, self._intents))
         ]
 
     def _is_freed(self, process: Process) -> bool:

@@ -2,7 +2,8 @@
 
 Must not touch: how an address came to its state or its loading; orders.
 Invariants: what does not fit is never chosen; the same candidates give the same choice; what was
-ordered and is not shown yet counts as if it ran.
+ordered and is not shown yet counts as if it ran. A choice visits only the addresses that have the
+program.
 Tests: tests/core/orchestration/test_placement.py, tests/core/orchestration/test_plan_executor.py.
 
 Source: semantics, section 7.
@@ -10,14 +11,15 @@ Source: semantics, section 7.
 
 from __future__ import annotations
 
-from collections.abc import Collection, Iterable, Mapping, Sequence
+from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
 from typing import Final
 
 from supvisors.core.cluster.intents import Intents
-from supvisors.core.orchestration.plan import Plan
+from supvisors.core.orchestration.plan import Job, Plan
 from supvisors.core.shared import Shared
 from supvisors.core.state.address import Address
+from supvisors.core.state.address_table import AddressTable
 from supvisors.core.state.process import Process
 from supvisors.model import AddressMarker, AddressState, ProcessRule, StartingStrategy, own_index
 
@@ -116,14 +118,17 @@ def choose(
     candidates: Sequence[Candidate],
     strategy: StartingStrategy,
     prefer: str | None = None,
+    named: Sequence[str] | None = None,
 ) -> Placement:
     """Choose the address on which a process starts.
 
     Args:
-        candidates: every address, in list order: ties go to the first.
+        candidates: in list order: ties go to the first.
         prefer: an address that is taken whenever it fits.
+        named: what `allowed` returns, where the candidates are not all addresses.
     """
-    named = allowed(rule, process_name, [candidate.address.name for candidate in candidates])
+    if named is None:
+        named = allowed(rule, process_name, [candidate.address.name for candidate in candidates])
     is_named = frozenset(named)
     refused = {c.address: why for c in candidates if (why := why_not(rule, is_named, c))}
     fitting = {c.address.name: c for c in candidates if c.address not in refused}
@@ -135,6 +140,37 @@ def choose(
         return Placement(next(fitting[name].address for name in named if name in fitting), refused)
     sign = 1 if strategy is StartingStrategy.LESS_LOADED else -1
     return Placement(min(fitting.values(), key=lambda c: sign * c.loading).address, refused)
+
+
+class _Refusals(Mapping[Address, str]):
+    """Why addresses do not fit; for those that lack the program that is found only when asked.
+
+    Args:
+        having: the addresses that have the program.
+        refused: those of them that do not fit.
+    """
+
+    def __init__(
+        self,
+        addresses: AddressTable,
+        having: Collection[Address],
+        refused: Mapping[Address, str],
+        why_not_at: Callable[[Address], str],
+    ) -> None:
+        self._addresses, self._having, self._refused = addresses, having, refused
+        self._why_not_at = why_not_at
+
+    def __contains__(self, address: object) -> bool:
+        return address in self._refused or address not in self._having
+
+    def __getitem__(self, address: Address) -> str:
+        return self._refused[address] if address in self._having else self._why_not_at(address)
+
+    def __iter__(self) -> Iterator[Address]:
+        return (address for address in self._addresses if address in self)
+
+    def __len__(self) -> int:
+        return sum(1 for _ in self)
 
 
 class Placer:
@@ -154,7 +190,7 @@ class Placer:
         self,
         plan: Plan | None,
         process: Process,
-        under_way: Iterable[Plan] = (),
+        ordered: Iterable[Job] = (),
         avoided: Address | None = None,
         unable: Collection[Address] = (),
         back: Collection[Address] = (),
@@ -163,7 +199,7 @@ class Placer:
 
         Args:
             plan: the plan that starts it, None when nobody does.
-            under_way: all plans, whose orders count.
+            ordered: the starts that their addresses do not show yet.
             avoided: an address that is chosen only when no other fits.
             unable: addresses that cannot start it.
             back: addresses where it ran until now, and starts again although they are drained.
@@ -171,36 +207,44 @@ class Placer:
         by_rule = self._processes.rule_of(process.group).starting_strategy
         asked = plan.strategy if plan is not None else None
         home = plan.homes.get(process.namespec) if plan is not None else None
-        name, pending = process.namespec, _pending(under_way)
-        candidates = [
-            Candidate(
+        name, rule, pending = process.namespec, process.rule, _loadings(ordered)
+        having = {a: None for a in sorted(process.infos) if a.bit & self._addresses.all}
+
+        def candidate(address: Address) -> Candidate:
+            return Candidate(
                 address,
                 self._intents.is_drained(address.name) and address not in back,
-                address in process.infos,
+                address in having,
                 process.is_alive_at(address),
                 self._processes.load_of(address) + pending.get(address, 0),
                 unable=address in unable,
                 is_leaving=address.beat is not None and address.beat.leaving is not None,
-                held=not process.rule.single and self._intents.is_held_at(name, address.name),
+                held=not rule.single and self._intents.is_held_at(name, address.name),
             )
-            for address in self._addresses
-        ]
-        strategy = asked or by_rule or self._strategy
+
+        def why_not_at(address: Address) -> str:
+            return why_not(rule, self._named(process, [address]), candidate(address))
+
+        candidates, named = list(map(candidate, having)), self._named(process, having)
+        strategy, chosen = asked or by_rule or self._strategy, None
         if avoided is not None:
             others = [replace(c, avoided=c.address is avoided) for c in candidates]
-            placement = choose(process.rule, process.name, others, strategy, home)
-            if placement.address is not None:
-                return placement
-        return choose(process.rule, process.name, candidates, strategy, home)
+            chosen = choose(rule, process.name, others, strategy, home, named)
+        if chosen is None or chosen.address is None:
+            chosen = choose(rule, process.name, candidates, strategy, home, named)
+        refused = _Refusals(self._addresses, having, chosen.refused, why_not_at)
+        return Placement(chosen.address, refused)
+
+    def _named(self, process: Process, among: Iterable[Address]) -> tuple[str, ...]:
+        """Return what `allowed` does; of the addresses that are not among these, some lack."""
+        is_by_index = process.rule.addresses is AddressMarker.OWN_INDEX
+        names = self._addresses.names if is_by_index else [address.name for address in among]
+        return allowed(process.rule, process.name, names)
 
 
-def _pending(plans: Iterable[Plan]) -> dict[Address, int]:
-    """Return for each address the loading of the starts that it does not show yet."""
-    pending: dict[Address, int] = {}
-    for plan in plans:
-        for job in plan.jobs:
-            on_its_way = job.verb == "start" and job.ordered
-            if on_its_way and job.address not in job.process.present:
-                loading = job.process.rule.expected_loading
-                pending[job.address] = pending.get(job.address, 0) + loading
-    return pending
+def _loadings(ordered: Iterable[Job]) -> dict[Address, int]:
+    """Return for each address the loading of these starts."""
+    loadings: dict[Address, int] = {}
+    for job in ordered:
+        loadings[job.address] = loadings.get(job.address, 0) + job.process.rule.expected_loading
+    return loadings

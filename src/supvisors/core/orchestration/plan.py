@@ -10,7 +10,7 @@ Source: semantics, section 7.
 from __future__ import annotations
 
 from collections import deque
-from collections.abc import Callable, Iterable, Mapping
+from collections.abc import Callable, Iterable, Iterator, Mapping
 from dataclasses import dataclass, field, replace
 from typing import Final, Literal
 
@@ -60,6 +60,7 @@ class Job:
         unable: what supervisords that cannot start it said.
         boot: identity of the supervisord that was asked.
         has_ended: it had ended before this master came to it.
+        is_over: its plan has it no more.
     """
 
     process: Process
@@ -78,6 +79,7 @@ class Job:
     unable: dict[Address, str] = field(default_factory=dict)
     boot: str | None = None
     has_ended: bool = False
+    is_over: bool = False
 
     @property
     def address(self) -> Address:
@@ -97,6 +99,51 @@ class Job:
         return min(self.again_s, self.deadline_s) if waits else self.deadline_s
 
 
+class Jobs:
+    """The jobs of a step that are not over, in the order of their beginnings."""
+
+    def __init__(self) -> None:
+        self._all: dict[Job, None] = {}
+        #: by the address that a job is bound to; None for one that may move
+        self._of: dict[Process, dict[Address | None, list[Job]]] = {}
+
+    def __iter__(self) -> Iterator[Job]:
+        return iter(self._all)
+
+    def __len__(self) -> int:
+        return len(self._all)
+
+    def append(self, job: Job) -> None:
+        """Take one more."""
+        self._all[job] = None
+        self._of.setdefault(job.process, {}).setdefault(_bound_to(job), []).append(job)
+
+    def remove(self, *jobs: Job) -> None:
+        """Let these be over."""
+        for job in jobs:
+            job.is_over = True
+            del self._all[job]
+            of_process, bound = self._of[job.process], _bound_to(job)
+            of_process[bound].remove(job)
+            if not of_process[bound]:
+                del of_process[bound]
+            if not of_process:
+                del self._of[job.process]
+
+    def has(self, process: Process) -> bool:
+        """Tell whether a process has any."""
+        return process in self._of
+
+    def concerned(self, process: Process, address: Address) -> list[Job]:
+        """Return those that a change of a process on an address concerns."""
+        of_process = self._of.get(process, {})
+        return [*of_process.get(None, ()), *of_process.get(address, ())]
+
+
+def _bound_to(job: Job) -> Address | None:
+    return job.placed if job.is_given or job.verb == "stop" else None
+
+
 @dataclass(slots=True, eq=False)
 class Plan:
     """One plan.
@@ -113,6 +160,8 @@ class Plan:
         homes: where a process should start again if it can, by namespec.
         subjects: namespecs for whose sake it was made, for `at_end`.
         at_end: called once, when it is over.
+        backlog: the namespecs of `step` whose jobs are not begun yet.
+        reserved: the namespecs that no other plan may concern.
         faults: what went wrong, in words.
         nowhere: namespecs for which no address fitted, or that are disabled.
         started: namespecs that it has started, in order.
@@ -138,7 +187,9 @@ class Plan:
     subjects: tuple[str, ...] = ()
     at_end: Callable[[Plan], None] | None = None
     step: Step | None = None
-    jobs: list[Job] = field(default_factory=list)
+    jobs: Jobs = field(default_factory=Jobs)
+    backlog: dict[str, None] = field(default_factory=dict)
+    reserved: set[str] = field(default_factory=set)
     faults: list[str] = field(default_factory=list)
     nowhere: list[str] = field(default_factory=list)
     started: list[str] = field(default_factory=list)
@@ -158,7 +209,7 @@ class Plan:
     def names(self) -> set[str]:
         """Namespecs of all that it still concerns."""
         names = {name for step in self.steps for name in step.names}
-        return names | {job.process.namespec for job in self.jobs}
+        return names | self.backlog.keys() | {job.process.namespec for job in self.jobs}
 
     def note_hosts(self, jobs: Iterable[Job]) -> None:
         """Remember where these jobs are placed now."""

@@ -12,6 +12,7 @@ Source: semantics, section 7.
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable
+from typing import Final
 
 from supvisors.core.cluster.failure_detector import FailureDetector
 from supvisors.core.cluster.intents import Intents
@@ -27,6 +28,15 @@ from supvisors.core.state.address import Address
 from supvisors.core.state.process import Process
 from supvisors.model import ProcessState, StartingFailureStrategy
 
+#: While so many calls wait for their answers, no further process of a step is begun. One turn
+#: stays short by that, and no flood of answers keeps beats waiting.
+CALLS_MAX: Final = 200
+#: Up to so many jobs and plans, all are judged at every turn.
+FEW: Final = 64
+#: Of more, each one adds this to the time until all are judged again. A job is still judged at once
+#: when its process changes.
+SCAN_PAUSE_S: Final = 0.0002
+
 
 class PlanExecutor:
     """The plans that this agent carries out.
@@ -36,6 +46,7 @@ class PlanExecutor:
 
     Attributes:
         ended_count: how many plans have come to their end.
+        is_paced: `CALLS_MAX` and `FEW` hold; a dry run shows each step as a whole.
     """
 
     def __init__(
@@ -55,24 +66,28 @@ class PlanExecutor:
         self._outbox = shared.outbox
         self._placer = placer
         self._handover = PlanHandover(shared)
-        self._jobs = JobRunner(
-            shared, intents, calls, placer, detector, leader, lambda: self._active.values()
-        )
+        self._calls = calls
+        self._jobs = JobRunner(shared, intents, calls, placer, detector, leader)
+        #: the plans that have a backlog, in the order of their turns
+        self._queued: dict[Plan, None] = {}
+        self._scan_s: float | None = None
         self._active: dict[str, Plan] = {}
         self._of: dict[str, Plan] = {}
         self._left: list[tuple[Plan, Job]] = []
-        self.ended_count = 0
+        self.ended_count, self.is_paced = 0, True
 
     @property
     def due_s(self) -> float | None:
         """When `advance` is wanted, None for never."""
+        if self._scan_s is not None:
+            return self._scan_s
         jobs = (job for plan in self._active.values() for job in plan.jobs)
         due_s = min((job.due_s for job in jobs), default=FOREVER_S)
         return due_s if due_s < FOREVER_S else None
 
     def has_place(self, process: Process) -> bool:
         """Tell whether a process could start somewhere, with what is on its way already."""
-        return self._placer.place(None, process, self._active.values()).address is not None
+        return self._placer.place(None, process, self._jobs.ordered()).address is not None
 
     def plan_for(self, namespec: str) -> Plan | None:
         """Return the plan under way that concerns a process, None without one."""
@@ -90,7 +105,8 @@ class PlanExecutor:
             return False
         if plan.is_parked:
             return namespec in plan.steps[0].names
-        return any(job.process.namespec == namespec for job in plan.jobs)
+        process = self._processes.find(namespec)
+        return namespec in plan.backlog or (process is not None and plan.jobs.has(process))
 
     @property
     def parked(self) -> list[Plan]:
@@ -101,7 +117,7 @@ class PlanExecutor:
         """Carry out a plan. None that is under way may concern the same processes."""
         for name in plan.names:
             assert name not in self._of, f"{name} is in {self._of[name].plan_id} already"
-            self._of[name] = plan
+        self._reserve(plan)
         self._active[plan.plan_id] = plan
         self._outbox.note("plan begins", ("plan", plan.plan_id), ("why", plan.why))
         self._next_steps(plan)
@@ -114,7 +130,7 @@ class PlanExecutor:
             if not plan.names or any(name in self._of for name in plan.names):
                 self.cancel(plan, "another plan concerns the same processes")
                 continue
-            self._of.update(dict.fromkeys(plan.names, plan))
+            self._reserve(plan)
 
     def go_on(self, plan: Plan) -> None:
         """Go on with a plan that was taken over, with the step that was under way."""
@@ -139,22 +155,33 @@ class PlanExecutor:
         """End all plans without a word: this agent leads no more."""
         for plan in self._active.values():
             plan.is_cancelled = plan.is_over = True
+            plan.jobs.remove(*plan.jobs)
+        self._scan_s = None
+        self._queued.clear()
         self._left.clear()
         self._active.clear()
         self._of.clear()
 
-    def changed(self, process: Process) -> None:
+    def changed(self, address: Address, process: Process) -> None:
         """An address said something new of a process."""
         self._call_off()
         plan = self._of.get(process.namespec)
         if plan is not None:
-            self._judge(plan, [job for job in plan.jobs if job.process is process])
+            self._judge(plan, plan.jobs.concerned(process, address))
 
     def advance(self) -> None:
         """Judge what time, an answer or the loss of an address has changed."""
         self._call_off()
-        for plan in list(self._active.values()):
-            self._judge(plan, list(plan.jobs))
+        if self._scan_s is None or self._clock.now >= self._scan_s:
+            for plan in list(self._active.values()):
+                self._judge(plan, list(plan.jobs))
+            count = sum(1 + len(plan.jobs) for plan in self._active.values())
+            is_many = self.is_paced and count > FEW
+            self._scan_s = self._clock.now + count * SCAN_PAUSE_S if is_many else None
+        while self._queued and self._has_room:
+            plan = next(iter(self._queued))
+            self._queued[plan] = self._queued.pop(plan)  # a repair does not wait for all starts
+            self._next_steps(plan)
 
     def _call_off(self) -> None:
         """Stop what a plan had ordered that is over, when it starts against an operator's wish."""
@@ -166,30 +193,57 @@ class PlanExecutor:
 
     def _next_steps(self, plan: Plan) -> None:
         """Begin the next step, and the next, until there is something to wait for."""
-        while not plan.jobs and plan.steps and not plan.is_cancelled:
+        self._begin_backlog(plan)
+        while not (plan.jobs or plan.backlog or plan.is_cancelled) and plan.steps:
             plan.step = plan.steps.popleft()
             # before the orders, so that peers hear of the plan before they hear what it does
             self._plans.tell(self._handover.status_of(plan))
-            for name in plan.step.names:
-                if not plan.is_given_up or plan.step.verb == "stop":
-                    self._begin_job(plan, plan.step, name)
+            plan.backlog = dict.fromkeys(plan.step.names)
+            self._queued[plan] = None
+            self._begin_backlog(plan)
+        if not (plan.jobs or plan.backlog or plan.is_cancelled):
+            self._finish(plan)
+
+    @property
+    def _has_room(self) -> bool:
+        return not self.is_paced or self._calls.count < CALLS_MAX
+
+    def _begin_backlog(self, plan: Plan) -> None:
+        """Begin the jobs of the step under way, as far as there is room for their calls."""
+        if plan not in self._queued:
+            return
+        assert plan.step is not None, "only a step has a backlog"
+        while plan.backlog and self._has_room:
+            name = next(iter(plan.backlog))
+            del plan.backlog[name]
+            if not plan.is_given_up or plan.step.verb == "stop":
+                self._begin_job(plan, plan.step, name)
+        if not plan.backlog:
+            self._queued.pop(plan, None)
             plan.known = None
             self._release(plan)
-        if not plan.jobs and not plan.is_cancelled:
-            self._finish(plan)
+
+    def _reserve(self, plan: Plan) -> None:
+        """Let no other plan concern the processes of this one, where none does yet."""
+        free = {name for name in plan.names if name not in self._of}
+        self._of.update(dict.fromkeys(free, plan))
+        plan.reserved |= free
 
     def _release(self, plan: Plan) -> None:
         """Let others concern the processes that this plan is done with."""
-        names = plan.names
-        for name in [n for n, owner in self._of.items() if owner is plan and n not in names]:
+        done = plan.reserved - plan.names
+        plan.reserved -= done
+        for name in done:
             del self._of[name]
 
     def _finish(self, plan: Plan) -> None:
         plan.note_hosts(plan.jobs)
         for member in self._processes.members(plan.application) if plan.application else ():
             plan.note_process(member)
-        plan.jobs.clear()
+        plan.jobs.remove(*plan.jobs)
+        plan.backlog.clear()
         plan.steps.clear()
+        self._queued.pop(plan, None)
         self._release(plan)
         self._active.pop(plan.plan_id, None)
         plan.is_over = True
@@ -211,8 +265,9 @@ class PlanExecutor:
         plan.note_process(process)
         only = step.where.get(name)
         if step.verb == "stop":
+            meant = set(process.alive if only is None else only)
             for address in list(process.alive):
-                if only is None or address in only:
+                if address in meant:
                     self._jobs.stops.order(plan, process, address)
         elif self._intents.is_held(name):
             self._outbox.note("not started: an operator's wish", ("process", name))
@@ -236,7 +291,8 @@ class PlanExecutor:
                 self._note_start(plan, process)
                 return
         jobs = begun or ([self._jobs.start_one(process)] if is_one else [])
-        plan.jobs += jobs
+        for job in jobs:
+            plan.jobs.append(job)
         self._judge(plan, jobs, advances=False)
         if is_one:
             return
@@ -253,7 +309,7 @@ class PlanExecutor:
     def _judge(self, plan: Plan, jobs: list[Job], *, advances: bool = True) -> None:
         """Take note of jobs that are over; go on with the plan when that was all."""
         for job in jobs:
-            if job not in plan.jobs:
+            if job.is_over:
                 continue  # what came of another one ended the plan
             plan.note_hosts([job])
             end = self._jobs.advance(plan, job)
@@ -264,7 +320,7 @@ class PlanExecutor:
                 self._succeed(plan, job)
             else:
                 self._fail(plan, job, end)
-        is_idle = not plan.jobs and not plan.is_parked
+        is_idle = not (plan.jobs or plan.backlog or plan.is_parked)
         if advances and is_idle and plan.plan_id in self._active:
             self._next_steps(plan)
 
@@ -277,6 +333,13 @@ class PlanExecutor:
     def _note_start(self, plan: Plan, process: Process) -> None:
         name = process.namespec
         plan.started.append(name)
+        before = self._intents.get("process", name)
+        if (
+            not process.rule.single
+            and before
+            and (before.wanted, before.why) == ("started", plan.why)
+        ):
+            return  # one register stands for all copies
         if process.managed and not self._intents.is_held(name):  # its date counts too
             self._intents.write("process", [name], "started", plan.why, self._clock.wall_ns)
 
@@ -324,8 +387,7 @@ class PlanExecutor:
         if strategy is StartingFailureStrategy.STOP:
             members = self._processes.members(plan.application)
             # what was ordered and is not shown yet is stopped when it is
-            plan.jobs[:] = [j for j in plan.jobs if j.ordered and not j.process.alive]
+            plan.jobs.remove(*[j for j in plan.jobs if not j.ordered or j.process.alive])
             coming = {job.process for job in plan.jobs}
             plan.steps.extend(stop_steps(p for p in members if p.alive or p in coming))
-            for name in plan.names:
-                self._of.setdefault(name, plan)
+            self._reserve(plan)

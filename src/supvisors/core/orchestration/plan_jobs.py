@@ -11,7 +11,7 @@ Source: semantics, section 7.
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable
+from collections.abc import Callable, Collection
 from functools import partial
 from typing import Final
 
@@ -47,7 +47,6 @@ class JobRunner:
 
     Args:
         leader: the mastership by which orders are given.
-        under_way: returns all plans, whose orders count where there is to be room.
 
     Attributes:
         stops: the jobs that stop something.
@@ -61,7 +60,6 @@ class JobRunner:
         placer: Placer,
         detector: FailureDetector,
         leader: Callable[[], Vote | None],
-        under_way: Callable[[], Iterable[Plan]],
     ) -> None:
         self._clock = shared.clock
         self._addresses = shared.addresses
@@ -70,9 +68,22 @@ class JobRunner:
         self._placer = placer
         self._detector = detector
         self._leader = leader
-        self._under_way = under_way
+        self._unshown: dict[Job, None] = {}
         self._handover = PlanHandover(shared)
         self.stops = StopJobs(shared, self._ask)
+
+    def ordered(self) -> Collection[Job]:
+        """Return the starts that take room on addresses which do not show them yet."""
+        self._unshown = {
+            job: None
+            for job in self._unshown
+            if job.ordered and not (job.is_over or job.address in job.process.present)
+        }
+        return self._unshown
+
+    def _take_room(self, job: Job) -> None:
+        if job.process.rule.expected_loading:
+            self._unshown[job] = None
 
     # --- how they begin --------------------------------------------------------------------
 
@@ -94,7 +105,8 @@ class JobRunner:
         unable = {} if is_given else self._handover.unable(process, found)
         for address, has_ended in (each for each in found if each[0] not in unable):
             is_settled = has_ended or process.infos[address].state is ProcessState.RUNNING
-            deadline_s = FOREVER_S if is_settled else self._clock.now + _patience_s(process)
+            patience_s = _patience_s(process, address if is_given else None)
+            deadline_s = FOREVER_S if is_settled else self._clock.now + patience_s
             job = Job(process, "start", address, 0, deadline_s, is_given=is_given)
             job.unable.update(unable)
             job.has_ended = has_ended
@@ -106,6 +118,7 @@ class JobRunner:
         """Let a job be what somebody else has begun on an address."""
         job.placed, job.ordered, job.since_ns = address, True, _ANY_NS
         job.boot = address.stream.boot
+        self._take_room(job)
 
     def start_each(
         self, plan: Plan, process: Process, only: tuple[Address, ...] | None
@@ -118,10 +131,10 @@ class JobRunner:
         Returns:
             where it fits: no address means that there is no job.
         """
-        placement = self._placer.place(plan, process, self._under_way(), back=only or ())
-        refused = placement.refused
+        placement = self._placer.place(plan, process, self.ordered(), back=set(only or ()))
+        refused, meant = placement.refused, set(self._addresses if only is None else only)
         for address in self._addresses:
-            if only is not None and address not in only:
+            if address not in meant:
                 continue
             if address not in refused:
                 job = Job(process, "start", address, 0, 0.0, is_given=True)
@@ -190,7 +203,7 @@ class JobRunner:
             if info.event_ns != job.seen_ns:
                 job.seen_ns, job.deadline_s = (
                     info.event_ns,
-                    self._clock.now + _patience_s(job.process),
+                    self._clock.now + _patience_of(job),
                 )
             return None
         if not _is_of_this_start(job, info, self._clock.now):
@@ -223,7 +236,7 @@ class JobRunner:
             if self._clock.now < job.deadline_s:
                 return None
             return f"{process.namespec} may still run on {awaited.name}, which is no longer lost"
-        placement = self._placer.place(plan, process, self._under_way(), job.avoided, job.unable)
+        placement = self._placer.place(plan, process, self.ordered(), job.avoided, job.unable)
         if placement.address is None:
             plan.nowhere.append(process.namespec)
             return placement.text
@@ -234,7 +247,8 @@ class JobRunner:
     def _order_start(self, plan: Plan, job: Job) -> None:
         job.ordered, job.since_ns = True, date_ns(job.info)
         job.boot, job.seen_ns = job.address.stream.boot, 0
-        job.deadline_s = self._clock.now + TIMEOUT_S + _patience_s(job.process)
+        job.deadline_s = self._clock.now + TIMEOUT_S + _patience_of(job)
+        self._take_room(job)
         self._ask(plan, job)
 
     def _ask(self, plan: Plan, job: Job) -> None:
@@ -328,8 +342,7 @@ class JobRunner:
         why = f"{process.namespec} does not start on {', '.join(job.unable.values())}"
         if plan.is_careful or job.is_given or process.alive:
             return why
-        under_way = self._under_way()
-        placement = self._placer.place(plan, process, under_way, job.avoided, job.unable)
+        placement = self._placer.place(plan, process, self.ordered(), job.avoided, job.unable)
         if placement.address is None:
             return why
         job.moves, job.ordered, job.answer, job.seen_ns = job.moves + 1, False, None, 0
@@ -346,7 +359,7 @@ class JobRunner:
             self._order_start(plan, job)
             return None
         job.placed, job.ordered, job.answer = None, False, None
-        job.deadline_s = self._clock.now + _patience_s(job.process)
+        job.deadline_s = self._clock.now + _patience_of(job)
         return self._place(plan, job)
 
 
@@ -361,9 +374,15 @@ def _is_of_this_start(job: Job, info: ProcessInfo, now: float) -> bool:
     return now >= job.deadline_s and info.event_ns > job.since_ns
 
 
-def _patience_s(process: Process) -> float:
-    """Return how long nothing may be heard of a start."""
-    timings = [info.timing for info in process.infos.values()] or [USUAL_TIMING]
+def _patience_of(job: Job) -> float:
+    """Return how long nothing may be heard of a job, in s."""
+    return _patience_s(job.process, job.placed if job.is_given else None)
+
+
+def _patience_s(process: Process, only: Address | None = None) -> float:
+    """Return how long nothing may be heard of a start, anywhere or on one address."""
+    infos = [process.infos[only]] if only in process.infos else process.infos.values()
+    timings = [info.timing for info in infos] or [USUAL_TIMING]
     longest = max(t.startsecs + t.startretries + t.stopwaitsecs for t in timings)
     return longest + MARGIN_S
 

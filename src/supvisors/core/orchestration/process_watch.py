@@ -71,7 +71,7 @@ class ProcessWatch:
         self._recovery.changed(process, info)
         self._plans.take_back(process)
         self._repair.changed(process, address, info)
-        self._executor.changed(process)
+        self._executor.changed(address, process)
 
     def listed(self, address: Address, process: Process) -> None:
         """A list of an address told something new of a process."""

@@ -26,24 +26,27 @@ class Rollout:
     Args:
         waves: the plans that run together, in order.
         begin: has a plan carried out.
-
-    Attributes:
-        under_way: the plans of the wave that was begun last, as far as they are not over.
     """
 
     def __init__(self, waves: Iterable[list[Plan]], begin: Callable[[Plan], None]) -> None:
         self._waves = deque(waves)
         self._begin = begin
-        self.under_way: list[Plan] = []
+        self._wave: list[Plan] = []
+
+    @property
+    def under_way(self) -> list[Plan]:
+        """The plans of the wave that was begun last, as far as they are not over."""
+        return [plan for plan in self._wave if not plan.is_over]
 
     def go_on(self) -> bool:
         """Begin the next waves as far as nothing is under way; return whether all is over."""
         while True:
-            self.under_way = [plan for plan in self.under_way if not plan.is_over]
-            if self.under_way or not self._waves:
-                return not self.under_way
-            self.under_way = self._waves.popleft()
-            for plan in self.under_way:
+            while self._wave and self._wave[-1].is_over:  # this is asked at every turn
+                self._wave.pop()
+            if self._wave or not self._waves:
+                return not self._wave
+            self._wave = list(self._waves.popleft())
+            for plan in self._wave:
                 self._begin(plan)
 
 

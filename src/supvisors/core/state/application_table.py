@@ -48,7 +48,16 @@ def is_missing(status: ProcessStatus, rule: ProcessRule) -> bool:
     return crashed or status.state is ProcessState.FATAL
 
 
-def _is_excused(status: ProcessStatus, plan: PlanStatus | None) -> bool:
+@dataclass(frozen=True, slots=True)
+class _Progress:
+    """A `PlanStatus` in which a name is found at once: an application may have thousands."""
+
+    verb: str
+    waiting: frozenset[str]
+    active: frozenset[str]
+
+
+def _is_excused(status: ProcessStatus, plan: _Progress | None) -> bool:
     """Tell whether a process does not fail its application because of a plan.
 
     Its turn has not come; or it has, and its supervisord has said nothing of it yet.
@@ -76,7 +85,7 @@ class Tally:
     optional_missing: int = 0
     required_lacks: bool = False
     optional_lacks: bool = False
-    plan: PlanStatus | None = None
+    plan: _Progress | None = None
     status: ApplicationStatus | None = None
 
     @property
@@ -127,7 +136,7 @@ class ApplicationTable:
 
     def __init__(self) -> None:
         self._tallies: dict[str, Tally] = {}
-        self._plans: dict[str, PlanStatus] = {}
+        self._plans: dict[str, _Progress] = {}
         self._lacking: set[str] = set()
 
     def plan(
@@ -142,18 +151,20 @@ class ApplicationTable:
             plan: None when there is none any more.
             members: the processes of the application as they were counted.
         """
+        after = None
         if plan is None:
             self._plans.pop(name, None)
         else:
-            self._plans[name] = plan
+            after = _Progress(plan.verb, frozenset(plan.waiting), frozenset(plan.active))
+            self._plans[name] = after
         tally = self._tallies.get(name)
         if tally is None:
             return
         before = tally.plan
-        changed = [m for m in members if _is_excused(m[1], before) != _is_excused(m[1], plan)]
+        changed = [m for m in members if _is_excused(m[1], before) != _is_excused(m[1], after)]
         for rule, status in changed:
             tally.add(status, rule, -1)
-        tally.plan = plan
+        tally.plan = after
         for rule, status in changed:
             tally.add(status, rule, 1)
 
