@@ -24,8 +24,15 @@ def imported(*arguments: str) -> set[str]:
         (["supvisors.cli", "--help"], 15, ["rich", "supervisor", "msgspec", "supvisors.model"]),
         (
             ["supvisors.cli", "status", "-c", "missing.conf"],
-            75,
-            ["asyncio", "zmq", "msgspec", "sqlite3", "supvisors.wire", "supvisors.core"],
+            25,
+            [
+                "asyncio",
+                "zmq",
+                "msgspec",
+                "supvisors.model",
+                "supvisors.config",
+                "supvisors.plugin",
+            ],
         ),
         (
             ["supvisors.agent"],

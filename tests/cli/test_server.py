@@ -12,9 +12,8 @@ from pathlib import Path
 
 import pytest
 
-from supvisors.cli.conf.supervisor_conf import read
 from supvisors.cli.errors import CommandError
-from supvisors.cli.remote.server import Server, ask, call, server_of, unreachable
+from supvisors.cli.remote.server import Server, ask, call, find_server, unreachable
 from tests.cli.harness import BASE, SERVER, SUPERVISORD, check_one_line, run, write
 from tests.ports import free_port
 
@@ -23,7 +22,7 @@ INET = "[inet_http_server]\nport = *:9009\nusername = you\npassword = word\n"
 
 
 def found(directory: Path, text: str) -> Server:
-    return server_of(read(str(write(directory, text))))
+    return find_server(str(write(directory, text)))
 
 
 # --- where it is ---------------------------------------------------------------------------

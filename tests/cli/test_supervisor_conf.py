@@ -7,7 +7,8 @@ from pathlib import Path
 import pytest
 from supervisor.options import Options
 
-from supvisors.cli.conf.supervisor_conf import find, read, search_paths
+from supvisors.cli.conf.conf_file import find, search_paths
+from supvisors.cli.conf.supervisor_conf import read
 from supvisors.cli.errors import CommandError
 from tests.cli.harness import BASE, RPC, SERVER, SUPERVISORD, run, write
 

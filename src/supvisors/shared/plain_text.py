@@ -11,11 +11,15 @@ terminal of whoever reads it; or a line end, after which anything looks like ano
 from __future__ import annotations
 
 import json
+import re
 
 #: First of the signs that Unicode has for control characters, in their order: U+241B is for ESC.
 CONTROL_PICTURES = 0x2400
 FIRST_PRINTABLE = 0x20
 DELETE = 0x7F
+#: Characters that XML does not have; a caller could not read an answer that holds one. With them
+#: the control characters that it has, but that steer a terminal: supervisorctl shows all of it.
+UNFIT = re.compile(r"[\x00-\x08\x0b\x0c\x0e-\x1f\x7f-\x9f\ud800-\udfff\ufffe\uffff]")
 
 
 def printable(text: str) -> str:
@@ -28,6 +32,15 @@ def printable_lines(text: str) -> str:
     if text.isprintable():
         return text
     return "".join(char if char in "\n\t" else _sign(char) for char in text)
+
+
+def in_xml(text: str) -> str:
+    """Return a text with signs in the place of what XML does not have.
+
+    Those are control characters, such as the ESC that colours the output of a program, and
+    halves of characters. Line ends stay.
+    """
+    return text if text.isprintable() else UNFIT.sub(lambda match: printable(match[0]), text)
 
 
 def json_text(value: object, indent: int | None = None) -> str:

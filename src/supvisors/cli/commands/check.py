@@ -16,9 +16,10 @@ import typer
 from rich.console import Console
 from rich.text import Text
 
-from supvisors.cli.conf import supervisor_conf as conf_files
+from supvisors.cli.conf import conf_file, supervisor_conf
+from supvisors.cli.conf.conf_file import ConfOption
 from supvisors.cli.conf.config_checks import ConfFindings, Finding, Severity, examine
-from supvisors.cli.conf.supervisor_conf import ConfOption, ConfReading
+from supvisors.cli.conf.supervisor_conf import ConfReading
 from supvisors.cli.errors import FAILURE, SUCCESS
 from supvisors.cli.show.console import EventConsole
 from supvisors.config import EVENT_HOST, OPTIONS
@@ -47,7 +48,7 @@ def check(
     """
     if file is not None and conf is not None:
         raise typer.BadParameter("name the file once, either as CONF or with -c CONF")
-    reading = conf_files.read(conf_files.find(file if file is not None else conf))
+    reading = supervisor_conf.read(conf_file.find(file if file is not None else conf))
     examination = examine(reading)
     if as_json:
         print(json.dumps(_as_dict(reading, examination), indent=2))

@@ -13,8 +13,8 @@ from typing import Annotated
 
 import typer
 
+from supvisors.cli.conf.conf_file import ConfOption
 from supvisors.cli.conf.key_target import as_command_error, site_of, tell
-from supvisors.cli.conf.supervisor_conf import ConfOption
 from supvisors.keys import KeyKind, make_pair_file, public_of_file
 
 client = typer.Typer(add_completion=False, rich_markup_mode=None, invoke_without_command=True)

@@ -11,7 +11,7 @@ from typing import Annotated, Final
 
 import typer
 
-from supvisors.cli.conf.supervisor_conf import ConfOption
+from supvisors.cli.conf.conf_file import ConfOption
 from supvisors.cli.errors import until_reader_leaves
 from supvisors.cli.remote import server
 from supvisors.cli.remote.invoke import confirm

@@ -12,7 +12,7 @@ from typing import Annotated
 
 import typer
 
-from supvisors.cli.conf.supervisor_conf import ConfOption
+from supvisors.cli.conf.conf_file import ConfOption
 from supvisors.cli.remote.invoke import PLANS, STATUS, order
 from supvisors.cli.remote.names import (
     JsonOption,

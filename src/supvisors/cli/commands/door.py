@@ -17,7 +17,7 @@ from typing import Annotated
 import typer
 
 from supvisors.api.roles import CALLER_NAME, Role
-from supvisors.cli.conf.supervisor_conf import ConfOption
+from supvisors.cli.conf.conf_file import ConfOption
 from supvisors.cli.errors import complain, until_reader_leaves
 from supvisors.cli.remote import server
 from supvisors.cli.remote.invoke import confirm

@@ -24,6 +24,7 @@ from rich.text import Text
 from zmq.utils.monitor import recv_monitor_message
 
 from supvisors.cli.commands.history import InterleavedHistory
+from supvisors.cli.conf.conf_file import ConfOption
 from supvisors.cli.conf.event_port import (
     HostOption,
     KeyOption,
@@ -34,7 +35,6 @@ from supvisors.cli.conf.event_port import (
     port_of,
     tell,
 )
-from supvisors.cli.conf.supervisor_conf import ConfOption
 from supvisors.cli.errors import CommandError, until_reader_leaves
 from supvisors.cli.remote.reachability import HINT_DELAY_S, EventPortProbe
 from supvisors.cli.show.console import EventConsole

@@ -7,7 +7,7 @@ Tests: tests/cli/test_server.py, tests/live/test_status.py.
 
 from __future__ import annotations
 
-from supvisors.cli.conf.supervisor_conf import ConfOption
+from supvisors.cli.conf.conf_file import ConfOption
 from supvisors.cli.remote import server
 from supvisors.cli.remote.invoke import confirm
 from supvisors.cli.remote.names import AddressArgument, JsonOption

@@ -14,7 +14,7 @@ from typing import Annotated, Any, Final
 
 import typer
 
-from supvisors.cli.conf.supervisor_conf import ConfOption
+from supvisors.cli.conf.conf_file import ConfOption
 from supvisors.cli.errors import FAILURE, SUCCESS, CommandError, until_reader_leaves
 from supvisors.cli.remote import all_hosts, server
 from supvisors.cli.remote.all_hosts import HostAnswers

@@ -16,8 +16,8 @@ from typing import Annotated, Any
 
 import typer
 
+from supvisors.cli.conf.conf_file import ConfOption
 from supvisors.cli.conf.event_port import tell
-from supvisors.cli.conf.supervisor_conf import ConfOption
 from supvisors.cli.errors import CommandError, until_reader_leaves
 from supvisors.cli.remote import server
 from supvisors.cli.remote.names import JsonOption, is_named

@@ -10,7 +10,7 @@ from __future__ import annotations
 import typer
 
 from supvisors.cli.commands import fleet, roster
-from supvisors.cli.conf.supervisor_conf import ConfOption
+from supvisors.cli.conf.conf_file import ConfOption
 from supvisors.cli.remote import server
 from supvisors.cli.remote.invoke import confirm, order
 from supvisors.cli.remote.names import AddressArgument, JsonOption, NoWaitOption

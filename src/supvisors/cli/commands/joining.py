@@ -23,8 +23,7 @@ from supvisors.bus.invitation import (
     read_invitation,
 )
 from supvisors.bus.zmq.reception import NoReception, find_way, knock
-from supvisors.cli.conf import joined_block
-from supvisors.cli.conf import supervisor_conf as conf_files
+from supvisors.cli.conf import conf_file, joined_block, supervisor_conf
 from supvisors.cli.conf.key_target import KeyTarget, site_of, tell
 from supvisors.cli.conf.supervisor_conf import ConfReading
 from supvisors.cli.errors import CommandError
@@ -56,7 +55,7 @@ def join_site(line: str, name: str, host: str, port: int, conf: str | None) -> N
         CommandError: this host has not joined.
     """
     invitation = _invitation(line)
-    reading, site = conf_files.read(conf_files.find(conf)), site_of(conf, _KEPT)
+    reading, site = supervisor_conf.read(conf_file.find(conf)), site_of(conf, _KEPT)
     file = reading.collected.file
     _check_free(reading, site)
     joined_block.check_writable(file)
@@ -190,7 +189,7 @@ def leave_site(conf: str | None, *, force: bool) -> None:
     Raises:
         CommandError: it has not left.
     """
-    reading, site = conf_files.read(conf_files.find(conf)), site_of(conf, _KEPT)
+    reading, site = supervisor_conf.read(conf_file.find(conf)), site_of(conf, _KEPT)
     name = site.settings.local.name
     files = list(filter(joined_block.has_block, reading.files))
     if not files and site.names == [name] and not site.settings.removed:
@@ -209,14 +208,14 @@ def leave_site(conf: str | None, *, force: bool) -> None:
     for file in files:
         joined_block.remove_block(file)
     print(f"{name} has left the site" + "".join(f"; {file} is as it was before" for file in files))
-    is_kept = _has_plugin(conf_files.read(reading.file))
+    is_kept = _has_plugin(supervisor_conf.read(reading.file))
     tell(f"next, if supervisord runs: {_ANEW if is_kept else 'restart it'}")
 
 
 def _is_removed(reading: ConfReading, conf: str | None, name: str, *, force: bool) -> bool:
     """Ask for the removal of this host; return False where no agent of the site runs here."""
     try:
-        where = server.server_of(reading)
+        where = server.server_of(reading.file, reading.parser)
         if len(server.ask(where, "get_all_addresses_info")) < 2:
             return False
     except CommandError:

@@ -18,8 +18,8 @@ from supvisors.cli.commands.client_keys import client
 from supvisors.cli.commands.key_files import export, take
 from supvisors.cli.commands.nats_keys import nats
 from supvisors.cli.commands.rotate import rotate
+from supvisors.cli.conf.conf_file import ConfOption
 from supvisors.cli.conf.key_target import site_of, tell
-from supvisors.cli.conf.supervisor_conf import ConfOption
 from supvisors.cli.errors import CommandError
 
 keys = typer.Typer(add_completion=False, rich_markup_mode=None, invoke_without_command=True)

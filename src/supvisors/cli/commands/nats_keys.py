@@ -16,9 +16,9 @@ import typer
 from supvisors.bus.nats.nkey import is_nkey, new_seed, public_nkey
 from supvisors.bus.nats.server_conf import account
 from supvisors.cli.commands.key_files import read_lines
+from supvisors.cli.conf.conf_file import ConfOption
 from supvisors.cli.conf.key_target import settings_in, tell
 from supvisors.cli.conf.owner import Owner, acting_as, owner_of
-from supvisors.cli.conf.supervisor_conf import ConfOption
 from supvisors.cli.errors import CommandError
 from supvisors.config import Settings
 from supvisors.config.addresslist import is_name

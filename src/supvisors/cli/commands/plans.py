@@ -13,7 +13,7 @@ from typing import Final
 from rich.console import Console
 from rich.text import Text
 
-from supvisors.cli.conf.supervisor_conf import ConfOption
+from supvisors.cli.conf.conf_file import ConfOption
 from supvisors.cli.errors import until_reader_leaves
 from supvisors.cli.remote import server
 from supvisors.cli.remote.names import JsonOption

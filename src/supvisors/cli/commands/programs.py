@@ -6,7 +6,7 @@ Tests: tests/cli/test_programs.py.
 
 from __future__ import annotations
 
-from supvisors.cli.conf.supervisor_conf import ConfOption
+from supvisors.cli.conf.conf_file import ConfOption
 from supvisors.cli.remote import server
 from supvisors.cli.remote.invoke import confirm
 from supvisors.cli.remote.names import (

@@ -17,6 +17,7 @@ from typing import Annotated, Final, TextIO
 
 import typer
 
+from supvisors.cli.conf.conf_file import ConfOption
 from supvisors.cli.conf.event_port import (
     HostOption,
     KeyOption,
@@ -27,7 +28,6 @@ from supvisors.cli.conf.event_port import (
     port_of,
     tell,
 )
-from supvisors.cli.conf.supervisor_conf import ConfOption
 from supvisors.cli.errors import CommandError
 from supvisors.cli.remote.reachability import EventPortProbe
 from supvisors.cli.show.streaming import entered, streaming

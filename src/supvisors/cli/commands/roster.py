@@ -14,7 +14,7 @@ from typing import Annotated
 
 import typer
 
-from supvisors.cli.conf.supervisor_conf import ConfOption
+from supvisors.cli.conf.conf_file import ConfOption
 from supvisors.cli.errors import complain
 from supvisors.cli.remote import server
 from supvisors.cli.remote.invoke import confirm

@@ -11,8 +11,8 @@ from typing import Annotated
 
 import typer
 
+from supvisors.cli.conf.conf_file import ConfOption
 from supvisors.cli.conf.key_target import KeyTarget, site_of, tell
-from supvisors.cli.conf.supervisor_conf import ConfOption
 from supvisors.cli.errors import FAILURE, SUCCESS, CommandError
 from supvisors.cli.remote.key_probe import KeyProbeResult, KeyProbeTarget, ask
 from supvisors.keys.change import KeyRotation

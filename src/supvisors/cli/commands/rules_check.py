@@ -14,10 +14,10 @@ import typer
 from rich.text import Text
 
 from supvisors.cli.commands.check import as_dicts, count, print_findings
-from supvisors.cli.conf import supervisor_conf as conf_files
+from supvisors.cli.conf import conf_file, supervisor_conf
+from supvisors.cli.conf.conf_file import ConfOption
 from supvisors.cli.conf.config_checks import Finding, Severity
 from supvisors.cli.conf.section import examine_rules
-from supvisors.cli.conf.supervisor_conf import ConfOption
 from supvisors.cli.errors import FAILURE, SUCCESS, CommandError, until_reader_leaves
 
 
@@ -40,8 +40,8 @@ def check_rules(
     """
     if not Path(file).is_file():
         raise CommandError(f"{file} is no file", "name a rules file")
-    own = conf_files.find(conf) if conf is not None else conf_files.find_default()
-    found = examine_rules(file, conf_files.read(own) if own is not None else None)
+    own = conf_file.find(conf) if conf is not None else conf_file.find_default()
+    found = examine_rules(file, supervisor_conf.read(own) if own is not None else None)
     findings = [Finding(Severity.FAULT, mistake) for mistake in found.faults]
     findings += [Finding(Severity.WARNING, mistake) for mistake in found.warnings]
     digest = found.rules.digest if found.rules is not None else None

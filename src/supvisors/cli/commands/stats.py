@@ -15,7 +15,7 @@ import typer
 from rich.filesize import decimal
 
 from supvisors.api.results import HostStatistics
-from supvisors.cli.conf.supervisor_conf import ConfOption
+from supvisors.cli.conf.conf_file import ConfOption
 from supvisors.cli.errors import FAILURE, SUCCESS, CommandError, complain, until_reader_leaves
 from supvisors.cli.remote import server
 from supvisors.cli.remote.names import JsonOption, complete_address

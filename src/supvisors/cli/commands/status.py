@@ -18,15 +18,14 @@ from rich.console import Console
 from rich.text import Text
 
 from supvisors.cli.commands.plans import print_plans
-from supvisors.cli.conf.supervisor_conf import ConfOption
+from supvisors.cli.conf.conf_file import ConfOption
 from supvisors.cli.errors import FAILURE, SUCCESS, until_reader_leaves
 from supvisors.cli.remote import server
 from supvisors.cli.remote.names import complete_address, complete_any
 from supvisors.cli.show.console import BAD, BUSY, QUIET
-from supvisors.cli.show.selection import select
+from supvisors.cli.show.selection import namespec_of, select
 from supvisors.cli.show.tables import MS_PER_S, Body, open_console, print_table, state_text
 from supvisors.cli.show.watch import watch
-from supvisors.model import namespec
 from supvisors.shared.plain_text import printable
 
 #: What `--check` prints when there is no warning: Nagios wants a line.
@@ -149,7 +148,7 @@ def show_status(console: Console, found: Body, now_ms: int) -> None:
         ("PROCESS", "STATE", "ON", ""),
         (
             (
-                printable(name := namespec(body["application_name"], body["process_name"])),
+                printable(name := namespec_of(body)),
                 state_text(body, is_bad=not body["expected_exit"]),
                 _where(body),
                 _held(intents.get(("process", name), ""), copies.get(name, ())),

@@ -22,7 +22,7 @@ import typer
 
 from supvisors.api.results import OutputBody
 from supvisors.api.table import OUTPUT_BYTES_MAX
-from supvisors.cli.conf.supervisor_conf import ConfOption
+from supvisors.cli.conf.conf_file import ConfOption
 from supvisors.cli.errors import SUCCESS, CommandError, complain, until_reader_leaves
 from supvisors.cli.remote import server
 from supvisors.cli.remote.invoke import confirm

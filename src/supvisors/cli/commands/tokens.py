@@ -15,8 +15,8 @@ from typing import Annotated, Any
 import typer
 
 from supvisors.api.roles import Role
+from supvisors.cli.conf.conf_file import ConfOption
 from supvisors.cli.conf.key_target import site_of, tell
-from supvisors.cli.conf.supervisor_conf import ConfOption
 from supvisors.cli.errors import CommandError
 from supvisors.cli.remote.names import JsonOption
 from supvisors.cli.show.tables import date_text, open_console, print_table

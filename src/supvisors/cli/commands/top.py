@@ -16,6 +16,7 @@ from typing import Annotated
 import typer
 
 from supvisors.cli.commands.door import user_name
+from supvisors.cli.conf.conf_file import ConfOption
 from supvisors.cli.conf.event_port import (
     HostOption,
     KeyOption,
@@ -24,7 +25,6 @@ from supvisors.cli.conf.event_port import (
     curve_of,
     port_of,
 )
-from supvisors.cli.conf.supervisor_conf import ConfOption
 from supvisors.cli.errors import CommandError
 from supvisors.cli.remote.server import Server, find_server
 from supvisors.config import EVENT_HOST

@@ -14,7 +14,7 @@ from rich.console import Console
 from rich.text import Text
 
 from supvisors.cli.commands.rules import rule_words
-from supvisors.cli.conf.supervisor_conf import ConfOption
+from supvisors.cli.conf.conf_file import ConfOption
 from supvisors.cli.errors import until_reader_leaves
 from supvisors.cli.remote import server
 from supvisors.cli.remote.names import JsonOption, ProcessArgument, ProcessesArgument

@@ -13,7 +13,7 @@ from typing import Annotated
 
 import typer
 
-from supvisors.cli.conf import supervisor_conf as conf_files
+from supvisors.cli.conf import conf_file, supervisor_conf
 from supvisors.cli.conf.supervisor_errors import as_mistakes
 from supvisors.cli.errors import CommandError
 from supvisors.client import Curve
@@ -50,10 +50,10 @@ SecondsOption = Annotated[
 def port_of(conf: str | None) -> int:
     """Return the `event_port` of a configuration, its default where nothing is written."""
     option, default = _option(), default_port()
-    file = conf_files.find(conf) if conf is not None else conf_files.find_default()
+    file = conf_file.find(conf) if conf is not None else conf_file.find_default()
     if file is None:
         return default
-    reading = conf_files.read(file)
+    reading = supervisor_conf.read(file)
     if reading.parser is None:
         complaint = as_mistakes(reading.complaints[0], reading)[0]
         if conf is not None:

@@ -11,7 +11,7 @@ from collections.abc import Iterator
 from contextlib import contextmanager
 from dataclasses import dataclass
 
-from supvisors.cli.conf import supervisor_conf as conf_files
+from supvisors.cli.conf import conf_file, supervisor_conf
 from supvisors.cli.conf.owner import acting_as, make_for, owner_of
 from supvisors.cli.conf.section import settings_of
 from supvisors.cli.errors import CommandError
@@ -57,7 +57,7 @@ def settings_in(conf: str | None) -> tuple[str, Settings]:
     Raises:
         CommandError: it has a mistake.
     """
-    reading = conf_files.read(conf_files.find(conf))
+    reading = supervisor_conf.read(conf_file.find(conf))
     try:
         settings, _ = settings_of(reading)
     except ConfigError as error:

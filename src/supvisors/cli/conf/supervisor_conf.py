@@ -1,4 +1,4 @@
-"""Find a supervisord.conf and read it as supervisord would, without starting anything.
+"""Read a supervisord.conf as supervisord would, without starting anything.
 
 Must not touch: what a complaint means to the user (`supervisor_errors.py`).
 Invariants: reading goes on behind a fault as far as that can be done, so that one `check`
@@ -13,20 +13,16 @@ import configparser
 import os
 import re
 import tempfile
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Callable, Mapping
 from dataclasses import dataclass
-from pathlib import Path
-from typing import Annotated, Any
+from typing import Any
 
-import typer
 from supervisor.options import (
-    Options,
     ServerOptions,
     UnhosedConfigParser,
     normalize_path,
 )
 
-from supvisors.cli.errors import CommandError
 from supvisors.plugin.config_hook import (
     DOOR_SECTION,
     PROGRAM_SECTION,
@@ -39,12 +35,6 @@ from supvisors.plugin.config_hook import (
 _INCLUDED = re.compile(r'Included extra file "(.*)" during parsing', re.DOTALL)
 _HTTP_SERVERS = ("inet_http_server", "unix_http_server")
 _PROGRAMS = ("program:", "group:", "eventlistener:", "fcgi-program:")
-
-#: The option that every command about one supervisord takes.
-ConfOption = Annotated[
-    str | None,
-    typer.Option("-c", "--conf", metavar="CONF", help="The supervisord.conf to read."),
-]
 
 
 @dataclass(frozen=True)
@@ -100,41 +90,6 @@ class ConfReading:
     @property
     def file(self) -> str:
         return self.files[0]
-
-
-def search_paths() -> list[str]:
-    """Return where supervisorctl looks for a supervisord.conf, in its order."""
-    paths: list[str] = Options(require_configfile=False).searchpaths
-    return paths
-
-
-def find_default() -> str | None:
-    """Return the first file where supervisorctl looks, None when there is none."""
-    return _first(search_paths())
-
-
-def find(conf: str | None, places: Sequence[str] | None = None) -> str:
-    """Return the configuration file that the user means.
-
-    Args:
-        conf: the file that the operator named, if any.
-        places: where to look otherwise; those of supervisorctl by default.
-
-    Raises:
-        CommandError: there is no such file.
-    """
-    if conf is not None and not Path(conf).is_file():
-        raise CommandError(f"{conf} is no file", "name a supervisord.conf with -c CONF")
-    places = search_paths() if places is None else places
-    found = conf or _first(places)
-    if found is None:
-        problem = f"there is no supervisord.conf at any of {', '.join(places)}"
-        raise CommandError(problem, "name yours with -c CONF")
-    return found
-
-
-def _first(places: Sequence[str]) -> str | None:
-    return next((place for place in places if Path(place).is_file()), None)
 
 
 def read(file: str) -> ConfReading:

@@ -23,11 +23,9 @@ from supervisor.datatypes import inet_address
 from supervisor.options import normalize_path
 from supervisor.xmlrpc import Faults, SupervisorTransport, UnixStreamHTTPConnection
 
-from supvisors.cli.conf import supervisor_conf as conf_files
-from supvisors.cli.conf.supervisor_conf import ConfReading
-from supvisors.cli.conf.supervisor_errors import as_mistakes
+from supvisors.cli.conf import conf_file
 from supvisors.cli.errors import CommandError
-from supvisors.plugin.rpc.answers import in_xml
+from supvisors.shared.plain_text import in_xml
 
 #: Above what the plugin gives its agent to answer, so that its words are heard and not ours.
 ANSWER_TIMEOUT_S: Final = 15.0
@@ -130,10 +128,18 @@ def find_server(conf: str | None) -> Server:
     Raises:
         CommandError: there is no configuration, or it does not say.
     """
-    reading = conf_files.read(conf_files.find(conf))
+    file = conf_file.find(conf)
+    return server_of(file, conf_file.parse(file) or _parse_past_faults(file))
+
+
+def _parse_past_faults(file: str) -> Any:
+    # they load the plugin, and only a configuration with a fault needs them
+    from supvisors.cli.conf import supervisor_conf, supervisor_errors
+
+    reading = supervisor_conf.read(file)
     if reading.parser is None:
-        raise CommandError(str(as_mistakes(reading.complaints[0], reading)[0]))
-    return server_of(reading)
+        raise CommandError(str(supervisor_errors.as_mistakes(reading.complaints[0], reading)[0]))
+    return reading.parser
 
 
 def ask(server: Server, method: str, *params: object, timeout_s: float = ANSWER_TIMEOUT_S) -> Any:
@@ -169,33 +175,36 @@ def ask(server: Server, method: str, *params: object, timeout_s: float = ANSWER_
         raise _unreadable(error, server, transport) from error
 
 
-def server_of(reading: ConfReading) -> Server:
+def server_of(file: str, parser: Any) -> Server:
     """Return where the supervisord of a configuration is reached.
+
+    Args:
+        parser: Supervisor's, which has read that file.
 
     Raises:
         CommandError: the configuration does not say, or names no address of a server.
     """
-    sections = reading.parser.sections()
+    sections = parser.sections()
     ways = ("supervisorctl", "unix_http_server", "inet_http_server")
     found = [section for way in ways for section in sections if section.partition(":")[0] == way]
     if not found:
         raise CommandError(
-            f"{reading.file} has neither [supervisorctl] nor an HTTP server",
+            f"{file} has neither [supervisorctl] nor an HTTP server",
             "add [unix_http_server] with a line such as: file = %(here)s/supervisor.sock",
         )
     section = found[0]
-    here = {"here": os.path.dirname(os.path.abspath(reading.file))}
+    here = {"here": os.path.dirname(os.path.abspath(file))}
 
     def get(option: str) -> str | None:
-        text: str | None = reading.parser.saneget(section, option, None, expansions=here)
+        text: str | None = parser.saneget(section, option, None, expansions=here)
         return text
 
     try:
-        return Server(_url(section, get), get("username"), get("password"), reading.file)
+        return Server(_url(section, get), get("username"), get("password"), file)
     except ValueError as error:
         # Supervisor's words on a failed expansion end with the whole environment
         words, _, _ = str(error).partition(" Available names: ")
-        raise CommandError(f"{reading.file}: [{section}]: {words}", "correct it") from error
+        raise CommandError(f"{file}: [{section}]: {words}", "correct it") from error
 
 
 def _url(section: str, get: Callable[[str], str | None]) -> str:

@@ -13,7 +13,6 @@ from typing import Any, Final
 from supvisors.cli.errors import CommandError
 from supvisors.cli.remote.names import concerns, is_named, is_process, plan_concerns
 from supvisors.cli.show.tables import Body
-from supvisors.model import namespec
 
 _FAILED: Final = frozenset({"FATAL", "BACKOFF"})
 
@@ -43,7 +42,7 @@ def select(
         )
         part["plans"] = [p for p in part["plans"] if any(plan_concerns(n, p) for n in names)]
     if addresses:
-        there = {_name(p) for p in part["processes"] if set(addresses) & {*p["addresses"]}}
+        there = {namespec_of(p) for p in part["processes"] if set(addresses) & {*p["addresses"]}}
         groups = {name.partition(":")[0] for name in there}
         _keep(part, addresses.__contains__, groups.__contains__, lambda name, _: name in there)
     if names or addresses:
@@ -62,7 +61,7 @@ def _keep(
     """Keep the bodies of which these say so."""
     part["addresses"] = [b for b in part["addresses"] if address(b["address_name"])]
     part["applications"] = [b for b in part["applications"] if application(b["application_name"])]
-    part["processes"] = [b for b in part["processes"] if process(_name(b), b["addresses"])]
+    part["processes"] = [b for b in part["processes"] if process(namespec_of(b), b["addresses"])]
 
 
 def _keep_failed(part: dict[str, Any]) -> None:
@@ -81,13 +80,14 @@ def _keep_failed(part: dict[str, Any]) -> None:
     part["processes"] = [
         body
         for body in part["processes"]
-        if body["statename"] in _FAILED or not body["expected_exit"] or _name(body) in warned
+        if body["statename"] in _FAILED or not body["expected_exit"] or namespec_of(body) in warned
     ]
     part["plans"] = []
 
 
-def _name(body: Body) -> str:
-    return namespec(body["application_name"], body["process_name"])
+def namespec_of(body: Body) -> str:
+    """Return `group:name` of a process; `supvisors.model` would take long to load for that."""
+    return f"{body['application_name']}:{body['process_name']}"
 
 
 def _warnings(found: Body, wanted: Iterable[str]) -> list[str]:
@@ -106,7 +106,7 @@ def _warnings(found: Body, wanted: Iterable[str]) -> list[str]:
 def _check_names(found: Body, names: Iterable[str], addresses: Iterable[str]) -> None:
     """Refuse what nobody is called."""
     hosts = [body["address_name"] for body in found["addresses"]]
-    processes = [_name(body) for body in found["processes"]]
+    processes = [namespec_of(body) for body in found["processes"]]
     known = [*hosts, *(body["application_name"] for body in found["applications"])]
     for name in addresses:
         if name not in hosts:

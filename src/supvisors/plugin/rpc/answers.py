@@ -1,7 +1,6 @@
 """Answers that arrive whole, whatever text they hold.
 
-Holds: `in_xml`, a text as XML can carry it; `fault`; `count_bytes`, which mends how Supervisor
-sends a deferred answer.
+Holds: `fault`; `count_bytes`, which mends how Supervisor sends a deferred answer.
 Must not touch: what is answered.
 Invariants: no text makes an answer that cannot be read.
 Tests: tests/plugin/test_interface.py, tests/live/test_texts.py.
@@ -14,26 +13,12 @@ of `supervisorctl stop all`, which are mended with them.
 from __future__ import annotations
 
 import functools
-import re
 from collections.abc import Callable
 from typing import Any
 
 from supervisor.xmlrpc import DeferredXMLRPCResponse, RPCError
 
 from supvisors.shared.plain_text import printable
-
-#: Characters that XML does not have; a caller could not read an answer that holds one. With them
-#: the control characters that it has, but that steer a terminal: supervisorctl shows all of it.
-UNFIT = re.compile(r"[\x00-\x08\x0b\x0c\x0e-\x1f\x7f-\x9f\ud800-\udfff\ufffe\uffff]")
-
-
-def in_xml(text: str) -> str:
-    """Return a text with signs in the place of what XML does not have.
-
-    Those are control characters, such as the ESC that colours the output of a program, and
-    halves of characters. Line ends stay.
-    """
-    return text if text.isprintable() else UNFIT.sub(lambda match: printable(match[0]), text)
 
 
 def fault(code: int, text: object) -> RPCError:

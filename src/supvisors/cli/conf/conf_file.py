@@ -1,0 +1,82 @@
+"""Find a supervisord.conf, and read no more of it than the way to its supervisord takes.
+
+Must not touch: the plugin and the options of `[supvisors]`. Loading them takes a quarter of the
+time of a command that only asks.
+Tests: tests/cli/test_supervisor_conf.py, tests/cli/test_server.py, tests/cli/test_imports.py.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from pathlib import Path
+from typing import Annotated, Any
+
+import typer
+from supervisor.options import Options, ServerOptions
+
+from supvisors.cli.errors import CommandError
+
+#: The option that every command about one supervisord takes.
+ConfOption = Annotated[
+    str | None,
+    typer.Option("-c", "--conf", metavar="CONF", help="The supervisord.conf to read."),
+]
+
+
+def search_paths() -> list[str]:
+    """Return where supervisorctl looks for a supervisord.conf, in its order."""
+    paths: list[str] = Options(require_configfile=False).searchpaths
+    return paths
+
+
+def find_default() -> str | None:
+    """Return the first file where supervisorctl looks, None when there is none."""
+    return _first(search_paths())
+
+
+def find(conf: str | None, places: Sequence[str] | None = None) -> str:
+    """Return the configuration file that the user means.
+
+    Args:
+        conf: the file that the operator named, if any.
+        places: where to look otherwise; those of supervisorctl by default.
+
+    Raises:
+        CommandError: there is no such file.
+    """
+    if conf is not None and not Path(conf).is_file():
+        raise CommandError(f"{conf} is no file", "name a supervisord.conf with -c CONF")
+    places = search_paths() if places is None else places
+    found = conf or _first(places)
+    if found is None:
+        problem = f"there is no supervisord.conf at any of {', '.join(places)}"
+        raise CommandError(problem, "name yours with -c CONF")
+    return found
+
+
+def _first(places: Sequence[str]) -> str | None:
+    return next((place for place in places if Path(place).is_file()), None)
+
+
+def parse(file: str) -> Any:
+    """Return Supervisor's parser of a configuration and its includes; None if it has a fault."""
+    try:
+        reader = _SectionReader()
+        reader.configfile = file
+        reader.process_config_file(False)
+    except _Parsed as parsed:
+        return parsed.args[0]
+    except Exception:  # noqa: BLE001 - `supervisor_conf.read` meets it again, and has words for it
+        return None
+    raise AssertionError("Supervisor has read a configuration without a look at its plugins")
+
+
+class _Parsed(Exception):
+    """The files are read; the argument is the parser."""
+
+
+class _SectionReader(ServerOptions):  # type: ignore[misc]
+    """Supervisor's own reader, which ends before plugins and programs."""
+
+    def get_plugins(self, parser: Any, _factory_key: str, _section_prefix: str) -> Any:
+        raise _Parsed(parser)
