@@ -23,7 +23,7 @@ from supvisors.bus.codec import (
     StreamRequest,
 )
 from supvisors.bus.session import REQUESTS_MAX
-from supvisors.bus.stream import EARLY_RECORDS_MAX, LEFT_MAX, OUTBOX_RECORDS_MAX
+from supvisors.bus.stream import DOUBTS, EARLY_RECORDS_MAX, LEFT_MAX, OUTBOX_RECORDS_MAX
 from supvisors.core.inputs import (
     CallReceived,
     CallResultReceived,
@@ -305,6 +305,20 @@ def test_late_messages_of_a_dead_agent_change_nothing(
     beta.record(1, boot="b2")
     driver.until(lambda: alpha.of(StreamRecordReceived))
     assert alpha.story() == ["list 0", "list 0", "got 1"]
+
+
+def test_the_agent_that_lives_is_heard_again_after_the_last_beat_of_the_one_before(
+    driver: Driver, alpha: Agent, beta: Puppet
+) -> None:
+    met(driver, alpha, beta, boot="new")
+    met(driver, alpha, beta, boot="outlived")  # it says good-bye only now
+    for _ in range(DOUBTS):
+        beta.tick("new", sent_ms=1)  # these were long on their way
+    for _ in range(DOUBTS):
+        beta.tick("new")
+    driver.until(lambda: len(alpha.of(HeartbeatReceived)) == 3)
+    assert [beat.incarnation for beat in alpha.of(HeartbeatReceived)] == ["new", "outlived", "new"]
+    assert dropped(alpha, "old boot") == 2 * DOUBTS - 1
 
 
 def test_the_last_boots_that_were_left_are_remembered(

@@ -157,11 +157,15 @@ class StreamInbox:
         A late beat of a dead agent that we never met would make us leave the living one for
         ever. It gives itself away by its date. As a clock may have been set back, dates decide
         only until such a boot has beaten alone for some time.
+
+        An agent that outlived its supervisord may still beat when its successor has begun, and be
+        taken for the later one. So a boot that was left counts again when it goes on alone.
         """
-        if boot in self._left:
+        is_later, is_left = sent_ms > self._sent_ms, boot in self._left
+        if is_left and not is_later:
             self._dropped("old boot")
             return False
-        if not self._is_first_hand or sent_ms > self._sent_ms:
+        if not is_left and (is_later or not self._is_first_hand):
             return True
         doubtful, last, count = self._doubt
         if boot != doubtful:
@@ -169,8 +173,10 @@ class StreamInbox:
         if number > last:
             self._doubt = (boot, number, count + 1)
         if self._doubt[2] >= DOUBTS:
+            if is_left:
+                self._left.remove(boot)
             return True
-        self._dropped("doubtful boot")
+        self._dropped("old boot" if is_left else "doubtful boot")
         return False
 
     def _follow(self, boot: str) -> None:
