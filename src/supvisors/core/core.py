@@ -12,13 +12,14 @@ from __future__ import annotations
 from collections.abc import Sequence
 from dataclasses import dataclass, field, replace
 from functools import partial
-from typing import Final
+from typing import Final, TypeGuard
 
 from supvisors.core.clock import Clock
 from supvisors.core.cluster.coordinator import Coordinator, Mastership
 from supvisors.core.cluster.intent_scope import has_loaded
 from supvisors.core.cluster.intents import Intents
 from supvisors.core.cluster.membership import PeerLimits
+from supvisors.core.cluster.peer_rpc import MANY_CALLS
 from supvisors.core.cluster.roster import Roster
 from supvisors.core.cluster.system_state import LEAVING, StateTrigger
 from supvisors.core.ingest.event_sequencer import EventSequencer
@@ -62,7 +63,7 @@ from supvisors.core.inputs import (
     Wake,
     WitnessReport,
 )
-from supvisors.core.messages import CallResult, Digests, HostLost, HostSets
+from supvisors.core.messages import CallResult, Digests, HostLost, HostSets, Intent
 from supvisors.core.orchestrator import Orchestrator, Policy
 from supvisors.core.outbox import Outbox
 from supvisors.core.outputs import Output, Publish
@@ -84,6 +85,8 @@ ADDRESS_REFRESH_S: Final = 5.0
 AGENT_GRACE_S: Final = 15
 #: Without an input for this many ticks, this agent did not run: the ticks are its own timer's.
 PAUSE_TICKS: Final = 2
+
+_Flood = ProcessChanged | StreamRecordReceived | CallResultReceived
 
 
 @dataclass(frozen=True, slots=True)
@@ -222,9 +225,8 @@ class Core:
             return self._outbox.take()
         if self._batch and not isinstance(input_, Wake):
             self._settle()
-        change = input_.record if isinstance(input_, StreamRecordReceived) else input_
-        if isinstance(change, ProcessChanged):  # it comes in floods, and hardly anything follows
-            self._take_change(input_ if isinstance(input_, StreamRecordReceived) else change)
+        if self._is_of_a_flood(input_):
+            self._take_change(input_)
             return self._outbox.take()
         self._take(now, input_)
         if not self._left:
@@ -243,11 +245,22 @@ class Core:
         self._batch.add(fact.address)
         self._hear_peer(fact)
 
-    def _take_change(self, change: StreamRecordReceived | ProcessChanged) -> None:
-        if isinstance(change, StreamRecordReceived):
-            self._hear_peer(change)
-        else:
+    def _is_of_a_flood(self, input_: Input) -> TypeGuard[_Flood]:
+        """Tell whether an input is one of many, from each of which hardly anything follows."""
+        if isinstance(input_, StreamRecordReceived):
+            record = input_.record
+            if isinstance(record, Intent):  # the master writes one for each start
+                return record.wanted == "started" and not self._coordinator.leadership.leads
+            return isinstance(record, ProcessChanged)
+        if isinstance(input_, CallResultReceived):  # one of the last answers ends in a decision
+            return not input_.answer.fault and self._coordinator.calls.count > MANY_CALLS
+        return isinstance(input_, ProcessChanged)
+
+    def _take_change(self, change: _Flood) -> None:
+        if isinstance(change, ProcessChanged):
             self._tap.hear(change)
+        else:
+            self._hear_peer(change)
         if self._orchestrator.is_stirred:
             self._settle()
         else:

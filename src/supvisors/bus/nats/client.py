@@ -15,10 +15,11 @@ import asyncio
 import contextlib
 import ssl
 from collections.abc import Callable
-from typing import Any, Final
+from typing import Any, Final, NamedTuple
 
 from nats import errors
 from nats.aio.client import Client
+from nats.aio.msg import Msg
 from nats.protocol.parser import Parser
 
 #: Headers are short here, and the library does not count those that wait.
@@ -26,6 +27,17 @@ HEADERS_BYTES_MAX: Final = 1024
 CLOSE_TIMEOUT_S: Final = 0.5
 _END: Final = b"\r\n"
 _DENIED: Final = b"-ERR 'Permissions Violation"
+
+
+class Message(NamedTuple):
+    """What a subscription is given."""
+
+    subject: str
+    data: bytes
+    headers: dict[str, str] | None
+
+
+Take = Callable[[Message], None]
 
 
 class HubClient(Client):
@@ -39,6 +51,15 @@ class HubClient(Client):
         super().__init__()
         self._unreadable = unreadable
         self._ps = _Splitter(self)
+        self._takers: dict[int, Take] = {}
+
+    async def listen(self, subject: str, take: Take) -> None:
+        """Have messages given to `take` as they are read, and so in the order of the server.
+
+        A queue and a task for each subscription, as the library has them, cost a tenth more.
+        """
+        self._takers[self._sid + 1] = take  # a message may come before `subscribe` returns
+        await self.subscribe(subject, cb=_never)
 
     @property
     def is_encrypted(self) -> bool:
@@ -57,10 +78,20 @@ class HubClient(Client):
         if len(headers) > HEADERS_BYTES_MAX:
             self._unreadable()
             return
+        take = self._takers.get(sid)
         try:
-            await self._process_msg(sid, subject, b"", data, headers)
+            if take is None:  # an answer of JetStream
+                await self._process_msg(sid, subject, b"", data, headers)
+                return
+            named = await self._process_headers(headers) if headers else None
+            message = Message(subject.decode(), data, named)
         except (UnicodeError, IndexError):
             self._unreadable()
+            return
+        try:
+            take(message)
+        except Exception as error:  # noqa: BLE001 - the library would log it, and read no more
+            await self._error_cb(error)
 
     async def tell(self, error: errors.Error) -> None:
         """Tell of an error that does not end the connection."""
@@ -79,6 +110,10 @@ class HubClient(Client):
         finally:
             for subscription in subscriptions:
                 subscription._stop_processing()
+
+
+async def _never(message: Msg) -> None:
+    raise AssertionError(f"{message.subject} has gone past its taker")
 
 
 class _Splitter(Parser):

@@ -5,7 +5,6 @@ Invariants: nothing waits for a server. What is sent without one is lost, not ke
 come first. A connection that is silent is ended within 0.7 of the inactivity limit. An agent speaks
 only while no older one uses its name, and while the server lets it hear all that it has to.
 Tests: tests/contract/test_hub.py, tests/live/test_hub.py.
-Longer than 400 lines because the claim of the name is also the probe of the connection.
 
 The library's own reconnection is not used. It ends for good at a refused credential, keeps what was
 sent meanwhile, and notices a dead line only after minutes.
@@ -17,16 +16,15 @@ import asyncio
 import random
 import socket
 from collections import deque
-from collections.abc import Awaitable, Callable, Mapping, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass
 from functools import partial
 from typing import Final
 
 import msgspec
 from nats import errors
-from nats.aio.msg import Msg
 
-from supvisors.bus.nats.client import CLOSE_TIMEOUT_S, HubClient, proof
+from supvisors.bus.nats.client import CLOSE_TIMEOUT_S, HubClient, Message, Take, proof
 from supvisors.bus.nats.refusals import HubTroubles, why_deaf, why_no_connection
 from supvisors.core.inputs import HubLink
 from supvisors.system.log import Log
@@ -47,14 +45,12 @@ CLAIM_PERIOD_S: Final = 10.0
 #: A refused agent asks so often whether the other one is still there, and gives it so long.
 RIVAL_PERIOD_S: Final = 1.0
 RIVAL_GONE_S: Final = 3.0
-#: What may wait for a slow server, and for a busy agent, in bytes.
+#: What may wait for a slow server, in bytes.
 PENDING_BYTES_MAX: Final = 48 * 1024 * 1024
 #: What a server takes unless it is told otherwise.
 USUAL_BYTES_MAX: Final = 1024 * 1024
 
 _CLOSED: Final = "the agent ends"
-
-Take = Callable[[Msg], None]
 
 
 @dataclass(frozen=True, slots=True)
@@ -266,9 +262,7 @@ class HubConnection:
                     **proof(options.credentials, options.cert, options.key, options.ca),
                 )
                 for subject, take in self._subscriptions.items():
-                    await client.subscribe(
-                        subject, cb=self._taker(take), pending_bytes_limit=PENDING_BYTES_MAX
-                    )
+                    await client.listen(subject, partial(self._take, take))
         except Exception as error:  # noqa: BLE001 - the library trusts any greeting and any seed
             return why_no_connection([*self._causes, error][0])
         return _CLOSED * self._is_closed  # the library swallows a cancellation in places
@@ -319,12 +313,9 @@ class HubConnection:
         self._log.write("info", "connected to a server", [("server", self.server)])
         self._changed(HubLink(True, self.server))
 
-    def _taker(self, take: Take) -> Callable[[Msg], Awaitable[None]]:
-        async def taker(message: Msg) -> None:
-            self._quiet_looks = 0
-            take(message)
-
-        return taker
+    def _take(self, take: Take, message: Message) -> None:
+        self._quiet_looks = 0
+        take(message)
 
     async def _error(self, error: Exception) -> None:
         if self._client is None:
@@ -377,7 +368,7 @@ class HubConnection:
     def _age_ms(self) -> int:
         return round((self._loop.time() - self._began_s) * 1000)
 
-    def _hear_claim(self, message: Msg) -> None:
+    def _hear_claim(self, message: Message) -> None:
         try:
             claim = msgspec.json.decode(message.data, type=_Claim)
         except (msgspec.MsgspecError, UnicodeError, RecursionError):

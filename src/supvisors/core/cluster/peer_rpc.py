@@ -30,6 +30,10 @@ TIMEOUT_S: Final = 5
 CHECK_TIMEOUT_S: Final = 30
 #: How long after a `not yet`, and without an answer, a call is made again.
 AGAIN_S: Final = 0.5
+#: While more calls than these wait, each is repeated less often: their answers are late rather than
+#: lost, and every repetition would bring one more.
+MANY_CALLS: Final = 32
+SLOW_AGAIN_S: Final = 2.0
 FOREVER_S: Final = float("inf")
 #: Calls of peers whose answers are remembered, so that a repeated call is not done again.
 REMEMBERED_MAX: Final = 1000
@@ -110,6 +114,10 @@ class PeerCalls:
         """How many calls of ours have no outcome yet."""
         return len(self._pending)
 
+    @property
+    def _again_s(self) -> float:
+        return self._clock.now + (SLOW_AGAIN_S if self.count >= MANY_CALLS else AGAIN_S)
+
     def beat(self, number: int) -> None:
         """Remember when a beat was said: calls are dated by it."""
         self._beats.append((number, self._clock.now))
@@ -148,7 +156,7 @@ class PeerCalls:
             patience_s=patience_s,
             is_void=is_void,
         )
-        first_s = pending.deadline_s if address is self._local else self._clock.now + AGAIN_S
+        first_s = pending.deadline_s if address is self._local else self._again_s
         self._due_s = min(self._due_s, first_s) if self._pending else first_s
         self._pending[number] = pending
         self._outbox.note(
@@ -176,7 +184,7 @@ class PeerCalls:
             request,
             intents,
         )
-        pending.again_s = self._clock.now + AGAIN_S
+        pending.again_s = first_s
         self._outbox.emit(SendCall(address.name, pending.call))
 
     def tell(self, address: Address, intents: tuple[Intent, ...]) -> None:
@@ -234,7 +242,7 @@ class PeerCalls:
     def _ask_again(self, number: str, pending: _Pending) -> None:
         """Repeat a call that may be lost; make one that was refused anew, of who is there now."""
         assert pending.call is not None, "our own supervisord does not say 'not yet'"
-        address, pending.again_s = pending.address, self._clock.now + AGAIN_S
+        address, pending.again_s = pending.address, self._again_s
         if pending.is_refused:
             del self._pending[number]
             again = self.new_id()

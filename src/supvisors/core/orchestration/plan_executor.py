@@ -16,7 +16,7 @@ from typing import Final
 
 from supvisors.core.cluster.failure_detector import FailureDetector
 from supvisors.core.cluster.intents import Intents
-from supvisors.core.cluster.peer_rpc import FOREVER_S, PeerCalls
+from supvisors.core.cluster.peer_rpc import FOREVER_S, MANY_CALLS, PeerCalls
 from supvisors.core.messages import PlanStatus, Vote
 from supvisors.core.orchestration.placement import Placement, Placer
 from supvisors.core.orchestration.plan import DONE, Job, Plan, Step, stop_steps
@@ -30,7 +30,7 @@ from supvisors.model import ProcessState, StartingFailureStrategy
 
 #: While so many calls wait for their answers, no further process of a step is begun. One turn
 #: stays short by that, and no flood of answers keeps beats waiting.
-CALLS_MAX: Final = 200
+CALLS_MAX: Final = 2 * MANY_CALLS
 #: Up to so many jobs and plans, all are judged at every turn.
 FEW: Final = 64
 #: Of more, each one adds this to the time until all are judged again. A job is still judged at once
