@@ -225,9 +225,17 @@ class LargeSite:
         return len(picture.running) == self.shape.size and picture.operates_since(0)
 
     def wait_starts(self, count: int, timeout_s: float) -> None:
-        """Wait until all clients have heard of so many processes for each member that they run."""
-        total = count * len(self.members)
-        self.wait_all(lambda picture: picture.counts[ProcessState.RUNNING] >= total, timeout_s)
+        """Wait until a client has heard of so many processes for each member that they run.
+
+        Another director than the master may meet a member after its first starts.
+        """
+        total, counts = count * len(self.members), [p.counts for p in self.pictures.values()]
+        wait_for(
+            lambda: any(each[ProcessState.RUNNING] >= total for each in counts),
+            self.summary,
+            timeout_s,
+            0.1,
+        )
 
     def master(self) -> str:
         """Return the master of the first director, by its log."""

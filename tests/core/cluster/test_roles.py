@@ -181,6 +181,20 @@ def test_a_member_asks_until_it_has_the_intents_and_keeps_them(wanted: Wanted) -
     assert of(FetchStream, stage.seconds(10)) == []
 
 
+@pytest.mark.parametrize("older", [(), (Intent("process", "shop:web", "started", 1, "beta"),)])
+def test_a_member_forgets_what_only_a_lost_director_knew(older: tuple[Intent, ...]) -> None:
+    stage = member(HUB)
+    stage.elect("beta", 3)
+    stage.seconds(2)
+    number = of(SendHeartbeat, stage.outputs)[-1].beat.number
+    wish = Intent("process", "shop:web", "disabled", 5, "gamma")
+    call = Call("gamma-1", "intend", "", "", None, "1", number, 5, intents=(wish,))
+    stage.turn(CallReceived("gamma", call))
+    assert held(stage) == {"shop:web": "disabled"}
+    tell_intents(stage, *older)
+    assert "disabled" not in held(stage).values()
+
+
 def test_a_member_asks_until_the_master_knows_its_new_group() -> None:
     stage = member(HUB)
     stage.elect("beta", 3)

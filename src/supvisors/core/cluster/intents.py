@@ -249,6 +249,18 @@ class Intents:
             obeyed.append(intent)
         self.merge(obeyed)
 
+    def forget_unlike(self, intents: Sequence[Intent], address: Address) -> None:
+        """As a member: let go of what a director has sent, and the master does not know.
+
+        Args:
+            intents: all that the master has of the processes of this address.
+        """
+        known = {(intent.name, intent.stamp) for intent in intents}
+        for ours in self.concerning(address):
+            if ours.by != self._local and (ours.name, ours.stamp) not in known:
+                del self._registers[ours.kind, ours.name]
+                self._is_unsaved |= _lasts(ours)
+
     def save(self) -> None:
         """Have kept what nobody has waited for. Called at every tick."""
         if self._is_unsaved:

@@ -64,7 +64,10 @@ class MemberIntents:
     def take(self, answer: SnapshotReceived) -> None:
         """Take the answer of a director; one that lacks our newest processes is asked for again."""
         told, ours = answer.peer_list, self._local.stream
-        self._intents.obey(told.intents)
-        self._version, self._asked = self._intents.version, None
         is_whole = told.tap_boot == ours.boot and told.tap_seq >= self._listed_seq
+        if is_whole:
+            self._intents.forget_unlike(told.intents, self._local)
+        self._intents.obey(told.intents)
+        self._intents.save()
+        self._version, self._asked = self._intents.version, None
         self._had = (answer.incarnation, told.tap_number or 0) if is_whole else ("", 0)
