@@ -13,6 +13,7 @@ Longer than 400 lines because every envelope stands beside its form on the wire.
 from __future__ import annotations
 
 from dataclasses import fields, is_dataclass
+from functools import cache
 from typing import Any, Final
 
 import msgspec
@@ -359,10 +360,19 @@ class Codec:
 
 def _without_defaults(value: Any) -> Any:
     """Leave out the fields that a reader fills in: every agent gets every beat."""
-    if not is_dataclass(value):
+    defaults = _defaults_of(type(value))
+    if defaults is None:
         return value
-    said = ((field, getattr(value, field.name)) for field in fields(value))
-    return {field.name: _without_defaults(each) for field, each in said if each != field.default}
+    return {
+        name: _without_defaults(each)
+        for name, default in defaults
+        if (each := getattr(value, name)) != default
+    }
+
+
+@cache
+def _defaults_of(kind: type) -> tuple[tuple[str, object], ...] | None:
+    return tuple((each.name, each.default) for each in fields(kind)) if is_dataclass(kind) else None
 
 
 def _named(record: StreamRecord) -> _AnyRecord:

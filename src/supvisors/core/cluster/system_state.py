@@ -96,6 +96,8 @@ def way(state: SupvisorsState, goal: SupvisorsState) -> tuple[StateTrigger, ...]
     of two of them at once. An agent that begins while its master ends everything waits for the
     next master. A state that has no such way is left to the events that bring it.
     """
+    if goal is state:  # at nearly every turn of a follower
+        return ()
     if goal in ENDING and (state is _INITIALIZATION or state in ENDING):
         return ()
     ways: dict[SupvisorsState, tuple[StateTrigger, ...]] = {state: ()}

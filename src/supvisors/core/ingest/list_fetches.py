@@ -22,7 +22,7 @@ from supvisors.core.state.address import NEVER, Address
 
 FETCHES_MAX: Final = 16
 #: The same at a director of members. Their lists have nothing of other hosts, and are a thousand.
-MEMBER_FETCHES_MAX: Final = 32
+MEMBER_FETCHES_MAX: Final = 96
 #: Beats that waited for a busy agent come all at once, and each would ask again.
 REPEAT_MIN_S: Final = 0.02
 
