@@ -360,7 +360,8 @@ class Codec:
 
 def _without_defaults(value: Any) -> Any:
     """Leave out the fields that a reader fills in: every agent gets every beat."""
-    defaults = _defaults_of(type(value))
+    kind: type = type(value)
+    defaults = _defaults_of(kind)
     if defaults is None:
         return value
     return {

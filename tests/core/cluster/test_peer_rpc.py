@@ -6,7 +6,14 @@ from dataclasses import replace
 
 import pytest
 
-from supvisors.core.cluster.peer_rpc import AGAIN_S, REMEMBERED_MAX, TIMEOUT_S, PeerCalls
+from supvisors.core.cluster.peer_rpc import (
+    AGAIN_S,
+    MANY_CALLS,
+    REMEMBERED_MAX,
+    SLOW_AGAIN_S,
+    TIMEOUT_S,
+    PeerCalls,
+)
 from supvisors.core.inputs import CallReceived
 from supvisors.core.messages import Call, CallResult, Vote
 from supvisors.core.outputs import Output, RunLocal, SendCall, SendCallResult, SendHeartbeat
@@ -185,3 +192,14 @@ def test_a_core_does_what_a_running_peer_asks(runs: bool) -> None:
     it.turn(CallReceived("beta", replace(CALL, agent_boot="1", beat=beat)))
     assert bool(of(RunLocal, it.outputs)) == runs
     assert bool(of(SendCallResult, it.outputs)) != runs
+
+
+def test_calls_are_repeated_less_often_while_many_wait() -> None:
+    made = Made()
+    beta = Address("beta", 1, state=AddressState.RUNNING, incarnation="b")
+    for _ in range(2 * MANY_CALLS):
+        made.ask(beta)
+    made.outbox.take()
+    for tenth in range(1, round(10 * SLOW_AGAIN_S)):
+        made.at(100 + tenth / 10).expire()
+    assert len(of(SendCall, made.outbox.take())) == MANY_CALLS  # the first ones, once

@@ -27,10 +27,10 @@ def meeting() -> Stage:
     return it
 
 
-def meeting_on_a_hub() -> Stage:
+def meeting_on_a_hub(names: list[str] = NAMES) -> Stage:
     """Return the same of a director on a hub; the last peer is a director too."""
-    options = CoreOptions(directors=(LOCAL, NAMES[-1]), topology=Topology.HUB)
-    it = Stage(Core((LOCAL, *NAMES), LOCAL, options), stage(*NAMES, met=False).peers)
+    options = CoreOptions(directors=(LOCAL, names[-1]), topology=Topology.HUB)
+    it = Stage(Core((LOCAL, *names), LOCAL, options), stage(*names, met=False).peers)
     for input_ in (Started(), HubLink(True), tap(LOCAL).loaded()):
         it.turn(input_)
     it.seconds(1)
@@ -49,7 +49,8 @@ def test_sixteen_are_asked_and_each_list_makes_room_for_the_next() -> None:
 
 
 def test_more_members_are_asked_at_a_time_and_no_director_waits_behind_them() -> None:
-    assert asked(meeting_on_a_hub()) == [*NAMES[:MEMBER_FETCHES_MAX], NAMES[-1]]
+    names = [f"h{n:03}" for n in range(MEMBER_FETCHES_MAX + 8)]
+    assert asked(meeting_on_a_hub(names)) == [*names[:MEMBER_FETCHES_MAX], names[-1]]
 
 
 def test_members_that_fall_silent_together_before_their_lists_come_get_one_more_limit() -> None:

@@ -29,7 +29,7 @@ _END: Final = b"\r\n"
 _DENIED: Final = b"-ERR 'Permissions Violation"
 
 
-class Message(NamedTuple):
+class HubMessage(NamedTuple):
     """What a subscription is given."""
 
     subject: str
@@ -37,7 +37,7 @@ class Message(NamedTuple):
     headers: dict[str, str] | None
 
 
-Take = Callable[[Message], None]
+Take = Callable[[HubMessage], None]
 
 
 class HubClient(Client):
@@ -84,7 +84,7 @@ class HubClient(Client):
                 await self._process_msg(sid, subject, b"", data, headers)
                 return
             named = await self._process_headers(headers) if headers else None
-            message = Message(subject.decode(), data, named)
+            message = HubMessage(subject.decode(), data, named)
         except (UnicodeError, IndexError):
             self._unreadable()
             return

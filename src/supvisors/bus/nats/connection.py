@@ -24,7 +24,7 @@ from typing import Final
 import msgspec
 from nats import errors
 
-from supvisors.bus.nats.client import CLOSE_TIMEOUT_S, HubClient, Message, Take, proof
+from supvisors.bus.nats.client import CLOSE_TIMEOUT_S, HubClient, HubMessage, Take, proof
 from supvisors.bus.nats.refusals import HubTroubles, why_deaf, why_no_connection
 from supvisors.core.inputs import HubLink
 from supvisors.system.log import Log
@@ -313,7 +313,7 @@ class HubConnection:
         self._log.write("info", "connected to a server", [("server", self.server)])
         self._changed(HubLink(True, self.server))
 
-    def _take(self, take: Take, message: Message) -> None:
+    def _take(self, take: Take, message: HubMessage) -> None:
         self._quiet_looks = 0
         take(message)
 
@@ -368,7 +368,7 @@ class HubConnection:
     def _age_ms(self) -> int:
         return round((self._loop.time() - self._began_s) * 1000)
 
-    def _hear_claim(self, message: Message) -> None:
+    def _hear_claim(self, message: HubMessage) -> None:
         try:
             claim = msgspec.json.decode(message.data, type=_Claim)
         except (msgspec.MsgspecError, UnicodeError, RecursionError):

@@ -14,7 +14,7 @@ from typing import Final
 
 from supvisors.bus import Interest, LocalAgent
 from supvisors.bus.codec import ANSWER_BYTES_MAX, ASK_BYTES_MAX, STREAM_BYTES_MAX, Codec
-from supvisors.bus.nats.client import Message
+from supvisors.bus.nats.client import HubMessage
 from supvisors.bus.nats.connection import HubConnection, HubIdentity, HubOptions
 from supvisors.bus.nats.subjects import Subjects, name_of, token_of
 from supvisors.bus.network_transport import Broadcast, NetworkTransport
@@ -149,7 +149,7 @@ class NatsTransport(NetworkTransport):
         self._director_s = self._loop.time()
         self._agent.take_hub(link)
 
-    def _take_broadcast(self, message: Message) -> None:
+    def _take_broadcast(self, message: HubMessage) -> None:
         token = message.subject.split(".", 4)[3]
         if token == self._own or not self._is_wanted(message, STREAM_BYTES_MAX, token):
             return
@@ -167,13 +167,13 @@ class NatsTransport(NetworkTransport):
         self.add(name)
         return name
 
-    def _take_request(self, message: Message) -> None:
+    def _take_request(self, message: HubMessage) -> None:
         token = message.subject.rpartition(".")[2]
         if self._is_wanted(message, ASK_BYTES_MAX, token):
             peer = self._names.get(token, UNKNOWN)
             self._asked(peer, message.data, partial(self._reply, peer))
 
-    def _take_answer(self, message: Message) -> None:
+    def _take_answer(self, message: HubMessage) -> None:
         token = message.subject.rpartition(".")[2]
         if not self._is_wanted(message, ANSWER_BYTES_MAX, token):
             return
@@ -183,7 +183,7 @@ class NatsTransport(NetworkTransport):
         if data is not None:
             self._answered(peer, data)
 
-    def _is_wanted(self, message: Message, bytes_max: int, token: str) -> bool:
+    def _is_wanted(self, message: HubMessage, bytes_max: int, token: str) -> bool:
         if message.data.startswith(_OF_A_SERVER):
             self._session.drop(UNKNOWN, "an answer of a server to somebody else")
             return False
