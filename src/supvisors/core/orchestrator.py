@@ -202,7 +202,8 @@ class Orchestrator:
 
     def serve(self, call: Call) -> None:
         """Do a call of a peer that was accepted."""
-        self._forwarder.serve(call)
+        if not self.intent_exchange.take_call(call):
+            self._forwarder.serve(call)
 
     def respond(self) -> None:
         """Respond to operators whose orders have come to their end."""

@@ -7,9 +7,9 @@ from dataclasses import replace
 import pytest
 
 from supvisors.core.cluster.intents import GROUP_REMOVED
-from supvisors.core.inputs import PeerSnapshot, SetIntent, SnapshotReceived
-from supvisors.core.messages import Intent, Vote, Wanted
-from supvisors.core.outputs import AppendRecord, PersistIntents, SendCall
+from supvisors.core.inputs import CallReceived, PeerSnapshot, SetIntent, SnapshotReceived
+from supvisors.core.messages import Call, Intent, Vote, Wanted
+from supvisors.core.outputs import AppendRecord, PersistIntents, SendCall, SendHeartbeat
 from supvisors.model import BY_COMMAND, ProcessInfo, ProcessRule, Topology
 from supvisors.model import ProcessState as S
 from tests.core.fixed_rules import FixedRules
@@ -129,6 +129,29 @@ def test_a_stop_counts_though_the_start_was_noted_after_it() -> None:
     assert wanted(stage) == {WEB: "stopped"}
 
 
+COPIES = FixedRules({WEB: ProcessRule(single=False)})
+
+
+def test_the_stop_of_a_copy_counts_though_its_start_was_adopted_after_it() -> None:
+    stage = director(Topology.HUB, rules=COPIES)
+    m0, copy = stage.peers["m0"], f"{WEB} at m0"
+    stage.turn(m0.got(replace(said(stage, "m0", "stopped"), name=copy)))
+    stage.seconds(3)
+    stage.turn(m0.got(replace(said(stage, "m0", "auto", ago_s=2), name=copy)))
+    stage.turn(m0.got(m0.tap.change("shop", "web", S.STOPPED, wall_ns=1, cause=BY_COMMAND)))
+    stage.turn(m0.got(replace(said(stage, "m0", "stopped", ago_s=1), name=copy)))
+    assert wanted(stage) == {copy: "stopped"}
+
+
+def test_an_old_start_of_a_copy_at_a_console_lifts_no_later_stop() -> None:
+    stage = director(Topology.HUB, rules=COPIES, consoles=("m1",))
+    old = replace(said(stage, "m1", "auto"), name=f"{WEB} at m1")
+    stage.seconds(3)
+    order(stage, "stopped")
+    stage.turn(stage.peers["m1"].fetched(intents=(old,)))
+    assert wanted(stage) == {WEB: "stopped"}
+
+
 def test_a_stop_waits_for_the_next_master() -> None:
     stage = master()
     stage.answers = False
@@ -188,3 +211,14 @@ def test_an_update_takes_back_the_stop_that_the_master_has_adopted(is_answer_lat
     (kept,) = of(PersistIntents, stage.outputs)[-1].intents
     assert (kept.wanted, kept.why, kept.by) == ("auto", GROUP_REMOVED, LOCAL)
     assert kept in [each.record for each in of(AppendRecord, stage.outputs)]
+
+
+def test_a_stop_of_a_director_that_comes_late_is_not_made_anew() -> None:
+    stage = member(Topology.HUB, RULES)
+    started = Intent("process", WEB, "started", 60, "gamma", BY_COMMAND)
+    stage.turn(SnapshotReceived("beta", "1", PeerSnapshot("", 0, (), intents=(started,))))
+    number = of(SendHeartbeat, stage.outputs)[-1].beat.number
+    stop = replace(started, wanted="stopped", stamp=50)
+    call = Call("gamma-1", "intend", "", "", None, "1", number, 5, intents=(stop,))
+    stage.turn(CallReceived("gamma", call))
+    assert stage.core.view().intents == (started,)

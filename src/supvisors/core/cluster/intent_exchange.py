@@ -25,7 +25,7 @@ from supvisors.core.cluster.intents import (
     split_name,
 )
 from supvisors.core.cluster.peer_rpc import PeerCalls
-from supvisors.core.messages import Intent, Wanted
+from supvisors.core.messages import Call, CallResult, Intent, Wanted
 from supvisors.core.shared import Shared
 from supvisors.core.state.address import Address
 from supvisors.core.state.process import Process
@@ -86,7 +86,7 @@ class IntentExchange:
     def _adopt(self, member: Address, intent: Intent, date_ms: int) -> None:
         process = self._processes.find(split_name(intent.name)[0])
         ours, wall_ns = self._intents.get("process", intent.name), self._clock.wall_ns
-        is_newer = ours is None or said_ms(ours, self._addresses) < date_ms
+        is_newer = self._is_newer(date_ms, intent.name)
         if is_stop_by_command(intent, member.name):
             if process is not None and self._may_hold(member, process, intent.name, is_newer):
                 self._intents.stop_tentatively(intent.name, wall_ns, member.name)
@@ -95,15 +95,38 @@ class IntentExchange:
         elif ours is not None and is_stop_by_command(ours, member.name):
             wanted: Wanted = "started" if intent.wanted == "started" else "auto"
             self._intents.write("process", [intent.name], wanted, BY_COMMAND, wall_ns)
-        elif process is not None and is_newer and member.name in self._directors.consoles:
+        elif process is not None and is_newer and self._may_lift(member, process, date_ms):
             lift_at(process, member, self._intents, BY_COMMAND, wall_ns)
+
+    def _may_lift(self, member: Address, process: Process, date_ms: int) -> bool:
+        # the start of a copy lifts the stop of all copies too
+        return member.name in self._directors.consoles and self._is_newer(date_ms, process.namespec)
+
+    def _is_newer(self, date_ms: int, name: str) -> bool:
+        ours = self._intents.get("process", name)
+        return ours is None or said_ms(ours, self._addresses) < date_ms
 
     def _may_hold(self, member: Address, process: Process, name: str, is_newer: bool) -> bool:
         wanted = self._intents.wanted(name)
         if wanted in HELD or not process.managed or name != stopped_at(process, member):
             return False
-        # `started` is written when the start is heard of, which may be after the stop
-        return is_newer or (wanted == "started" and _is_last(member, process))
+        # a start is written down when it is heard of, which may be after the stop
+        ours, info = self._intents.get("process", name), process.infos.get(member)
+        if is_newer or ours is None or info is None:
+            return is_newer
+        if info.cause != BY_COMMAND or member in process.awake:
+            return False
+        if name != process.namespec:  # of a copy, which no command elsewhere starts
+            return ours.why == BY_COMMAND
+        return wanted == "started" and not process.awake and process.newest is member
+
+    def take_call(self, call: Call) -> bool:
+        """As a member: take the registers that a director sends; return False of other calls."""
+        is_ours = call.verb == "intend" and self._directors.is_member
+        if is_ours:
+            self._intents.merge(call.intents)
+            self._calls.done(CallResult(call.call_id))
+        return is_ours
 
     def send(self) -> None:
         """Tell the members that are concerned what this agent has written, as a mesh would.
@@ -132,10 +155,3 @@ class IntentExchange:
             for address in filter(None, having)
             if address.state is AddressState.RUNNING and not self._directors.may(address.name)
         ]
-
-
-def _is_last(member: Address, process: Process) -> bool:
-    """Tell whether the last that happened to a process is a stop by command on a member."""
-    info = process.infos.get(member)
-    is_stopped = info is not None and info.cause == BY_COMMAND and not process.awake
-    return is_stopped and process.newest is member
