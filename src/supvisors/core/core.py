@@ -253,7 +253,7 @@ class Core:
                 return record.wanted == "started" and not self._coordinator.leadership.leads
             return isinstance(record, ProcessChanged)
         if isinstance(input_, CallResultReceived):  # one of the last answers ends in a decision
-            return not input_.answer.fault and self._coordinator.calls.count > MANY_CALLS
+            return not input_.answer.fault and self._coordinator.calls.load > MANY_CALLS
         return isinstance(input_, ProcessChanged)
 
     def _take_change(self, change: _Flood) -> None:

@@ -13,7 +13,7 @@ Source: semantics, section 4.
 
 from __future__ import annotations
 
-from collections import deque
+from collections import Counter, deque
 from collections.abc import Callable
 from dataclasses import dataclass, replace
 from typing import Final
@@ -34,6 +34,8 @@ AGAIN_S: Final = 0.5
 #: lost, and every repetition would bring one more.
 MANY_CALLS: Final = 32
 SLOW_AGAIN_S: Final = 2.0
+#: Of the calls to one address so many count as load: a host that hangs must not hold up the others.
+LOAD_PER_ADDRESS: Final = 16
 FOREVER_S: Final = float("inf")
 #: Calls of peers whose answers are remembered, so that a repeated call is not done again.
 REMEMBERED_MAX: Final = 1000
@@ -90,6 +92,7 @@ class PeerCalls:
 
     Attributes:
         due_s: when `expire` is wanted, None for never.
+        load: how many calls of ours have no outcome yet, `LOAD_PER_ADDRESS` of each at most.
     """
 
     def __init__(self, shared: Shared, incarnation: str) -> None:
@@ -97,7 +100,8 @@ class PeerCalls:
         self._local = shared.addresses.local
         self._incarnation = incarnation
         self._outbox = shared.outbox
-        self._count = 0
+        self._count = self.load = 0
+        self._waiting: Counter[Address] = Counter()
         #: no call is due before then
         self._due_s = FOREVER_S
         self._pending: dict[str, _Pending] = {}
@@ -110,13 +114,8 @@ class PeerCalls:
         return self._due_s if self._pending else None
 
     @property
-    def count(self) -> int:
-        """How many calls of ours have no outcome yet."""
-        return len(self._pending)
-
-    @property
     def _again_s(self) -> float:
-        return self._clock.now + (SLOW_AGAIN_S if self.count >= MANY_CALLS else AGAIN_S)
+        return self._clock.now + (SLOW_AGAIN_S if len(self._pending) >= MANY_CALLS else AGAIN_S)
 
     def beat(self, number: int) -> None:
         """Remember when a beat was said: calls are dated by it."""
@@ -159,6 +158,8 @@ class PeerCalls:
         first_s = pending.deadline_s if address is self._local else self._again_s
         self._due_s = min(self._due_s, first_s) if self._pending else first_s
         self._pending[number] = pending
+        self._waiting[address] += 1
+        self.load += self._waiting[address] <= LOAD_PER_ADDRESS
         self._outbox.note(
             "ordered",
             ("address", address.name),
@@ -334,6 +335,8 @@ class PeerCalls:
         pending = self._pending.pop(answer.call_id, None)
         if pending is None:
             return
+        self.load -= self._waiting[pending.address] <= LOAD_PER_ADDRESS
+        self._waiting[pending.address] -= 1
         if answer.fault and not pending.is_read:
             self._outbox.note(
                 "an order failed", ("id", answer.call_id), ("why", answer.text), level="warn"

@@ -34,7 +34,7 @@ CALLS_MAX: Final = 2 * MANY_CALLS
 #: Up to so many jobs and plans, all are judged at every turn.
 FEW: Final = 64
 #: Of more, each one adds this to the time until all are judged again. A job is still judged at once
-#: when its process changes.
+#: when its process changes, or its order is refused.
 SCAN_PAUSE_S: Final = 0.0002
 
 
@@ -172,6 +172,9 @@ class PlanExecutor:
     def advance(self) -> None:
         """Judge what time, an answer or the loss of an address has changed."""
         self._call_off()
+        refused, self._jobs.refused = self._jobs.refused, []
+        for plan, job in refused if self._scan_s is not None else ():
+            self._judge(plan, [job])
         if self._scan_s is None or self._clock.now >= self._scan_s:
             for plan in list(self._active.values()):
                 self._judge(plan, list(plan.jobs))
@@ -180,7 +183,7 @@ class PlanExecutor:
             self._scan_s = self._clock.now + count * SCAN_PAUSE_S if is_many else None
         while self._queued and self._has_room:
             plan = next(iter(self._queued))
-            self._queued[plan] = self._queued.pop(plan)  # a repair does not wait for all starts
+            self._queued[plan] = self._queued.pop(plan)  # the plans take turns
             self._next_steps(plan)
 
     def _call_off(self) -> None:
@@ -206,14 +209,15 @@ class PlanExecutor:
 
     @property
     def _has_room(self) -> bool:
-        return not self.is_paced or self._calls.count < CALLS_MAX
+        return not self.is_paced or self._calls.load < CALLS_MAX
 
     def _begin_backlog(self, plan: Plan) -> None:
         """Begin the jobs of the step under way, as far as there is room for their calls."""
         if plan not in self._queued:
             return
         assert plan.step is not None, "only a step has a backlog"
-        while plan.backlog and self._has_room:
+        # an operator's plan or a repair always has one job, however many hosts hang
+        while plan.backlog and (self._has_room or not (plan.is_automatic or plan.jobs)):
             name = next(iter(plan.backlog))
             del plan.backlog[name]
             if not plan.is_given_up or plan.step.verb == "stop":
@@ -320,7 +324,7 @@ class PlanExecutor:
                 self._succeed(plan, job)
             else:
                 self._fail(plan, job, end)
-        is_idle = not (plan.jobs or plan.backlog or plan.is_parked)
+        is_idle = not (plan.jobs or plan.is_parked)
         if advances and is_idle and plan.plan_id in self._active:
             self._next_steps(plan)
 
@@ -384,6 +388,8 @@ class PlanExecutor:
         )
         plan.steps.clear()
         plan.is_given_up = True
+        if plan.step is not None and plan.step.verb == "start":
+            plan.backlog.clear()
         if strategy is StartingFailureStrategy.STOP:
             members = self._processes.members(plan.application)
             # what was ordered and is not shown yet is stopped when it is

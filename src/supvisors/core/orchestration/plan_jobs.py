@@ -50,6 +50,7 @@ class JobRunner:
 
     Attributes:
         stops: the jobs that stop something.
+        refused: those whose orders have had a fault, until somebody clears this.
     """
 
     def __init__(
@@ -70,6 +71,7 @@ class JobRunner:
         self._leader = leader
         self._unshown: dict[Job, None] = {}
         self._handover = PlanHandover(shared)
+        self.refused: list[tuple[Plan, Job]] = []
         self.stops = StopJobs(shared, self._ask)
 
     def ordered(self) -> Collection[Job]:
@@ -257,18 +259,24 @@ class JobRunner:
         if job.unable:
             cause += f", since it does not start on {[*job.unable.values()][-1]}"
         name, address = job.process.namespec, job.address
-        starts = job.verb == "start"
-        argument = self._intents.argument_at(name, address.name) if starts else ""
+        argument = self._intents.argument_at(name, address.name) if job.verb == "start" else ""
         self._calls.ask(
             address,
             job.verb,
             name,
             argument,
-            partial(_answered, job, job.address, job.moves),
+            partial(self._answered, plan, job, job.address, job.moves),
             self._leader(),
             cause=cause,
             is_void=lambda: job.verb == "start" and self.is_held(job),
         )
+
+    def _answered(
+        self, plan: Plan, job: Job, address: Address, moves: int, answer: CallResult
+    ) -> None:
+        if (job.placed, job.moves) == (address, moves):  # else it was placed anew meanwhile
+            job.answer = answer
+            self.refused += [(plan, job)] if answer.fault else []
 
     def _call_off(self, plan: Plan, job: Job, info: ProcessInfo | None) -> str | None:
         """An operator stopped what is being started: see to it that it does not run."""
@@ -317,8 +325,7 @@ class JobRunner:
             said = answer.text or answer.fault
             if answer.fault in _UNABLE:
                 return self._try_next(plan, job, said)
-            where = job.address.name
-            return f"{job.process.namespec} was refused by {where}: {said}"
+            return f"{job.process.namespec} was refused by {job.address.name}: {said}"
         if job.refused_s is None:
             job.refused_s = self._clock.now
         is_late = self._clock.now >= job.refused_s + OBEY_S
@@ -385,11 +392,6 @@ def _patience_s(process: Process, only: Address | None = None) -> float:
     timings = [info.timing for info in infos] or [USUAL_TIMING]
     longest = max(t.startsecs + t.startretries + t.stopwaitsecs for t in timings)
     return longest + MARGIN_S
-
-
-def _answered(job: Job, address: Address, moves: int, answer: CallResult) -> None:
-    if (job.placed, job.moves) == (address, moves):  # else it was placed anew meanwhile
-        job.answer = answer
 
 
 def _refusal(job: Job) -> CallResult | None:
