@@ -96,7 +96,7 @@ class Job:
     def due_s(self) -> float:
         """When it is looked at again whatever happens."""
         waits = self.verb == "start" and not self.ordered and self.again_s > 0
-        return min(self.again_s, self.deadline_s) if waits else self.deadline_s
+        return self.again_s if waits else self.deadline_s
 
 
 class Jobs:

@@ -330,6 +330,7 @@ class JobRunner:
             job.refused_s = self._clock.now
         is_late = self._clock.now >= job.refused_s + OBEY_S
         if answer.unheard and not is_late:
+            job.deadline_s = max(job.deadline_s, job.refused_s + OBEY_S)  # else it is due at once
             return None
         if is_late or is_ending:
             job.moves, job.avoided, job.refused_s = job.moves + 1, job.address, None
@@ -390,8 +391,7 @@ def _patience_s(process: Process, only: Address | None = None) -> float:
     """Return how long nothing may be heard of a start, anywhere or on one address."""
     infos = [process.infos[only]] if only in process.infos else process.infos.values()
     timings = [info.timing for info in infos] or [USUAL_TIMING]
-    longest = max(t.startsecs + t.startretries + t.stopwaitsecs for t in timings)
-    return longest + MARGIN_S
+    return MARGIN_S + max(t.startsecs + t.startretries + t.stopwaitsecs for t in timings)
 
 
 def _refusal(job: Job) -> CallResult | None:
