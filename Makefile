@@ -158,7 +158,7 @@ sim: $(DEV)  ## simulated systems, one for each seed: SEEDS=1000, or one of them
 bench: $(DEV)  ## measure the numbers that the documentation quotes
 	$(BIN)/python bench/run.py $(ARGS)
 
-thousand: $(DEV)  ## 1,000 hosts over three NATS servers, and a star of 300: eight minutes
+thousand: $(DEV)  ## 1,000 hosts over three NATS servers, and a star of 300: twelve minutes
 	$(BIN)/python bench/thousand.py $(ARGS)
 
 lock: $(DEV)  ## write requirements.lock: exact versions with hashes; newer ones with ARGS="--upgrade"

@@ -1,6 +1,6 @@
 """A thousand hosts over three NATS servers, and a star of 300 members, held to their goals.
 
-    make thousand                               all, about eight minutes
+    make thousand                               all, about twelve minutes
     make thousand ARGS="rest events"            some parts of the hub
     make thousand ARGS=star                     the star alone
     make thousand ARGS="--hosts 200 launches"   `--help` has the other options
