@@ -255,9 +255,9 @@ class Intents:
         Args:
             intents: all that the master has of the processes of this address.
         """
-        known = {(intent.name, intent.stamp) for intent in intents}
+        stamps = {intent.name: intent.stamp for intent in intents}
         for ours in self.concerning(address):
-            if ours.by != self._local and (ours.name, ours.stamp) not in known:
+            if ours.by != self._local and stamps.get(ours.name, -1) < ours.stamp:
                 del self._registers[ours.kind, ours.name]
                 self._is_unsaved |= _lasts(ours)
 
