@@ -157,3 +157,13 @@ def test_who_fetches_a_peer_here_learns_all_that_it_has_said() -> None:
 
 def test_before_our_list_is_loaded_there_is_nothing_to_answer() -> None:
     assert stage("beta", met=False).core.peer_list(LOCAL) is None
+
+
+def test_an_agent_is_asked_anew_after_late_beats_of_the_one_before() -> None:
+    it = stage("beta")
+    beta = it.peers["beta"]
+    beta.boot = "dead"  # a server that was frozen passes its beats on only now
+    it.seconds(1)
+    beta.boot = "1"
+    asked = of(FetchStream, it.seconds(1))
+    assert [(each.address, each.incarnation) for each in asked] == [("beta", "1")]

@@ -371,6 +371,8 @@ class Membership(Reachability):
                 )
             live.renewed_s = now if self.is_usable(peer) else NEVER
             live.hears_us_s = NEVER
+            if received.incarnation == peer.stream.loaded_incarnation:
+                peer.stream.invalidate()  # late beats of a dead agent made the bus forget its list
         if beat.orphaned and now >= live.heard_s + self._limits.inactivity_s:
             peer.stream.invalidate()  # its state will not say that its list is needed anew
         self._absences.compare(peer, beat.absences_sum)
