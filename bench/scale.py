@@ -58,9 +58,11 @@ def _measure(size: int, is_same: bool) -> list[int]:
     beat_bytes = site.beat_bytes
     site.changed_beats()
     site.events(200)
-    LargeSite(
-        size, lambda name, step: probe(name, step) if name == "order" else step(), is_same=is_same
-    ).restart()
     for _ in range(3):
         site.loss()
+
+    def probe_orders(name: str, step: Callable[[], list[Output]]) -> list[Output]:
+        return probe(name, step) if name == "order" else step()
+
+    LargeSite(size, probe_orders, is_same=is_same).restart()  # a site that has lost no host
     return [*(round(statistics.median(spent_ns[step]) / 1000) for step in STEPS), beat_bytes]

@@ -107,8 +107,8 @@ class IntentExchange:
         return ours is None or said_ms(ours, self._addresses) < date_ms
 
     def _may_hold(self, member: Address, process: Process, name: str, is_newer: bool) -> bool:
-        wanted = self._intents.wanted(name)
-        if wanted in HELD or not process.managed or name != stopped_at(process, member):
+        is_its_own = process.managed and name == stopped_at(process, member)
+        if not is_its_own or self._intents.is_held(name):
             return False
         # a start is written down when it is heard of, which may be after the stop
         ours, info = self._intents.get("process", name), process.infos.get(member)
@@ -118,7 +118,7 @@ class IntentExchange:
             return False
         if name != process.namespec:  # of a copy, which no command elsewhere starts
             return ours.why == BY_COMMAND
-        return wanted == "started" and not process.awake and process.newest is member
+        return ours.wanted == "started" and not process.awake and process.newest is member
 
     def take_call(self, call: Call) -> bool:
         """As a member: take the registers that a director sends; return False of other calls."""

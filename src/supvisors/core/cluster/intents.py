@@ -189,8 +189,9 @@ class Intents:
 
     def _uncover(self, ours: Intent, covered: Intent | None) -> None:
         # The lowest stamp that wins: a wish that was written since, and is on its way, wins too.
-        written = replace(ours, stamp=ours.stamp + 1, by=self._local, at="")
-        written = replace(written, wanted="auto", why=GROUP_REMOVED)
+        written = replace(
+            ours, wanted="auto", why=GROUP_REMOVED, stamp=ours.stamp + 1, by=self._local, at=""
+        )
         if covered is not None and covered.wanted in HELD and covered.why != BY_COMMAND:
             written = replace(written, wanted=covered.wanted, why=covered.why)
         if written.wanted != ours.wanted or ours.why == BY_COMMAND:

@@ -205,7 +205,7 @@ class JobRunner:
             if info.event_ns != job.seen_ns:
                 job.seen_ns, job.deadline_s = (
                     info.event_ns,
-                    self._clock.now + _patience_of(job),
+                    self._clock.now + _job_patience_s(job),
                 )
             return None
         if not _is_of_this_start(job, info, self._clock.now):
@@ -249,7 +249,7 @@ class JobRunner:
     def _order_start(self, plan: Plan, job: Job) -> None:
         job.ordered, job.since_ns = True, date_ns(job.info)
         job.boot, job.seen_ns = job.address.stream.boot, 0
-        job.deadline_s = self._clock.now + TIMEOUT_S + _patience_of(job)
+        job.deadline_s = self._clock.now + TIMEOUT_S + _job_patience_s(job)
         self._take_room(job)
         self._ask(plan, job)
 
@@ -367,7 +367,7 @@ class JobRunner:
             self._order_start(plan, job)
             return None
         job.placed, job.ordered, job.answer = None, False, None
-        job.deadline_s = self._clock.now + _patience_of(job)
+        job.deadline_s = self._clock.now + _job_patience_s(job)
         return self._place(plan, job)
 
 
@@ -382,8 +382,8 @@ def _is_of_this_start(job: Job, info: ProcessInfo, now: float) -> bool:
     return now >= job.deadline_s and info.event_ns > job.since_ns
 
 
-def _patience_of(job: Job) -> float:
-    """Return how long nothing may be heard of a job, in s."""
+def _job_patience_s(job: Job) -> float:
+    """Return how long nothing may be heard of a job."""
     return _patience_s(job.process, job.placed if job.is_given else None)
 
 

@@ -67,14 +67,16 @@ class UpdateRecovery:
         """An address is about to tell a group anew, or that it is gone; None for all groups."""
         members = [p for p in self._processes.known_to(address) if group in (None, p.group)]
         ended = [p.namespec for p in members if p.managed and self._is_ended(p, address)]
-        self._ended.update((name, InterruptedRun(address, self._clock.now)) for name in ended)
         self._loaded -= {p.namespec for p in members if p.newest is address}
-        self._begin_anew(ended)
+        self._note_ended(address, ended)
 
     def rebooted(self, address: Address, is_by_hand: Callable[[str], bool]) -> None:
         """An address has another supervisord, and nobody has declared it lost meanwhile."""
         ran = (p for p in self._processes.known_to(address) if p.awake == [address])
         ended = [p.namespec for p in ran if p.managed and p.rule.single and is_by_hand(p.namespec)]
+        self._note_ended(address, ended)
+
+    def _note_ended(self, address: Address, ended: list[str]) -> None:
         self._ended.update((name, InterruptedRun(address, self._clock.now)) for name in ended)
         self._begin_anew(ended)
 
