@@ -9,9 +9,11 @@ import subprocess
 import threading
 from collections.abc import Iterator
 from contextlib import contextmanager
+from pathlib import Path
 from typing import IO
 
 from tests.client.harness import TIMEOUT_S
+from tests.live.harness import wait_for
 
 #: A shell that starts tests in the background leaves Ctrl-C ignored, and children inherit it.
 HEED_CTRL_C = "import signal; signal.signal(signal.SIGINT, signal.default_int_handler)\n"
@@ -40,6 +42,20 @@ class Program:
         """Ctrl-C; returns the exit status, with all of stderr in `errors`."""
         self._process.send_signal(signal.SIGINT)
         return self.wait()
+
+    def wait_until_idle(self) -> None:
+        """Wait until all threads sleep.
+
+        Python misses a signal that comes between its last look and the wait of its main thread.
+        No hand is quick enough for that, but a test on a busy machine is.
+        """
+        threads = Path(f"/proc/{self._process.pid}/task")
+
+        def is_idle() -> bool:
+            stats = [(thread / "stat").read_text() for thread in threads.iterdir()]
+            return all(stat.rpartition(")")[2].split()[0] == "S" for stat in stats)
+
+        wait_for(lambda: is_idle() and is_idle(), "all threads sleep")
 
     def wait(self) -> int:
         status = self._process.wait(TIMEOUT_S)

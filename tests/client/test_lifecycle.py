@@ -106,13 +106,37 @@ def test_stop_waits_even_after_ctrl_c_has_broken_a_join(
 
     def join() -> None:
         joining.set()
-        while interface.is_alive():  # in short pieces: a signal just before a wait is seen after
-            interface.join(0.1)
+        interface.join()
 
     with ctrl_c_heeded(), pytest.raises(KeyboardInterrupt):
         join()
     interface.stop()
     assert finished.is_set()
+
+
+def test_join_sees_a_ctrl_c_that_did_not_break_its_wait(
+    listen: Listen, publisher: Publisher
+) -> None:
+    """So it is with a signal that comes just before the wait, or to another thread, as here."""
+    interface = listen(publisher.port, "")
+    publisher.next_subscription()
+
+    def interrupt_this_thread() -> None:
+        signal.pthread_kill(threading.get_ident(), signal.SIGINT)
+
+    # later than `join` needs to fall asleep; if it is not, the test passes for no reason
+    ctrl_c = threading.Timer(0.2, interrupt_this_thread)
+    rescue = threading.Timer(TIMEOUT_S, interface.stop_event.set)
+
+    def join() -> None:
+        ctrl_c.start()
+        interface.join()
+
+    rescue.start()
+    with ctrl_c_heeded(), pytest.raises(KeyboardInterrupt):
+        join()
+    rescue.cancel()
+    assert not interface.stop_event.is_set()
 
 
 def test_stop_event_alone_ends_the_thread(listen: Listen, publisher: Publisher) -> None:

@@ -56,6 +56,7 @@ def test_it_shows_every_message_once_after_its_last_line_has_run(
             printed_header, text = snippet.next_line().split(" ", 1)
             assert printed_header == header
             assert json.loads(text) == wire.body_as_dict(body)
+    snippet.wait_until_idle()
     snippet.interrupt()
     assert "{" not in snippet.errors, "a terminal shows that too"
 
@@ -64,6 +65,7 @@ def ends_in_good_order(publisher: Publisher, program: Program) -> int:
     """Ctrl-C; returns the exit status."""
     publisher.publish(BODIES["event"])
     program.next_line()
+    program.wait_until_idle()
     status = program.interrupt()
     assert program.next_line() == "threads at the end: 1\n"
     assert publisher.next_subscription() == b"\x00"
@@ -71,7 +73,7 @@ def ends_in_good_order(publisher: Publisher, program: Program) -> int:
 
 
 def test_ctrl_c_ends_it_in_good_order(publisher: Publisher, snippet: Program) -> None:
-    # The main thread is over, or about to be: where Ctrl-C meets it decides on the status.
+    # The main thread is over: the version of Python decides on the status.
     assert ends_in_good_order(publisher, snippet) in (0, -signal.SIGINT)
 
 

@@ -15,6 +15,7 @@ import logging
 import math
 import sys
 import threading
+import time
 from collections.abc import Mapping
 from contextlib import closing
 from types import MappingProxyType
@@ -50,6 +51,7 @@ CALLBACKS: Final = {
 
 #: Attribute of the records of what is printed as well.
 PRINTED: Final = "supvisors_printed"
+_JOIN_PIECE_S: Final = 0.25
 
 
 def create_logger(level: int = logging.INFO) -> logging.Logger:
@@ -204,6 +206,15 @@ class SupvisorsEventInterface(Subscriptions, threading.Thread):
             # Up to Python 3.12, a `join` that Ctrl-C breaks takes the thread for ended.
             self._ended.wait()
             self.join()
+
+    def join(self, timeout: float | None = None) -> None:
+        """Wait until the thread has ended, or for `timeout` seconds. Ctrl-C ends the wait."""
+        # Python sees a signal that comes just before a wait only after that wait: so in pieces.
+        end_s = math.inf if timeout is None else time.monotonic() + timeout
+        while True:
+            super().join(min(end_s - time.monotonic(), _JOIN_PIECE_S))
+            if not self.is_alive() or time.monotonic() >= end_s:
+                return
 
     def run(self) -> None:
         """Receive until `stop_event` is set. Called by the thread, not by you."""
