@@ -5,13 +5,15 @@ from __future__ import annotations
 
 import os
 import sqlite3
-from contextlib import closing
+import threading
+from contextlib import closing, suppress
 from pathlib import Path
 
 import pytest
 
+from supvisors.journal import PageRead
 from supvisors.system.mapped_position import MappedPosition
-from tests.journal.harness import Desk, sources
+from tests.journal.harness import TIMEOUT_S, Desk, sources
 
 FOREVER = "WITH RECURSIVE n(i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n) SELECT i"
 
@@ -64,6 +66,40 @@ def test_a_file_that_is_no_journal_is_set_aside(directory: Path, damage: str) ->
         assert sources(desk.read(desk.journal.last - 1))[-1][1:] == ("alpha", "b1", 4)
         assert any("the journal is damaged, and a new one is begun" in s for s in desk.log.lines)
     finally:
+        desk.close()
+
+
+@pytest.mark.parametrize("suffix", ["-shm", ""])
+def test_a_client_that_reads_while_the_file_is_set_aside_spoils_nothing(
+    directory: Path, suffix: str, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    """SQLite finds the parts of a journal by their names: old and new ones must never meet."""
+    with closing(sqlite3.connect(directory / "events.db")) as file, file:
+        file.executescript(DAMAGES["no text"])
+    replace, is_reached, may_go_on = os.replace, threading.Event(), threading.Event()
+
+    def pause_after(old: str, new: str) -> None:
+        with suppress(FileNotFoundError):
+            replace(old, new)
+        if old.endswith(f"events.db{suffix}"):
+            is_reached.set()
+            may_go_on.wait(TIMEOUT_S)
+
+    monkeypatch.setattr(os, "replace", pause_after)
+    desk = Desk(directory.parent)
+    try:
+        assert is_reached.wait(TIMEOUT_S)
+        pages: list[PageRead] = []
+        desk.journal.read(pages.append, 9)
+        threading.Timer(0.2, may_go_on.set).start()  # a reader that waits shows no sign of it
+        desk.until(lambda: pages)
+        assert desk.take(4)
+        desk.settle()
+        assert pages[0].identity == desk.journal.safe[0]
+        assert sources(desk.read(3)) == [(4, "alpha", "b1", 4)]
+        assert not desk.journal.warnings()
+    finally:
+        may_go_on.set()
         desk.close()
 
 

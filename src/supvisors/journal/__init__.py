@@ -14,7 +14,8 @@ Invariants:
 Tests: tests/journal/.
 """
 
-from supvisors.journal.journal import Journal, JournalLimits
+from supvisors.journal.database import JournalLimits
+from supvisors.journal.journal import Journal
 from supvisors.journal.pages import PageRead
 from supvisors.journal.records import HISTORY_ENTRIES_MAX, HistoryEntry
 

@@ -18,6 +18,7 @@ import secrets
 import sqlite3
 import time
 from collections.abc import Iterable, Iterator, Sequence
+from dataclasses import dataclass
 from itertools import chain
 from operator import itemgetter
 from typing import Final, NamedTuple
@@ -65,6 +66,20 @@ _SCHEMA: Final = (
     "CREATE TABLE IF NOT EXISTS happening (t INTEGER NOT NULL, kind TEXT NOT NULL, "
     "who TEXT NOT NULL, what TEXT NOT NULL, why TEXT NOT NULL)",
 )
+
+
+@dataclass(frozen=True, slots=True)
+class JournalLimits:
+    """How much is kept: whichever is reached first.
+
+    Attributes:
+        bytes_max: size of what is kept; the file and what SQLite keeps beside it may be 10 MB
+            larger.
+        age_max_days: how old the oldest event may be.
+    """
+
+    bytes_max: int
+    age_max_days: int
 
 
 class JournalRow(NamedTuple):

@@ -16,7 +16,6 @@ import sqlite3
 import threading
 import time
 from collections.abc import Callable
-from dataclasses import dataclass
 from functools import partial
 from operator import itemgetter
 from typing import Final
@@ -24,7 +23,7 @@ from typing import Final
 import msgspec
 
 from supvisors.journal import pages as paging
-from supvisors.journal.database import Database, JournalRow, set_aside
+from supvisors.journal.database import Database, JournalLimits, JournalRow, set_aside
 from supvisors.journal.directory import MARK, prepare
 from supvisors.journal.pending_history import PendingHistory
 from supvisors.journal.records import CorruptJournal, HistoryEntry
@@ -47,20 +46,6 @@ TRIM_S: Final = 5.0
 #: The same in bytes that were written since.
 TRIM_BYTES: Final = 5 * 1024 * 1024
 _MS_PER_DAY: Final = 86_400_000
-
-
-@dataclass(frozen=True, slots=True)
-class JournalLimits:
-    """How much is kept: whichever is reached first.
-
-    Attributes:
-        bytes_max: size of what is kept; the file and what SQLite keeps beside it may be 10 MB
-            larger.
-        age_max_days: how old the oldest event may be.
-    """
-
-    bytes_max: int
-    age_max_days: int
 
 
 class Journal:
@@ -326,7 +311,8 @@ class Journal:
             self._say_trouble(str(error))
             return False
         except CorruptJournal as error:
-            return self._begin_anew(error)
+            with self._pages.paused():
+                return self._begin_anew(error)
         return True
 
     def _begin_anew(self, error: CorruptJournal) -> bool:

@@ -3,17 +3,19 @@
 Must not touch: what is written; what an event means; SQL (`records.py`).
 Invariants: a page has every event that was taken before the request and can still be had. Events
 that are not on disk yet come from memory. A request waits for no write, however long that hangs.
+It waits only while a damaged file is replaced.
 Tests: tests/journal/test_journal.py.
 """
 
 from __future__ import annotations
 
+import contextlib
 import functools
 import queue
 import sqlite3
 import threading
 from bisect import bisect_right
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
 from dataclasses import dataclass
 from operator import attrgetter
 from typing import Final
@@ -127,6 +129,7 @@ class PageReader:
         self._trouble = ""
         #: what the file of an identity is read with; None while that one is damaged
         self._open: tuple[str, JournalReader | None] = ("", None)
+        self._reading = threading.Lock()
         self._requests: queue.SimpleQueue[PageRequest | LifeRequest | None] = queue.SimpleQueue()
         self._thread = threading.Thread(target=self._run, name="journal-pages", daemon=True)
         self._thread.start()
@@ -140,6 +143,16 @@ class PageReader:
         trouble = self._trouble
         return [f"the journal in {self._directory} cannot be read: {trouble}"] if trouble else []
 
+    @contextlib.contextmanager
+    def paused(self) -> Iterator[None]:
+        """Let go of the file, and let requests wait while it is replaced. Not for the loop.
+
+        SQLite finds the parts of a journal by their names, and would mix old and new ones.
+        """
+        with self._reading:
+            self._close_file()
+            yield
+
     def close(self) -> None:
         """Let go of the file; pending requests are not answered."""
         self._requests.put(None)
@@ -150,12 +163,14 @@ class PageReader:
     def _run(self) -> None:
         try:
             while (request := self._requests.get()) is not None:
-                self._answer(request)
+                with self._reading:
+                    self._answer(request)
         except BaseException as error:
             self._deliver(functools.partial(throw, error))  # an error of ours ends the agent
             raise
         finally:
-            self._close_file()
+            with self._reading:
+                self._close_file()
 
     def _answer(self, request: PageRequest | LifeRequest) -> None:
         tail = self._tail()
