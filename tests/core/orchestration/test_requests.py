@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from dataclasses import replace
+from typing import Any
 
 import pytest
 
@@ -208,6 +209,26 @@ def test_a_stop_that_fails_leaves_nothing_down_that_was_stopped_beside_it() -> N
     request = it.ask_master("rolling_restart", "shop:w0", "shop:w1", "shop:w2", k=2)
     assert it.obey() == ["stop shop:w0 at alpha", "stop shop:w1 at alpha", "start shop:w1 at alpha"]
     assert answered(it, request).fault == "ABNORMAL_TERMINATION"
+
+
+@pytest.mark.parametrize(
+    "words",
+    [
+        ("rolling_restart", "shop:db", "office:mail"),
+        ("restart_process", "shop:db", "office:mail"),
+        ("drain", "alpha"),
+    ],
+)
+def test_a_stop_of_one_application_leaves_no_other_one_down(words: tuple[Any, ...]) -> None:
+    it = Managed({name: ProcessRule(start_sequence=1) for name in ("office:mail", "shop:db")})
+    it.obey()
+    restart = it.ask_master(*words, k=2)
+    stop = it.ask_master("stop_application", "shop")
+    it.live(10)
+    assert it.where("shop:db") == ()
+    assert it.where("office:mail") != ()
+    assert answered(it, stop).fault == ""
+    assert "shop:db: ended by operator" in answered(it, restart).text
 
 
 def test_a_drain_moves_one_after_the_other() -> None:

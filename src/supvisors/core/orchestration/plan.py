@@ -10,7 +10,7 @@ Source: semantics, section 7.
 from __future__ import annotations
 
 from collections import deque
-from collections.abc import Callable, Iterable, Iterator, Mapping
+from collections.abc import Callable, Iterable, Iterator, Mapping, Set
 from dataclasses import dataclass, field, replace
 from typing import Final, Literal
 
@@ -39,6 +39,10 @@ class Step:
     names: tuple[str, ...]
     rank: int | None = None
     where: Mapping[str, tuple[Address, ...]] = field(default_factory=dict)
+
+    def without(self, names: Set[str]) -> Step:
+        """Return what is left of it without these namespecs."""
+        return replace(self, names=tuple(name for name in self.names if name not in names))
 
 
 @dataclass(slots=True, eq=False)
@@ -221,6 +225,14 @@ class Plan:
         if process.newest is not None and process.newest_ns:
             self.hosts.add(process.newest)
 
+    def leave_out(self, names: Set[str]) -> None:
+        """Do nothing more with these; a step that had nothing else stays, and is empty."""
+        self.jobs.remove(*[job for job in self.jobs if job.process.namespec in names])
+        self.backlog = {name: None for name in self.backlog if name not in names}
+        self.steps = deque(step.without(names) for step in self.steps)
+        if self.step is not None:
+            self.step = self.step.without(names)
+
     def end_after_batch(self, failed: Job) -> None:
         """A stop has failed: start what is stopped beside it again, and go no further."""
         start = self.steps[0] if self.steps and self.steps[0].verb == "start" else None
@@ -252,6 +264,23 @@ class Plan:
         verb = self.step.verb if self.step is not None else "start"
         text = "; ".join(self.faults)
         return PlanStatus(self.plan_id, verb, self.application, (), (), self.why, True, fault, text)
+
+
+class Reservations(dict[str, Plan]):
+    """By namespec, the only plan that may concern a process."""
+
+    def reserve(self, plan: Plan) -> None:
+        """Let no other plan concern the processes of this one, where none does yet."""
+        free = {name for name in plan.names if name not in self}
+        self.update(dict.fromkeys(free, plan))
+        plan.reserved |= free
+
+    def release(self, plan: Plan) -> None:
+        """Let others concern the processes that this plan is done with."""
+        done = plan.reserved - plan.names
+        plan.reserved -= done
+        for name in done:
+            del self[name]
 
 
 def start_steps(processes: Iterable[Process], unranked: Iterable[Process] = ()) -> list[Step]:

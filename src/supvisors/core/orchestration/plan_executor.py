@@ -11,7 +11,7 @@ Source: semantics, section 7.
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable
+from collections.abc import Callable, Iterable, Set
 from typing import Final
 
 from supvisors.core.cluster.failure_detector import FailureDetector
@@ -19,7 +19,7 @@ from supvisors.core.cluster.intents import Intents
 from supvisors.core.cluster.peer_rpc import FOREVER_S, MANY_CALLS, PeerCalls
 from supvisors.core.messages import PlanStatus, Vote
 from supvisors.core.orchestration.placement import Placement, Placer
-from supvisors.core.orchestration.plan import DONE, Job, Plan, Step, stop_steps
+from supvisors.core.orchestration.plan import DONE, Job, Plan, Reservations, Step, stop_steps
 from supvisors.core.orchestration.plan_handover import PlanHandover
 from supvisors.core.orchestration.plan_jobs import JobRunner
 from supvisors.core.orchestration.plan_log import PlanLog
@@ -59,11 +59,9 @@ class PlanExecutor:
         detector: FailureDetector,
         leader: Callable[[], Vote | None],
     ) -> None:
-        self._clock = shared.clock
-        self._processes = shared.processes
+        self._clock, self._processes, self._outbox = shared.clock, shared.processes, shared.outbox
         self._intents = intents
         self._plans = statuses
-        self._outbox = shared.outbox
         self._placer = placer
         self._handover = PlanHandover(shared)
         self._calls = calls
@@ -72,7 +70,7 @@ class PlanExecutor:
         self._queued: dict[Plan, None] = {}
         self._scan_s: float | None = None
         self._active: dict[str, Plan] = {}
-        self._of: dict[str, Plan] = {}
+        self._of = Reservations()
         self._left: list[tuple[Plan, Job]] = []
         self.ended_count, self.is_paced = 0, True
 
@@ -117,7 +115,7 @@ class PlanExecutor:
         """Carry out a plan. None that is under way may concern the same processes."""
         for name in plan.names:
             assert name not in self._of, f"{name} is in {self._of[name].plan_id} already"
-        self._reserve(plan)
+        self._of.reserve(plan)
         self._active[plan.plan_id] = plan
         self._outbox.note("plan begins", ("plan", plan.plan_id), ("why", plan.why))
         self._next_steps(plan)
@@ -130,7 +128,7 @@ class PlanExecutor:
             if not plan.names or any(name in self._of for name in plan.names):
                 self.cancel(plan, "another plan concerns the same processes")
                 continue
-            self._reserve(plan)
+            self._of.reserve(plan)
 
     def go_on(self, plan: Plan) -> None:
         """Go on with a plan that was taken over, with the step that was under way."""
@@ -141,10 +139,26 @@ class PlanExecutor:
     def cancel(self, plan: Plan, why: str) -> None:
         """End a plan where it stands; what it has ordered goes its way, but against a wish."""
         plan.is_cancelled = True
-        starts = (job for job in plan.jobs if job.verb == "start" and job.ordered)
-        self._left += [(plan, job) for job in starts if not job.process.present]
+        self._leave(plan, plan.jobs)
         plan.faults.append(why)
         self._finish(plan)
+
+    def withdraw(self, plan: Plan, names: Set[str], why: str) -> None:
+        """End a plan for these processes alone: what else it has stopped still starts again."""
+        if plan.names <= names:
+            self.cancel(plan, why)
+            return
+        self._leave(plan, (job for job in plan.jobs if job.process.namespec in names))
+        plan.faults.append(f"{', '.join(sorted(plan.names & names))}: {why}")
+        plan.leave_out(names)
+        self._of.release(plan)
+        if not plan.is_parked:
+            self._plans.tell(self._handover.status_of(plan))
+            self._judge(plan, [])
+
+    def _leave(self, plan: Plan, jobs: Iterable[Job]) -> None:
+        starts = (job for job in jobs if job.verb == "start" and job.ordered)
+        self._left += [(plan, job) for job in starts if not job.process.present]
 
     def cancel_all(self, why: str) -> None:
         """End all plans where they stand."""
@@ -225,20 +239,7 @@ class PlanExecutor:
         if not plan.backlog:
             self._queued.pop(plan, None)
             plan.known = None
-            self._release(plan)
-
-    def _reserve(self, plan: Plan) -> None:
-        """Let no other plan concern the processes of this one, where none does yet."""
-        free = {name for name in plan.names if name not in self._of}
-        self._of.update(dict.fromkeys(free, plan))
-        plan.reserved |= free
-
-    def _release(self, plan: Plan) -> None:
-        """Let others concern the processes that this plan is done with."""
-        done = plan.reserved - plan.names
-        plan.reserved -= done
-        for name in done:
-            del self._of[name]
+            self._of.release(plan)
 
     def _finish(self, plan: Plan) -> None:
         plan.note_hosts(plan.jobs)
@@ -248,7 +249,7 @@ class PlanExecutor:
         plan.backlog.clear()
         plan.steps.clear()
         self._queued.pop(plan, None)
-        self._release(plan)
+        self._of.release(plan)
         self._active.pop(plan.plan_id, None)
         plan.is_over = True
         self.ended_count += 1
@@ -396,4 +397,4 @@ class PlanExecutor:
             plan.jobs.remove(*[j for j in plan.jobs if not j.ordered or j.process.alive])
             coming = {job.process for job in plan.jobs}
             plan.steps.extend(stop_steps(p for p in members if p.alive or p in coming))
-            self._reserve(plan)
+            self._of.reserve(plan)

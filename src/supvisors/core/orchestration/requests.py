@@ -126,7 +126,7 @@ class Requests:
         if is_idle and all(map(self._intents.is_held, names)):
             raise _Refused("NOT_RUNNING", f"nothing of {application} runs, and it stays so already")
         for plan in self._plans_of(members):
-            self._executor.cancel(plan, f"ended by {_cause(request)}")
+            self._executor.withdraw(plan, set(names), f"ended by {_cause(request)}")
         held = [name for process in members for name in stopped(process, self._addresses)]
         self._intents.write("process", held, "stopped", _cause(request), self._clock.wall_ns)
         return self._plan(request, plan_id, stop_steps(alive), application)
