@@ -166,6 +166,21 @@ def test_of_a_program_that_every_host_has_the_copy_that_was_lost_starts_again() 
     assert it.obey() == ["start shop:web at gamma"]
 
 
+def test_a_master_whose_clock_is_behind_makes_no_move_of_an_earlier_run() -> None:
+    it = Managed({"shop:web": ProcessRule(start_sequence=1)}, quorum=1, waits=True)
+    beta, gamma = it.peers["beta"], it.peers["gamma"]
+    beta.beats = False
+    it.tell("shop:web", LOCAL, S.STARTING, S.RUNNING, S.STOPPING, S.STOPPED)
+    gamma.beat = replace(gamma.beat, vote=Vote(5, "gamma", "1"), leads=True, obeyed=5)
+    it.seconds(2)
+    ran = ProcessInfo("shop", "web", S.RUNNING, event_ns=round(it.now * 1e9))
+    it.turn(gamma.fetched(lost=(HostLost("beta", "1", 9, 2, (ran,)),)))
+    gamma.beats = False
+    it.seconds(20)
+    come_back(it, "beta")
+    assert it.obey() == ["start shop:web at beta"]
+
+
 @pytest.mark.parametrize("has_moved", [False, True])
 def test_the_next_master_knows_what_was_lost_and_what_was_moved_and_has_ended(
     has_moved: bool,

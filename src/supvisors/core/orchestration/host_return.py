@@ -74,8 +74,8 @@ class HostReturns:
 
     def lost(self, address: Address, lost: HostLost) -> None:
         """Take note of what ran on a host that is lost."""
-        ran = {info.namespec for info in lost.processes if _ran(info)}
-        names = {name for name in ran if not self._has_moved(name, address, lost)}
+        ran = (info for info in lost.processes if _ran(info))
+        names = {info.namespec for info in ran if not self._has_moved(info, address, lost)}
         self._waiting.setdefault(address, set()).update(names)
         self._hosts |= address.bit
         self._new |= address.bit
@@ -96,13 +96,15 @@ class HostReturns:
     def _back(self) -> Mask:
         return self._hosts & self._addresses.in_state(AddressState.RUNNING)
 
-    def _has_moved(self, name: str, address: Address, lost: HostLost) -> bool:
+    def _has_moved(self, ran: ProcessInfo, address: Address, lost: HostLost) -> bool:
         """Tell whether it ran elsewhere since, as an agent finds it that starts later."""
-        process = self._processes.find(name)
+        process = self._processes.find(ran.namespec)
         if process is None or not process.rule.single:
             return process is None
-        others = (info for a, info in process.infos.items() if a is not address)
-        return any(info.event_ns > lost.at_ns for info in others)
+        # the verdict is dated by a master's clock, which may be behind
+        lost_ms = max(lost.at_ns // 1_000_000, address.here_ms(ran.event_ns))
+        others = ((a, info) for a, info in process.infos.items() if a is not address)
+        return any(info.event_ns and a.here_ms(info.event_ns) > lost_ms for a, info in others)
 
     def _is_waiting(self, name: str, address: Address) -> bool:
         process = self._processes.find(name)
