@@ -22,7 +22,7 @@ from supvisors.model import ProcessState as S
 from supvisors.model import RunningFailureStrategy as F
 from tests.core.managed import Managed
 from tests.core.orchestration.test_host_return import come_back
-from tests.core.orchestration.test_update_recovery import hear
+from tests.core.orchestration.test_update_recovery import hear, update
 from tests.core.stage import LOCAL, of
 
 EACH = ProcessRule(start_sequence=1, single=False)
@@ -99,6 +99,16 @@ def test_an_update_of_one_host_starts_its_copy_again(host: str) -> None:
     hear(it, host, it.taps[host].add("e", [ProcessInfo("e", "e", S.STOPPED)]))
     it.seconds(1)
     assert it.obey() == [f"start e:e at {host}"]
+
+
+def test_a_second_update_before_the_next_tick_starts_the_copy_again() -> None:
+    it = three()
+    for _ in range(2):
+        update(it, "beta", ["e"], "e")
+        wish = Intent("process", copy_name(E, "beta"), "auto", 10**18, "beta")
+        it.turn(it.peers["beta"].got(wish))
+        it.seconds(1)
+        assert it.obey() == ["start e:e at beta"]
 
 
 def test_a_copy_that_fails_on_a_host_that_is_back_stops_no_other() -> None:

@@ -73,7 +73,8 @@ class Copies:
         self._publisher = shared.publisher
         self._leader = leader
         self._new_id = new_id
-        self._tried: set[tuple[str, Address]] = set()
+        #: what the host said of the copy when its start was tried
+        self._tried: dict[tuple[str, Address], ProcessInfo] = {}
         self._since_s: dict[str, float] = {}
         self._incomplete = ProcessIndex(shared.processes, self._absent)
 
@@ -131,14 +132,16 @@ class Copies:
     def start_lacking(self) -> None:
         """Start the copies that lack."""
         due: dict[str, dict[str, tuple[Address, ...]]] = {}
-        tried = {pair for pair in self._tried if self._executor.plan_for(pair[0]) is not None}
+        before = self._tried
+        tried = {key: info for key, info in before.items() if self._executor.plan_for(key[0])}
         for process, lacking in self._lacking().items():
             name = process.namespec
             if self._executor.plan_for(name) is not None:
                 continue
-            where = tuple(self._due(process, lacking))
-            tried |= {(name, address) for address in where}
-            if new := tuple(address for address in where if (name, address) not in self._tried):
+            where = {address: process.infos[address] for address in self._due(process, lacking)}
+            tried |= {(name, address): info for address, info in where.items()}
+            # by identity: after a run and an update a host says the same as before them
+            if new := tuple(a for a, info in where.items() if before.get((name, a)) is not info):
                 due.setdefault(process.group, {})[name] = new
         self._tried = tried
         for group, wanted in due.items():
