@@ -289,3 +289,23 @@ def test_a_failover_waits_for_the_loader_that_a_plan_runs() -> None:
     assert site.live(3) == []
     site.tell("data:load", "alpha", S.EXITED)
     assert site.live(1) == ["start data:serve at alpha"]
+
+
+@pytest.mark.parametrize("was_known", [True, False])
+def test_a_run_that_began_and_crashed_unheard_is_repaired_of_a_known_host(was_known: bool) -> None:
+    """What a first list tells may be years old, and was the affair of the masters before."""
+    web = ProcessRule(running_failure_strategy=F.RESTART_PROCESS, addresses=("beta",))
+    it = Managed({"shop:web": web}, waits=not was_known)
+    beta = it.peers["beta"]
+    if was_known:
+        it.lose("beta")
+        beta.beats = True
+    for state in (S.STARTING, S.RUNNING, S.EXITED):
+        beta.tap.change("shop", "web", state, wall_ns=10**9, expected=state is not S.EXITED)
+    if was_known:
+        it.seconds(1)
+        it.turn(beta.fetched())
+    else:
+        it.meet()
+    it.seconds(3)
+    assert it.obey() == (["start shop:web at beta"] if was_known else [])

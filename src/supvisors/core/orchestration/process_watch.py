@@ -56,6 +56,9 @@ class ProcessWatch:
         self._repair = repair
         self._recovery = recovery
         self._executor = executor
+        self._processes = shared.processes
+        #: the address of which the first list is being taken
+        self._stranger: Address | None = None
 
     def changed(
         self, address: Address, process: Process, before: ProcessInfo | None, info: ProcessInfo
@@ -76,14 +79,19 @@ class ProcessWatch:
     def listed(self, address: Address, process: Process) -> None:
         """A list of an address told something new of a process."""
         info = process.infos.get(address)
-        if info is not None and info.state is ProcessState.RUNNING:
+        if info is None:
+            return
+        # only what ran can exit; in a first list that was the affair of the masters before
+        has_exited = info.state is ProcessState.EXITED and address is not self._stranger
+        is_last = process.newest is address or not process.rule.single
+        if info.state is ProcessState.RUNNING or (has_exited and is_last):
             # so that its crash is one, though its start was not heard
             process.ran = with_member(process.ran, address.bit, True)
-        if info is not None:
-            self._repair.changed(process, address, info)
+        self._repair.changed(process, address, info)
 
     def replaced(self, address: Address, group: str | None) -> None:
         """An address is about to tell a group anew, or that it is gone; None for all groups."""
+        self._stranger = None
         self._recovery.replaced(address, group)
 
     def rebooted(self, address: Address) -> None:
@@ -91,6 +99,7 @@ class ProcessWatch:
 
         What the master has started there is seen to by `vanished_runs.py`.
         """
+        self._stranger = None if self._processes.known_to(address) else address
         self._recovery.rebooted(address, lambda name: self._intents.wanted(name) != "started")
 
     def group_removed(self, removed: GroupRemoved) -> None:
