@@ -165,7 +165,7 @@ def _is_left_down(ending: Ending, site: Site, steering: Steering) -> bool:
         return False
     if any(given_up == group for _, given_up in steering.given_up):
         return False
-    record, where, at_s = steering.last[ending.name]
+    record, where, _ = steering.last[ending.name]
     if record.state in (S.STOPPED, S.STOPPING):
         is_lost = record.cause == BY_SHUTDOWN
         is_to_start = _BEGINS_ANEW.search(record.cause) is not None
@@ -175,7 +175,8 @@ def _is_left_down(ending: Ending, site: Site, steering: Steering) -> bool:
         heard = [change for change in why.transitions[-1:] if change.after in PRESENT_STATES]
         return [change.address for change in heard] == [where] and not dict(why.places)[where]
     is_to_start = is_to_start and not ending.is_enabled
-    return is_to_start and ending.fits and any(agent.started_s < at_s for agent in ending.agents)
+    followers = steering.followers.get(record.cause.partition(", rank ")[0], ())
+    return is_to_start and ending.fits and any(agent.boot in followers for agent in ending.agents)
 
 
 def _has_heard_it_fail(why: Why) -> bool:
@@ -193,7 +194,9 @@ def _is_forgotten(ending: Ending, site: Site, steering: Steering, now_s: float) 
     is_ranked = site.rules.application(group).start_sequence > 0 < ending.why.rule.start_sequence
     if updated_s is not None and now_s - updated_s > SOON_S:  # and nothing was heard of it since
         # what no rule starts is started again only by a master that has heard of its run
-        is_known = is_ranked or ending.why.transitions != ()
+        # and so is what has ended on another host before: the rules leave that alone
+        is_new = not any(info.event_ns for info in ending.infos)
+        is_known = (is_ranked and is_new) or ending.why.transitions != ()
         return is_known and not any(given_up == group for _, given_up in steering.given_up)
     has_run = ending.why.transitions != () or ending.why.status.last_event_time_s != 0
     if not (has_run or any(info.event_ns for info in ending.infos)) and wanted is None:

@@ -355,7 +355,9 @@ class Agent:
             self.turn(LocalResult(order.call_id, "FAILED" if is_broken else "", text, text))
             return
         number, text = self.held
-        assert number == order.argument, f"{number} was read, and not {order.argument}"
+        if number != order.argument:  # another master had them read meanwhile
+            self.turn(LocalResult(order.call_id, "FAILED", "these rules were not read here"))
+            return
         self.host.rules_taken.append(number)
         self.turn(RulesRead(self.host.setting.site.rules, text, number))  # the same rules
         self.turn(LocalResult(order.call_id))

@@ -95,6 +95,7 @@ class Steering:
         failed_s: when what is down now failed while it ran, by namespec.
         updated_s: when what is down now was ended by an update or a reload, by namespec.
         last: the last record of each process, its address, and when that was.
+        followers: by the cause of a plan, the boots of the agents that have shown it.
     """
 
     def __init__(
@@ -119,6 +120,11 @@ class Steering:
         self.failed_s: dict[str, float] = {}
         self.updated_s: dict[str, float] = {}
         self._reloads: dict[str, str] = {}
+        #: where a command of Supervisor has stopped what was not started since, by namespec
+        self._stopped_at: dict[str, set[str]] = {}
+        #: the cause of each plan under way
+        self._under_way: dict[str, str] = {}
+        self.followers: dict[str, set[str]] = {}
         self.last: dict[str, tuple[ProcessChanged, str, float]] = {}
 
     # --- what an agent is told and says ----------------------------------------------------
@@ -148,6 +154,11 @@ class Steering:
     def _read(self, agent: Agent, note: LogEntry) -> None:
         if note.reason in ("plan begins", "plan goes on"):
             self._begun.append(str(dict(note.facts)["why"]))
+            self._under_way[f"{agent.boot} {dict(note.facts)['plan']}"] = self._begun[-1]
+        elif note.reason == "a plan begins":
+            self.followers.setdefault(str(dict(note.facts)["why"]), set()).add(agent.boot)
+        elif note.reason == "plan is over":
+            self._under_way.pop(f"{agent.boot} {dict(note.facts)['plan']}", None)
         elif note.reason == "start given up":
             self.given_up.add((agent.boot, str(dict(note.facts)["application"])))
 
@@ -164,6 +175,7 @@ class Steering:
             racing |= {n for n, at_s in self._by_hand_s.items() if at_s > asked.at_s}
             for name in (set(asked.names) & set(self._site.ranks)) - racing:
                 self.stopped_s[name] = self._scheduler.now_s
+                self.updated_s.pop(name, None)
 
     def _is_kept(self, agent: Agent, asked: Asked) -> None:
         """What an operator is told to be stopped is on the disk of the agent that says so."""
@@ -248,8 +260,11 @@ class Steering:
         self._reloads.pop(name, None)
         if (record.state, record.cause) == (S.STOPPED, BY_RELOAD):
             self._reloads[name] = host.address
+        if (record.state, record.cause) == (S.STOPPED, BY_COMMAND):
+            self._stopped_at.setdefault(name, set()).add(host.address)
         if record.state is not S.STARTING:
             return
+        self._stopped_at.pop(name, None)
         if record.cause == BY_COMMAND:
             self.from_outside.add(name)
             self._by_hand_s[name] = self._scheduler.now_s
@@ -270,6 +285,9 @@ class Steering:
             names = [f"{record.group}:{name}" for name in record.stopped]
         elif isinstance(record, GroupsReset):
             names = [name for name, address in self._reloads.items() if address == host.address]
+        for name in names:
+            self._stopped_at.get(name, set()).discard(host.address)
+        names = [name for name in names if not self._stopped_at.get(name)]  # a duplicate, by hand
         self.updated_s.update(dict.fromkeys(names, self._scheduler.now_s))
 
     def _note_failure(self, name: str, record: ProcessChanged) -> None:
@@ -301,6 +319,9 @@ class Steering:
         ranked = _RANKED.fullmatch(deed.order.cause)
         if ranked is None:
             return
+        ours = (why for key, why in self._under_way.items() if deed.by.endswith(key.split()[0]))
+        if list(ours).count(ranked["base"]) > 1:
+            return  # an update has made a lower rank due again, and a plan under way goes on
         for group in self._site.groups:
             for other, info in self._everywhere(group):
                 before = self._deeds.get((other.address, info.namespec))
