@@ -30,7 +30,7 @@ from tests.chaos.orders import Verb
 from tests.chaos.sound import Logs
 from tests.chaos.watch import Watch
 from tests.live.harness import Site, wait_for
-from tests.live.nethub import SERVERS, net_servers
+from tests.live.nethub import SERVERS, are_routed, net_servers
 from tests.live.netkeys import NAMES
 from tests.live.netns import EVENT_PORT, INTERNAL_PORT, NetCluster, net_cluster
 
@@ -205,6 +205,10 @@ class Hosts:
         finally:
             process.kill()
             process.wait()
+
+    def is_hub_whole(self) -> bool:
+        """Tell whether every server, if there are any, has a sound route to each other one."""
+        return self._servers is None or are_routed(self._servers)
 
     def note_sockets(self) -> None:
         """Write down who is connected to whom, and what waits there: logs do not tell it."""

@@ -46,6 +46,8 @@ QUIET_S: Final = 90.0
 #: And to stay right for so long.
 STAYS_S: Final = 2.0
 LOOK_S: Final = 0.7
+#: A lease that is older has missed a renewal.
+LEASE_AGE_MS: Final = 3500
 
 
 @dataclass(frozen=True)
@@ -198,6 +200,7 @@ class Nemesis:
         at_s = time.monotonic()
         states: dict[str, set[str]] = {}
         warnings: dict[str, list[str]] = {}
+        is_hub_whole = self.hosts.is_hub_whole()
         for name, site in self.hosts.cluster.sites.items():
             try:
                 states[name] = {n for n, state in site.states().items() if state == "RUNNING"}
@@ -207,6 +210,10 @@ class Nemesis:
                 running = {a["address_name"] for a in listed if a["statename"] == "RUNNING"}
                 # the guest is killed after each storm: until that is noticed, orders wait for it
                 if running != set(NAMES) or any(map(_is_about_a_line, warnings[name])):
+                    states[name].discard(AGENT)
+                # a server that is back makes the others elect, and no write is taken meanwhile
+                lease = status.get("cluster", {}).get("lease", {})
+                if not is_hub_whole or lease.get("age_ms", 0) > LEASE_AGE_MS:
                     states[name].discard(AGENT)
             except AWRY:
                 states[name] = states.get(name, {"(no answer)"}) - {AGENT}

@@ -2,8 +2,11 @@
 
 from __future__ import annotations
 
+import socket
+import struct
 from collections.abc import Iterator, Sequence
 from contextlib import contextmanager
+from pathlib import Path
 from typing import Final
 
 from supvisors.cli.demo.servers import NatsServers, ServerPlace, find_server
@@ -13,6 +16,7 @@ from tests.live.netns import NetCluster
 #: The namespaces of the servers, which are guests of the net.
 SERVERS: Final = ("n0", "n1", "n2")
 PORT, ROUTE_PORT = 4222, 6222
+_ESTABLISHED: Final = "01"
 
 
 @contextmanager
@@ -34,3 +38,18 @@ def net_servers(hosts: NetCluster, directors: Sequence[str]) -> Iterator[NatsSer
         yield made
     finally:
         made.kill()
+
+
+def are_routed(servers: NatsServers) -> bool:
+    """Tell by the kernel's tables whether all servers are connected, and TCP repeats nothing."""
+    for index, process in servers.processes.items():
+        lines = Path(f"/proc/{process.pid}/net/tcp").read_text().splitlines()[1:]
+        peers = set()
+        for _, local, remote, state, _, _, repeats, *_ in map(str.split, lines):
+            if state == _ESTABLISHED and f":{ROUTE_PORT:04X}" in local + remote:
+                if int(repeats, 16):
+                    return False
+                peers.add(socket.inet_ntoa(struct.pack("=I", int(remote[:8], 16))))
+        if peers != {place.host for n, place in enumerate(servers.places) if n != index}:
+            return False
+    return True
