@@ -29,6 +29,7 @@ def imported(*arguments: str) -> set[str]:
                 "asyncio",
                 "zmq",
                 "msgspec",
+                "rich.table",
                 "supvisors.model",
                 "supvisors.config",
                 "supvisors.plugin",

@@ -202,7 +202,7 @@ def test_a_name_does_not_steer_the_terminal() -> None:
 
 def test_what_is_wrong_is_coloured_on_a_terminal() -> None:
     text = "\n".join(shown(STATUS, force_terminal=True, color_system="standard"))
-    assert "\x1b[1;31mSILENT \x1b[0m" in text
+    assert "\x1b[1;31mSILENT\x1b[0m" in text
     assert "\x1b[1;33mwarning: \x1b[0m" in text
 
 

@@ -32,6 +32,23 @@ def test_numbers_stand_right() -> None:
     assert printed(("alpha", "7"), ("b", "123")) == ["NAME   PID", "alpha    7", "b      123"]
 
 
+def test_a_table_that_fits_stands_as_one_that_is_folded() -> None:
+    rows = [
+        ("\N{CJK UNIFIED IDEOGRAPH-65E5}", "7"),
+        ("", "12"),
+        (Text.assemble(("a", BAD), "b"), ""),
+    ]
+    aligned = printed(*rows)
+    assert aligned == ["NAME  PID", "\N{CJK UNIFIED IDEOGRAPH-65E5}      7", "       12", "ab"]
+    assert printed(*rows, (Text("c\nd"), ""))[:-2] == aligned
+
+
+def test_what_does_not_fit_is_folded_and_not_cut() -> None:
+    lines = printed(("x" * 50, "7"))
+    assert max(map(len, lines)) == 40
+    assert "".join(lines).count("x") == 50
+
+
 def test_what_stands_before_is_parted_by_an_empty_line() -> None:
     assert printed(("a", "7"), is_first=False)[0] == ""
 

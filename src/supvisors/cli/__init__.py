@@ -15,7 +15,7 @@ import traceback
 from typing import Annotated, Any, Final
 
 import typer
-from typer.core import TyperGroup
+from typer.core import TyperCommand, TyperGroup
 
 from supvisors import __version__
 from supvisors.cli.command_table import COMMANDS, command_of
@@ -34,7 +34,11 @@ _COMPLETE_VARIABLE = "_SUPVISORS_COMPLETE"
 
 
 class _Group(TyperGroup):
-    """Loads a command when it is run; until then a stub stands for it."""
+    """Loads a command when it is run; a stub stands for it in the help and in completions."""
+
+    def __init__(self, **arguments: Any) -> None:
+        stubs = {name: TyperCommand(name, help=row.help) for name, row in COMMANDS.items()}
+        super().__init__(**{**arguments, "commands": stubs})
 
     def resolve_command(self, ctx: Any, args: list[str]) -> tuple[Any, Any, list[str]]:
         name, _, rest = super().resolve_command(ctx, args)
@@ -54,8 +58,6 @@ def _show_version(wanted: bool) -> None:
 
 
 app = typer.Typer(cls=_Group, rich_markup_mode=None, invoke_without_command=True)
-for _name, _row in COMMANDS.items():
-    app.command(_name, help=_row.help)(lambda: None)
 
 
 @app.callback()

@@ -8,12 +8,12 @@ Tests: tests/cli/test_tables.py, tests/cli/test_status.py.
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Mapping
+from collections.abc import Iterable, Iterator, Mapping
 from datetime import UTC, datetime
 from typing import Any, Final
 
-from rich.console import Console
-from rich.table import Table
+from rich.console import Console, RenderableType
+from rich.segment import Segment, Segments
 from rich.text import Text
 
 from supvisors.cli.show.console import BAD, BUSY, QUIET, STYLES, EventConsole
@@ -22,6 +22,8 @@ from supvisors.shared.plain_text import printable
 #: Width of an output that is no terminal: nothing is folded there.
 UNBOUNDED_WIDTH: Final = 10_000
 MS_PER_S: Final = 1000
+#: Blanks between two columns.
+_GAP: Final = 2
 #: Columns of numbers.
 _RIGHT: Final = frozenset(
     {"LOADING", "PID", "RESTARTS", "START", "STOP", "CPU", "MEMORY", "CHILDREN"}
@@ -48,18 +50,53 @@ def print_table(
     """Print a table after an empty line; nothing when it has no row.
 
     Args:
+        rows: none has more cells than there are titles.
         is_first: nothing stands before it, so it has no empty line.
     """
-    table = Table(box=None, pad_edge=False, header_style=QUIET, padding=(0, 2, 0, 0))
-    for title in titles:
-        justify: Any = "right" if title in _RIGHT else "left"
+    head = [Text(title, QUIET) for title in titles]
+    body = [[Text(printable(c)) if isinstance(c, str) else c for c in row] for row in rows]
+    if not body:
+        return
+    if not is_first:
+        console.print()
+    lines = [head, *(row + [Text()] * (len(head) - len(row)) for row in body)]
+    widths = [max(cell.cell_len for cell in column) for column in zip(*lines, strict=True)]
+    is_flat = all(cell.plain.isprintable() for line in body for cell in line)
+    if is_flat and sum(widths) + _GAP * (len(widths) - 1) <= console.width:
+        console.print(Segments(_aligned(console, lines, widths)))
+    else:
+        console.print(_folded(head, body), soft_wrap=False)
+
+
+def _aligned(console: Console, lines: list[list[Text]], widths: list[int]) -> Iterator[Segment]:
+    """Yield a table that fits. Rich's own takes seven times as long, 9 s for 30,000 rows."""
+    are_right = [title.plain in _RIGHT for title in lines[0]]
+    for line in lines:
+        blanks = 0
+        for cell, width, is_right in zip(line, widths, are_right, strict=True):
+            spare = width - cell.cell_len
+            blanks += spare if is_right else 0
+            if cell.plain:
+                yield Segment(" " * blanks)
+                if cell.spans:
+                    yield from cell.render(console)
+                else:
+                    yield Segment(cell.plain, console.get_style(cell.style))
+                blanks = 0
+            blanks += _GAP + (0 if is_right else spare)
+        yield Segment.line()
+
+
+def _folded(head: list[Text], body: list[list[Text]]) -> RenderableType:
+    from rich.table import Table  # most tables fit, and need not wait for this import
+
+    table = Table(box=None, pad_edge=False, header_style=QUIET, padding=(0, _GAP, 0, 0))
+    for title in head:
+        justify: Any = "right" if title.plain in _RIGHT else "left"
         table.add_column(title, overflow="fold", justify=justify)
-    for row in rows:
-        table.add_row(*(Text(printable(cell)) if isinstance(cell, str) else cell for cell in row))
-    if table.row_count:
-        if not is_first:
-            console.print()
-        console.print(table, soft_wrap=False)
+    for row in body:
+        table.add_row(*row)
+    return table
 
 
 def state_text(body: Body, is_bad: bool = False) -> Text:
