@@ -8,7 +8,7 @@ import pytest
 
 from supvisors.core.inputs import DirectCommand
 from supvisors.core.orchestration.deferred_stops import ON_ITS_WAY_S
-from supvisors.model import BY_COMMAND, ProcessRule
+from supvisors.model import BY_AUTORESTART, BY_AUTOSTART, BY_COMMAND, ProcessRule
 from supvisors.model import ProcessState as S
 from tests.core.managed import Managed
 from tests.core.stage import LOCAL
@@ -52,6 +52,20 @@ def test_what_an_operator_started_there_after_his_stop_runs_on() -> None:
         peer.tap.known[key] = replace(info, event_ns=round((it.now + 1) * 1e9))
     come_back(it)
     assert it.live(20) == []
+
+
+@pytest.mark.parametrize("cause", [BY_AUTORESTART, BY_AUTOSTART])
+def test_what_its_supervisord_started_after_the_stop_does_not(cause: str) -> None:
+    it = Managed({"shop:web": ON_BETA})
+    it.obey()
+    it.lose("beta")
+    it.turn(DirectCommand(99, "stop", ("shop:web",)))
+    it.seconds(1)
+    peer = it.peers["beta"]
+    for key, info in peer.tap.known.items():
+        peer.tap.known[key] = replace(info, event_ns=round((it.now + 1) * 1e9), cause=cause)
+    come_back(it)
+    assert it.live(20) == ["stop shop:web at beta"]
 
 
 def test_a_stop_by_supervisors_own_command_concerns_one_host() -> None:

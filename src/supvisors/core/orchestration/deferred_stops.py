@@ -1,7 +1,7 @@
 """Stops and drains that an operator has ordered while a host was out of reach, and are due now.
 
-Must not touch: what began after the order; stops by Supervisor's own commands, which concern one
-supervisord alone; programs that are disabled, which run on.
+Must not touch: what somebody started after the order; stops by Supervisor's own commands, which
+concern one supervisord alone; programs that are disabled, which run on.
 Invariants: an order that is on its way has its time; a host that is not heard is not asked; what
 runs on a drained host and fits nowhere else stays.
 Tests: tests/core/orchestration/test_deferred_stops.py, tests/sim/, tests/chaos/.
@@ -26,7 +26,7 @@ from supvisors.core.shared import Shared
 from supvisors.core.state.address import Address
 from supvisors.core.state.process import Process
 from supvisors.core.state.process_index import ProcessIndex
-from supvisors.model import BY_COMMAND, AddressState
+from supvisors.model import BY_AUTORESTART, BY_AUTOSTART, BY_COMMAND, AddressState
 
 #: So long an order may be on its way.
 ON_ITS_WAY_S: Final = 5.0
@@ -87,12 +87,14 @@ class DeferredStops:
         )
 
     def _left(self, process: Process) -> Iterator[tuple[Address, Intent]]:
-        """Yield where a process runs since before an operator ended that, and the intent."""
+        """Yield where a process runs though an operator has ended that since, and the intent."""
         for address in process.awake:
             intent = self._intent(process, address)
             if intent is None or address.state is not AddressState.RUNNING:
                 continue
-            if address.here_ms(process.infos[address].event_ns) < said_ms(intent, self._addresses):
+            info = process.infos[address]
+            is_unasked = intent.kind == "process" and info.cause in (BY_AUTOSTART, BY_AUTORESTART)
+            if is_unasked or address.here_ms(info.event_ns) < said_ms(intent, self._addresses):
                 yield address, intent
 
     def _intent(self, process: Process, address: Address) -> Intent | None:
