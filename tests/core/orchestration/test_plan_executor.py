@@ -7,7 +7,7 @@ from dataclasses import replace
 import pytest
 
 from supvisors.core.cluster.peer_rpc import TIMEOUT_S
-from supvisors.core.outputs import Publish
+from supvisors.core.outputs import Publish, SendCall
 from supvisors.model import (
     BY_AUTORESTART,
     BY_COMMAND,
@@ -279,3 +279,15 @@ def test_a_start_that_may_have_begun_is_tried_nowhere_else() -> None:
     it = shop(web=1)
     it.refuses = {f"shop:web at {LOCAL}": "FAILED"}
     assert it.obey() == ["start shop:web at alpha"]
+
+
+def test_a_stop_that_is_over_is_not_repeated_against_the_next_run() -> None:
+    it = Managed({"shop:web": ProcessRule(start_sequence=1, addresses=("beta",))})
+    it.obey()
+    it.ask_master("restart_process", "shop:web")
+    it.drop_orders()
+    it.tell("shop:web", "beta", S.EXITED)
+    assert it.obey() == ["start shop:web at beta"]
+    it.forget()
+    it.seconds(TIMEOUT_S)
+    assert [each.call.verb for each in it.outputs if isinstance(each, SendCall)] == []

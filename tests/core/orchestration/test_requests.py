@@ -211,6 +211,19 @@ def test_a_stop_that_fails_leaves_nothing_down_that_was_stopped_beside_it() -> N
     assert answered(it, request).fault == "ABNORMAL_TERMINATION"
 
 
+@pytest.mark.parametrize("verb", ["rolling_restart", "restart_process"])
+def test_a_stop_that_is_done_without_an_answer_is_followed_by_its_start(verb: RequestVerb) -> None:
+    it = rolling()
+    request = it.ask_master(verb, "shop:w2")
+    for _ in range(7):
+        it.drop_orders()
+        it.seconds(1)
+    it.drop_orders()
+    it.tell("shop:w2", "beta", S.STOPPING, S.STOPPED)
+    assert it.obey() == ["start shop:w2 at beta"]
+    assert answered(it, request).fault == ""
+
+
 @pytest.mark.parametrize(
     "words",
     [

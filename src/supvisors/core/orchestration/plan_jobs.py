@@ -22,7 +22,7 @@ from supvisors.core.messages import CallResult, Vote
 from supvisors.core.orchestration.placement import Placement, Placer
 from supvisors.core.orchestration.plan import DONE, MARGIN_S, Job, Plan
 from supvisors.core.orchestration.plan_handover import PlanHandover
-from supvisors.core.orchestration.stop_jobs import StopJobs
+from supvisors.core.orchestration.stop_jobs import StopJobs, is_stale
 from supvisors.core.shared import Shared
 from supvisors.core.state import history
 from supvisors.core.state.address import Address
@@ -268,7 +268,7 @@ class JobRunner:
             partial(self._answered, plan, job, job.address, job.moves),
             self._leader(),
             cause=cause,
-            is_void=lambda: job.verb == "start" and self.is_held(job),
+            is_void=lambda: self.is_held(job) if job.verb == "start" else is_stale(plan, job),
         )
 
     def _answered(

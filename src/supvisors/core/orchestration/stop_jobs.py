@@ -12,11 +12,12 @@ from __future__ import annotations
 from collections.abc import Callable
 
 from supvisors.core.cluster.peer_rpc import TIMEOUT_S
+from supvisors.core.messages import CallResult
 from supvisors.core.orchestration.plan import DONE, MARGIN_S, Job, Plan
 from supvisors.core.shared import Shared
 from supvisors.core.state.address import Address
 from supvisors.core.state.process import Process
-from supvisors.model import PRESENT_STATES, ProcessState
+from supvisors.model import PRESENT_STATES, AddressState, ProcessState
 
 
 class StopJobs:
@@ -60,15 +61,28 @@ class StopJobs:
             job.moves, job.answer = 1, None
             self._ask(plan, job)
             return None
-        if fault not in ("", "NOT_RUNNING"):
-            assert job.answer is not None, "a fault is one of an answer"
-            if job.answer.not_yet and self._clock.now < job.deadline_s:
-                job.answer = None
-                self._ask(plan, job)
-                return None
-            return f"{info.namespec} on {where}: {job.answer.text or fault}"
+        if job.answer is not None and fault not in ("", "NOT_RUNNING"):
+            return self._refused(plan, job, job.answer)
         return (
             f"{info.namespec} does not stop on {where}"
             if self._clock.now >= job.deadline_s
             else None
         )
+
+    def _refused(self, plan: Plan, job: Job, answer: CallResult) -> str | None:
+        if self._clock.now < job.deadline_s:
+            if answer.not_yet:
+                job.answer = None
+                self._ask(plan, job)
+                return None
+            if answer.unheard and any(step.verb == "start" for step in plan.steps):
+                return None  # it may be done all the same, and would stay down then
+        return f"{job.process.namespec} on {job.address.name}: {answer.text or answer.fault}"
+
+
+def is_stale(plan: Plan, job: Job) -> bool:
+    """Tell whether the order of a stop would meet another run than the one it was meant for.
+
+    On a host that is not heard the process may run on. What a cancelled plan has ordered goes on.
+    """
+    return job.is_over and not plan.is_cancelled and job.address.state is AddressState.RUNNING
