@@ -9,7 +9,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from supvisors.core.cluster.election import Voter, choose, wins
+from supvisors.core.cluster.election import Voter, choose, outnumbers, wins
 from supvisors.core.messages import Vote
 
 RANK = ["alpha", "beta", "gamma", "delta"].index
@@ -156,3 +156,13 @@ def test_agents_of_one_view_come_to_one_master(
     assert [v.address for v in voters.values() if v.leads] == [
         v.vote.address for v in voters.values() if v.vote
     ][:1]
+
+
+def test_two_masters_agree_on_who_stays_though_one_does_not_hear_a_follower() -> None:
+    """Else each would outbid the other without end."""
+    first, second = Vote(1, "alpha", "1"), Vote(2, "beta", "1")
+    alpha = Voter("alpha", "1", first, leads=True, counts=2)
+    beta = Voter("beta", "1", second, leads=True, counts=3)
+    gamma = Voter("gamma", "1", second, follows=True, counts=2)
+    assert outnumbers(second, first, (beta, alpha, gamma), str)
+    assert not outnumbers(first, second, (alpha, beta), str)

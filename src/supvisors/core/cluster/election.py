@@ -123,12 +123,17 @@ def wins(me: Voter, usable: Sequence[Voter], quorum: int = 1) -> bool:
 
 
 def outnumbers(one: Vote, other: Vote, voters: Sequence[Voter], rank: Rank) -> bool:
-    """Tell which of two masters that meet stays: whom more follow, then the first in rank."""
+    """Tell which of two masters that meet stays.
 
-    def standing(master: Vote) -> tuple[int, int | str]:
+    It is the one that more follow, then the one that hears more, then the first in rank. The one
+    that hears more may have followers that its rival does not hear.
+    """
+
+    def standing(master: Vote) -> tuple[int, int, int | str]:
         votes = [voter.vote for voter in voters if voter.vote is not None]
         mine = [v for v in votes if (v.address, v.boot) == (master.address, master.boot)]
-        return -len(mine), rank(master.address)
+        heard = sum(voter.counts for voter in voters if voter.address == master.address)
+        return -len(mine), -heard, rank(master.address)
 
     return standing(one) < standing(other)
 
