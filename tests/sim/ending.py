@@ -174,6 +174,10 @@ def _is_left_down(ending: Ending, site: Site, steering: Steering) -> bool:
     if is_lost:  # and the master has heard that it ran there
         heard = [change for change in why.transitions[-1:] if change.after in PRESENT_STATES]
         return [change.address for change in heard] == [where] and not dict(why.places)[where]
+    # an operator has held it since, and let it go
+    is_freed = why.wanted is not None and why.wanted.wanted == "auto"
+    if is_freed and why.wanted is not None and not record.cause.startswith(why.wanted.why):
+        is_to_start = is_to_start and why.wanted.stamp < record.wall_ns
     is_to_start = is_to_start and not ending.is_enabled
     followers = steering.followers.get(record.cause.partition(", rank ")[0], ())
     return is_to_start and ending.fits and any(agent.boot in followers for agent in ending.agents)

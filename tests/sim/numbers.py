@@ -30,11 +30,13 @@ class Told:
         last: of each life of a supervisord, the number that was told or said to be missing last.
         first: of each address, the life and the number with which it began.
         events: all that was told, in order.
+        unasked: said to be missing while their own host was heard only through another one.
     """
 
     last: dict[Source, int] = field(default_factory=dict)
     first: dict[str, tuple[str, int]] = field(default_factory=dict)
     events: dict[tuple[str, str, int], None] = field(default_factory=dict)
+    unasked: set[tuple[str, str, int]] = field(default_factory=set)
 
 
 class Numbers:
@@ -57,6 +59,8 @@ class Numbers:
                     self._step(here, (address, boot), first)
                     told = self._of(here)
                     told.last[address, boot] = last
+                    if _is_relayed(agent, address):
+                        told.unasked |= {(address, boot, n) for n in range(first, last + 1)}
 
     def _event(self, here: str, source: tuple[str, str, int], body: ProcessEvent) -> None:
         address, boot, number = source
@@ -100,7 +104,13 @@ class Numbers:
                 has = [source for source in self._of(address).events if source[0] == address]
                 first = (address, *told.first[address])
                 begin = has.index(first) if first in has else 0
-                lacks = [source for source in has[begin:] if source not in told.events]
+                known = told.events.keys() | told.unasked
+                lacks = [source for source in has[begin:] if source not in known]
                 if lacks and here != absent:
                     found.append(f"{here} was not told {len(lacks)} events: {lacks[:3]} …")
         return found
+
+
+def _is_relayed(agent: Agent, address: str) -> bool:
+    lines = agent.core.view().warnings
+    return any(line.startswith(f"{address} ") and "passes it on" in line for line in lines)

@@ -199,6 +199,8 @@ class Steering:
         if progress.why.startswith("STOP_APPLICATION"):
             self.given_up.add((agent.boot, progress.application))
         tries = self._tries.setdefault(agent.boot, Counter())
+        if progress.is_left:  # to a master that stays, and does not go on with it
+            self.followers.get(progress.why, set()).discard(agent.boot)
         names = (*progress.active, *progress.waiting)
         if progress.why.startswith("operator"):
             group = f"{progress.application}:" if progress.application else None

@@ -18,6 +18,8 @@ from supvisors.core import ClusterView
 from supvisors.core.cluster.intents import HELD, copy_name
 from supvisors.core.messages import Vote
 from supvisors.model import (
+    BY_AUTORESTART,
+    BY_AUTOSTART,
     BY_COMMAND,
     PRESENT_STATES,
     AddressState,
@@ -142,8 +144,14 @@ def _of_stops(views: Mapping[str, ClusterView], hosts: Mapping[str, Host]) -> li
         for stop in (stops.get(info.namespec), stops.get(copy_name(info.namespec, name)))
         if stop is not None and stop.why != BY_COMMAND
         # a stamp of a clock that was hours ahead does not say which came first
-        if info.event_ns + SKEW_NS < stop.stamp < host.wall_ns
+        # nor does one of a clock that was set since
+        if (info.event_ns + SKEW_NS < stop.stamp < host.wall_ns and _keeps_time(hosts[stop.by]))
+        or info.cause in (BY_AUTOSTART, BY_AUTORESTART)
     ]
+
+
+def _keeps_time(host: Host) -> bool:
+    return abs(host.skew_s) * 1e9 < SKEW_NS
 
 
 def _of_masters(agents: Mapping[str, Agent], views: Mapping[str, ClusterView]) -> list[str]:
