@@ -150,6 +150,20 @@ def test_followers_hear_at_once_that_the_plan_goes_on() -> None:
     assert told[0] == PLAN
 
 
+def test_a_vote_for_a_master_that_is_never_heard_forgets_no_plan() -> None:
+    it = Managed(RULES, waits=True)
+    beta, gamma = it.peers["beta"], it.peers["gamma"]
+    beta.beats = False
+    gamma.beat = replace(gamma.beat, vote=Vote(1, "beta", "1"), follows=True, obeyed=1)
+    it.seconds(1)
+    it.turn(gamma.fetched(left_plans=(PLAN,)))
+    it.seconds(2)
+    gamma.beat = replace(gamma.beat, vote=Vote(2, LOCAL, "1"), follows=False)
+    it.seconds(20)
+    assert it.core.view().master == LOCAL
+    assert PLAN.plan_id in [plan.plan_id for plan in it.core.view().plans]
+
+
 def test_who_was_not_there_learns_from_others_what_was_under_way() -> None:
     it = Managed(RULES, waits=True)
     it.seconds(1)

@@ -211,8 +211,6 @@ class PlanLog:
                 self._outbox.emit(AppendRecord(StateOverride(namespec, None)))
             self._former.clear()
         if master is not None:
-            self._has_obeyed = True
-            self._overheard.clear()
             self._show_all(master)
 
     def _succeed(self) -> None:
@@ -246,6 +244,9 @@ class PlanLog:
             self._master = None  # it may lead anew, in another term, and then begins afresh
 
     def _show_all(self, master: Address) -> None:
+        if master is self._local or master.stream.boot is not None:  # else it has told nothing yet
+            self._has_obeyed = True
+            self._overheard.clear()
         for plan in self.shown:
             if plan.plan_id not in master.claims.plans:
                 del self._shown[plan.plan_id]
