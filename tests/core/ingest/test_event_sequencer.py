@@ -4,11 +4,13 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
+import pytest
+
 from supvisors.core.ingest.event_sequencer import HELD_MAX, RETURN_S, TIMEOUT_S, TRIES_MAX
 from supvisors.core.inputs import PastReceived, Started
 from supvisors.core.messages import Past, PastEvent
-from supvisors.core.outputs import EventGap, FetchPast, Output, Publish
-from supvisors.model import AddressState, ProcessEvent
+from supvisors.core.outputs import EventGap, EventsBegin, FetchPast, Output, Publish
+from supvisors.model import BY_AUTOSTART, AddressState, ProcessEvent
 from supvisors.model import ProcessState as S
 from tests.core.stage import Stage, changed, of, stage
 
@@ -223,9 +225,24 @@ def test_an_agent_goes_on_where_its_journal_ends() -> None:
     assert numbers(answer(it, 4, 5)) == [4, 5]
 
 
-def test_what_was_before_the_first_meeting_is_nobodys_loss() -> None:
-    it = stage("beta", "gamma")
-    assert asked(it.outputs) == []
+@pytest.mark.parametrize(
+    ("cause", "ago_s", "is_ours"),
+    [("automatic start of shop", 1, True), ("an operator", 60, False), (BY_AUTOSTART, 1, False)],
+)
+def test_before_the_first_meeting_counts_what_was_ordered_in_the_life_of_this_agent(
+    cause: str, ago_s: int, is_ours: bool
+) -> None:
+    """The master may meet a host first, and start its programs."""
+    it = stage("beta", met=False)
+    beta = it.peers["beta"]
+    it.seconds(2)
+    miss(it, 1)
+    (shown,) = (a for a in it.core.view().addresses if a.address_name == "beta")
+    wall_ns = shown.remote_time_ms * 1_000_000 - ago_s * 10**9
+    ordered = beta.tap.change("shop", "web", S.STARTING, wall_ns=wall_ns, cause=cause)
+    outputs = it.turn(beta.fetched(recent=(ordered,)))
+    assert asked(outputs) == ([("beta", "beta", "b1", 1)] if is_ours else [])
+    assert of(EventsBegin, outputs) == [EventsBegin("beta", "b1", 1 if is_ours else 2)]
 
 
 def test_waiting_events_are_bounded_and_those_beyond_are_asked_for() -> None:

@@ -20,12 +20,14 @@ from dataclasses import dataclass, field
 from itertools import chain
 from typing import Final
 
+from supvisors.core.clock import NS_PER_MS
+from supvisors.core.inputs import ProcessChanged
 from supvisors.core.messages import Past, PastEvent, PastWanted
 from supvisors.core.outputs import EventGap, EventsBegin, FetchPast, Publish
 from supvisors.core.shared import Shared
 from supvisors.core.state.address import SHUT_OUT, Address
 from supvisors.core.state.mask import EVERY, Mask, with_member
-from supvisors.model import AddressState, ProcessEvent, ProcessFacts
+from supvisors.model import BY_AUTORESTART, BY_AUTOSTART, AddressState, ProcessEvent, ProcessFacts
 
 #: How long a peer may take to answer: it reads its disk.
 TIMEOUT_S: Final = 5.0
@@ -129,7 +131,7 @@ class EventSequencer:
         self._local = shared.addresses.local
         self._outbox = shared.outbox
         self._sources: dict[str, _Source] = {}
-        self._count = 0
+        self._count, self._began_s = 0, 0.0
         #: the sources of which something is wanted, and those that were SILENT at the last tick
         self._behind = self._silent = 0
 
@@ -143,6 +145,7 @@ class EventSequencer:
 
     def load(self, lives: Lives) -> None:
         """Take up what an agent before this one has told."""
+        self._began_s = self._clock.now
         for name, told in lives.items():
             if self._addresses.get(name) is not None and told:
                 known = [_Life(boot, number, number) for boot, number in reversed(told)]
@@ -150,14 +153,19 @@ class EventSequencer:
 
     # --- what happens ----------------------------------------------------------------------
 
-    def listed(self, address: Address, boot: str, number: int) -> None:
-        """A list was loaded, which includes the events up to this number."""
+    def listed(
+        self, address: Address, boot: str, number: int, recent: Iterable[ProcessChanged] = ()
+    ) -> None:
+        """A list was loaded: it includes the events up to `number`, the last ones `recent`."""
         source = self._sources.get(address.name)
         if source is None or not self._counts(address):
-            # what was before we met it is nobody's loss
-            self._sources[address.name] = _Source([_Life(boot, number, number)])
+            # what was before we met it is nobody's loss, unless the master has met it first
+            ordered = (each.number - 1 for each in recent if self._is_news(address, boot, each))
+            begin = min([number, *ordered])
+            source = self._sources[address.name] = _Source([_Life(boot, begin, number)])
             self._silent &= ~address.bit
-            self._outbox.emit(EventsBegin(address.name, boot, number))
+            self._outbox.emit(EventsBegin(address.name, boot, begin))
+            self._pursue(address, source)
             return
         life = source.life(boot)
         if life is not None:
@@ -244,6 +252,14 @@ class EventSequencer:
         source.is_gone = is_gone
         if source.asked is None and source.wanted() is not None:
             self._pursue(address, source)
+
+    def _is_news(self, address: Address, boot: str, change: ProcessChanged) -> bool:
+        """Tell whether somebody has ordered a change while this agent was there to tell it."""
+        if change.boot != boot or change.number < 1 or not self._counts(address):
+            return False
+        ago_s = (self._clock.wall_ns // NS_PER_MS - address.here_ms(change.wall_ns)) / 1000
+        is_ordered = change.cause not in ("", BY_AUTOSTART, BY_AUTORESTART)
+        return is_ordered and self._clock.now - ago_s >= self._began_s
 
     def _counts(self, address: Address) -> bool:
         """Tell whether the numbers of an address are contiguous.

@@ -187,7 +187,7 @@ class PeerStreams:
         peer.stream.loaded_incarnation = fetched.incarnation
         if is_whole:
             self._membership.step(peer, AddressTrigger.CHECKED)
-        self._changes.sequencer.listed(peer, told.tap_boot, peer.stream.number)
+        self._changes.sequencer.listed(peer, told.tap_boot, peer.stream.number, told.recent)
         self._publisher.loading(peer)
         if is_whole:
             self._lists.done(peer)
