@@ -90,6 +90,13 @@ def test_a_flood_of_beats_brings_few_requests() -> None:
     assert len(of(FetchStream, it.outputs)) < 20
 
 
+def test_many_lists_under_way_are_not_asked_for_again_at_the_next_beat() -> None:
+    it = meeting_on_a_hub([f"h{n:03}" for n in range(MEMBER_FETCHES_MAX)])
+    it.forget()
+    it.seconds(1)
+    assert asked(it) == []
+
+
 def test_a_host_that_beats_is_not_lost_because_its_list_is_late() -> None:
     it = stage("beta", "gamma")
     gamma = it.peers["gamma"]

@@ -23,7 +23,8 @@ from supvisors.core.state.address import NEVER, Address
 FETCHES_MAX: Final = 16
 #: The same at a director of members. Their lists have nothing of other hosts, and are a thousand.
 MEMBER_FETCHES_MAX: Final = 96
-#: Beats that waited for a busy agent come all at once, and each would ask again.
+#: For each list under way. Beats that waited for a busy agent come all at once, and each would ask
+#: again.
 REPEAT_MIN_S: Final = 0.02
 
 
@@ -73,7 +74,7 @@ class ListFetches:
             is_new, self._waiting[peer] = peer not in self._waiting, None
             self._membership.await_list(peer, is_asked=False)
             if is_new:  # else the next list or the next tick makes room
-                self.advance()
+                self._fill()
         elif fetch.incarnation != peer.incarnation or fetch.first_s < peer.liveness.checking_s:
             self._begin(peer)
         elif now >= self._repeat_s(fetch):
@@ -93,7 +94,7 @@ class ListFetches:
         self._came_s = self._clock.now
         self._under_way.pop(peer, None)
         self._waiting.pop(peer, None)
-        self.advance()
+        self._fill()
 
     def advance(self) -> None:
         """Give the places of lists that will not come to those that wait."""
@@ -103,6 +104,9 @@ class ListFetches:
             for peer, fetch in self._under_way.items()
             if peer.is_followed and max(fetch.first_s, self._came_s) > begun_s
         }
+        self._fill()
+
+    def _fill(self) -> None:
         while self._waiting and len(self._under_way) < self._most:
             peer = next(iter(self._waiting))
             del self._waiting[peer]
@@ -111,7 +115,7 @@ class ListFetches:
 
     def _repeat_s(self, fetch: _Fetch) -> float:
         last_s = max(fetch.last_s, self._came_s)
-        due_s = last_s + max(REPEAT_MIN_S, (last_s - fetch.first_s) / 2)
+        due_s = last_s + max(REPEAT_MIN_S * len(self._under_way), (last_s - fetch.first_s) / 2)
         return min(due_s, fetch.last_s + self._timeout_s)  # others may never cease to come
 
     def _begin(self, peer: Address) -> None:
