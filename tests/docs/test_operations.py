@@ -1,8 +1,9 @@
-"""The page on operations: its commands exist, its runbook is whole, and its playbook works."""
+"""The page on operations: its commands exist, its runbook is whole, and its recipes work."""
 
 from __future__ import annotations
 
 import re
+import shutil
 import sys
 from pathlib import Path
 from typing import Any
@@ -16,8 +17,13 @@ from supvisors.model import AddressState, SupvisorsState
 from tests.docs.test_many_hosts import run
 from tests.live.cluster import LONG
 from tests.live.harness import serving
+from tests.live.managed import managed, programs, wait_copies
+from tests.live.netkeys import make_keys
 
 TEXT = (Path(__file__).parents[2] / "docs" / "operations.md").read_text()
+RULES = """<root><application name="shop"><start_sequence>1</start_sequence>
+  <program pattern="_"><addresses>alpha</addresses><start_sequence>1</start_sequence></program>
+</application></root>"""
 
 
 def commands(program: str) -> list[list[str]]:
@@ -66,3 +72,52 @@ def test_the_playbook_puts_programs_in_force(tmp_path: Path) -> None:
         assert status == 0, said
         assert "changed=2" in said
         assert site.info("radio")["statename"] == "RUNNING"
+
+
+@pytest.mark.slow
+def test_a_site_comes_back_from_its_backups_with_keys_and_stops(tmp_path: Path) -> None:
+    (backup,) = re.findall(r"^\(umask .*\)$", TEXT, re.M)
+    names, written = ("alpha", "beta"), programs({"shop": ("a_db", "a_web")})
+    with managed(tmp_path, RULES, "", written, names=names) as hosts:
+        make_keys(tmp_path, names)
+        for name in names:  # the directory of a host stands for its root
+            root = tmp_path / name
+            (root / "var" / "lib").mkdir(parents=True)
+            (root / "state").rename(root / "var" / "lib" / "supvisors")
+            hosts.write(name, names, f"{hosts.options}\nstate_dir = {root}/var/lib/supvisors")
+            (root / "etc" / "supervisor").mkdir(parents=True)
+            hosts.sites[name].conf.rename(root / "etc" / "supervisor" / "supervisord.conf")
+            hosts.sites[name].conf.symlink_to("etc/supervisor/supervisord.conf")
+        hosts.start()
+        wait_copies(hosts, "shop:a_web", ["alpha"])
+        hosts.sites["beta"].rpc().supvisors.stop_process("shop:a_web", True)
+        for name in names:
+            status, said = run(tmp_path / name, "sh", "-c", backup.replace("-C /", "-C ."))
+            assert status == 0, said
+        hosts.kill_host(*names)
+        for name in names:
+            root = tmp_path / name
+            shutil.rmtree(root / "etc")
+            shutil.rmtree(root / "var")
+            assert (root / "supvisors.tar.gz").stat().st_mode & 0o077 == 0
+            assert run(root, "tar", "-xpzf", "supvisors.tar.gz") == (0, "")
+        hosts.start()
+        wait_copies(hosts, "shop:a_db", ["alpha"])
+        assert hosts.sites["alpha"].info("shop:a_web")["start"] == 0
+        assert [each["wanted"] for each in hosts.status("beta")["intents"]].count("stopped") == 1
+
+
+@pytest.mark.slow
+def test_programs_go_on_after_an_uninstall_in_its_order(tmp_path: Path) -> None:
+    with serving(tmp_path, "[program:radio]\ncommand = sleep 1000\n") as site:
+        site.stop()
+        (tmp_path / "gone").mkdir()
+        (tmp_path / "gone" / "supvisors.py").write_text("raise ImportError")
+        site.environment["PYTHONPATH"] = str(tmp_path / "gone")
+        site.launch()
+        assert site.wait_ended() != 0, "the configuration still names the plugin"
+        sections = re.split(r"^(?=\[)", site.conf.read_text(), flags=re.M)
+        site.conf.write_text("".join(s for s in sections if "supvisors" not in s.partition("]")[0]))
+        site.start(ready=False)
+        site.wait_state("radio", "RUNNING")
+        assert site.states() == {"radio:radio": "RUNNING"}
