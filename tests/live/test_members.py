@@ -238,6 +238,23 @@ def test_since_at_a_member_equals_the_journals_of_all_hosts(site: tuple[Cluster,
     wait_for(is_equal, lambda: str(sorted(lacking)), every_s=0.5)
 
 
+def test_a_member_that_cannot_keep_its_checkpoints_says_so(site: tuple[Cluster, Caller]) -> None:
+    hosts, _ = site
+    far = hosts.sites["far"]
+    (file,) = wait_for(lambda: list(far.directory.rglob("checkpoints.json")), hosts.logs)
+    file.unlink()
+    file.mkdir()
+
+    def warns() -> bool:
+        far.ctl("restart", "ntp")  # only news makes a checkpoint
+        return any(str(file.name) in line for line in hosts.status("d1")["warnings"])
+
+    try:
+        wait_for(warns, hosts.logs, every_s=1.0)
+    finally:
+        file.rmdir()
+
+
 def test_without_a_director_a_member_shows_its_own_host_and_why(
     site: tuple[Cluster, Caller],
 ) -> None:

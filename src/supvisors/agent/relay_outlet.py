@@ -58,6 +58,7 @@ class RelayOutlet(Outlet):
         self._follower: FeedFollower | None = None
         self._member: MemberCommands | None = None
         self._outbox: EventOutbox | None = None
+        self._saver = RegisterSaver(settings.state_dir, CHECKPOINTS, log)
         if settings.is_member:
             self._be_member(log)
         if store is not None:
@@ -82,8 +83,7 @@ class RelayOutlet(Outlet):
             changed,
         )
         names = self._address, self._settings.directors
-        saver = RegisterSaver(self._settings.state_dir, CHECKPOINTS, log)
-        checkpoints = Checkpoints(saver.load(), saver.save)
+        checkpoints = Checkpoints(self._saver.load(), self._saver.save)
         self._follower = FeedFollower(names, self._settings.tick_period_s, host, checkpoints, log)
         events.relay_from(self._follower)
         self._member = MemberCommands(
@@ -132,7 +132,8 @@ class RelayOutlet(Outlet):
 
     def troubles(self) -> Sequence[str]:
         """Return what is wrong on this host, for the operators of all."""
-        return self._outbox.warnings() if self._outbox and self._peers.engine.server else ()
+        behind = self._outbox.warnings() if self._outbox and self._peers.engine.server else ()
+        return (*behind, *self._saver.warnings())
 
     def warnings(self) -> Sequence[str]:
         """Return why a member shows no more than its own host, if it does."""
