@@ -18,7 +18,6 @@ from supvisors.core import ClusterView
 from supvisors.core.cluster.intents import HELD, copy_name
 from supvisors.core.messages import Vote
 from supvisors.model import (
-    BY_AUTORESTART,
     BY_AUTOSTART,
     BY_COMMAND,
     PRESENT_STATES,
@@ -146,7 +145,7 @@ def _of_stops(views: Mapping[str, ClusterView], hosts: Mapping[str, Host]) -> li
         # a stamp of a clock that was hours ahead does not say which came first
         # nor does one of a clock that was set since
         if (info.event_ns + SKEW_NS < stop.stamp < host.wall_ns and _keeps_time(hosts[stop.by]))
-        or info.cause in (BY_AUTOSTART, BY_AUTORESTART)
+        or info.cause == BY_AUTOSTART
     ]
 
 

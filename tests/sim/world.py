@@ -15,6 +15,7 @@ from typing import Final
 from supvisors.bus.memory import DeliveryRule, Network
 from supvisors.core import Core
 from supvisors.core.inputs import SetFence
+from supvisors.core.orchestration.copies import LACKS_S
 from supvisors.model import AddressState
 from tests.sim.broken import Broken
 from tests.sim.ending import left_down, undone, unsaid
@@ -383,6 +384,7 @@ class World:
     def _lasting_differences(self) -> list[str]:
         """Return what differs even after a beat of everybody: then they look whose copies lack."""
         until_s = self.scheduler.now_s + self._relapse_ticks * self.plan.limits.tick_period_s
+        until_s += LACKS_S if self.site.has_rules else 0.0  # a deferred stop takes a copy away
         while (faults := self._differences()) and self.scheduler.now_s < until_s:
             self.scheduler.run(self.scheduler.now_s + 0.1)
         return faults

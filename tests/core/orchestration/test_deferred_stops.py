@@ -55,7 +55,8 @@ def test_what_an_operator_started_there_after_his_stop_runs_on() -> None:
 
 
 @pytest.mark.parametrize("cause", [BY_AUTORESTART, BY_AUTOSTART])
-def test_what_its_supervisord_started_after_the_stop_does_not(cause: str) -> None:
+def test_an_autostart_after_the_stop_does_not(cause: str) -> None:
+    """An autorestart may continue what an operator has started since."""
     it = Managed({"shop:web": ON_BETA})
     it.obey()
     it.lose("beta")
@@ -65,7 +66,7 @@ def test_what_its_supervisord_started_after_the_stop_does_not(cause: str) -> Non
     for key, info in peer.tap.known.items():
         peer.tap.known[key] = replace(info, event_ns=round((it.now + 1) * 1e9), cause=cause)
     come_back(it)
-    assert it.live(20) == ["stop shop:web at beta"]
+    assert it.live(20) == (["stop shop:web at beta"] if cause == BY_AUTOSTART else [])
 
 
 def test_a_stop_by_supervisors_own_command_concerns_one_host() -> None:

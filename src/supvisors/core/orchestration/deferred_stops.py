@@ -26,7 +26,7 @@ from supvisors.core.shared import Shared
 from supvisors.core.state.address import Address
 from supvisors.core.state.process import Process
 from supvisors.core.state.process_index import ProcessIndex
-from supvisors.model import BY_AUTORESTART, BY_AUTOSTART, BY_COMMAND, AddressState
+from supvisors.model import BY_AUTOSTART, BY_COMMAND, AddressState
 
 #: So long an order may be on its way.
 ON_ITS_WAY_S: Final = 5.0
@@ -93,7 +93,7 @@ class DeferredStops:
             if intent is None or address.state is not AddressState.RUNNING:
                 continue
             info = process.infos[address]
-            is_unasked = intent.kind == "process" and info.cause in (BY_AUTOSTART, BY_AUTORESTART)
+            is_unasked = intent.kind == "process" and info.cause == BY_AUTOSTART
             if is_unasked or address.here_ms(info.event_ns) < said_ms(intent, self._addresses):
                 yield address, intent
 
