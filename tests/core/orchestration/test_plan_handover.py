@@ -150,18 +150,28 @@ def test_followers_hear_at_once_that_the_plan_goes_on() -> None:
     assert told[0] == PLAN
 
 
-def test_a_vote_for_a_master_that_is_never_heard_forgets_no_plan() -> None:
+STOP = replace(PLAN, verb="stop", rest=PlanRemainder((RemainingStep("stop", (WEB,)),)))
+
+
+@pytest.mark.parametrize(
+    ("plan", "age_s", "goes_on"), [(PLAN, 2, True), (PLAN, 60, False), (STOP, 2, False)]
+)
+def test_of_a_master_that_is_never_heard_only_recent_starts_go_on(
+    plan: PlanStatus, age_s: int, goes_on: bool
+) -> None:
+    """Nobody has said here whether its plans have ended."""
     it = Managed(RULES, waits=True)
     beta, gamma = it.peers["beta"], it.peers["gamma"]
     beta.beats = False
     gamma.beat = replace(gamma.beat, vote=Vote(1, "beta", "1"), follows=True, obeyed=1)
     it.seconds(1)
-    it.turn(gamma.fetched(left_plans=(PLAN,)))
-    it.seconds(2)
+    it.turn(gamma.fetched(left_plans=(plan,)))
+    it.seconds(age_s)
     gamma.beat = replace(gamma.beat, vote=Vote(2, LOCAL, "1"), follows=False)
     it.seconds(20)
     assert it.core.view().master == LOCAL
-    assert PLAN.plan_id in [plan.plan_id for plan in it.core.view().plans]
+    told = [each.record for each in of(AppendRecord, it.outputs)]
+    assert (plan in told) == goes_on
 
 
 def test_who_was_not_there_learns_from_others_what_was_under_way() -> None:

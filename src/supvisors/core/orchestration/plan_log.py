@@ -10,6 +10,7 @@ Source: semantics, sections 5 and 6.
 
 from __future__ import annotations
 
+import math
 from collections.abc import Iterable
 from dataclasses import replace
 from typing import Final
@@ -23,6 +24,8 @@ from supvisors.model import ProcessInfo, ProcessState
 
 #: How long the end of a plan may be ahead of what it did.
 LATE_S: Final = 1.0
+#: How long the starts of a master count that is voted for, and not heard.
+OVERHEARD_S: Final = 15.0
 #: Plans that are over and whose outcome is remembered, for those who wait for it.
 ENDED_MAX: Final = 200
 #: Processes that a note names of a plan.
@@ -52,6 +55,8 @@ class PlanLog:
         self.left: tuple[PlanStatus, ...] = ()
         self._overheard: dict[str, PlanStatus] = {}
         self._has_obeyed = False
+        #: when this agent first voted for a master, which it may never hear
+        self._voted_s = math.inf
         #: by namespec, the plan for which a loader has done its work last
         self._loaded: dict[str, str] = {}
 
@@ -211,17 +216,27 @@ class PlanLog:
                 self._outbox.emit(AppendRecord(StateOverride(namespec, None)))
             self._former.clear()
         if master is not None:
+            self._voted_s = min(self._voted_s, self._clock.now)
             self._show_all(master)
 
     def _succeed(self) -> None:
         """Tell the plans of the master before as ours, so that all go on showing them."""
         for over, _ in list(self._late.values()):
             self._show(over)
-        found = {**self._overheard, **self._shown}
+        found = {name: plan for name, plan in self._overheard.items() if self._is_safe(plan)}
+        found |= self._shown
         self.left = tuple(plan for _, plan in sorted(found.items()) if plan.rest is not None)
         self._local.claims.plans = {plan.plan_id: plan for plan in self.left}
         for plan in self.left:
             self._outbox.emit(AppendRecord(plan))
+
+    def _is_safe(self, overheard: PlanStatus) -> bool:
+        """Tell whether a plan may go on, which a master that was not heard here may have ended."""
+        if math.isinf(self._voted_s):
+            return True
+        steps = overheard.rest.steps if overheard.rest is not None else ()
+        is_recent = self._clock.now < self._voted_s + OVERHEARD_S
+        return is_recent and all(step.verb == "start" for step in steps)
 
     def forget_local(self) -> None:
         """This agent leads no more: who follows it later shows none of its plans."""
