@@ -51,11 +51,12 @@ class Peer:
     boot: str = "1"
     beats: bool = True
     number: int = 0
+    ahead_ms: int = 0
 
     def ticked(self, ms: int, **fields: Any) -> HeartbeatReceived:
         self.number += 1
         beat = replace(self.beat, number=self.number, **fields)
-        return HeartbeatReceived(self.name, ms, ms + 1, self.boot, beat)
+        return HeartbeatReceived(self.name, ms + self.ahead_ms, ms + 1, self.boot, beat)
 
     def fetched(self, **fields: Any) -> SnapshotReceived:
         known = tuple(self.tap.known.values())

@@ -181,6 +181,22 @@ def test_a_master_whose_clock_is_behind_makes_no_move_of_an_earlier_run() -> Non
     assert it.obey() == ["start shop:web at beta"]
 
 
+def test_a_move_is_one_though_the_clock_here_is_behind_all_others() -> None:
+    it = Managed({"shop:web": ProcessRule(start_sequence=1)}, quorum=1, waits=True)
+    beta, gamma = it.peers["beta"], it.peers["gamma"]
+    beta.beats, gamma.ahead_ms = False, 60_000
+    gamma.tap.change("shop", "web", S.EXITED, wall_ns=59 * 10**9)
+    gamma.beat = replace(gamma.beat, vote=Vote(5, "gamma", "1"), leads=True, obeyed=5)
+    it.seconds(1)
+    ran = ProcessInfo("shop", "web", S.RUNNING, event_ns=30 * 10**9)
+    it.turn(gamma.fetched(lost=(HostLost("beta", "1", 9, 40 * 10**9, (ran,)),)))
+    it.seconds(1)
+    gamma.beats = False
+    it.seconds(20)
+    come_back(it, "beta")
+    assert it.obey() == []
+
+
 @pytest.mark.parametrize("has_moved", [False, True])
 def test_the_next_master_knows_what_was_lost_and_what_was_moved_and_has_ended(
     has_moved: bool,

@@ -102,9 +102,11 @@ class HostReturns:
         if process is None or not process.rule.single:
             return process is None
         # the verdict is dated by a master's clock, which may be behind
-        lost_ms = max(lost.at_ns // 1_000_000, address.here_ms(ran.event_ns))
-        others = ((a, info) for a, info in process.infos.items() if a is not address)
-        return any(info.event_ns and a.here_ms(info.event_ns) > lost_ms for a, info in others)
+        return any(
+            info.event_ns > lost.at_ns and _is_later(other, info, address, ran)
+            for other, info in process.infos.items()
+            if other is not address
+        )
 
     def _is_waiting(self, name: str, address: Address) -> bool:
         process = self._processes.find(name)
@@ -201,6 +203,13 @@ def _ran(info: ProcessInfo) -> bool:
     if info.state in (ProcessState.STOPPING, ProcessState.STOPPED):
         return info.cause in (BY_SHUTDOWN, BY_RELOAD)
     return info.state in PRESENT_STATES or info.again
+
+
+def _is_later(other: Address, info: ProcessInfo, lost: Address, ran: ProcessInfo) -> bool:
+    """Tell whether one host's word is newer than that of a lost one, whose clock may be unknown."""
+    if lost.beat is None:
+        return info.event_ns > ran.event_ns
+    return other.here_ms(info.event_ns) > lost.here_ms(ran.event_ns)
 
 
 def _is_at_rest(process: Process, is_down: bool) -> bool:
