@@ -224,6 +224,30 @@ def test_a_stop_that_is_done_without_an_answer_is_followed_by_its_start(verb: Re
     assert answered(it, request).fault == ""
 
 
+def test_a_stop_that_is_lost_is_not_waited_for_as_long_as_a_stop_may_take() -> None:
+    it = Managed({"shop:db": ProcessRule(start_sequence=1, addresses=("beta",))}, waits=True)
+    known = it.peers["beta"].tap.known
+    info = known["shop", "db"]
+    known["shop", "db"] = replace(info, timing=replace(info.timing, stopwaitsecs=600))
+    it.meet()
+    it.live(3)
+    request = it.ask_master("restart_application", "shop")
+    it.drop_orders()
+    it.live(12)
+    assert "did not answer" in answered(it, request).text
+
+
+def test_a_stop_spoils_no_request_that_is_done_with_its_application() -> None:
+    it = Managed({name: ProcessRule() for name in ("office:mail", "shop:db")})
+    it.answers["office:mail"] = (S.STARTING,)
+    request = it.ask_master("start_process", "shop:db", "office:mail")
+    it.obey()
+    it.ask_master("stop_application", "shop")
+    it.obey()
+    it.tell("office:mail", LOCAL, S.RUNNING)
+    assert answered(it, request).fault == ""
+
+
 @pytest.mark.parametrize(
     "words",
     [

@@ -149,7 +149,7 @@ class PlanExecutor:
             self.cancel(plan, why)
             return
         self._leave(plan, (job for job in plan.jobs if job.process.namespec in names))
-        plan.faults.append(f"{', '.join(sorted(plan.names & names))}: {why}")
+        plan.faults += [f"{name}: {why}" for name in sorted(plan.names & names)]
         plan.leave_out(names)
         self._of.release(plan)
         if not plan.is_parked:

@@ -76,7 +76,10 @@ class StopJobs:
                 self._ask(plan, job)
                 return None
             if answer.unheard and any(step.verb == "start" for step in plan.steps):
-                return None  # it may be done all the same, and would stay down then
+                job.refused_s = self._clock.now if job.refused_s is None else job.refused_s
+                is_stopping = job.info is not None and job.info.state is ProcessState.STOPPING
+                if is_stopping or self._clock.now < job.refused_s + TIMEOUT_S:
+                    return None  # it may be done all the same, and would stay down then
         return f"{job.process.namespec} on {job.address.name}: {answer.text or answer.fault}"
 
 
