@@ -119,7 +119,10 @@ class Coordinator:
             return leadership.follow(usable, None)
         if self.lease is None:
             count = count if self.has_directors else 0
-            return leadership.elect(usable, may_elect=assembled, count=count, quorum=quorum)
+            heard = 1 + self.membership.vouched.bit_count()
+            return leadership.elect(
+                usable, may_elect=assembled, count=count, quorum=quorum, heard=heard
+            )
         is_fit = assembled and count >= quorum and self._local.state is AddressState.RUNNING
         self.lease.advance(may_hold=is_fit, epoch=leadership.highest_epoch)
         return leadership.follow(usable, self.lease.held)

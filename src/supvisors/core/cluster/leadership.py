@@ -129,7 +129,7 @@ class Leadership:
         self.vote, self.leads = vote, vote is not None and vote == held
         return self._obey(voters)
 
-    def elect(self, usable: Mask, *, may_elect: bool, count: int, quorum: int) -> bool:
+    def elect(self, usable: Mask, *, may_elect: bool, count: int, quorum: int, heard: int) -> bool:
         """Vote anew; return whether there is another master, or none any more.
 
         Args:
@@ -137,6 +137,7 @@ class Leadership:
             may_elect: a new epoch may be begun.
             count: how many addresses count here, ours included.
             quorum: how many a master must count.
+            heard: how many our beats say that we hear, ours included.
         """
         self._epoch = max(self._epoch, self.vote.epoch if self.vote is not None else 0)
         self._ballots.require(max(1, quorum))
@@ -156,7 +157,7 @@ class Leadership:
             )
             vote = self._doubt(voters, vote)
             if 2 * quorum <= len(self._addresses):  # two sides may lead
-                vote = self._meet(me, voters, vote, rank, usable)
+                vote = self._meet(replace(me, counts=heard), voters, vote, rank, usable)
         if vote != self.vote:
             self._note_vote(vote)
             self.leads = self.leads and _is_of_one(self.vote, vote)
