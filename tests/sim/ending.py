@@ -165,7 +165,7 @@ def _is_left_down(ending: Ending, site: Site, steering: Steering) -> bool:
         return False
     if any(given_up == group for _, given_up in steering.given_up):
         return False
-    record, where, _ = steering.last[ending.name]
+    record, where, at_s = steering.last[ending.name]
     if record.state in (S.STOPPED, S.STOPPING):
         is_lost = record.cause == BY_SHUTDOWN
         is_to_start = _BEGINS_ANEW.search(record.cause) is not None
@@ -180,7 +180,10 @@ def _is_left_down(ending: Ending, site: Site, steering: Steering) -> bool:
         is_to_start = is_to_start and why.wanted.stamp < record.wall_ns
     is_to_start = is_to_start and not ending.is_enabled
     followers = steering.followers.get(record.cause.partition(", rank ")[0], ())
-    return is_to_start and ending.fits and any(agent.boot in followers for agent in ending.agents)
+    is_known = any(agent.boot in followers for agent in ending.agents)
+    # without a word of the plan, the master needs the cause of the stop
+    is_told = ending.master.started_s < at_s and any(i.cause == record.cause for i in ending.infos)
+    return is_to_start and ending.fits and (is_known or is_told)
 
 
 def _has_heard_it_fail(why: Why) -> bool:

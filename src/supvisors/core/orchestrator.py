@@ -20,6 +20,7 @@ from supvisors.core.messages import Call, CallResult, Ending, HostLost, Request,
 from supvisors.core.operators.direct_commands import DirectCommands
 from supvisors.core.operators.forwarding import RequestForwarder
 from supvisors.core.operators.rules_reload import RulesReload
+from supvisors.core.orchestration.broken_restarts import BrokenRestarts
 from supvisors.core.orchestration.copies import Copies
 from supvisors.core.orchestration.deferred_stops import DeferredStops
 from supvisors.core.orchestration.deployment import Deployment
@@ -97,6 +98,7 @@ class Orchestrator:
             shared, self.intents, self.plans, calls, self._placer, detector, self._leader
         )
         self._vanished_runs = VanishedRuns(shared, self.intents, detector)
+        self._broken_restarts = BrokenRestarts(shared, self.intents, self.plans)
         self._deployment = Deployment(
             shared, self.intents, self._executor, self._vanished_runs, self._leader, calls.new_id
         )
@@ -256,6 +258,7 @@ class Orchestrator:
         self._deployment.recovery.prune()
         if is_tick:
             self.copies.publish_lacking()
+            self._broken_restarts.detect(follows=self._master() not in (None, self._local))
             self._publisher.recount_loaders()
         self._acts = self._leader() is not None and stays
         if not self._acts:
@@ -279,7 +282,7 @@ class Orchestrator:
         if may_act:
             self._returns.advance()  # where it ran, before anybody looks for a place
         if is_tick:
-            self._vanished_runs.detect()
+            self._vanished_runs.detect(self._broken_restarts.processes)
         if is_tick or self._deployment.is_starting:
             self._deployment.start(may_act=may_act)
         if may_act:

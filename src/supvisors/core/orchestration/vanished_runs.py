@@ -13,7 +13,7 @@ is newer than everything that any host has to tell of the process.
 
 from __future__ import annotations
 
-from collections.abc import Collection
+from collections.abc import Collection, Iterable
 from typing import Final
 
 from supvisors.core.cluster.failure_detector import FailureDetector
@@ -42,10 +42,15 @@ class VanishedRuns:
         self._looked_s = 0.0
         self._down = ProcessIndex(shared.processes, self._is_down)
 
-    def detect(self) -> None:
-        """See which ones there are."""
+    def detect(self, broken: Iterable[Process]) -> None:
+        """See which ones there are.
+
+        Args:
+            broken: those of `broken_restarts.py`, which wait for the same word of all hosts.
+        """
         self._looked_s = self._clock.now
         names = [process.namespec for process in self._down if self._is_one(process)]
+        names += [process.namespec for process in broken]
         others = self._addresses.all & ~self._addresses.in_state(AddressState.RUNNING)
         if names and not all(map(self._detector.is_lost, self._addresses.each(others))):
             names = []

@@ -1,0 +1,94 @@
+"""Processes that a plan has stopped to start them again, and whose plan is lost.
+
+Must not touch: how they are started (`vanished_runs.py`); plans that are passed on
+(`plan_handover.py`).
+Invariants: a restart is broken only for an agent that lived at its stop, heard of no end of its
+plan, and has followed no master since. So a restart that has failed is not tried again.
+Tests: tests/core/orchestration/test_broken_restarts.py, tests/sim/, tests/chaos/.
+
+A master that is not heard can stop a program, and step down before it starts it. The next master
+has never heard of that plan. All that is left of it is the cause of the stop.
+"""
+
+from __future__ import annotations
+
+import math
+import re
+from typing import Final
+
+from supvisors.core.clock import NS_PER_MS
+from supvisors.core.cluster.intent_scope import is_held
+from supvisors.core.cluster.intents import Intents
+from supvisors.core.orchestration.plan_log import PlanLog
+from supvisors.core.shared import Shared
+from supvisors.core.state.process import Process
+from supvisors.core.state.process_index import ProcessIndex
+from supvisors.model import ProcessState
+
+#: A master that is followed for so long has seen to it.
+FOLLOWED_S: Final = 10.0
+#: The causes of the plans that start what they stop (`requests.py`, `repair.py`).
+_RESTART: Final = re.compile(r"operator .*?: (restart_\w+|rolling_restart|drain) |RESTART\w*: ")
+#: Characters by which a cause is told from others; supervisord may have cut the rest.
+_CAUSE_LENGTH: Final = 150
+
+
+class BrokenRestarts:
+    """The processes whose restarts have stopped halfway; every agent looks for them.
+
+    Attributes:
+        processes: as `detect` has found them last.
+    """
+
+    def __init__(self, shared: Shared, intents: Intents, plans: PlanLog) -> None:
+        self._clock, self._intents, self._plans = shared.clock, intents, plans
+        self._halfway = ProcessIndex(shared.processes, _is_halfway)
+        self._began_s = math.inf
+        #: by process and date of its stop, since when a master is followed; None when it is settled
+        self._followed_s: dict[tuple[Process, int], float | None] = {}
+        self.processes: list[Process] = []
+
+    def detect(self, *, follows: bool) -> None:
+        """See which ones there are, at each tick.
+
+        Args:
+            follows: another agent is the master.
+        """
+        now, before = self._clock.now, self._followed_s
+        self._began_s, self._followed_s, self.processes = min(self._began_s, now), {}, []
+        halfway = self._halfway.answers()
+        if not halfway:
+            return
+        under_way = {_short(plan.why) for plan in self._plans.shown}
+        ended = {_short(plan.why) for plan in self._plans.ended.values()} - under_way
+        for process, cause in halfway.items():
+            stop = process, process.newest_ns
+            since_s = before.get(stop, now)
+            if since_s is None or cause in ended or not self._is_open(process):
+                self._followed_s[stop] = None
+            elif cause in under_way:
+                self._followed_s[stop] = now
+            elif follows:
+                self._followed_s[stop] = since_s if now < since_s + FOLLOWED_S else None
+            else:
+                self._followed_s[stop] = now
+                self.processes.append(process)
+
+    def _is_open(self, process: Process) -> bool:
+        """Tell whether it was stopped in the life of this agent, and nobody wants it to stay so."""
+        assert process.newest is not None, "some host has told of its stop"
+        ago_ms = self._clock.wall_ns // NS_PER_MS - process.newest.here_ms(process.newest_ns)
+        is_recent = self._clock.now - ago_ms / 1000 >= self._began_s
+        return is_recent and not is_held(process, self._intents)
+
+
+def _is_halfway(process: Process) -> str:
+    """Return the cause of the stop of a process that is to start again; '' of any other."""
+    info = process.newest_info
+    if info is None or process.alive or process.forced or info.state is not ProcessState.STOPPED:
+        return ""
+    return _short(info.cause) if _RESTART.match(info.cause) else ""
+
+
+def _short(cause: str) -> str:
+    return cause.partition(", rank ")[0][:_CAUSE_LENGTH]
