@@ -28,6 +28,7 @@ from tests.chaos.evidence import (
 from tests.chaos.loaders import badly_loaded
 from tests.chaos.orders import Verb
 from tests.chaos.wishes import Wish, by_hand, drained, held, is_on, wish
+from tests.live.nethub import SERVERS
 
 AGENT: Final = "supvisors:supvisors"
 #: So late an end may be seen that a program did not write itself.
@@ -177,7 +178,7 @@ def _hides(away: Span, stop: Asked, life: Life) -> bool:
 def _delays(away: Span, drain: Asked, life: Life) -> bool:
     """Tell whether a host was drained while out of reach, and a program left it soon after."""
     return (
-        away.subject == life.host
+        away.subject in (life.host, *SERVERS)  # a host may be behind any of them
         and away.began_s <= drain.answered_s
         and drain.asked_s <= away.ended_s + RESOLVED_S
         and life.ended_s <= away.ended_s + RESOLVED_S

@@ -211,6 +211,8 @@ class Nemesis:
                 # the guest is killed after each storm: until that is noticed, orders wait for it
                 if running != set(NAMES) or any(map(_is_about_a_line, warnings[name])):
                     states[name].discard(AGENT)
+                if status["plans"]:  # its operator may have given up waiting
+                    states[name].discard(AGENT)
                 # a server that is back makes the others elect, and no write is taken meanwhile
                 lease = status.get("cluster", {}).get("lease", {})
                 if not is_hub_whole or lease.get("age_ms", 0) > LEASE_AGE_MS:
