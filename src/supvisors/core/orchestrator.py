@@ -306,6 +306,7 @@ class Orchestrator:
             self._led = led
             self._executor.drop()
             self._deployment.reset()
+            self._vanished_runs.reset()
             self._system_stop.reset()
             self._returns.reset()
             self.copies.reset()

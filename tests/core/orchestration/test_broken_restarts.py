@@ -6,12 +6,13 @@ from dataclasses import replace
 
 import pytest
 
-from supvisors.core.messages import PlanStatus
+from supvisors.core.messages import Intent, PlanStatus, Vote
 from supvisors.core.orchestration.broken_restarts import FOLLOWED_S
-from supvisors.model import ProcessRule
+from supvisors.model import ProcessRule, StartingFailureStrategy
 from supvisors.model import ProcessState as S
 from tests.core.managed import Managed
 from tests.core.orchestration.test_plan_handover import LOAD, WEB, led_by_beta, succeed, tell
+from tests.core.stage import LOCAL
 
 DRAIN = "operator beta#1: drain gamma"
 
@@ -82,3 +83,58 @@ def test_nor_what_was_stopped_before_this_agent_began() -> None:
     known["shop", "web"] = replace(known["shop", "web"], event_ns=1, cause=DRAIN)
     it.meet()
     assert starts(it) == []
+
+
+@pytest.mark.parametrize("state", [S.STARTING, S.RUNNING, S.STOPPING])
+def test_it_waits_for_an_earlier_rank_that_the_lost_plan_was_busy_with(state: S) -> None:
+    it = stopped_by(DRAIN)
+    it.tell(LOAD, "gamma", state)
+    succeed(it)
+    assert starts(it) == []
+    it.tell(LOAD, "gamma", S.EXITED)
+    assert starts(it) == [WEB]
+
+
+def test_the_stops_after_a_failed_restart_are_no_part_of_it() -> None:
+    db, web = ProcessRule(start_sequence=1), ProcessRule(required=True, start_sequence=2)
+    web = replace(web, starting_failure_strategy=StartingFailureStrategy.STOP)
+    it = Managed({"shop:db": db, WEB: web})
+    it.obey()
+    it.answers[WEB] = (S.STARTING, S.BACKOFF, S.FATAL)
+    it.ask_master("restart_application", "shop")
+    assert it.obey()[-1] == "stop shop:db at alpha"
+    it = stopped_by(it.done[-1].cause)
+    succeed(it)
+    assert starts(it) == []
+
+
+def test_nor_what_was_started_since_on_a_host_that_has_forgotten_it() -> None:
+    it = stopped_by(DRAIN)
+    it.seconds(1)
+    it.tell(LOAD, "gamma", S.STOPPED, cause=DRAIN)
+    it.seconds(1)
+    it.turn(it.peers["beta"].got(Intent("process", LOAD, "started", int(it.now * 1e9), "beta")))
+    succeed(it)
+    assert starts(it) == [WEB]
+
+
+def test_a_verdict_of_an_earlier_term_starts_nothing() -> None:
+    it = stopped_by(DRAIN)
+    succeed(it)
+    while not it.pending():
+        it.seconds(1)
+    it.obey()
+    gamma = it.peers["gamma"]
+    gamma.beat = replace(gamma.beat, vote=Vote(5, "gamma", "1"), leads=True, obeyed=5)
+    beta = it.peers["beta"]
+    beta.beats, beta.beat = True, replace(beta.beat, vote=gamma.beat.vote, leads=False, obeyed=5)
+    it.turn(gamma.ticked(int(it.now * 1000)))
+    it.turn(beta.ticked(int(it.now * 1000)))
+    it.turn(beta.fetched())
+    it.tell(WEB, LOCAL, S.EXITED)
+    it.seconds(5)
+    assert it.core.view().master == "gamma"
+    for peer in (beta, gamma):
+        peer.beat = replace(peer.beat, vote=Vote(6, LOCAL, "1"), leads=False, obeyed=6)
+    assert starts(it) == []
+    assert it.core.view().master == LOCAL

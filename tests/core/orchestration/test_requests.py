@@ -232,9 +232,20 @@ def test_a_stop_that_is_lost_is_not_waited_for_as_long_as_a_stop_may_take() -> N
     it.meet()
     it.live(3)
     request = it.ask_master("restart_application", "shop")
+    for _ in range(11):
+        it.drop_orders()
+        it.seconds(1)
     it.drop_orders()
-    it.live(12)
+    it.live(1)
     assert "did not answer" in answered(it, request).text
+
+
+def test_a_restart_orders_a_stop_that_is_lost_once_more() -> None:
+    it = rolling()
+    request = it.ask_master("rolling_restart", "shop:w2")
+    it.drop_orders()
+    assert it.live(7) == ["stop shop:w2 at beta", "start shop:w2 at beta"]
+    assert answered(it, request).fault == ""
 
 
 def test_a_stop_spoils_no_request_that_is_done_with_its_application() -> None:

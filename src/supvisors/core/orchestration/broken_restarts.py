@@ -1,7 +1,7 @@
 """Processes that a plan has stopped to start them again, and whose plan is lost.
 
 Must not touch: how they are started (`vanished_runs.py`); plans that are passed on
-(`plan_handover.py`).
+(`plan_handover.py`); copies (`copies.py`).
 Invariants: a restart is broken only for an agent that lived at its stop, heard of no end of its
 plan, and has followed no master since. So a restart that has failed is not tried again.
 Tests: tests/core/orchestration/test_broken_restarts.py, tests/sim/, tests/chaos/.
@@ -14,11 +14,13 @@ from __future__ import annotations
 
 import math
 import re
+from collections.abc import Iterable
 from typing import Final
 
 from supvisors.core.clock import NS_PER_MS
-from supvisors.core.cluster.intent_scope import is_held
+from supvisors.core.cluster.intent_scope import is_held, is_last_word
 from supvisors.core.cluster.intents import Intents
+from supvisors.core.orchestration.plan import GIVEN_UP
 from supvisors.core.orchestration.plan_log import PlanLog
 from supvisors.core.shared import Shared
 from supvisors.core.state.process import Process
@@ -31,6 +33,8 @@ FOLLOWED_S: Final = 10.0
 _RESTART: Final = re.compile(r"operator .*?: (restart_\w+|rolling_restart|drain) |RESTART\w*: ")
 #: Characters by which a cause is told from others; supervisord may have cut the rest.
 _CAUSE_LENGTH: Final = 150
+#: By so much the dates of a host are uncertain here: its beats may have been late.
+_SKEW_S: Final = 10.0
 
 
 class BrokenRestarts:
@@ -42,6 +46,7 @@ class BrokenRestarts:
 
     def __init__(self, shared: Shared, intents: Intents, plans: PlanLog) -> None:
         self._clock, self._intents, self._plans = shared.clock, intents, plans
+        self._addresses, self._processes = shared.addresses, shared.processes
         self._halfway = ProcessIndex(shared.processes, _is_halfway)
         self._began_s = math.inf
         #: by process and date of its stop, since when a master is followed; None when it is settled
@@ -73,12 +78,19 @@ class BrokenRestarts:
             else:
                 self._followed_s[stop] = now
                 self.processes.append(process)
+        groups = {process.group for process in self.processes}
+        busy = {group: _first_busy_rank(self._processes.members(group)) for group in groups}
+        self.processes = [p for p in self.processes if p.rule.start_sequence <= busy[p.group]]
 
     def _is_open(self, process: Process) -> bool:
-        """Tell whether it was stopped in the life of this agent, and nobody wants it to stay so."""
+        """Tell whether it was stopped in the life of this agent, and that is the last word."""
         assert process.newest is not None, "some host has told of its stop"
         ago_ms = self._clock.wall_ns // NS_PER_MS - process.newest.here_ms(process.newest_ns)
-        is_recent = self._clock.now - ago_ms / 1000 >= self._began_s
+        # a date that is still to come is one of a clock that was set back since
+        is_recent = -_SKEW_S < ago_ms / 1000 <= self._clock.now - self._began_s
+        intent = self._intents.get("process", process.namespec)
+        if intent is not None and is_last_word(intent, process, self._addresses):
+            return False
         return is_recent and not is_held(process, self._intents)
 
 
@@ -87,7 +99,19 @@ def _is_halfway(process: Process) -> str:
     info = process.newest_info
     if info is None or process.alive or process.forced or info.state is not ProcessState.STOPPED:
         return ""
-    return _short(info.cause) if _RESTART.match(info.cause) else ""
+    is_restart = _RESTART.match(info.cause) and not info.cause.endswith(GIVEN_UP)
+    return _short(info.cause) if is_restart and process.rule.single else ""
+
+
+def _first_busy_rank(members: Iterable[Process]) -> float:
+    """Return the lowest rank of an application that is still on its way; infinite for none."""
+    busy = (
+        member.rule.start_sequence
+        for member in members
+        for address in member.alive
+        if member.rule.wait_exit or member.infos[address].state is not ProcessState.RUNNING
+    )
+    return min((rank for rank in busy if rank > 0), default=math.inf)
 
 
 def _short(cause: str) -> str:

@@ -23,6 +23,8 @@ from supvisors.model import ProcessInfo, StartingStrategy
 MARGIN_S: Final = 5.0
 #: How a job ends that ends well; else in words, or not yet.
 DONE: Final = ""
+#: The end of the cause of what a plan stops after a failure.
+GIVEN_UP: Final = ", since the start is given up"
 
 
 @dataclass(frozen=True, slots=True)
@@ -64,6 +66,7 @@ class Job:
         unable: what supervisords that cannot start it said.
         boot: identity of the supervisord that was asked.
         has_ended: it had ended before this master came to it.
+        is_repeated: it is a stop that had no answer, and was ordered again.
         is_over: its plan has it no more.
     """
 
@@ -83,6 +86,7 @@ class Job:
     unable: dict[Address, str] = field(default_factory=dict)
     boot: str | None = None
     has_ended: bool = False
+    is_repeated: bool = False
     is_over: bool = False
 
     @property
@@ -214,6 +218,14 @@ class Plan:
         """Namespecs of all that it still concerns."""
         names = {name for step in self.steps for name in step.names}
         return names | self.backlog.keys() | {job.process.namespec for job in self.jobs}
+
+    def cause_of(self, job: Job) -> str:
+        """Return the cause with which a job of the step under way is ordered."""
+        rank = self.step.rank if self.step is not None else None
+        cause = self.why if rank is None else f"{self.why}, rank {rank}"
+        if job.unable:
+            cause += f", since it does not start on {[*job.unable.values()][-1]}"
+        return cause + GIVEN_UP if self.is_given_up and job.verb == "stop" else cause
 
     def note_hosts(self, jobs: Iterable[Job]) -> None:
         """Remember where these jobs are placed now."""

@@ -254,10 +254,6 @@ class JobRunner:
         self._ask(plan, job)
 
     def _ask(self, plan: Plan, job: Job) -> None:
-        rank = plan.step.rank if plan.step is not None else None
-        cause = plan.why if rank is None else f"{plan.why}, rank {rank}"
-        if job.unable:
-            cause += f", since it does not start on {[*job.unable.values()][-1]}"
         name, address = job.process.namespec, job.address
         argument = self._intents.argument_at(name, address.name) if job.verb == "start" else ""
         self._calls.ask(
@@ -267,7 +263,7 @@ class JobRunner:
             argument,
             partial(self._answered, plan, job, job.address, job.moves),
             self._leader(),
-            cause=cause,
+            cause=plan.cause_of(job),
             is_void=lambda: self.is_held(job) if job.verb == "start" else is_stale(plan, job),
         )
 

@@ -70,16 +70,15 @@ class StopJobs:
         )
 
     def _refused(self, plan: Plan, job: Job, answer: CallResult) -> str | None:
+        # it may be done all the same, and would stay down if its start did not follow
+        is_in_doubt = answer.unheard and any(step.verb == "start" for step in plan.steps)
         if self._clock.now < job.deadline_s:
-            if answer.not_yet:
-                job.answer = None
+            if is_in_doubt and job.info is not None and job.info.state is ProcessState.STOPPING:
+                return None
+            if answer.not_yet or (is_in_doubt and not job.is_repeated):
+                job.answer, job.is_repeated = None, job.is_repeated or is_in_doubt
                 self._ask(plan, job)
                 return None
-            if answer.unheard and any(step.verb == "start" for step in plan.steps):
-                job.refused_s = self._clock.now if job.refused_s is None else job.refused_s
-                is_stopping = job.info is not None and job.info.state is ProcessState.STOPPING
-                if is_stopping or self._clock.now < job.refused_s + TIMEOUT_S:
-                    return None  # it may be done all the same, and would stay down then
         return f"{job.process.namespec} on {job.address.name}: {answer.text or answer.fault}"
 
 

@@ -42,6 +42,10 @@ class VanishedRuns:
         self._looked_s = 0.0
         self._down = ProcessIndex(shared.processes, self._is_down)
 
+    def reset(self) -> None:
+        """Another term of ours looks anew: anything may have happened since the last one."""
+        self._since_s = {}
+
     def detect(self, broken: Iterable[Process]) -> None:
         """See which ones there are.
 
