@@ -129,6 +129,20 @@ def test_a_stop_counts_though_the_start_was_noted_after_it() -> None:
     assert wanted(stage) == {WEB: "stopped"}
 
 
+def test_but_not_after_another_start_that_took_it_for_running() -> None:
+    stage = master()
+    m0 = stage.peers["m0"]
+    stage.turn(m0.got(m0.tap.change("shop", "web", S.RUNNING, cause="automatic start of shop")))
+    stop = said(stage, "m0", "stopped")
+    stage.seconds(1)
+    order(stage, "started")
+    stage.turn(
+        m0.got(m0.tap.change("shop", "web", S.STOPPED, wall_ns=stop.stamp, cause=BY_COMMAND))
+    )
+    stage.turn(m0.got(stop))
+    assert wanted(stage) == {WEB: "started"}
+
+
 COPIES = FixedRules({WEB: ProcessRule(single=False)})
 
 

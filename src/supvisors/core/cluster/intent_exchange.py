@@ -29,7 +29,7 @@ from supvisors.core.messages import Call, CallResult, Intent, Wanted
 from supvisors.core.shared import Shared
 from supvisors.core.state.address import Address
 from supvisors.core.state.process import Process
-from supvisors.model import BY_COMMAND, AddressState
+from supvisors.model import BY_COMMAND, AddressState, ProcessState
 
 #: Registers in one call, which has to fit one message.
 CALL_INTENTS_MAX: Final = 50
@@ -118,7 +118,10 @@ class IntentExchange:
             return False
         if name != process.namespec:  # of a copy, which no command elsewhere starts
             return ours.why == BY_COMMAND
-        return ours.wanted == "started" and not process.awake and process.newest is member
+        runs = [t.why for t in process.history if t.after is ProcessState.RUNNING]
+        is_of_that_run = not runs or runs[-1].startswith(ours.why)  # else a later order spoke
+        is_down = not process.awake and process.newest is member
+        return ours.wanted == "started" and is_of_that_run and is_down
 
     def take_call(self, call: Call) -> bool:
         """As a member: take the registers that a director sends; return False of other calls."""
