@@ -108,12 +108,10 @@ def test_the_stops_after_a_failed_restart_are_no_part_of_it() -> None:
     assert starts(it) == []
 
 
-def test_nor_what_was_started_since_on_a_host_that_has_forgotten_it() -> None:
+def test_nor_a_loader_which_may_have_done_its_work_since() -> None:
     it = stopped_by(DRAIN)
-    it.seconds(1)
+    it.turn(it.peers["beta"].got(Intent("process", LOAD, "started", 1, "beta")))
     it.tell(LOAD, "gamma", S.STOPPED, cause=DRAIN)
-    it.seconds(1)
-    it.turn(it.peers["beta"].got(Intent("process", LOAD, "started", int(it.now * 1e9), "beta")))
     succeed(it)
     assert starts(it) == [WEB]
 

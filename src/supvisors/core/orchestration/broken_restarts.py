@@ -1,7 +1,7 @@
 """Processes that a plan has stopped to start them again, and whose plan is lost.
 
 Must not touch: how they are started (`vanished_runs.py`); plans that are passed on
-(`plan_handover.py`); copies (`copies.py`).
+(`plan_handover.py`); copies (`copies.py`); loaders, which may have done their work since.
 Invariants: a restart is broken only for an agent that lived at its stop, heard of no end of its
 plan, and has followed no master since. So a restart that has failed is not tried again.
 Tests: tests/core/orchestration/test_broken_restarts.py, tests/sim/, tests/chaos/.
@@ -18,7 +18,7 @@ from collections.abc import Iterable
 from typing import Final
 
 from supvisors.core.clock import NS_PER_MS
-from supvisors.core.cluster.intent_scope import is_held, is_last_word
+from supvisors.core.cluster.intent_scope import is_held
 from supvisors.core.cluster.intents import Intents
 from supvisors.core.orchestration.plan import GIVEN_UP
 from supvisors.core.orchestration.plan_log import PlanLog
@@ -46,7 +46,7 @@ class BrokenRestarts:
 
     def __init__(self, shared: Shared, intents: Intents, plans: PlanLog) -> None:
         self._clock, self._intents, self._plans = shared.clock, intents, plans
-        self._addresses, self._processes = shared.addresses, shared.processes
+        self._processes = shared.processes
         self._halfway = ProcessIndex(shared.processes, _is_halfway)
         self._began_s = math.inf
         #: by process and date of its stop, since when a master is followed; None when it is settled
@@ -83,14 +83,11 @@ class BrokenRestarts:
         self.processes = [p for p in self.processes if p.rule.start_sequence <= busy[p.group]]
 
     def _is_open(self, process: Process) -> bool:
-        """Tell whether it was stopped in the life of this agent, and that is the last word."""
+        """Tell whether it was stopped in the life of this agent, and nobody wants it to stay so."""
         assert process.newest is not None, "some host has told of its stop"
         ago_ms = self._clock.wall_ns // NS_PER_MS - process.newest.here_ms(process.newest_ns)
         # a date that is still to come is one of a clock that was set back since
         is_recent = -_SKEW_S < ago_ms / 1000 <= self._clock.now - self._began_s
-        intent = self._intents.get("process", process.namespec)
-        if intent is not None and is_last_word(intent, process, self._addresses):
-            return False
         return is_recent and not is_held(process, self._intents)
 
 
@@ -100,7 +97,8 @@ def _is_halfway(process: Process) -> str:
     if info is None or process.alive or process.forced or info.state is not ProcessState.STOPPED:
         return ""
     is_restart = _RESTART.match(info.cause) and not info.cause.endswith(GIVEN_UP)
-    return _short(info.cause) if is_restart and process.rule.single else ""
+    is_server = process.rule.single and not process.rule.wait_exit
+    return _short(info.cause) if is_restart and is_server else ""
 
 
 def _first_busy_rank(members: Iterable[Process]) -> float:
