@@ -196,6 +196,32 @@ def test_who_follows_passes_on_what_the_master_has_begun() -> None:
     assert (listed.plans, listed.left_plans) == ((), (PLAN,))
 
 
+def test_the_master_tells_where_it_has_ordered_a_start() -> None:
+    it = Managed({WEB: ProcessRule(addresses=("gamma",))})
+    it.ask_master("start_process", WEB)
+    (plan,) = it.core.view().plans
+    assert plan.rest is not None
+    assert plan.rest.homes == ((WEB, "gamma"),)
+
+
+@pytest.mark.parametrize("has_begun", [True, False])
+def test_a_start_goes_nowhere_else_while_its_host_has_not_told_of_it(has_begun: bool) -> None:
+    it = led_by_beta(("beta", "gamma", "delta", "omega"))
+    it.tell(LOAD, "delta", S.STARTING, S.RUNNING, S.EXITED)
+    rest = PlanRemainder((STEPS[1],), homes=((WEB, "gamma"),))
+    tell(it, replace(PLAN, waiting=(), active=(WEB,), rest=rest))
+    gamma = it.peers["gamma"]
+    gamma.boot = "2"  # its agent was started again, and its list does not come
+    succeed(it)
+    assert it.live(10) == []
+    if has_begun:
+        gamma.tap.change("shop", "web", S.RUNNING, wall_ns=int(it.now * 1e9))
+    it.seconds(1)
+    it.turn(gamma.fetched())
+    assert it.live(3) == ([] if has_begun else [f"start {WEB} at gamma"])
+    assert it.core.view().plans == ()
+
+
 # --- a host that is back before it was lost ------------------------------------------------------
 
 

@@ -134,6 +134,15 @@ class FailureDetector:
                 return address
         return None
 
+    def is_in_doubt(self, address: Address) -> bool:
+        """Tell whether a host is not lost, and may have done something that it has not told."""
+        if address is self._local or self.is_lost(address):
+            return False
+        stream = address.stream
+        is_loaded = stream.loaded_incarnation == address.incarnation and not stream.has_hole
+        is_late = self._membership.late & address.bit and address.liveness.relay is None
+        return bool(is_late) or not (address.is_followed and is_loaded)
+
     def unlisted(self) -> Address | None:
         """Return a host that runs for others and whose processes are not known here, else None."""
         unknown = self._losses.unlisted & ~self._addresses.in_state(*SHUT_OUT)

@@ -23,6 +23,8 @@ from supvisors.model import ProcessInfo, StartingStrategy
 MARGIN_S: Final = 5.0
 #: How a job ends that ends well; else in words, or not yet.
 DONE: Final = ""
+#: What is said of a start that was taken; what is not spawned at once is tried again there.
+_TAKEN: Final = frozenset({"", "ALREADY_STARTED", "SPAWN_ERROR"})
 #: The end of the cause of what a plan stops after a failure.
 GIVEN_UP: Final = ", since the start is given up"
 
@@ -66,6 +68,7 @@ class Job:
         unable: what supervisords that cannot start it said.
         boot: identity of the supervisord that was asked.
         has_ended: it had ended before this master came to it.
+        home: where the master before may have ordered it, None for nowhere.
         is_repeated: it is a stop that had no answer, and was ordered again.
         is_over: its plan has it no more.
     """
@@ -86,6 +89,7 @@ class Job:
     unable: dict[Address, str] = field(default_factory=dict)
     boot: str | None = None
     has_ended: bool = False
+    home: Address | None = None
     is_repeated: bool = False
     is_over: bool = False
 
@@ -99,6 +103,11 @@ class Job:
     def info(self) -> ProcessInfo | None:
         """The last info of its process on its address, None without one."""
         return self.process.infos.get(self.placed) if self.placed is not None else None
+
+    @property
+    def refusal(self) -> CallResult | None:
+        """The answer by which a start was not taken, as far as is known; None without one."""
+        return self.answer if self.answer is not None and self.answer.fault not in _TAKEN else None
 
     @property
     def due_s(self) -> float:
@@ -166,6 +175,7 @@ class Plan:
         is_automatic: nobody asked for it: what is started by itself later waits for its end.
         is_final: it is part of the end of everything, and of no other master's.
         homes: where a process should start again if it can, by namespec.
+        placed: where single processes were ordered to start, until that is told; by namespec.
         subjects: namespecs for whose sake it was made, for `at_end`.
         at_end: called once, when it is over.
         backlog: the namespecs of `step` whose jobs are not begun yet.
@@ -192,6 +202,7 @@ class Plan:
     is_automatic: bool = False
     is_final: bool = False
     homes: Mapping[str, str] = field(default_factory=dict)
+    placed: dict[str, str] = field(default_factory=dict)
     subjects: tuple[str, ...] = ()
     at_end: Callable[[Plan], None] | None = None
     step: Step | None = None

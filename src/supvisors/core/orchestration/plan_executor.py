@@ -220,6 +220,7 @@ class PlanExecutor:
             self._begin_backlog(plan)
         if not (plan.jobs or plan.backlog or plan.is_cancelled):
             self._finish(plan)
+        self._plans.tell_homes(plan)
 
     @property
     def _has_room(self) -> bool:
@@ -295,7 +296,7 @@ class PlanExecutor:
             if is_one and not begun and self._plans.has_loaded(plan.plan_id, process.namespec):
                 self._note_start(plan, process)
                 return
-        jobs = begun or ([self._jobs.start_one(process)] if is_one else [])
+        jobs = begun or ([self._jobs.start_one(plan, process)] if is_one else [])
         for job in jobs:
             plan.jobs.append(job)
         self._judge(plan, jobs, advances=False)
@@ -321,19 +322,17 @@ class PlanExecutor:
             if end is None:
                 continue
             plan.jobs.remove(job)
-            if end == DONE:
-                self._succeed(plan, job)
-            else:
+            if end != DONE:
                 self._fail(plan, job, end)
+            elif job.verb == "start":
+                self._note_start(plan, job.process)
+        if advances and plan.placed:
+            self._plans.tell_homes(plan)
         is_idle = not (plan.jobs or plan.is_parked)
         if advances and is_idle and plan.plan_id in self._active:
             self._next_steps(plan)
 
     # --- outcomes --------------------------------------------------------------------------
-
-    def _succeed(self, plan: Plan, job: Job) -> None:
-        if job.verb == "start":
-            self._note_start(plan, job.process)
 
     def _note_start(self, plan: Plan, process: Process) -> None:
         name = process.namespec

@@ -33,10 +33,10 @@ from supvisors.model import PRESENT_STATES, USUAL_TIMING, AddressState, ProcessI
 #: How long an address may take to obey a new master, until another one is chosen; and how long
 #: after a call's deadline its supervisord may still begin what the agent took in the last moment.
 OBEY_S: Final = float(TIMEOUT_S)
+#: How long a host is waited for at which the master before may have ordered a start.
+HOME_S: Final = 60.0
 #: Faults of a supervisord that has started nothing, nor will: another one may be able to.
 _UNABLE: Final = frozenset({"BAD_NAME", "NO_FILE", "NOT_EXECUTABLE"})
-#: What is said of a start that was taken; what is not spawned at once is tried again there.
-_TAKEN: Final = frozenset({"", "ALREADY_STARTED", "SPAWN_ERROR"})
 _HELD: Final = "an operator stopped it"
 #: Date of a job for which what an address says already counts.
 _ANY_NS: Final = -1
@@ -89,11 +89,13 @@ class JobRunner:
 
     # --- how they begin --------------------------------------------------------------------
 
-    def start_one(self, process: Process) -> Job:
+    def start_one(self, plan: Plan, process: Process) -> Job:
         """Return the job that starts a process which runs once; `advance` orders it."""
         job = Job(process, "start", None, 0, self._clock.now + _patience_s(process))
         if process.awake:
             self._watch(job, process.awake[0])
+        elif plan.known is not None and (home := plan.homes.get(process.namespec)):
+            job.home, job.deadline_s = self._addresses.get(home), job.deadline_s + HOME_S
         return job
 
     def begun(self, plan: Plan, process: Process, *, is_given: bool) -> list[Job]:
@@ -162,7 +164,7 @@ class JobRunner:
             return self._call_off(plan, job, info)
         if self._is_gone(job, info):
             return self._without_host(plan, job, info)
-        refusal = _refusal(job)
+        refusal = job.refusal
         if refusal is not None and not (refusal.unheard and date_ns(info) != job.since_ns):
             return self._refused(plan, job, refusal)
         if info is not None and info.event_ns != job.since_ns:
@@ -234,15 +236,18 @@ class JobRunner:
                 f"{process.namespec} does not stop" if self._clock.now >= job.deadline_s else None
             )
         awaited = self._detector.awaited_for(process)
+        if job.home is not None and self._detector.is_in_doubt(job.home):
+            awaited = job.home
         if awaited is not None:
             if self._clock.now < job.deadline_s:
                 return None
-            return f"{process.namespec} may still run on {awaited.name}, which is no longer lost"
+            return f"{process.namespec} may run on {awaited.name}, which has not told of it yet"
         placement = self._placer.place(plan, process, self.ordered(), job.avoided, job.unable)
         if placement.address is None:
             plan.nowhere.append(process.namespec)
             return placement.text
-        job.placed = placement.address
+        job.placed, job.home = placement.address, None
+        plan.placed[process.namespec] = placement.address.name
         self._order_start(plan, job)
         return None
 
@@ -290,7 +295,7 @@ class JobRunner:
                 )
             return f"{info.namespec}: {_HELD}"
         # the order may still be on its way
-        return f"{job.process.namespec}: {_HELD}" if late or _refusal(job) is not None else None
+        return f"{job.process.namespec}: {_HELD}" if late or job.refusal is not None else None
 
     def _without_host(self, plan: Plan, job: Job, info: ProcessInfo | None) -> str | None:
         """Judge a start whose address is not RUNNING: only of one that is lost is it placed anew.
@@ -388,9 +393,3 @@ def _patience_s(process: Process, only: Address | None = None) -> float:
     infos = [process.infos[only]] if only in process.infos else process.infos.values()
     timings = [info.timing for info in infos] or [USUAL_TIMING]
     return MARGIN_S + max(t.startsecs + t.startretries + t.stopwaitsecs for t in timings)
-
-
-def _refusal(job: Job) -> CallResult | None:
-    """Return the answer by which a start was not taken, as far as is known; None without one."""
-    answer = job.answer
-    return answer if answer is not None and answer.fault not in _TAKEN else None

@@ -16,6 +16,7 @@ from dataclasses import replace
 from typing import Final
 
 from supvisors.core.messages import PlanStatus, StateOverride
+from supvisors.core.orchestration.plan import Plan
 from supvisors.core.outputs import AppendRecord
 from supvisors.core.shared import Shared
 from supvisors.core.state.address import Address
@@ -28,6 +29,8 @@ LATE_S: Final = 1.0
 OVERHEARD_S: Final = 15.0
 #: Plans that are over and whose outcome is remembered, for those who wait for it.
 ENDED_MAX: Final = 200
+#: Of a step with more processes it is not told where they start: each word repeats the whole plan.
+HOMES_MAX: Final = 64
 #: Processes that a note names of a plan.
 NAMES_MAX: Final = 5
 
@@ -112,6 +115,14 @@ class PlanLog:
         _keep(said, plan)
         self._outbox.emit(AppendRecord(plan))
         self._show(plan)
+
+    def tell_homes(self, plan: Plan) -> None:
+        """Tell where starts were just ordered, so that the next master orders them nowhere else."""
+        placed, plan.placed = plan.placed, {}
+        told = self._local.claims.plans.get(plan.plan_id)
+        if placed and told is not None and told.rest and len(told.active) <= HOMES_MAX:
+            homes = tuple(sorted((dict(told.rest.homes) | placed).items()))
+            self.tell(replace(told, rest=replace(told.rest, homes=homes)))
 
     def decide(self, process: Process, why: str) -> None:
         """Let a process that runs nowhere count as FATAL."""
