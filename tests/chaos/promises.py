@@ -40,6 +40,8 @@ MEMORY_MB_MAX: Final = 300
 DISK_MB_MAX: Final = 120
 #: Of these an operator is told for a minute.
 FADING: Final = ("were dropped",)
+#: A run that is stopped at once is never RUNNING.
+_WITH_PID: Final = ("RUNNING", "STOPPING")
 _COPIES: Final = {Wish.RUNS: (1,), Wish.DOWN: (0,), Wish.EITHER: (0, 1)}
 
 
@@ -324,15 +326,15 @@ def _holes(ear: Ear) -> Iterator[str]:
 
 def _unheard(ear: Ear, evidence: Evidence) -> Iterator[str]:
     """Every run of a program was told, or one event of its host more was told to be missed."""
-    told = {(h.host, h.program, h.pid) for h in ear.happenings if h.state == "RUNNING"}
+    told = {(h.host, h.program, h.pid) for h in ear.happenings if h.state in _WITH_PID}
     missed = Counter(host for host, _, _ in ear.missed)
     for life in evidence.lives:
         if (
             life.began_s < ear.since_s
             or (life.host, life.program, life.pid) in told
             or any(
-                death.host == life.host and 0 <= death.at_s - life.began_s < LAST_WORDS_S
-                for death in evidence.deaths
+                death.host == life.host and abs(death.at_s - life.began_s) < LAST_WORDS_S
+                for death in evidence.deaths  # each is noted before it is brought about
             )
         ):
             continue
