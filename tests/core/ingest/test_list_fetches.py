@@ -205,3 +205,18 @@ def test_a_page_that_comes_twice_or_tells_nothing_new_brings_no_request() -> Non
             counts.append(len(fetches))
             had = fetches[0].had if fetches else had
     assert (counts, joiner.state(teller.name)) == ([1, 0, 1, 0, 0, 0], A.RUNNING)
+
+
+def test_a_list_that_is_wanted_for_another_host_is_asked_for_until_it_comes() -> None:
+    """The bus holds the records of a peer back while its list is under way."""
+    it = stage("beta", "gamma", met=False)
+    beta = it.peers["beta"]
+    it.peers["gamma"].beats = False
+    it.turn(tap(LOCAL).loaded())
+    it.seconds(1)
+    it.turn(beta.fetched())
+    beta.beat = replace(beta.beat, late=("gamma",), heard=(LOCAL, "gamma"), running=("gamma",))
+    assert of(FetchStream, it.seconds(1)) != []
+    assert of(FetchStream, it.seconds(3)) != []
+    it.turn(beta.fetched())
+    assert of(FetchStream, it.seconds(10)) == []

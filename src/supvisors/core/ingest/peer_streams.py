@@ -62,6 +62,8 @@ class PeerStreams:
         self._plans = plan_log
         self._addresses = shared.addresses
         self._asked_about: dict[Address, Mask] = {}
+        #: the peers that were asked for their lists anew; the bus holds their records back
+        self._awaited: Mask = 0
         #: the peers of whose lists pages are missing
         self._paged: Mask = 0
         #: the lost hosts that the pages of a list had; a page may come again after the last one
@@ -96,6 +98,7 @@ class PeerStreams:
             case StreamGap():
                 self._on_gap(peer, fact)
             case SnapshotReceived():
+                self._awaited &= ~peer.bit
                 self._on_snapshot(peer, fact, leads)
             case PastReceived(past=past):
                 self._changes.sequencer.answered(peer, past)
@@ -120,7 +123,7 @@ class PeerStreams:
             self._lists.want(peer)
         elif peer.liveness.relay is not None or peer.stream.has_hole:
             self._ask(peer, whole=False)
-        elif unlisted := self._unlisted(peer):
+        elif (unlisted := self._unlisted(peer)) or self._awaited & peer.bit:
             self._asked_about[peer] = self._asked_about.get(peer, 0) | unlisted
             self._lists.want(peer)
 
@@ -128,10 +131,13 @@ class PeerStreams:
         """Ask for what no beat reminds us of: relayed streams, pages, and lists that wait."""
         self._paged = sum(peer.bit for peer in self._addresses.of(self._paged) if peer.is_followed)
         self._lists.advance()
-        for peer in self._addresses.of(self._membership.relayed | self._paged | self._ahead):
+        due = self._membership.relayed | self._paged | self._ahead | self._awaited
+        for peer in self._addresses.of(due):
             self.fetch(peer)
 
     def _ask_list(self, peer: Address) -> None:
+        is_loaded = peer.stream.loaded_incarnation == peer.incarnation
+        self._awaited = with_member(self._awaited, peer.bit, is_loaded)
         self._ask(peer, whole=True)
 
     def _ask(self, peer: Address, *, whole: bool) -> None:
