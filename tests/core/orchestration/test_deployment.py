@@ -284,3 +284,17 @@ def test_while_everything_ends_nothing_is_started_or_repaired() -> None:
     response = it.response(request)
     assert response is not None
     assert response.fault == "SHUTDOWN_STATE"
+
+
+def test_the_master_ends_too_when_the_good_byes_of_the_others_take_its_quorum() -> None:
+    """Else it would end each of them again as soon as it is started."""
+    it = Managed({})
+    it.ask_master("shutdown")
+    it.seconds(4)
+    assert [order.split()[0] for order in it.pending()] == ["shutdown", "shutdown"]
+    it.drop_orders()
+    for peer in it.peers.values():
+        peer.beats = False
+        it.turn(peer.ticked(int(it.now * 1000), leaving="supervisord"))
+    assert it.core.view().master is None
+    assert it.pending() == ["shutdown  at alpha"]

@@ -81,6 +81,15 @@ class SystemStop:
             self._phase = Phase.LOCAL_ENDS
             self._order(self._addresses.local, ending)
 
+    def step_down(self, ending: Ending) -> None:
+        """End our own supervisord at the end of our term, if others are ending as we told them.
+
+        Their good-byes may take our quorum before their answers come.
+        """
+        beats = (peer.beat for peer in self._addresses.peers if peer.name in self._boots)
+        if self._phase is Phase.PEERS_END and any(beat and beat.leaving for beat in beats):
+            self._order(self._addresses.local, ending)
+
     def _stop_applications(self, ending: Ending) -> None:
         self._executor.cancel_all(f"ended by {_cause(ending)}")
         peers = self._addresses.running_peers()
