@@ -183,6 +183,7 @@ def _is_left_down(ending: Ending, site: Site, steering: Steering) -> bool:
     is_known = any(agent.boot in followers for agent in ending.agents)
     # without a word of the plan, the master needs the cause of the stop
     is_told = ending.master.started_s < at_s and any(i.cause == record.cause for i in ending.infos)
+    is_to_start = is_to_start and steering.declared_s.get(ending.name, 0.0) < at_s
     return is_to_start and ending.fits and (is_known or is_told)
 
 

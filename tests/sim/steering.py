@@ -92,6 +92,7 @@ class Steering:
         given_up: boot of the agent that gave the start of an application up, or stopped it for a
             failure, and which one.
         stopped_s: when an operator was told that it is stopped, unless somebody started it since.
+        declared_s: when a master said last that a start has failed, by namespec.
         failed_s: when what is down now failed while it ran, by namespec.
         updated_s: when what is down now was ended by an update or a reload, by namespec.
         last: the last record of each process, its address, and when that was.
@@ -117,6 +118,7 @@ class Steering:
         self._ran: set[str] = set()
         self.from_outside: set[str] = set()
         self.given_up: set[tuple[str, str]] = set()
+        self.declared_s: dict[str, float] = {}
         self.failed_s: dict[str, float] = {}
         self.updated_s: dict[str, float] = {}
         self._reloads: dict[str, str] = {}
@@ -159,6 +161,8 @@ class Steering:
             self.followers.setdefault(str(dict(note.facts)["why"]), set()).add(agent.boot)
         elif note.reason == "plan is over":
             self._under_way.pop(f"{agent.boot} {dict(note.facts)['plan']}", None)
+        elif note.reason == "process declared FATAL":
+            self.declared_s[str(dict(note.facts)["process"])] = self._scheduler.now_s
         elif note.reason == "start given up":
             self.given_up.add((agent.boot, str(dict(note.facts)["application"])))
 
