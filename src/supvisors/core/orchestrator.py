@@ -307,6 +307,7 @@ class Orchestrator:
             self._executor.drop()
             self._deployment.reset()
             self._vanished_runs.reset()
+            self._repair.reset()
             if self.ending is not None:
                 self._system_stop.step_down(self.ending)
             self._system_stop.reset()

@@ -309,3 +309,21 @@ def test_a_run_that_began_and_crashed_unheard_is_repaired_of_a_known_host(was_kn
         it.meet()
     it.seconds(3)
     assert it.obey() == (["start shop:web at beta"] if was_known else [])
+
+
+def test_a_repair_whose_order_is_lost_with_the_term_is_made_in_the_next_one() -> None:
+    web = ProcessRule(start_sequence=1, running_failure_strategy=F.RESTART_PROCESS)
+    it = Managed({"shop:web": replace(web, addresses=("beta",))})
+    it.obey()
+    crash(it, "shop:web", "beta")
+    assert it.pending() == ["start shop:web at beta"]
+    it.drop_orders()
+    for peer in it.peers.values():  # they have obeyed another master meanwhile
+        peer.beat = replace(peer.beat, obeyed=5)
+    it.seconds(3)
+    vote = of(SendHeartbeat, it.outputs)[-1].beat.vote
+    assert vote is not None
+    assert vote.epoch > 5
+    for peer in it.peers.values():
+        peer.beat = replace(peer.beat, vote=vote)
+    assert it.live(10) == ["start shop:web at beta"]

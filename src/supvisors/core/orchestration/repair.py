@@ -85,6 +85,8 @@ class Repair:
         self._new_id = new_id
         self._leave_alone = leave_alone
         self._failures: dict[str, _Failure] = {}
+        #: those for which a restart is under way, and has started nothing yet
+        self._handled: dict[str, _Failure] = {}
         self._nowhere: dict[str, str] = {}
         self._limiter = RestartLimiter()
         self.due_s: float | None = None
@@ -103,6 +105,7 @@ class Repair:
                 self._failures[name] = _Failure(failed, f"{name} failed: {reason}")
                 self.failure_count += 1
         elif process.present:
+            self._handled.pop(name, None)
             self._nowhere.pop(name, None)
             failure = self._failures.pop(name, None)
             if failure is None or process.rule.single:
@@ -140,6 +143,10 @@ class Repair:
             self._limiter.reset(name)
 
     # --- as the master ---------------------------------------------------------------------
+
+    def reset(self) -> None:
+        """Our term is over: what it has not repaired has failed still, for the next one."""
+        self._failures, self._handled = self._handled | self._failures, {}
 
     def advance(self, strategy: ConciliationStrategy) -> None:
         """Do what the rules say about all that has failed, or runs too often.
@@ -223,7 +230,7 @@ class Repair:
         name = process.namespec
         if self._awaits_loader(process) or not self._take_try(name, [process]):
             return
-        where, why, _ = self._failures.pop(name)
+        self._handled[name] = where, why, _ = self._failures.pop(name)
         only = {name: tuple(sorted(where))} if where and not process.rule.single else {}
         steps = deque([Step("start", (name,), where=only)])
         if process.present and process.rule.single:  # it outlived its supervisord: end it first
@@ -272,6 +279,8 @@ class Repair:
 
     def _ended(self, plan: Plan) -> None:
         """A restart that found no address waits for one; one that failed is tried again."""
+        for name in plan.subjects:
+            self._handled.pop(name, None)
         if plan.is_cancelled or plan.application:
             return
         for name in plan.nowhere:
