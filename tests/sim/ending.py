@@ -203,7 +203,7 @@ def _is_forgotten(ending: Ending, site: Site, steering: Steering, now_s: float) 
     if updated_s is not None and now_s - updated_s > SOON_S:  # and nothing was heard of it since
         # what no rule starts is started again only by a master that has heard of its run
         # and so is what has ended on another host before: the rules leave that alone
-        is_new = not any(info.event_ns for info in ending.infos)
+        is_new = not (ending.why.status.last_event_time_s or any(i.event_ns for i in ending.infos))
         is_known = (is_ranked and is_new) or ending.why.transitions != ()
         return is_known and not any(given_up == group for _, given_up in steering.given_up)
     has_run = ending.why.transitions != () or ending.why.status.last_event_time_s != 0
