@@ -33,7 +33,7 @@ def test_numbers_stand_right() -> None:
 
 
 def test_a_table_that_fits_stands_as_one_that_is_folded() -> None:
-    rows = [
+    rows: list[tuple[str | Text, str]] = [
         ("\N{CJK UNIFIED IDEOGRAPH-65E5}", "7"),
         ("", "12"),
         (Text.assemble(("a", BAD), "b"), ""),
