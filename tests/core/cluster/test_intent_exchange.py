@@ -178,6 +178,20 @@ def test_a_stop_waits_for_the_next_master() -> None:
     assert (stage.core.view().master, wanted(stage)) == (LOCAL, {WEB: "stopped"})
 
 
+def test_a_removal_takes_back_a_stop_that_is_heard_of_only_later() -> None:
+    """The master before has adopted the stop, and was away while the member's list came."""
+    stage = master()
+    m0 = stage.peers["m0"]
+    stage.answers = False
+    stage.seconds(8)
+    stage.turn(m0.got(m0.tap.remove("shop", "web")))
+    say(stage, "m0", "auto", GROUP_REMOVED)
+    stage.turn(stage.peers["beta"].got(replace(said(stage, "beta", "stopped", ago_s=2), at="m0")))
+    stage.answers = True
+    stage.seconds(20)
+    assert wanted(stage) == {WEB: "auto"}
+
+
 def test_the_stops_of_an_update_share_one_write_to_the_disk() -> None:
     stage = master()
     m0 = stage.peers["m0"]

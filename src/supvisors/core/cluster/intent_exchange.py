@@ -69,7 +69,9 @@ class IntentExchange:
     def _note(self, member: Address, intent: Intent) -> None:
         namespec, copy = split_name(intent.name)
         process, held = self._processes.find(namespec), self._intents.get("process", intent.name)
-        is_there = process is not None and member in process.infos and copy in ("", member.name)
+        is_removed = intent.why == GROUP_REMOVED  # the stop that it takes back may be heard later
+        is_there = process is not None and (member in process.infos or is_removed)
+        is_there = is_there and copy in ("", member.name)
         is_pending = intent.name in self._said.get(member.name, ())
         if is_there or is_pending or (held is not None and held.at == member.name):
             date_ms = min(member.here_ms(intent.stamp), self._clock.wall_ns // NS_PER_MS)
