@@ -37,7 +37,7 @@ def imported(*arguments: str) -> set[str]:
         ),
         (
             ["supvisors.agent"],
-            218,
+            219,
             ["rich", "typer", "supervisor", "supvisors.cli", "supvisors.relay", "nats"],
         ),
     ],
