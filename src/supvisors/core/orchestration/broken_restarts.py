@@ -2,8 +2,8 @@
 
 Must not touch: how they are started (`vanished_runs.py`); plans that are passed on
 (`plan_handover.py`); copies (`copies.py`); loaders, which may have done their work since.
-Invariants: a restart is broken only for an agent that lived at its stop, heard of no end of its
-plan, and has followed no master since. So a restart that has failed is not tried again.
+Invariants: a restart that has failed is not tried again. So it is broken only for an agent that
+lived at its stop. That agent has heard of no end of its plan, and has followed no master since.
 Tests: tests/core/orchestration/test_broken_restarts.py, tests/sim/, tests/chaos/.
 
 A master that is not heard can stop a program, and step down before it starts it. The next master
@@ -13,7 +13,6 @@ has never heard of that plan. All that is left of it is the cause of the stop.
 from __future__ import annotations
 
 import math
-import re
 from collections.abc import Iterable
 from typing import Final
 
@@ -29,8 +28,8 @@ from supvisors.model import ProcessState
 
 #: A master that is followed for so long has seen to it.
 FOLLOWED_S: Final = 10.0
-#: The causes of the plans that start what they stop (`requests.py`, `repair.py`).
-_RESTART: Final = re.compile(r"operator .*?: (restart_\w+|rolling_restart|drain) |RESTART\w*: ")
+#: The requests that start what they stop (`requests.py`).
+_VERBS: Final = ("restart_application ", "restart_process ", "rolling_restart ", "drain ")
 #: Characters by which a cause is told from others; supervisord may have cut the rest.
 _CAUSE_LENGTH: Final = 150
 #: By so much the dates of a host are uncertain here: its beats may have been late.
@@ -96,9 +95,15 @@ def _is_halfway(process: Process) -> str:
     info = process.newest_info
     if info is None or process.alive or process.forced or info.state is not ProcessState.STOPPED:
         return ""
-    is_restart = _RESTART.match(info.cause) and not info.cause.endswith(GIVEN_UP)
     is_server = process.rule.single and not process.rule.wait_exit
-    return _short(info.cause) if is_restart and is_server else ""
+    return _short(info.cause) if is_server and _is_restart(info.cause) else ""
+
+
+def _is_restart(cause: str) -> bool:
+    """Tell whether it is that of such a request, or of a strategy that restarts (`repair.py`)."""
+    by, _, what = cause.partition(": ")
+    is_asked = by.startswith("operator ") and what.startswith(_VERBS)
+    return (is_asked or by.startswith("RESTART")) and not cause.endswith(GIVEN_UP)
 
 
 def _first_busy_rank(members: Iterable[Process]) -> float:
