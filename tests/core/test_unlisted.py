@@ -57,7 +57,7 @@ def test_a_joiner_asks_again_when_its_peer_misses_the_beats_too(heard_once: bool
     beta = it.peers["beta"]
     assert of(FetchStream, it.seconds(1)) == []
     beta.beat = replace(beta.beat, late=("gamma",))
-    assert of(FetchStream, it.seconds(2)) == [FetchStream("beta", "1", whole=True)]
+    assert of(FetchStream, it.seconds(1)) == [FetchStream("beta", "1", whole=True)]
     it.turn(beta.fetched(silent=(LAST_HEARD,)))
     assert it.where("shop:web") == ("gamma",)
 

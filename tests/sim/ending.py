@@ -208,7 +208,11 @@ def _is_forgotten(ending: Ending, site: Site, steering: Steering, now_s: float) 
         return is_known and not any(given_up == group for _, given_up in steering.given_up)
     has_run = ending.why.transitions != () or ending.why.status.last_event_time_s != 0
     if not (has_run or any(info.event_ns for info in ending.infos)) and wanted is None:
-        given_up = (ending.master.boot, group) in steering.given_up
+        given_up = (ending.master.boot, group) in steering.given_up or any(
+            name.startswith(f"{group}:") and name in steering.failed_s  # it may have had no plan
+            for name, rule in site.ranks.items()
+            if rule.running_failure_strategy is RunningFailureStrategy.STOP_APPLICATION
+        )
         return is_ranked and not given_up and ending.why.status.state is S.STOPPED
     if ending.why.wanted is not None and ending.why.wanted.wanted == "auto":
         return False  # it may have been held when it failed
