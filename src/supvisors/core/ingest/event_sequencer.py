@@ -20,7 +20,6 @@ from dataclasses import dataclass, field
 from itertools import chain
 from typing import Final
 
-from supvisors.core.clock import NS_PER_MS
 from supvisors.core.inputs import ProcessChanged
 from supvisors.core.messages import Past, PastEvent, PastWanted
 from supvisors.core.outputs import EventGap, EventsBegin, FetchPast, Publish
@@ -257,7 +256,7 @@ class EventSequencer:
         """Tell whether somebody has ordered a change while this agent was there to tell it."""
         if change.boot != boot or change.number < 1 or not self._counts(address):
             return False
-        ago_s = (self._clock.wall_ns // NS_PER_MS - address.here_ms(change.wall_ns)) / 1000
+        ago_s = address.ago_s(change.wall_ns, self._clock.wall_ns)
         is_ordered = change.cause not in ("", BY_AUTOSTART, BY_AUTORESTART)
         return is_ordered and self._clock.now - ago_s >= self._began_s
 

@@ -16,7 +16,6 @@ import math
 from collections.abc import Iterable
 from typing import Final
 
-from supvisors.core.clock import NS_PER_MS
 from supvisors.core.cluster.intent_scope import is_held
 from supvisors.core.cluster.intents import Intents
 from supvisors.core.orchestration.plan import GIVEN_UP
@@ -84,9 +83,9 @@ class BrokenRestarts:
     def _is_open(self, process: Process) -> bool:
         """Tell whether it was stopped in the life of this agent, and nobody wants it to stay so."""
         assert process.newest is not None, "some host has told of its stop"
-        ago_ms = self._clock.wall_ns // NS_PER_MS - process.newest.here_ms(process.newest_ns)
+        ago_s = process.newest.ago_s(process.newest_ns, self._clock.wall_ns)
         # a date that is still to come is one of a clock that was set back since
-        is_recent = -_SKEW_S < ago_ms / 1000 <= self._clock.now - self._began_s
+        is_recent = -_SKEW_S < ago_s <= self._clock.now - self._began_s
         return is_recent and not is_held(process, self._intents)
 
 

@@ -243,6 +243,10 @@ class Address:
         """Return a date by its clock, in POSIX ns, as one by the clock here, in POSIX ms."""
         return date_ns // 1_000_000 - self.ahead_ms
 
+    def ago_s(self, date_ns: int, wall_ns: int) -> float:
+        """Return how long ago a date by its clock is, at a date by ours; both in POSIX ns."""
+        return (wall_ns // 1_000_000 - self.here_ms(date_ns)) / 1000
+
     def date(self, remote_ms: int, local_ms: int) -> None:
         """Remember the dates of its newest beat, by its clock and by ours, in POSIX ms."""
         self.remote_time_ms, self.local_time_ms = remote_ms, local_ms
