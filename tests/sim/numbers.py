@@ -100,11 +100,11 @@ class Numbers:
         """Return what hosts were not told of each other, though its own journal has it."""
         found: list[str] = []
         for here, told in self._told.items():
+            known = told.events.keys() | told.unasked
             for address in told.first.keys() - {absent}:
                 has = [source for source in self._of(address).events if source[0] == address]
                 first = (address, *told.first[address])
                 begin = has.index(first) if first in has else 0
-                known = told.events.keys() | told.unasked
                 lacks = [source for source in has[begin:] if source not in known]
                 if lacks and here != absent:
                     found.append(f"{here} was not told {len(lacks)} events: {lacks[:3]} …")

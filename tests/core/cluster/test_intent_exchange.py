@@ -117,8 +117,7 @@ def test_a_stop_in_a_list_counts_unless_an_operator_spoke_later(ago_s: int, afte
     assert wanted(stage) == {WEB: after}
 
 
-def test_a_stop_counts_though_the_start_was_noted_after_it() -> None:
-    stage = master()
+def hear_a_stop_after_a_later_start(stage: RoleStage) -> None:
     m0, stop = stage.peers["m0"], said(stage, "m0", "stopped")
     stage.seconds(1)
     order(stage, "started")
@@ -126,6 +125,11 @@ def test_a_stop_counts_though_the_start_was_noted_after_it() -> None:
         m0.got(m0.tap.change("shop", "web", S.STOPPED, wall_ns=stop.stamp, cause=BY_COMMAND))
     )
     stage.turn(m0.got(stop))
+
+
+def test_a_stop_counts_though_the_start_was_noted_after_it() -> None:
+    stage = master()
+    hear_a_stop_after_a_later_start(stage)
     assert wanted(stage) == {WEB: "stopped"}
 
 
@@ -133,13 +137,7 @@ def test_but_not_after_another_start_that_took_it_for_running() -> None:
     stage = master()
     m0 = stage.peers["m0"]
     stage.turn(m0.got(m0.tap.change("shop", "web", S.RUNNING, cause="automatic start of shop")))
-    stop = said(stage, "m0", "stopped")
-    stage.seconds(1)
-    order(stage, "started")
-    stage.turn(
-        m0.got(m0.tap.change("shop", "web", S.STOPPED, wall_ns=stop.stamp, cause=BY_COMMAND))
-    )
-    stage.turn(m0.got(stop))
+    hear_a_stop_after_a_later_start(stage)
     assert wanted(stage) == {WEB: "started"}
 
 

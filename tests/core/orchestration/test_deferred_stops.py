@@ -41,22 +41,8 @@ def test_a_stop_is_made_up_for(verb: str) -> None:
     assert it.live(20) == []
 
 
-def test_what_an_operator_started_there_after_his_stop_runs_on() -> None:
-    it = Managed({"shop:web": ON_BETA})
-    it.obey()
-    it.lose("beta")
-    it.turn(DirectCommand(99, "stop", ("shop:web",)))
-    it.seconds(1)
-    peer = it.peers["beta"]
-    for key, info in peer.tap.known.items():
-        peer.tap.known[key] = replace(info, event_ns=round((it.now + 1) * 1e9))
-    come_back(it)
-    assert it.live(20) == []
-
-
-@pytest.mark.parametrize("cause", [BY_AUTORESTART, BY_AUTOSTART])
-def test_an_autostart_after_the_stop_does_not(cause: str) -> None:
-    """An autorestart may continue what an operator has started since."""
+def started_after_the_stop(cause: str) -> Managed:
+    """Return a site to which beta is back, with a run that began after a stop that it missed."""
     it = Managed({"shop:web": ON_BETA})
     it.obey()
     it.lose("beta")
@@ -66,7 +52,19 @@ def test_an_autostart_after_the_stop_does_not(cause: str) -> None:
     for key, info in peer.tap.known.items():
         peer.tap.known[key] = replace(info, event_ns=round((it.now + 1) * 1e9), cause=cause)
     come_back(it)
-    assert it.live(20) == (["stop shop:web at beta"] if cause == BY_AUTOSTART else [])
+    return it
+
+
+def test_what_an_operator_started_there_after_his_stop_runs_on() -> None:
+    assert started_after_the_stop(BY_COMMAND).live(20) == []
+
+
+def test_so_does_an_autorestart_which_may_continue_that() -> None:
+    assert started_after_the_stop(BY_AUTORESTART).live(20) == []
+
+
+def test_an_autostart_after_the_stop_does_not() -> None:
+    assert started_after_the_stop(BY_AUTOSTART).live(20) == ["stop shop:web at beta"]
 
 
 def test_a_stop_by_supervisors_own_command_concerns_one_host() -> None:
