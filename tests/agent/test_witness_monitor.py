@@ -13,13 +13,15 @@ from typing import Literal
 import pytest
 
 from supvisors.agent import witness_monitor as module
+from supvisors.agent.orphan_keeper import OrphanWitness
 from supvisors.agent.witness_monitor import REFUSALS, WitnessAttendant
 from supvisors.bus.endpoint import Resolver
 from supvisors.config import WITNESS_PORT_OFFSET, AddressEntry
 from supvisors.core.inputs import WitnessReport
 from supvisors.core.outputs import AttendedWitness
 from supvisors.plugin.guard import Guard
-from supvisors.plugin.witness import WitnessPort
+from supvisors.shared.witness import WitnessPort
+from supvisors.system.log import Log
 from tests.agent.tapserver import TIMEOUT_S, story
 from tests.plugin.tapserver import BOOT, Loop
 from tests.ports import HOST, internal_port
@@ -215,6 +217,28 @@ async def test_an_answer_in_another_form_ends_nothing() -> None:
         await peer.until_told(SILENT)
         supervisord.fate = ("runs", "")
         await peer.until_told(LIVES)
+
+
+@pytest.mark.parametrize("hands_over", [False, True])
+@story
+async def test_an_agent_answers_for_a_supervisord_that_died(
+    monkeypatch: pytest.MonkeyPatch, hands_over: bool
+) -> None:
+    monkeypatch.setattr(module, "STAND_IN_S", TIMEOUT_S)
+    async with two() as (supervisord, peer):
+        peer.attend()
+        await peer.until_told(LIVES)
+        supervisord.kill()
+        await peer.until(lambda: peer.attendant._refusals > REFUSALS)  # the agent is slow
+        stand_in = OrphanWitness(BOOT, (SECRET, HOST, peer.attendant._port), Log())
+        await peer.until(lambda: WitnessReport("beta", "lives", BOOT, "orphaned") in peer.told)
+        await peer.settle()
+        assert GONE not in peer.told
+
+        stand_in.close(hands_over=hands_over)
+
+        await peer.until(lambda: peer.attendant._refusals > REFUSALS)
+        assert (GONE in peer.told) is not hands_over
 
 
 @story

@@ -168,7 +168,7 @@ ROOMS = {
     "recording": _room("model core.outputs journal publisher system wire", "msgspec zmq"),
     "cli": _room(
         "utils model shared config rules system keys state wire client publisher recording "
-        "bus.nats.nkey bus.nats.server_conf plugin.config_hook plugin.witness plugin.rpc api "
+        "bus.nats.nkey bus.nats.server_conf plugin.config_hook plugin.rpc api "
         "web.startup",
         "rich supervisor typer zmq",
     ),

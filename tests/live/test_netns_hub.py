@@ -17,7 +17,7 @@ import pytest
 
 from tests.live.cluster import LIMIT_S, LONG, now, pause
 from tests.live.harness import wait_for
-from tests.live.hub_site import DIRECTORS, MEMBERS, OPTIONS, PROGRAMS, RULES, Observer
+from tests.live.hub_site import DIRECTORS, MEMBERS, OPTIONS, PROGRAMS, ROUND_S, RULES, Observer
 from tests.live.nethub import PORT, SERVERS, net_servers
 from tests.live.netkeys import NAMES, make_keys
 from tests.live.netns import NetCluster, needs_net, net_cluster
@@ -153,6 +153,35 @@ def _lose(hosts: NetCluster, observer: Observer, partition: Partition, auto_fenc
     for words in ("host lost", "is fenced"):
         assert not observer.lines(words, lost), observer.story()
         assert all(f"address={lost}" in line for line in observer.lines(words)), observer.story()
+
+
+def test_programs_that_outlive_supervisord_are_not_doubled_without_a_server(tmp_path: Path) -> None:
+    """The witness is answered by the agent, then by the next supervisord: no beat says anything."""
+    name = MEMBERS[0]
+    with _site(tmp_path, auto_fence=False) as hosts:
+        observer, site = Observer(hosts), hosts.sites[name]
+        observer.wait_whole()
+        master, _ = observer.wait_master()
+
+        def wait_spared(words: str) -> None:
+            def is_told() -> bool:
+                assert not observer.lines("host lost"), observer.story()
+                return words in "".join(hosts.status(master)["warnings"])
+
+            wait_for(is_told, observer.story, every_s=ROUND_S)
+            pause(LIMIT_S + 1)
+            assert is_told()
+
+        with observer.untouched():
+            hosts.net.cut = _between([name], SERVERS)
+            wait_for(lambda: observer.lines("answer=lives", master), observer.story)
+            site.kill()
+            wait_spared(f"the supervisord of {name} died alone, and its agent is not heard")
+            site.launch()
+            wait_spared(f"the agent of {name} is down (it runs and is not heard)")
+            hosts.net.heal()
+            observer.wait_whole()
+        assert "cannot listen" not in site.log()
 
 
 @pytest.mark.skipif(not LONG, reason="a part of make live-long")

@@ -29,7 +29,7 @@ from supvisors.agent.engines import interest_of, make_engine
 from supvisors.agent.input_trace import InputTrace
 from supvisors.agent.local_actions import LocalActions
 from supvisors.agent.newcomer import NewcomerDesk
-from supvisors.agent.orphan_keeper import OrphanKeeper
+from supvisors.agent.orphan_keeper import OrphanKeeper, OrphanWitness
 from supvisors.agent.outlet import Outlet, OutletServices
 from supvisors.agent.peers import PeerBus
 from supvisors.agent.startup import (
@@ -122,6 +122,7 @@ class Agent:
         #: what the engine has said of its hub before the core could hear it
         self._early_link: HubLink | None = None
         self._keeper: OrphanKeeper | None = None
+        self._stand_in: OrphanWitness | None = None
         self._desk = Desk(
             DeskServices(self._name, self._run, self._board, self._metrics, self._perform)
         )
@@ -418,6 +419,8 @@ class Agent:
     def _leave(self, with_supervisord: bool = False) -> None:
         if not self._end.done():
             self._turn(AgentLeaving(with_supervisord))
+            if self._stand_in is not None:
+                self._stand_in.close(hands_over=not with_supervisord)
             self._end.set_result(0 if self._keeper is None else EXIT_GONE)
 
     def _gone(self) -> None:
@@ -430,6 +433,7 @@ class Agent:
         if snapshot is None:  # it never told us what it runs
             self._end.set_result(EXIT_GONE)
             return
+        self._stand_in = OrphanWitness(self._hello.boot, self._peers.witnesses.place(), self._log)
         self._keeper = OrphanKeeper(local, snapshot, self._turn, self._leave, self._log)
         self._actions.hand_over(self._keeper)
         self._keeper.begin(self._hello.roll, self._hello.supervisord_pid)

@@ -1,9 +1,10 @@
 """Looks after the programs of a supervisord that is dead, until they end or another one comes.
 
+Holds: `OrphanKeeper`; `OrphanWitness`, by which peers know of it without the bus.
 Must not touch: whether a program should be stopped.
 Invariants: every end is told once, in the numbers of the supervisord that died; nothing is
 started; a signal reaches the process that was meant, or nobody.
-Tests: tests/live/test_orphans_agent.py.
+Tests: tests/live/test_orphans_agent.py, tests/agent/test_witness_monitor.py.
 
 The processes are nobody's children any more, so that how they end cannot be known.
 """
@@ -21,6 +22,7 @@ from supvisors.agent.tap_frames import DoneFrame
 from supvisors.core.inputs import PeerSnapshot, ProcessChanged, SupervisordDied
 from supvisors.model import PRESENT_STATES, ExitFacts, ProcessInfo, ProcessState, namespec
 from supvisors.shared.process_roll import RollEntry, RollSuperseded, start_time, survivors
+from supvisors.shared.witness import WitnessPort
 from supvisors.system.log import Log
 
 #: How often is looked whether they live, besides what their pidfds tell.
@@ -30,6 +32,65 @@ _UNKNOWN_END: Final = ExitFacts(
     spawn_error="it ended, and how is not known: it outlived its supervisord"
 )
 _NO_MORE_TRIES: Final = ExitFacts(spawn_error="its supervisord died before it tried again")
+
+
+class OrphanWitness:
+    """Answers on the port of a supervisord that is dead, so that its host does not count as lost.
+
+    Args:
+        boot: identity of that supervisord.
+        place: the secret of its witness, '' where nobody asks; the IP address and the port.
+    """
+
+    def __init__(self, boot: str, place: tuple[str, str, int], log: Log) -> None:
+        self._log, self._sockets = log, _SocketMap()
+        self._port = WitnessPort(self, boot, lambda: ("orphaned", ""))
+        self._port.inherit(*place)  # the next supervisord may have the port already
+        self._port.begin(self._sockets)
+        self._look_again()
+
+    def close(self, *, hands_over: bool) -> None:
+        """Leave the port.
+
+        Args:
+            hands_over: programs still run, and the next supervisord will answer for them.
+        """
+        self._timer.cancel()
+        self._port.end(reloads=hands_over)
+
+    def say(self, level: str, text: str) -> None:
+        self._log.write(level, text)
+
+    def report(self, where: str) -> None:
+        raise AssertionError(f"an error of ours in {where}")
+
+    def _look_again(self) -> None:
+        self._port.look()
+        self._sockets.resume()
+        self._timer = asyncio.get_running_loop().call_later(LOOK_PERIOD_S, self._look_again)
+
+
+class _SocketMap(dict[int, Any]):
+    """A socket map as supervisord has one, which the loop of the agent serves."""
+
+    def __setitem__(self, fd: int, handler: Any) -> None:
+        super().__setitem__(fd, handler)
+        asyncio.get_running_loop().add_reader(fd, self._read, fd)
+
+    def pop(self, fd: int, default: Any = None, /) -> Any:
+        asyncio.get_running_loop().remove_reader(fd)
+        return super().pop(fd, default)
+
+    def resume(self) -> None:
+        """Serve those again that did not want to read."""
+        for fd, handler in list(self.items()):
+            self[fd] = handler
+
+    def _read(self, fd: int) -> None:
+        if self[fd].readable():
+            self[fd].handle_read_event()
+        else:  # no descriptor is left, and the loop must not spin
+            asyncio.get_running_loop().remove_reader(fd)
 
 
 class OrphanKeeper:

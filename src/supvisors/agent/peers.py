@@ -49,6 +49,7 @@ class PeerBus:
 
     Attributes:
         engine: for its words to operators, and for the requests of members.
+        witnesses: for the place of our own.
     """
 
     def __init__(
@@ -60,7 +61,7 @@ class PeerBus:
         witnesses: WitnessMonitor,
     ) -> None:
         self._address, self._store, self._take = address, store, agent.take
-        self.engine, self._bus, self._witnesses = engine, engine.bus, witnesses
+        self.engine, self._bus, self.witnesses = engine, engine.bus, witnesses
         self._dropped = RecentCounts()
         self._readers: set[asyncio.Task[Past]] = set()
         self._reading = asyncio.Semaphore(READERS_MAX)
@@ -92,10 +93,10 @@ class PeerBus:
             case RestoreLink(address):
                 self._bus.join(address)
             case AttendWitnesses():
-                self._witnesses.attend(output)
+                self.witnesses.attend(output)
             case RosterChanged(changed=changed):
                 self.engine.change(changed)
-                self._witnesses.change(changed)
+                self.witnesses.change(changed)
             case _:
                 self.engine.lease(output)
 
@@ -126,7 +127,7 @@ class PeerBus:
     def warnings(self) -> list[str]:
         """Return what an operator should look at, beside the troubles of the engine."""
         return [
-            *self._witnesses.warnings(),
+            *self.witnesses.warnings(),
             *self.engine.warnings(),
             *(
                 f"{count} messages of {peer or 'nobody known'} were dropped: {reason}"
@@ -139,6 +140,6 @@ class PeerBus:
         """Let go of everything; the last beat still leaves."""
         for task in self._readers:
             task.cancel()
-        self._witnesses.close()
+        self.witnesses.close()
         self.engine.close()
         await self._bus.closed()

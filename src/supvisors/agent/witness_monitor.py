@@ -8,7 +8,7 @@ and refuses again and again, says that it is gone: a firewall refuses too.
 Tests: tests/agent/test_witness_monitor.py, tests/live/test_cluster_witness.py.
 Longer than 400 lines because the three classes have one protocol, and no other user.
 
-The other side is `plugin/witness.py`, which also describes the protocol.
+The other side is `shared/witness.py`, which also describes the protocol.
 """
 
 from __future__ import annotations
@@ -29,7 +29,7 @@ from supvisors.config import WITNESS_PORT_OFFSET, AddressEntry, Settings
 from supvisors.core.inputs import WitnessReport
 from supvisors.core.messages import RosterEntry
 from supvisors.core.outputs import AttendedWitness, AttendWitnesses
-from supvisors.shared.witness_proof import proof
+from supvisors.shared.witness import proof
 from supvisors.system.log import Log
 
 CONNECT_TIMEOUT_S: Final = 3.0
@@ -39,6 +39,8 @@ ANSWER_TIMEOUT_S: Final = 5.0
 #: A supervisord is gone when its port refused this often in a row, this far apart.
 REFUSALS: Final = 3
 REFUSAL_DELAY_S: Final = 0.1
+#: How long an agent may take to answer in the place of its supervisord, which has died.
+STAND_IN_S: Final = 1.0
 #: How long a supervisord that reloads may refuse: it reads its files meanwhile.
 RELOAD_S: Final = 15.0
 LINE_BYTES_MAX: Final = 16 * 1024
@@ -52,13 +54,14 @@ WARNINGS_MAX: Final = 10
 PAUSE_TICKS_MAX: Final = 15
 
 
-Fate = Literal["runs", "stopped", "refused", "dies"]
+Fate = Literal["runs", "stopped", "refused", "dies", "orphaned"]
 #: What may have become of an agent; a word that a later version knows counts as the first.
 _FATES: Final[dict[str, Fate]] = {
     "runs": "runs",
     "stopped": "stopped",
     "refused": "refused",
     "dies": "dies",
+    "orphaned": "orphaned",
 }
 
 
@@ -161,10 +164,11 @@ class WitnessAttendant:
         self._attended = AttendedWitness(entry.name, "", False)
         self._line: WitnessConnection | None = None
         self._connecting: asyncio.Task[None] | None = None
+        self._retry: asyncio.TimerHandle | None = None
         self._proven_ip = ""
         self._refusals = self._tries = self._pause_ticks = 0
-        self._is_told_gone = False
-        self._reloads_until_s = 0.0
+        self._is_told_gone = self._has_agent = False
+        self._reloads_until_s = self._stand_in_until_s = 0.0
         self._unreached_since_s = self._loop.time()
 
     def move(self, entry: AddressEntry) -> None:
@@ -206,6 +210,8 @@ class WitnessAttendant:
         if self._connecting is not None:
             self._connecting.cancel()
             self._connecting = None
+        if self._retry is not None:
+            self._retry.cancel()
 
     def warning(self) -> str:
         """Return what an operator should look at, '' when nothing is wrong."""
@@ -273,8 +279,10 @@ class WitnessAttendant:
 
     def _refused(self) -> None:
         self._refusals += 1
-        if self._refusals < REFUSALS:
-            self._loop.call_later(REFUSAL_DELAY_S, self._connect_again)
+        if self._refusals < REFUSALS or self._loop.time() < self._stand_in_until_s:
+            if self._retry is not None:  # a tick has tried meanwhile
+                self._retry.cancel()
+            self._retry = self._loop.call_later(REFUSAL_DELAY_S, self._connect_again)
         elif self._loop.time() < self._reloads_until_s:
             self._silent()
         else:
@@ -293,9 +301,10 @@ class WitnessAttendant:
         self._proven_ip, self._refusals, self._tries, self._pause_ticks = ip, 0, 0, 0
         self._unreached_since_s = math.inf
         self._reloads_until_s = self._loop.time() + RELOAD_S if answer.reloads else 0.0
+        agent, why = _FATES.get(answer.agent, "runs"), " ".join(answer.why.split())
+        self._has_agent = agent == "runs"
         if self._attended.ask or self._is_told_gone:
             self._is_told_gone = False
-            agent, why = _FATES.get(answer.agent, "runs"), " ".join(answer.why.split())
             self._take(WitnessReport(self._address, "lives", answer.boot, agent, why))
 
     def _lost(self, line: WitnessConnection) -> None:
@@ -304,6 +313,7 @@ class WitnessAttendant:
         self._line = None
         if self._unreached_since_s == math.inf:
             self._unreached_since_s = self._loop.time()
+            self._stand_in_until_s = self._loop.time() + STAND_IN_S * self._has_agent
             self._connect_again()  # the end of a supervisord shows here first
         else:
             self._silent()
@@ -395,13 +405,16 @@ class WitnessMonitor:
             for attendant in self._attended:
                 attendant.look()
 
-    async def _hand_over(self) -> None:
+    def place(self) -> tuple[str, str, int]:
+        """Return the secret of our own witness, '' where nobody asks; its IP address and port."""
         assert self._local.port is not None, f"settings leave {self._local} without a port"
         host = Endpoint(self._local.name, self._local.host, self._local.port).bind_host
-        port = self._local.port + WITNESS_PORT_OFFSET
+        return self.secret if self._is_asked else "", host, self._local.port + WITNESS_PORT_OFFSET
+
+    async def _hand_over(self) -> None:
         while True:
+            secret, host, port = self.place()
             try:
-                secret = self.secret if self._is_asked else ""
                 done = await self._tap.do("witness", secret=secret, host=host, port=port)
             except TapError:
                 pass  # it reloads, or is gone; the link says which

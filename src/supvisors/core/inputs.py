@@ -319,14 +319,15 @@ class WitnessReport:
             that it is dead. `silent`: neither; told once a tick at most.
         boot: identity of the supervisord that answered.
         agent: what became of its agent: `runs`, `stopped` by an operator, `refused` its options,
-            or `dies` again and again.
+            or `dies` again and again. `orphaned`: supervisord is dead, and its agent answers for
+            the programs that it left.
         why: the refusal, in one line.
     """
 
     address: str
     answer: Literal["lives", "gone", "silent"]
     boot: str = ""
-    agent: Literal["", "runs", "stopped", "refused", "dies"] = ""
+    agent: Literal["", "runs", "stopped", "refused", "dies", "orphaned"] = ""
     why: str = ""
 
 

@@ -112,8 +112,8 @@ class Away:
 
     Attributes:
         agent: what became of its agent, by the word of its supervisord, which lives: `stopped` by
-            an operator, `refused` its options, `dies` again and again, `runs`; '' when nothing
-            says that it lives.
+            an operator, `refused` its options, `dies` again and again, `runs`. `orphaned`: it
+            answers itself, since its supervisord is dead. '' when nothing says that the host lives.
         why: the refusal, in one line.
     """
 

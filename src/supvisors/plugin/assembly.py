@@ -31,8 +31,9 @@ from supvisors.plugin.tap.ring import TAP_VERSION
 from supvisors.plugin.tap.server import CommandConnection, StreamOrigin, TapListener
 from supvisors.plugin.tap.tap import Tap
 from supvisors.plugin.wake import Wakeups
-from supvisors.plugin.witness import WitnessPort
+from supvisors.plugin.witness_file import WitnessFile
 from supvisors.shared import run_directory
+from supvisors.shared.witness import WitnessPort
 
 #: How `TapListener` stands in supervisord's list of HTTP servers: `family` is none of theirs.
 SERVER_CONFIG = {"family": None, "section": config_hook.SECTION}
@@ -102,11 +103,12 @@ class Assembly:
         socket_map = supervisord.options.get_socket_map()
         wakeups = Wakeups(self._guard, self._group_to_pop)
         update = GroupUpdate(self._guard, supervisord, wakeups.soon)
-        self._actions = SupervisorActions(supervisord, wakeups.soon, self._witness.take, update)
+        self._actions = SupervisorActions(supervisord, wakeups.soon, self._take_witness, update)
         self._guard.wrap(self._orphans.adopt, None)(supervisord)
+        self._guard.wrap(self._inherit_witness, None)()
         self._tap.begin(wakeups)
         wakeups.soon()  # else the first poll waits for a second before anything is started
-        self._guard.wrap(self._orphans.watch, None)(socket_map)
+        self._guard.wrap(self._orphans.watch, None)(socket_map, self._witness.look)
         listener = TapListener(
             self._guard,
             config_hook.RUN_DIRECTORY,
@@ -127,6 +129,15 @@ class Assembly:
                 f"cannot make the socket {config_hook.TAP_PATH} ({error}): "
                 "let TMPDIR name a directory that supervisord may write to, and restart it"
             )
+
+    def _inherit_witness(self) -> None:
+        self._witness_file = WitnessFile(self._guard, self._supervisord.options.pidfile)
+        if self._orphans.has_survivors and (place := self._witness_file.read()) is not None:
+            self._witness.inherit(*place)
+
+    def _take_witness(self, secret: str, host: str, port: int) -> str:
+        self._witness_file.write((secret, host, port))
+        return self._witness.take(secret, host, port)
 
     def _commands(self) -> CommandConnection | None:
         return self._listener.commands if self._listener is not None else None
@@ -151,6 +162,7 @@ class Assembly:
         self._tap.end()
         self._guard.wrap(self._orphans.close, None)(is_last=is_last)
         if is_last:  # a shutdown: nobody comes back
+            self._guard.wrap(self._witness_file.delete, None)()
             self._guard.wrap(run_directory.remove, None)(config_hook.RUN_DIRECTORY)
         self._guard.log_to_nobody()  # it is closed now; after a reload there is another
 

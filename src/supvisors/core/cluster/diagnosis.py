@@ -70,7 +70,7 @@ def _about_peers(
     for peer in membership.peers:
         if peer.state is AddressState.RUNNING:
             yield from _about(peer, membership, names, _comparable(peer, coordinator, digests), now)
-        elif peer.state is AddressState.SILENT and peer.name in agents:
+        elif peer.state is AddressState.SILENT and peer.name in agents and not peer.is_orphaned:
             yield _about_agent(agents[peer.name], peer.liveness.heard_s, now)
         elif not (peer.is_orphaned or peer.liveness.is_forsaken):  # of those `Orphans` tells
             yield from _about_missing(peer, membership, absences, now)
@@ -210,8 +210,14 @@ def _about_missing(
 
 
 def _about_agent(away: Away, heard_s: float, now: float) -> str:
-    """Return what to do about an agent that is down while its supervisord lives."""
+    """Return what to do about an agent that is not heard while its witness answers."""
+    heard = f"as last heard {now - heard_s:.0f} s ago" if heard_s > NEVER else "not known here"
     match away.agent:
+        case "orphaned":
+            return (
+                f"the supervisord of {away.address} died alone, and its agent is not heard: what "
+                f"runs there is {heard}; start supervisord there, and look at the network to it"
+            )
         case "stopped":
             how, cure = "stopped by an operator", "'supervisorctl start supvisors' there ends that"
         case "refused":
@@ -222,7 +228,6 @@ def _about_agent(away: Away, heard_s: float, now: float) -> str:
             cure = "'supervisorctl tail supvisors' there shows why"
         case _:
             how, cure = "it runs and is not heard", "look at the network to it"
-    heard = f"as last heard {now - heard_s:.0f} s ago" if heard_s > NEVER else "not known here"
     return (
         f"the agent of {away.address} is down ({how}), and its supervisord lives: "
         f"what runs there is {heard}; {cure}"

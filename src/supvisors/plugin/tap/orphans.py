@@ -38,6 +38,9 @@ class Takeover:
 
     Args:
         guard: logs the survivors, and a roll that cannot be written.
+
+    Attributes:
+        has_survivors: programs of an earlier supervisord ran when this one began.
     """
 
     def __init__(self, guard: Guard) -> None:
@@ -49,6 +52,7 @@ class Takeover:
         self._adopted: list[tuple[Any, RollEntry]] = []
         self._tied: dict[str, tuple[RollEntry, float]] = {}
         self._strays: set[str] = set()
+        self.has_survivors = False
 
     # --- when supervisord runs -------------------------------------------------------------
 
@@ -66,6 +70,7 @@ class Takeover:
                 f"cannot read {path} ({error}): if an earlier supervisord was killed, its "
                 "programs may still run, and autostart starts them a second time",
             )
+        self.has_survivors = any(not entry.is_tied for entry in left)
         for entry in left:
             # what was being stopped for a reload or a restart starts again once it has ended
             ends = entry.is_tied or entry.stopping in (BY_RELOAD, BY_SHUTDOWN)
@@ -73,8 +78,12 @@ class Takeover:
         self._roll = Roll(path)
         self._keep(lambda roll: roll.open(left))
 
-    def watch(self, socket_map: dict[int, Any]) -> None:
-        """Wait for the ends of what was taken over; its processes are held now."""
+    def watch(self, socket_map: dict[int, Any], made_room: Callable[[], None]) -> None:
+        """Wait for the ends of what was taken over; its processes are held now.
+
+        Args:
+            made_room: called at the end of each process that is replaced, such as the old agent.
+        """
         self._socket_map = socket_map
         for process, entry in self._adopted:
             hooks = hooks_of(process)
@@ -85,7 +94,7 @@ class Takeover:
                 with hooks.causes.given(entry.stopping):
                     process.stop()
         for entry, _ in self._tied.values():
-            self._watch_end(entry, lambda: None)  # its end lets the loop turn
+            self._watch_end(entry, made_room)  # its end lets the loop turn, too
         events.subscribe(events.Tick5Event, self._guard.wrap(self._on_tick, None))
 
     def close(self, *, is_last: bool) -> None:

@@ -17,16 +17,16 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from supvisors.plugin import witness as module
 from supvisors.plugin.guard import Guard
-from supvisors.plugin.witness import (
+from supvisors.shared import witness as module
+from supvisors.shared.witness import (
     LINE_BYTES_MAX,
     PEERS_MAX,
     STRANGERS_MAX,
     WHY_CHARACTERS_MAX,
     WitnessPort,
+    proof,
 )
-from supvisors.shared.witness_proof import proof
 from tests.plugin.tapserver import BOOT, Loop
 from tests.ports import HOST, free_port
 
@@ -171,6 +171,16 @@ def test_a_port_that_is_taken_is_said_once_and_tried_again(place: Place) -> None
     place.witness.look()
     assert place.witness.problem == ""
     assert place.ask(place.connect())["boot"] == BOOT
+
+
+def test_an_heir_waits_for_the_port_without_a_word(place: Place) -> None:
+    with socket.create_server((HOST, place.port)):  # the agent of the supervisord before
+        place.witness.inherit(SECRET, HOST, place.port)
+        place.witness.look()
+    place.witness.look()
+
+    assert place.ask(place.connect())["boot"] == BOOT
+    assert place.loop.logger.getvalue() == b""
 
 
 def test_an_agent_with_another_port_moves_it(place: Place) -> None:

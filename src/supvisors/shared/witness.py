@@ -1,11 +1,13 @@
-"""The witness: supervisord itself tells peers that it lives, whatever became of its agent.
+"""The witness: the process that looks after the programs of a host tells peers that it lives.
 
-Must not touch: what follows from an answer; the agent's process.
+That is supervisord, whatever became of its agent; or the agent, when supervisord has died alone.
+
+Must not touch: what follows from an answer; anything but the standard library.
 Invariants: never blocks; connections, their age and their bytes are bounded; a client without the
 secret gets no answer and is cut. Secret and place survive the agent and a reload.
-Tests: tests/plugin/test_witness.py, tests/live/test_cluster_witness.py.
+Tests: tests/shared/test_witness.py, tests/live/test_cluster_witness.py.
 
-A peer sends lines `<nonce> <proof>\n`, and gets `<proof> <JSON>\n` for each (`witness_proof.py`).
+A peer sends lines `<nonce> <proof>\n`, and gets `<proof> <JSON>\n` for each.
 Between two questions the connection is held: its end is the fastest news of the end of supervisord.
 
 Descriptors are closed at `exec`, as Python makes them: no program keeps the port of a supervisord
@@ -21,10 +23,7 @@ import re
 import socket
 import time
 from collections.abc import Callable
-from typing import Any
-
-from supvisors.plugin.guard import Guard
-from supvisors.shared.witness_proof import proof
+from typing import Any, Protocol
 
 #: Connections of peers, who have proved that they know the secret; then the most idle is cut.
 PEERS_MAX = 64
@@ -41,6 +40,26 @@ FULL_ERRNOS = frozenset({errno.EMFILE, errno.ENFILE, errno.ENOBUFS, errno.ENOMEM
 
 QUESTION = re.compile(rb"([0-9a-f]{32}) ([0-9a-f]{64})")
 RETRY_ERRNOS = frozenset({errno.EAGAIN, errno.EWOULDBLOCK, errno.EINTR})
+
+
+def proof(secret: str, speaker: str, nonce: str, words: str = "") -> str:
+    """Return the HMAC-SHA-256 of what is said, in hexadecimal digits.
+
+    Args:
+        speaker: `peer` or `witness`, so that what one of them says is no proof of the other.
+        nonce: of the question, so that an answer is one to this question alone.
+    """
+    text = f"{speaker} {nonce} {words}".encode()
+    return hmac.new(secret.encode(), text, "sha256").hexdigest()
+
+
+class Reporter(Protocol):
+    """The log of the process that has the port."""
+
+    def say(self, level: str, text: str) -> None: ...
+
+    def report(self, where: str) -> None:
+        """Deal with the exception that is being handled."""
 
 
 class WitnessClient:
@@ -94,7 +113,7 @@ class WitnessClient:
         pass
 
     def handle_error(self) -> None:
-        self._owner.guard.report("Asker")
+        self._owner.reporter.report("Asker")
         self.close()
 
     def _read(self) -> None:
@@ -129,15 +148,15 @@ class WitnessPort:
 
     Args:
         boot: identity of this life of supervisord.
-        agent: tells what became of the agent (`runs`, `stopped`, `refused` or `dies`), and why.
+        agent: tells what became of the agent (as in `WitnessReport`), and why.
 
     Attributes:
         secret: what proofs are made with, '' until an agent handed it over.
         problem: why nobody is answered, '' when that is not so.
     """
 
-    def __init__(self, guard: Guard, boot: str, agent: Callable[[], tuple[str, str]]) -> None:
-        self.guard = guard
+    def __init__(self, reporter: Reporter, boot: str, agent: Callable[[], tuple[str, str]]) -> None:
+        self.reporter = reporter
         self.secret = ""
         self.problem = ""
         self._boot = boot
@@ -146,7 +165,7 @@ class WitnessPort:
         self._socket_map: dict[int, Any] | None = None
         self._sock: socket.socket | None = None
         self._clients: list[WitnessClient] = []
-        self._is_full = False
+        self._is_full = self._is_inherited = False
 
     def begin(self, socket_map: dict[int, Any]) -> None:
         """Supervisord runs, or runs again after a reload: listen, if it is known where."""
@@ -154,10 +173,14 @@ class WitnessPort:
         self._listen()
 
     def end(self, *, reloads: bool) -> None:
-        """Close everything; peers hear that a reload is no end."""
+        """Close everything.
+
+        Args:
+            reloads: peers hear that it is no end, since the port will be opened again.
+        """
         for client in list(self._clients):
             if reloads and client.nonce:
-                self.guard.wrap(client.say, None)(self.words(reloads=True))
+                client.say(self.words(reloads=True))
             client.close()
         self._close()
         self._socket_map = None
@@ -177,8 +200,13 @@ class WitnessPort:
                 client.close()
             self._close()
             self.secret, self._host, self._port, self.problem = secret, host, port, ""
+        self._is_inherited = False
         self._listen()
         return self.problem
+
+    def inherit(self, secret: str, host: str, port: int) -> None:
+        """Answer in the place of a supervisord that died, as soon as its agent leaves the port."""
+        self.secret, self._host, self._port, self._is_inherited = secret, host, port, True
 
     def look(self) -> None:
         """Cut strangers, and try again what could not be done. Called every 5 s."""
@@ -210,13 +238,16 @@ class WitnessPort:
         return False
 
     def handle_read_event(self) -> None:
-        self.guard.wrap(self._accept, None)()
+        try:
+            self._accept()
+        except Exception:
+            self.handle_error()
 
     def handle_write_event(self) -> None:
         pass
 
     def handle_error(self) -> None:
-        self.guard.report("Witness")
+        self.reporter.report("Witness")
 
     def _listen(self) -> None:
         if self._sock is not None or self._socket_map is None or not self.secret:
@@ -224,10 +255,12 @@ class WitnessPort:
         try:
             self._sock = listening(self._host, self._port)
         except OSError as error:
+            if self._is_inherited:
+                return
             problem = f"the witness of supervisord cannot listen on port {self._port}: "
             problem += str(error.strerror or error)
             if problem != self.problem:
-                self.guard.say("warn", f"{problem}; it tries again every 5 s")
+                self.reporter.say("warn", f"{problem}; it tries again every 5 s")
             self.problem = problem
             return
         self.problem = ""

@@ -1,0 +1,79 @@
+"""Secret and place of the witness, in a file for a supervisord that takes our programs over.
+
+Must not touch: the port.
+Invariants: only supervisord's user can read the file, and nobody else may have written it. A file
+that cannot be used is said once, and changes nothing else.
+Tests: tests/plugin/test_witness_file.py, tests/live/test_netns_hub.py.
+
+Peers that do not hear the new agent know only the old secret. With it they learn that the programs
+still run, and start no second copies.
+"""
+
+from __future__ import annotations
+
+import contextlib
+import json
+import os
+from typing import Final
+
+from supvisors.plugin.guard import Guard
+from supvisors.shared.files import read_whole
+
+#: Beside the pid file of supervisord, whose name it has with this at its end.
+SUFFIX: Final = ".witness"
+BYTES_MAX: Final = 4096
+
+#: The secret, the IP address to listen at or '*', and the port.
+WitnessPlace = tuple[str, str, int]
+
+
+class WitnessFile:
+    """The file of one supervisord."""
+
+    def __init__(self, guard: Guard, pidfile: str) -> None:
+        self._guard, self._path = guard, f"{pidfile}{SUFFIX}"
+        self._written: WitnessPlace | None = None
+        self._has_failed = False
+
+    def read(self) -> WitnessPlace | None:
+        """Return what the supervisord before has written, None without anything to believe."""
+        try:
+            match json.loads(read_whole(self._path, BYTES_MAX, {os.geteuid()})):
+                case [str(secret), str(host), int(port)]:
+                    return secret, host, port
+            raise ValueError("it is damaged")
+        except FileNotFoundError:
+            pass
+        except (OSError, ValueError) as error:
+            self._say("read", error)
+        return None
+
+    def write(self, place: WitnessPlace) -> None:
+        """Keep what the agent has handed over; also again, after a cleaner of old files."""
+        if not place[0]:
+            self.delete()
+        elif place != self._written or not os.path.exists(self._path):
+            self.delete()
+            try:
+                flags = os.O_WRONLY | os.O_CREAT | os.O_EXCL | os.O_CLOEXEC
+                with open(os.open(self._path, flags, 0o600), "w", encoding="ascii") as stream:
+                    json.dump(place, stream)
+            except OSError as error:
+                self._say("write", error)
+            else:
+                self._written = place
+
+    def delete(self) -> None:
+        """Leave nothing for the next supervisord."""
+        self._written = None
+        with contextlib.suppress(OSError):  # the next write says why
+            os.unlink(self._path)
+
+    def _say(self, verb: str, error: Exception) -> None:
+        if not self._has_failed:
+            self._guard.say(
+                "warn",
+                f"cannot {verb} {self._path} ({error}): after a kill of supervisord, this host "
+                "counts as lost while its next agent is not heard",
+            )
+        self._has_failed = True
