@@ -56,6 +56,7 @@ class Node:
         roster: as its disk has it.
         unlinked_s: for a removed address, from when on it is heard no more.
         is_old: its beats are those of a version without a roster.
+        asks: its requests for lists arrive.
     """
 
     core: Core
@@ -64,6 +65,7 @@ class Node:
     roster: tuple[RosterEntry, ...]
     is_up: bool = True
     is_old: bool = False
+    asks: bool = True
     unlinked_s: dict[str, float] = field(default_factory=dict)
     outputs: list[Output] = field(default_factory=list)
 
@@ -185,12 +187,12 @@ class Linked:
         node.outputs.append(output)
         match output:
             case SendHeartbeat(beat):
-                beat = replace(beat, roster=None) if node.is_old else beat
+                beat = replace(beat, roster=None, intents_sum=0) if node.is_old else beat
                 heard = HeartbeatReceived(name, self._ms, self._ms, node.boot, beat)
                 self._queue += ((peer, heard) for peer in peers)
             case AppendRecord(record):
                 self._queue += ((p, StreamRecordReceived(name, node.boot, record)) for p in peers)
-            case FetchStream(address, _, _, None, had) if address in peers:
+            case FetchStream(address, _, _, None, had) if address in peers and node.asks:
                 asked = self.nodes[address]
                 if (told := asked.core.peer_list(address, had)) is not None:
                     check_list(told)

@@ -38,7 +38,7 @@ def scripted(
 
 @pytest.mark.parametrize(
     ("kind", "seed"),
-    [("hub", 1), ("hub", 8), ("hub", 61), ("hub", 145), ("star", 7), ("star", 53), ("star", 100)],
+    [("hub", seed) for seed in (1, 8, 61, 145, 164)] + [("star", seed) for seed in (7, 53, 100)],
 )
 def test_a_few_seeds(kind: str, seed: int) -> None:
     result = outcome(seed, accounts=True, kind=kind)

@@ -234,7 +234,7 @@ class HalfUpgraded(Core):
 
 
 def _of_version_1(beat: Heartbeat) -> Heartbeat:
-    return replace(beat, peers=None, absences_sum=0)
+    return replace(beat, peers=None, absences_sum=0, intents_sum=0)
 
 
 @pytest.mark.slow

@@ -116,7 +116,7 @@ def masks(*texts: str) -> None:
 
 def check_beat(beat: Heartbeat) -> None:
     """Refuse a beat that no agent sends."""
-    count(beat.number, beat.grace_s, beat.obeyed, beat.absences_sum, beat.intents)
+    count(beat.number, beat.grace_s, beat.obeyed, beat.absences_sum, beat.intents, beat.intents_sum)
     count(*beat.roster or ())
     if beat.endpoint is not None:
         _check_endpoint(*beat.endpoint)

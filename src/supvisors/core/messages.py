@@ -217,6 +217,7 @@ class Heartbeat:
             of an agent that knows no roster.
         intents: as the master of members, a number that changes when they may lack an intent.
         endpoint: as a member on a hub, its host and its `internal_port`, for its witness.
+        intents_sum: as a director, a checksum of its intents; else 0, as of the version before.
     """
 
     number: int
@@ -245,13 +246,16 @@ class Heartbeat:
     roster: tuple[int, int] | None = None
     intents: int = 0
     endpoint: tuple[str, int] | None = None
+    intents_sum: int = 0
 
     def repeats(self, other: Heartbeat) -> bool:
-        """Tell whether it says what another one does, whatever their numbers."""
+        """Tell whether it says what another one does, but for what is read at ticks alone."""
         return bool(_CONTENT(self) == _CONTENT(other))
 
 
-_CONTENT: Final = attrgetter(*(each.name for each in fields(Heartbeat) if each.name != "number"))
+_CONTENT: Final = attrgetter(
+    *(each.name for each in fields(Heartbeat) if each.name not in ("number", "intents_sum"))
+)
 
 
 @dataclass(frozen=True, slots=True)

@@ -108,6 +108,7 @@ class SelfReport:
         self._write_sets(leads)
         tells_absences = is_long or is_member or not vouched or vouched & ~self._absences.agreeing
         names = self._long_form() if is_long or is_member else _NO_NAMES
+        intents = self._orchestrator.intents
         return Heartbeat(
             number,
             self._system_state.state,
@@ -131,10 +132,9 @@ class SelfReport:
             peers=None if is_member else self._sets,
             absences_sum=self._absences.checksum,
             roster=self._roster.mark,
-            intents=self._orchestrator.intents.version
-            if leads and self._directors.has_members
-            else 0,
+            intents=intents.version if leads and self._directors.has_members else 0,
             endpoint=self._endpoint if is_member else None,
+            intents_sum=intents.checksum if self._directors.may(self._local.name) else 0,
         )
 
     def _write_sets(self, leads: bool) -> None:

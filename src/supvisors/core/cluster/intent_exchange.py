@@ -1,9 +1,11 @@
 """The intents between agents: those of directors count, those of members are adopted.
 
+Holds: `IntentExchange`; `IntentComparison`, by which a missed intent is found (anti-entropy).
 Must not touch: the rules of the registers (`intents.py`); what a member does with them.
 Invariants: only the master adopts, under its own name and stamp. A member holds only a process
 that it has, and lifts only its own stop; a console lifts any stop. Neither ends a `disable`.
-Tests: tests/core/cluster/test_intent_exchange.py, tests/sim/, tests/live/test_members.py.
+Tests: tests/core/cluster/test_intent_exchange.py, tests/core/cluster/test_intent_comparison.py,
+tests/sim/, tests/live/test_members.py.
 
 Source: semantics, section 3 ("Members").
 """
@@ -18,6 +20,7 @@ from supvisors.core.clock import NS_PER_MS
 from supvisors.core.cluster.directors import Directors
 from supvisors.core.cluster.intent_scope import lift_at, said_ms, stopped_at
 from supvisors.core.cluster.intents import (
+    CHECKSUM_PRIME,
     GROUP_REMOVED,
     HELD,
     Intents,
@@ -28,11 +31,56 @@ from supvisors.core.cluster.peer_rpc import PeerCalls
 from supvisors.core.messages import Call, CallResult, Intent, Wanted
 from supvisors.core.shared import Shared
 from supvisors.core.state.address import Address
+from supvisors.core.state.address_table import AddressTable
+from supvisors.core.state.mask import Mask
 from supvisors.core.state.process import Process
 from supvisors.model import BY_COMMAND, AddressState, ProcessState
 
 #: Registers in one call, which has to fit one message.
 CALL_INTENTS_MAX: Final = 50
+#: So many ticks in a row a peer's checksum differs by the same amount: no intent is that slow.
+DIFFERING_TICKS: Final = 3
+
+
+class IntentComparison:
+    """Compares our intents with those of one director at each tick, and with all in turn.
+
+    Only its writer tells an intent. If that agent ends, a peer that missed the record has no hole
+    to mend. The difference of two checksums stays the same while both sides hear further intents.
+    """
+
+    def __init__(self, addresses: AddressTable, intents: Intents) -> None:
+        self._addresses, self._intents = addresses, intents
+        #: the place in the address list of the peer whose turn it is
+        self._turn = addresses.local.index + 1
+        self._difference = self._ticks = 0
+        #: by peer, the difference at which its list was asked for; it stays if we are ahead
+        self._asked: dict[Address, int] = {}
+
+    def differing(self, directors: Mask) -> Address | None:
+        """Return a peer whose list may have an intent that we lack. Called at every tick.
+
+        Args:
+            directors: those whose beats come and whose lists are loaded.
+        """
+        following = directors >> self._turn << self._turn
+        peer = next(self._addresses.each(following or directors), None)
+        if peer is None:
+            return None
+        theirs = peer.beat.intents_sum if peer.beat is not None else 0
+        difference = (theirs - self._intents.checksum) % CHECKSUM_PRIME if theirs else 0
+        if difference == 0:
+            self._asked.pop(peer, None)
+        is_news = difference not in (0, self._asked.get(peer))
+        is_same = (peer.index, difference) == (self._turn, self._difference)
+        self._ticks = self._ticks + 1 if is_same else 1
+        is_due = is_news and self._ticks >= DIFFERING_TICKS
+        if is_due:
+            self._asked[peer] = difference
+        # a peer whose difference changes must not keep us from all others
+        stays = is_news and not is_due and (is_same or self._difference == 0)
+        self._turn, self._difference = (peer.index, difference) if stays else (peer.index + 1, 0)
+        return peer if is_due else None
 
 
 class IntentExchange:
@@ -46,6 +94,7 @@ class IntentExchange:
         self._directors, self._intents, self._calls = directors, intents, calls
         #: by member and name, what waits for this agent to lead; with its date here in POSIX ms
         self._said: dict[str, dict[str, tuple[Intent, int]]] = {}
+        self.comparison = IntentComparison(shared.addresses, intents)
 
     def hear(self, peer: Address, intent: Intent) -> None:
         """Take a register that a peer has written."""

@@ -41,6 +41,9 @@ Kind = Literal["process", "address"]
 #: Why a stop by Supervisor's own command is taken back.
 GROUP_REMOVED: Final = "its group was removed"
 
+#: Checksums are sums of stamps modulo this prime.
+CHECKSUM_PRIME: Final = 2**31 - 1
+
 _AT: Final = " at "
 
 
@@ -101,7 +104,7 @@ class Intents:
         self._registers: dict[tuple[Kind, str], Intent] = {}
         self._tentative: dict[str, _TentativeStop] = {}
         self._once_held: set[str] = set()
-        self._stamp = self.version = 0
+        self._stamp = self._stamps_sum = self.version = 0
         self._is_loaded = self._is_unsaved = False
         self._written: list[Intent] = []
 
@@ -355,6 +358,11 @@ class Intents:
         intent = self._registers.get(("address", address))
         return intent is not None and intent.wanted == "drained"
 
+    @property
+    def checksum(self) -> int:
+        """Of the stamps of all registers, above 0. A member's means nothing: it drops registers."""
+        return self._stamps_sum % CHECKSUM_PRIME + 1
+
     def all(self) -> tuple[Intent, ...]:
         """Return every register, by kind and name."""
         return tuple(intent for _, intent in sorted(self._registers.items()))
@@ -387,6 +395,7 @@ class Intents:
         if before is not None and _rank(before) >= _rank(intent):
             return False
         self._registers[key] = intent
+        self._stamps_sum += intent.stamp - (before.stamp if before is not None else 0)
         self._touch(intent)
         # `started` is not saved, so every new agent hears it again; its plan is in the history
         if self._is_loaded and _kept(intent) != (_kept(before) if before is not None else "auto"):

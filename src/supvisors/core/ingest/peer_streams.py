@@ -128,12 +128,20 @@ class PeerStreams:
             self._lists.want(peer)
 
     def tick(self) -> None:
-        """Ask for what no beat reminds us of: relayed streams, pages, and lists that wait."""
+        """Ask for what no beat reminds us of: relayed streams, pages, lists that wait, intents."""
         self._paged = sum(peer.bit for peer in self._addresses.of(self._paged) if peer.is_followed)
         self._lists.advance()
         due = self._membership.relayed | self._paged | self._ahead | self._awaited
         for peer in self._addresses.of(due):
             self.fetch(peer)
+        if not self._directors.is_member:
+            self._compare_intents()
+
+    def _compare_intents(self) -> None:
+        membership = self._membership
+        heard = membership.usable & ~membership.relayed & self._addresses.others
+        if (peer := self._intents.comparison.differing(heard & membership.directors)) is not None:
+            self._lists.want(peer)
 
     def _ask_list(self, peer: Address) -> None:
         is_loaded = peer.stream.loaded_incarnation == peer.incarnation
