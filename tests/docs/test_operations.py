@@ -5,6 +5,7 @@ from __future__ import annotations
 import re
 import shutil
 import sys
+from contextlib import ExitStack
 from pathlib import Path
 from typing import Any
 
@@ -15,9 +16,10 @@ from supervisor.supervisorctl import DefaultControllerPlugin
 from supvisors.cli.command_table import command_of
 from supvisors.model import AddressState, SupvisorsState
 from tests.docs.test_many_hosts import run
-from tests.live.cluster import LONG
-from tests.live.harness import serving
-from tests.live.managed import managed, programs, wait_copies
+from tests.live.cluster import LONG, QUICK, Cluster
+from tests.live.harness import serving, wait_for
+from tests.live.hub import on_hub, servers
+from tests.live.managed import copies, managed, pid_of, programs, wait_copies
 from tests.live.netkeys import make_keys
 
 TEXT = (Path(__file__).parents[2] / "docs" / "operations.md").read_text()
@@ -72,6 +74,59 @@ def test_the_playbook_puts_programs_in_force(tmp_path: Path) -> None:
         assert status == 0, said
         assert "changed=2" in said
         assert site.info("radio")["statename"] == "RUNNING"
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("engine", ["mesh", "hub"] if LONG else ["mesh"])
+def test_a_site_is_upgraded_host_by_host_and_its_program_moves(tmp_path: Path, engine: str) -> None:
+    with ExitStack() as stack:
+        options = QUICK
+        if engine == "hub":
+            options = on_hub(stack.enter_context(servers(tmp_path)), "alpha, beta, gamma")
+        rules, written = RULES.replace("alpha", "*"), programs({"shop": ("a_web",)})
+        hosts = stack.enter_context(managed(tmp_path, rules, options, written))
+        for site in hosts.sites.values():
+            site.install("98.0")
+        hosts.start()
+        master = hosts.wait_true()["master"]
+        wait_for(lambda: copies(hosts, "shop:a_web"), hosts.logs)
+
+        for name in [*hosts.others(master), master]:
+            assert hosts.status(name)["master"] == master
+            upgrade(hosts, name)
+            assert has_version_warning(hosts, name) == (name != master)
+
+
+def upgrade(hosts: Cluster, name: str) -> None:
+    """Take the five steps of the page."""
+    site, (other, _) = hosts.sites[name], hosts.others(name)
+
+    def order(at: str, *words: str) -> str:
+        status, said = run(hosts.directory, "supvisors", *words, "-c", str(hosts.sites[at].conf))
+        assert status == 0, said
+        return said
+
+    def restart() -> str:
+        *_, wanted, _ = order(other, "site", "versions", name).split()
+        return wanted
+
+    order(other, "drain", name)
+    (moved,) = copies(hosts, "shop:a_web")
+    pid = pid_of(hosts, "shop:a_web", moved)
+    assert moved != name
+    site.install("99.0")
+    order(name, "check")
+    assert restart() == "supervisord"
+    site.stop()
+    hosts.start(name)
+    hosts.wait_true()
+    assert restart() == "-"
+    order(other, "undrain", name)
+    assert (copies(hosts, "shop:a_web"), pid_of(hosts, "shop:a_web", moved)) == ([moved], pid)
+
+
+def has_version_warning(hosts: Cluster, name: str) -> bool:
+    return any("98.0" in each for each in hosts.status(name)["warnings"])
 
 
 @pytest.mark.slow

@@ -27,6 +27,7 @@ from xmlrpc.client import Fault, ServerProxy
 import zmq
 from supervisor.xmlrpc import SupervisorTransport
 
+import supvisors
 from tests.ports import free_port as free_port
 
 T = TypeVar("T")
@@ -443,6 +444,15 @@ class Site:
         inherited = os.environ.get("PYTHONPATH", "")
         self.environment["PYTHONPATH"] = f"{directory}{os.pathsep}{inherited}"
         return directory / name
+
+    def install(self, version: str) -> None:
+        """Give this host a package of its own, which is ours but for the number of its version."""
+        own, package = self.module_path("supvisors"), Path(supvisors.__file__)
+        if not own.exists():
+            own.mkdir()
+            for part in package.parent.glob("[!_]*"):
+                (own / part.name).symlink_to(part)
+        (own / package.name).write_text(package.read_text().replace(supvisors.__version__, version))
 
 
 @contextmanager

@@ -56,11 +56,7 @@ def hosts(request: pytest.FixtureRequest, tmp_path: Path) -> Iterator[Cluster]:
         hosts = stack.enter_context(managed(tmp_path, RULES, options, programs(SHOP)))
         hosts.options = hosts.options.partition("\nstate_dir")[0]  # its default is no change
         write(hosts, hosts.programs)
-        own, package = hosts.sites["gamma"].module_path("supvisors"), Path(supvisors.__file__)
-        own.mkdir()
-        (own / package.name).write_text(package.read_text())
-        for part in package.parent.glob("[!_]*"):
-            (own / part.name).symlink_to(part)
+        hosts.sites["gamma"].install(supvisors.__version__)
         hosts.start()
         wait_copies(hosts, "shop:web", ["beta"])
         yield hosts
@@ -262,8 +258,7 @@ def a_host_does_not_answer(hosts: Cluster) -> None:
 
 def a_new_package_wants_a_restart(hosts: Cluster) -> None:
     version = supvisors.__version__
-    file = hosts.sites["gamma"].module_path("supvisors") / "__init__.py"
-    file.write_text(file.read_text().replace(version, "99.0"))
+    hosts.sites["gamma"].install("99.0")
     titles, usual, other, status = (
         line.split() for line in say(hosts, fleet.versions).splitlines()
     )
