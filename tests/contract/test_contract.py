@@ -222,7 +222,7 @@ def test_a_list_replaces_records_that_are_gone(driver: Driver, alpha: Agent, bet
 def test_a_whole_list_that_is_wanted_holds_the_records_back(
     driver: Driver, alpha: Agent, beta: Puppet
 ) -> None:
-    """Else an older list would come after them and undo them."""
+    """Else an older list would undo them. They are still told: no list has the end of a plan."""
     followed(driver, alpha, beta)
     beta.record(1)
     driver.until(lambda: alpha.of(StreamRecordReceived))
@@ -231,8 +231,8 @@ def test_a_whole_list_that_is_wanted_holds_the_records_back(
     beta.record(2, 3)
     met(driver, alpha, beta, seq=3)
     beta.give_list(2)
-    driver.until(lambda: len(alpha.of(StreamRecordReceived)) == 2)
-    assert alpha.story() == ["list 0", "got 1", "list 2", "got 3"]
+    driver.until(lambda: len(alpha.of(StreamRecordReceived)) >= 2)
+    assert alpha.story() == ["list 0", "got 1", "got 2", "list 2", "got 3"]
 
 
 def test_an_answer_that_comes_twice_is_taken_once(

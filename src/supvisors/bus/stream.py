@@ -236,10 +236,11 @@ class StreamInbox:
             self._dropped("late answer")
             return self._settle()
         advances = not self._is_listed or seq > self._delivered.seq
+        held = self._deliver(up_to=seq) if self._is_listed else []  # no list has the end of a plan
         self._is_listed, self._missed_after = True, None
         self._delivered.restart(seq)
         self._let_go(keeps_later=advances)
-        return [SnapshotReceived(self.address, boot, peer_list), *self._settle()]
+        return [*held, SnapshotReceived(self.address, boot, peer_list), *self._settle()]
 
     def take_records(
         self, number: int, peer: str, boot: str, after: int, records: Sequence[StreamRecord]
@@ -285,14 +286,19 @@ class StreamInbox:
         self._early = {s: r for s, r in self._early.items() if keeps_later and s > delivered}
         self._known_seq = max(self._early, default=delivered)
 
+    def _deliver(self, up_to: int) -> list[BusFact]:
+        """Tell the records that follow without a hole, as far as a number."""
+        facts: list[BusFact] = []
+        while (seq := self._delivered.seq + 1) <= up_to and seq in self._early:
+            self._delivered.append(record := self._early.pop(seq))
+            facts.append(StreamRecordReceived(self.address, self.boot, record))
+        return facts
+
     def _settle(self) -> list[BusFact]:
         """Tell the records whose turn it is, and a hole that was not told yet."""
         if not self._is_listed or self._awaits_list:
             return []
-        facts: list[BusFact] = []
-        while (record := self._early.pop(self._delivered.seq + 1, None)) is not None:
-            self._delivered.append(record)
-            facts.append(StreamRecordReceived(self.address, self.boot, record))
+        facts = self._deliver(up_to=self._delivered.seq + len(self._early))
         delivered = self._delivered.seq
         if self._known_seq > delivered and self._missed_after != delivered:
             self._missed_after = delivered
