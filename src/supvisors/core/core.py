@@ -270,6 +270,7 @@ class Core:
         peer = self._addresses.peer(received.address)
         if peer is None:
             return False
+        self._orchestrator.intent_exchange.comparison.hear(peer, received.beat.intents_sum)
         return self._membership.take_if_unchanged(peer, received)
 
     def _take(self, now: float, input_: Input) -> None:

@@ -45,13 +45,15 @@ def test_the_last_word_of_a_writer_spreads_from_its_only_hearer(is_star: bool) -
     assert fetches(site) == 0
 
 
-def test_it_is_found_while_other_intents_keep_coming() -> None:
+@pytest.mark.parametrize(("has", "lacks"), [("beta", "gamma"), ("gamma", "beta")])
+def test_it_is_found_while_other_intents_keep_coming(has: str, lacks: str) -> None:
     site = Linked(*NAMES[:3])
-    tell(site, STOP, "beta")
+    site.nodes["alpha"].asks = False
+    tell(site, STOP, has)
     for count in range(15):
-        tell(site, replace(STOP, name="lab:probe", stamp=STOP.stamp + count), "beta", "gamma")
+        tell(site, replace(STOP, name="lab:probe", stamp=STOP.stamp + count**2), has, lacks)
         site.seconds(1)
-    assert STOP in site.view("gamma").intents
+    assert STOP in site.view(lacks).intents
 
 
 def test_an_intent_that_is_on_its_way_costs_no_list() -> None:

@@ -46,16 +46,23 @@ class IntentComparison:
     """Compares our intents with those of one director at each tick, and with all in turn.
 
     Only its writer tells an intent. If that agent ends, a peer that missed the record has no hole
-    to mend. The difference of two checksums stays the same while both sides hear further intents.
+    to mend. The difference of two checksums stays the same while both sides hear further intents,
+    unless one of these crosses the beat.
     """
 
     def __init__(self, addresses: AddressTable, intents: Intents) -> None:
         self._addresses, self._intents = addresses, intents
-        #: the place in the address list of the peer whose turn it is
-        self._turn = addresses.local.index + 1
-        self._difference = self._ticks = 0
+        #: the peer whose turn it is, and the differences that its beats showed, one for each tick
+        self._peer = addresses.local
+        self._differences: list[int] = []
+        self._heard: int | None = None
         #: by peer, the difference at which its list was asked for; it stays if we are ahead
         self._asked: dict[Address, int] = {}
+
+    def hear(self, peer: Address, theirs: int) -> None:
+        """Take the checksum of a beat at once: ours has moved on by the next tick."""
+        if peer is self._peer:
+            self._heard = (theirs - self._intents.checksum) % CHECKSUM_PRIME if theirs else 0
 
     def differing(self, directors: Mask) -> Address | None:
         """Return a peer whose list may have an intent that we lack. Called at every tick.
@@ -63,23 +70,21 @@ class IntentComparison:
         Args:
             directors: those whose beats come and whose lists are loaded.
         """
-        following = directors >> self._turn << self._turn
-        peer = next(self._addresses.each(following or directors), None)
-        if peer is None:
-            return None
-        theirs = peer.beat.intents_sum if peer.beat is not None else 0
-        difference = (theirs - self._intents.checksum) % CHECKSUM_PRIME if theirs else 0
-        if difference == 0:
-            self._asked.pop(peer, None)
-        is_news = difference not in (0, self._asked.get(peer))
-        is_same = (peer.index, difference) == (self._turn, self._difference)
-        self._ticks = self._ticks + 1 if is_same else 1
-        is_due = is_news and self._ticks >= DIFFERING_TICKS
-        if is_due:
-            self._asked[peer] = difference
-        # a peer whose difference changes must not keep us from all others
-        stays = is_news and not is_due and (is_same or self._difference == 0)
-        self._turn, self._difference = (peer.index, difference) if stays else (peer.index + 1, 0)
+        peer, difference, self._heard = self._peer, self._heard, None
+        is_due = False
+        if peer.bit & directors:
+            if difference is None:
+                return None
+            self._differences.append(difference)
+            if difference == 0:
+                self._asked.pop(peer, None)
+            elif difference == self._differences[0] != self._asked.get(peer):
+                if len(self._differences) < DIFFERING_TICKS:
+                    return None
+                is_due, self._asked[peer] = True, difference
+        following = directors >> (peer.index + 1) << (peer.index + 1)
+        self._peer = next(self._addresses.each(following or directors), peer)
+        self._differences.clear()
         return peer if is_due else None
 
 
