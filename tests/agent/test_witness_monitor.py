@@ -242,6 +242,22 @@ async def test_an_agent_answers_for_a_supervisord_that_died(
 
 
 @story
+async def test_an_agent_that_is_heard_again_has_its_time_too(
+    monkeypatch: pytest.MonkeyPatch,
+) -> None:
+    monkeypatch.setattr(module, "STAND_IN_S", TIMEOUT_S)
+    async with two() as (supervisord, peer):
+        supervisord.fate = ("dies", "")
+        peer.attend()
+        await peer.until(lambda: WitnessReport("beta", "lives", BOOT, "dies") in peer.told)
+        await peer.settle()
+        peer.attendant.attend(AttendedWitness("beta", SECRET, ask=False))
+        supervisord.kill()
+        await peer.until(lambda: peer.attendant._refusals > REFUSALS or GONE in peer.told)
+        assert GONE not in peer.told
+
+
+@story
 async def test_one_that_reloads_is_not_gone() -> None:
     async with two() as (supervisord, peer):
         peer.attend()

@@ -186,6 +186,7 @@ class WitnessAttendant:
             self._proven_ip, self._is_told_gone, self._reloads_until_s = "", False, 0.0
             self._unreached_since_s = self._loop.time()
             self._tries = self._pause_ticks = 0
+        self._has_agent |= self._attended.ask and not attended.ask  # its beats come again
         self._attended = attended
         self.look()
 

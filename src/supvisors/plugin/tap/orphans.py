@@ -38,9 +38,6 @@ class Takeover:
 
     Args:
         guard: logs the survivors, and a roll that cannot be written.
-
-    Attributes:
-        has_survivors: programs of an earlier supervisord ran when this one began.
     """
 
     def __init__(self, guard: Guard) -> None:
@@ -52,7 +49,11 @@ class Takeover:
         self._adopted: list[tuple[Any, RollEntry]] = []
         self._tied: dict[str, tuple[RollEntry, float]] = {}
         self._strays: set[str] = set()
-        self.has_survivors = False
+
+    @property
+    def has_survivors(self) -> bool:
+        """Whether programs of an earlier supervisord were taken over, and still run."""
+        return self._adopted != []
 
     # --- when supervisord runs -------------------------------------------------------------
 
@@ -70,7 +71,6 @@ class Takeover:
                 f"cannot read {path} ({error}): if an earlier supervisord was killed, its "
                 "programs may still run, and autostart starts them a second time",
             )
-        self.has_survivors = any(not entry.is_tied for entry in left)
         for entry in left:
             # what was being stopped for a reload or a restart starts again once it has ended
             ends = entry.is_tied or entry.stopping in (BY_RELOAD, BY_SHUTDOWN)
