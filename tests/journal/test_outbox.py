@@ -18,11 +18,13 @@ from supvisors.bus.nats.engine import NatsEngine
 from supvisors.cli.demo.servers import NatsServers
 from supvisors.core.messages import PastEvent, PastWanted
 from supvisors.core.outputs import Publish
+from supvisors.journal import outbox
 from supvisors.journal.outbox import EventOutbox, read_past
 from supvisors.journal.recall import EventRing
 from supvisors.model import ProcessEvent, ProcessState
 from supvisors.system.log import Log
 from supvisors.system.mapped_position import MappedPosition
+from tests.journal.harness import Heard
 from tests.live.hub import servers
 
 FIRST, SECOND = "a" * 16, "b" * 16
@@ -34,6 +36,7 @@ class Host:
 
     def __init__(self, engine: NatsEngine, mark: Path) -> None:
         self.store, self._mark, self.ring = engine.events, mark, EventRing()
+        self.log = Heard()
         self.start()
 
     def start(self) -> None:
@@ -43,6 +46,7 @@ class Host:
             lambda: self.ring.lives,
             lambda wanted, answer: answer(self.ring.answer(wanted)),
             MappedPosition(str(self._mark)),
+            self.log,
         )
 
     def happen(self, boot: str, first: int, last: int) -> None:
@@ -115,3 +119,42 @@ def test_each_event_is_stored_once_over_outages_and_restarts(
     monkeypatch.setattr(jetstream, "DUPLICATE_WINDOW_NS", 100_000_000)
     with servers(tmp_path, 1, started=False) as hub:
         asyncio.run(story(hub))
+
+
+def test_a_stream_that_is_behind_is_said_once_and_so_is_its_return(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(outbox, "PATIENCE_S", 0.0)
+    monkeypatch.setattr(outbox, "RETRY_S", 0.01)
+
+    async def behind(hub: NatsServers) -> None:
+        async with host_on(hub) as host:
+            host.happen(FIRST, 1, 3)
+            await until(host.outbox.warnings)
+            hub.start()
+            await until(lambda: host.outbox.behind == 0 and not host.outbox.warnings())
+            await stored(hub)
+            began, ended = host.log.lines
+            assert "the durable stream is behind by 3 events" in began
+            assert "the durable stream takes events again" in ended
+
+    with servers(tmp_path, 1, started=False) as hub:
+        asyncio.run(behind(hub))
+
+
+@pytest.mark.parametrize("kept", [0, 4])
+def test_events_that_the_journal_has_let_go_are_counted(tmp_path: Path, kept: int) -> None:
+    async def lacking(hub: NatsServers) -> None:
+        async with host_on(hub) as host:
+            host.ring = EventRing(kept)
+            host.happen(FIRST, 1, 10)
+            host.outbox.close()
+            host.start()
+            await until(lambda: host.outbox.behind == 0)
+            assert len(await stored(hub)) == kept
+            (warning,) = host.outbox.warnings()
+            assert f"the durable stream lacks {10 - kept} events of this host" in warning
+            assert sum(warning in line for line in host.log.lines) == 1
+
+    with servers(tmp_path, 1) as hub:
+        asyncio.run(lacking(hub))

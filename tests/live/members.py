@@ -168,7 +168,7 @@ class Member:
     def _join_hub(self, agent: LocalAgent, log: Log) -> Bus:
         engine, store = make_engine(self._settings, zmq.Context.instance(), None, agent, log)
         assert store is not None
-        self._outbox = EventOutbox(self.name, store, dict, self._recall, None)
+        self._outbox = EventOutbox(self.name, store, dict, self._recall, None, log)
         return engine.bus
 
     def _join(self, agent: LocalAgent, keys: Keys, log: Log) -> Bus:

@@ -64,7 +64,7 @@ class RelayOutlet(Outlet):
         if store is not None:
             events, mark = self._events, _open_mark(settings, log)
             self._outbox = EventOutbox(
-                self._address, store, lambda: events.told, events.recall, mark
+                self._address, store, lambda: events.told, events.recall, mark, log
             )
 
     def _be_member(self, log: Log) -> None:

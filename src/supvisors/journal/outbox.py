@@ -2,7 +2,8 @@
 
 Must not touch: the servers but through an `EventStore`; the events of other hosts, when it writes.
 Invariants: the stream gets the events of one life of a supervisord in order, each once. Whatever
-becomes of the stream, events go on; an operator is told how far it is behind.
+becomes of the stream, events go on; an operator is told how far it is behind, and what it
+will never get.
 Tests: tests/journal/test_outbox.py, tests/live/test_hub.py.
 
 The journal is the outbox, so nothing waits in memory alone. One event is under way at a time: a
@@ -21,8 +22,10 @@ from typing import Final
 from supvisors import wire
 from supvisors.bus import Recall, StoreError
 from supvisors.bus.engine import EventStore
+from supvisors.bus.recent import RECENT_S
 from supvisors.core.messages import Past, PastEvent, PastWanted
 from supvisors.journal.recall import PAGE_EVENTS, event_of
+from supvisors.system.log import Log
 from supvisors.system.mapped_position import BOOT_BYTES, MappedPosition
 from supvisors.system.tasks import start_task
 from supvisors.wire.dialect2 import encode_record
@@ -52,7 +55,9 @@ class EventOutbox:
         lives: Callable[[], Mapping[str, Sequence[tuple[str, int]]]],
         recall: Recall,
         mark: MappedPosition | None,
+        log: Log,
     ) -> None:
+        self._log, self._is_logged = log, False
         self._address, self._store, self._recall, self._mark = address, store, recall, mark
         marked = mark.read() if mark is not None else None
         known = list(reversed(lives().get(address, ())))
@@ -64,6 +69,8 @@ class EventOutbox:
         self._recent: deque[tuple[str, PastEvent]] = deque(maxlen=RECENT_MAX)
         self._work = asyncio.Event()
         self._trouble, self._trouble_s = "", 0.0
+        #: events that neither the stream nor the journal has, and until when that is shown
+        self._lacking, self._lacking_until_s = 0, 0.0
         self._task = start_task(self._run())
 
     def take(self, boot: str, event: PastEvent) -> None:
@@ -80,12 +87,23 @@ class EventOutbox:
 
     def warnings(self) -> list[str]:
         """Return what an operator should look at."""
+        return list(filter(None, (self._why_behind(), self._why_lacking())))
+
+    def _why_behind(self) -> str:
         if not self._trouble or time.monotonic() < self._trouble_s + PATIENCE_S:
-            return []
-        return [
+            return ""
+        return (
             f"the durable stream is behind by {self.behind} events of this host ({self._trouble}); "
             "live events go on, and these follow when the servers take them"
-        ]
+        )
+
+    def _why_lacking(self) -> str:
+        if time.monotonic() >= self._lacking_until_s:
+            return ""
+        return (
+            f"the durable stream lacks {self._lacking} events of this host, which its journal does "
+            "not have: a larger journal_max_mb bridges a longer outage of the servers"
+        )
 
     def close(self) -> None:
         """Write no more; the next agent goes on."""
@@ -97,7 +115,7 @@ class EventOutbox:
             self._work.clear()
             boot = next((b for b, n in self._last.items() if n > self._stored.get(b, 0)), None)
             if boot is None:
-                self._trouble = ""
+                self._end_trouble()
                 await self._work.wait()
                 continue
             try:
@@ -108,8 +126,16 @@ class EventOutbox:
             except (StoreError, TimeoutError) as error:
                 self._trouble_s = self._trouble_s if self._trouble else time.monotonic()
                 self._trouble = str(error) or "the journal does not answer"
+                if not self._is_logged and (why := self._why_behind()):
+                    self._log.write("warn", why)
+                    self._is_logged = True
                 is_sure.clear()
                 await asyncio.sleep(RETRY_S)
+
+    def _end_trouble(self) -> None:
+        if self._is_logged:
+            self._log.write("info", "the durable stream takes events again")
+        self._trouble, self._is_logged = "", False
 
     async def _write(self, boot: str) -> None:
         """Write the next events of one life; pass over those that the journal lacks."""
@@ -124,10 +150,19 @@ class EventOutbox:
             _, body = wire.encode(event.body)
             data = encode_record(event.number, event.body.now_s * 1000, source, event.facts, body)
             await self._store.append(source, data)
+            self._pass_over(boot, event.number - 1)
             self._note(boot, event.number)
-            self._trouble = ""
+            self._end_trouble()
         if not events:
-            self._note(boot, last)
+            self._pass_over(boot, last)
+
+    def _pass_over(self, boot: str, number: int) -> None:
+        """Give up the events up to this one that the stream has not taken."""
+        if (count := number - self._stored.get(boot, 0)) > 0:
+            self._lacking += count
+            self._lacking_until_s = time.monotonic() + RECENT_S
+            self._log.write("warn", self._why_lacking())
+            self._note(boot, number)
 
     async def _recalled(self, boot: str, after: int) -> Sequence[PastEvent]:
         answer: asyncio.Future[Past] = asyncio.get_running_loop().create_future()
