@@ -260,6 +260,7 @@ def test_a_write_that_is_begun_with_the_close_still_leaves(hosts: HubHosts, hub_
 def test_one_replica_is_warned_of(hosts: HubHosts, hub_url: str) -> None:
     alpha = hosts.up("alpha", [hub_url])
     hosts.told(alpha, "the lease has 1 of 3 replicas", "run three servers")
+    hosts.told(alpha, "_ev has 1 of 3 replicas", "_ev --replicas 3")
     assert hosts.lease(alpha, 0).outcome == "done"
     assert alpha.shown("no credential")
     assert alpha.shown("not encrypted")
@@ -269,6 +270,21 @@ def test_two_servers_are_warned_of(hosts: HubHosts, tmp_path: Path) -> None:
     with servers(tmp_path, 2) as hub:
         alpha = hosts.up("alpha", hub.urls)
         hosts.told(alpha, "the lease has 2 of 3 replicas", "run three servers")
+
+
+def test_a_server_that_is_gone_is_named_until_it_is_back(
+    hosts: HubHosts, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(jetstream, "CHECK_PERIOD_S", 0.1)
+    monkeypatch.setattr(jetstream, "UNHEARD_NS", 3 * 10**9)
+    with servers(tmp_path, 3) as hub:
+        alpha = hosts.up("alpha", hub.urls[:1])
+        hosts.read(alpha)
+        hub.kill(2)
+        hosts.until(lambda: alpha.shown("n2"))
+        hosts.told(alpha, "the server n2 has no current copy of the lease", "start it")
+        hub.start(2)
+        hosts.until(lambda: not alpha.shown("no current copy"))
 
 
 def test_a_bucket_in_memory_is_no_lease_until_it_is_deleted(hosts: HubHosts, hub_url: str) -> None:

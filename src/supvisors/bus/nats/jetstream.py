@@ -48,6 +48,8 @@ EVENT_BYTES_MAX: Final = 512 * 1024 * 1024
 _NS_PER_S: Final = 1_000_000_000
 EVENT_AGE_MAX_NS: Final = 7 * 86_400 * _NS_PER_S
 DUPLICATE_WINDOW_NS: Final = 120 * _NS_PER_S
+#: A server that the leader of the bucket has not heard for so long is named.
+UNHEARD_NS: Final = 10 * _NS_PER_S
 
 _NO_MESSAGE: Final = 10037
 _NO_STREAM: Final = 10059
@@ -74,13 +76,25 @@ class _Config(msgspec.Struct):
     subjects: tuple[str, ...] = ()
 
 
+class _Replica(msgspec.Struct):
+    name: str = ""
+    #: how long ago the leader heard it, in ns; 0 for never
+    active: int = 0
+    offline: bool = False
+
+
+class _Cluster(msgspec.Struct):
+    replicas: tuple[_Replica, ...] = ()
+
+
 class _Answer(msgspec.Struct):
     """Any answer of JetStream."""
 
     error: _Fault | None = None
     seq: int = 0
     message: _Stored | None = None
-    config: _Config | None = None
+    config: _Config = msgspec.field(default_factory=_Config)
+    cluster: _Cluster | None = None
 
 
 class StoredMessage(NamedTuple):
@@ -215,22 +229,46 @@ class LeaseStore:
                 await asyncio.sleep(CHECK_AGAIN_S)
 
     async def _check(self) -> bool:
-        """Make the streams that are missing, say what is wrong; return whether both are there."""
-        troubles, subjects = self._connection.troubles, self._subjects
+        """Make the streams that are missing, say what is wrong; return whether all is there."""
+        troubles = self._connection.troubles
         if (version := self._connection.version) < VERSION_MIN:
             line = f"the server is NATS {version[0]}.{version[1]}, which gives one lease to several"
             troubles.say("version", f"{line}, so there is no master: upgrade it to 2.11 or newer")
             return True
         troubles.end("version")
         bucket = await self._find("the lease", self._bucket_config())
-        if bucket is not None:
-            self._is_sound = bucket.storage == "file"
-            self._judge(bucket)
-            self._take_key(bucket)
-        events = await self._find("the events", self._event_config()) if bucket else None
-        if events is not None and events.storage != "file":
-            troubles.say("events", f"the stream {subjects.event_stream} is in memory: delete it")
-        return events is not None
+        if bucket is None:
+            return False
+        self._is_sound = bucket.config.storage == "file"
+        self._judge(bucket.config)
+        self._take_key(bucket.config)
+        is_whole = self._judge_servers(bucket.cluster or _Cluster())
+        if (events := await self._find("the events", self._event_config())) is not None:
+            self._judge_events(events.config)
+        return events is not None and is_whole
+
+    def _judge_servers(self, cluster: _Cluster) -> bool:
+        """Name the servers that are gone; return whether there is none."""
+        gone = [each.name for each in cluster.replicas if each.offline or each.active > UNHEARD_NS]
+        if gone:
+            name = " ".join(min(gone).split())[:100]
+            line = f"the server {name} has no current copy of the lease"
+            cure = "start it, or mend its network"
+            self._connection.troubles.say("gone", f"{line}, and no second one may fail: {cure}")
+        else:
+            self._connection.troubles.end("gone")
+        return not gone
+
+    def _judge_events(self, events: _Config) -> None:
+        troubles, name = self._connection.troubles, self._subjects.event_stream
+        if events.storage != "file":
+            troubles.say("events", f"the stream {name} is in memory: delete it")
+        elif events.num_replicas < REPLICAS:
+            line = f"the stream {name} has {events.num_replicas} of {REPLICAS} replicas"
+            cure = f"run three servers, then 'nats stream edit {name} --replicas 3'"
+            troubles.say("events", f"{line}, so the loss of one server ends its writes: {cure}")
+        else:
+            troubles.end("events")
 
     def _take_key(self, bucket: _Config) -> None:
         troubles, plain = self._connection.troubles, self._subjects.key("master")
@@ -262,7 +300,7 @@ class LeaseStore:
         else:
             troubles.end("bucket")
 
-    async def _find(self, what: str, config: dict[str, Any]) -> _Config | None:
+    async def _find(self, what: str, config: dict[str, Any]) -> _Answer | None:
         """Return a stream as it is, made if need be; None, and in time a line, when that fails."""
         connection, name = self._connection, config["name"]
         try:
@@ -279,7 +317,7 @@ class LeaseStore:
             return None
         self._failing_s.pop(what, None)
         connection.troubles.end(what)
-        return found.config or _Config()
+        return found
 
     def _config(self, name: str, subject: str) -> dict[str, Any]:
         replicas = min(REPLICAS, self._connection.server_count)

@@ -99,7 +99,10 @@ class HubTroubles:
         """Show a line in the place of the last one of its kind."""
         shown = self.lines()
         if kind not in self._said and len(shown) >= TROUBLES_MAX:
-            return
+            kind, line = (
+                "more",
+                "there are more troubles with the hub: mend these to see the others",
+            )
         if kind not in self._said:
             self._log.write("warn", "trouble with the hub", [("what", line)])
         self._said[kind] = line, time.monotonic() + RECENT_S
