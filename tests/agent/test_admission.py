@@ -37,8 +37,8 @@ from supvisors.core.inputs import MasterRequest
 from supvisors.core.messages import RosterEntry
 from supvisors.keys import KeyStore
 from supvisors.keys.pairs import new_pair
-from supvisors.system.log import Log
 from tests.cli.harness import SERVER, write
+from tests.journal.harness import Heard
 from tests.ports import HOST, internal_port
 
 KEY = new_pair()[0]
@@ -64,13 +64,13 @@ class Director:
             RosterEntry(entry.name, slot, entry.host, entry.port or 0, stamp=1)
             for slot, entry in enumerate(self.settings.addresses)
         ]
-        self.later_s = 0
+        self.later_s, self.log = 0, Heard()
         self.admission = NewcomerDesk(
             lambda: self.settings,
             lambda: self.roster,
             self._order,
             has_keys,
-            Log(),
+            self.log,
             lambda: time.time() + self.later_s,
         )
 
@@ -239,8 +239,13 @@ def test_an_invitation_counts_once_and_for_its_time(tmp_path: Path) -> None:
         assert "beta is another host's name" in await it.join(line, it.host("beta"), "other")
         assert "sets quorum" in await it.join(line, it.host("own", "[supvisors]\nquorum = 1"))
         assert await it.join(line, gamma) == ""
-        assert "was used by gamma" in await it.join(line, delta)
+        for _ in range(2):
+            assert "was used by gamma" in await it.join(line, delta)
+        for lines in (it.log.lines, it.admission.warnings()):
+            for words in ("the name is taken", "was used by gamma"):
+                assert sum(words in each for each in lines) == 1
         it.later_s = 61
+        assert it.admission.warnings() == []
         assert "too old" in await it.join(short, delta)
         old = msgspec.structs.replace(read_invitation(short), expires_s=1)
         assert "too old" in await it.join(old.line, delta)

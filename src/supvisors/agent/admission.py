@@ -27,6 +27,7 @@ from supvisors.bus.invitation import (
     decode_request,
     encode_join,
 )
+from supvisors.bus.recent import RECENT_S
 from supvisors.bus.zmq.reception import ReceptionPort
 from supvisors.bus.zmq.sockets import BusPortTaken
 from supvisors.commands import CommandRefused, Deferred
@@ -41,6 +42,8 @@ from supvisors.system.log import Log
 
 INVITATIONS_MAX: Final = 1000
 SECRET_BYTES: Final = 16
+#: So many refusals are logged and shown in a minute; each host is told its own.
+REFUSALS_MAX: Final = 8
 _AGAIN: Final = "run 'supvisors site invite' for another one"
 
 
@@ -91,6 +94,8 @@ class Admission:
         self._services, self._has_keys, self._log = services, has_keys, log
         self._tickets: list[_Ticket] = []
         self._port: ReceptionPort | None = None
+        #: the lines about refused hosts, and until when each is shown, in POSIX s
+        self._refusals: dict[str, float] = {}
 
     # --- for operators ---------------------------------------------------------------------
 
@@ -116,6 +121,12 @@ class Admission:
         self._log.write("info", "a host is invited", [("minutes", minutes), ("port", port)])
         key = self._port.key
         return Invitation(own.name, own.host, port, key, secret, expires_s, self._has_keys).line
+
+    def warnings(self) -> list[str]:
+        """Return why hosts were refused lately."""
+        now_s = self._services.clock_s()
+        self._refusals = {line: end_s for line, end_s in self._refusals.items() if now_s < end_s}
+        return list(self._refusals)
 
     # --- for the agent ---------------------------------------------------------------------
 
@@ -145,7 +156,14 @@ class Admission:
                 raise CommandRefused("FAILED", "the request cannot be read: compare the versions")
             self._take(self._ticket(asked.secret), asked, answer)
         except CommandRefused as refused:
-            answer(encode_join(Welcome(refused.text)))
+            self._refuse(answer, refused.text)
+
+    def _refuse(self, answer: Answered, why: str) -> None:
+        line = f"a host that wants to join is refused ({' '.join(why.split())[:300]})"
+        if line not in (shown := self.warnings()) and len(shown) < REFUSALS_MAX:
+            self._refusals[line] = self._services.clock_s() + RECENT_S
+            self._log.write("warn", line)
+        answer(encode_join(Welcome(why)))
 
     def _ticket(self, secret: bytes) -> _Ticket:
         found = [ticket for ticket in self._tickets if hmac.compare_digest(ticket.secret, secret)]
@@ -181,7 +199,7 @@ class Admission:
             return
         answer, ticket.entry, ticket.answer = ticket.answer, None, None
         if answer is not None:
-            answer(encode_join(Welcome(text)))
+            self._refuse(answer, text)
 
     def _welcome_if_listed(self, ticket: _Ticket) -> None:
         entry, answer = ticket.entry, ticket.answer

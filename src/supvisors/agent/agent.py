@@ -347,7 +347,7 @@ class Agent:
     def _view(self) -> ClusterView:
         view = self._core.view()
         warnings = (*self._outlet.warnings(), *view.warnings, *self._troubles())
-        warnings = (*warnings, *self._peers.warnings())
+        warnings = (*warnings, *self._peers.warnings(), *self._newcomers.warnings())
         return dataclasses.replace(view, warnings=warnings, notes=tuple(self._peers.engine.notes()))
 
     def _troubles(self) -> tuple[str, ...]:

@@ -78,6 +78,10 @@ class NewcomerDesk:
         if self._admission is not None:
             self._admission.look()
 
+    def warnings(self) -> list[str]:
+        """Return why hosts with an invitation were refused lately."""
+        return self._admission.warnings() if self._admission is not None else []
+
     def close(self) -> None:
         """Listen for invited hosts no more."""
         if self._admission is not None:
