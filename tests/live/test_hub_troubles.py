@@ -76,6 +76,33 @@ def test_a_wrong_credential_and_a_missing_permission_are_mended_at_the_server(
             assert logged(hosts, "the lease has 1 of 3 replicas") == 1
 
 
+def test_a_credential_is_replaced_and_one_that_others_can_read_is_refused(tmp_path: Path) -> None:
+    with servers(tmp_path, 1, started=False) as hub:
+        hub.configure(hub.users(SITE, [NAME], [NAME]))
+        hub.start()
+        options, seed = f"{on_hub(hub, NAME)}\n{as_user(hub, NAME)}", hub.seed_of(NAME)
+        written = programs({"station": ["radio"]})
+        with cluster(tmp_path, names=[NAME], options=options, programs=written) as hosts:
+            hosts.start()
+            site = hosts.sites[NAME]
+            supervisor, pid = site.rpc().supervisor, site.info("ntp")["pid"]
+            seed.unlink()
+            line = run("keys", "nats", "--init", "-c", site.conf).stdout
+            hub.configure(run("keys", "nats", "-", "-c", site.conf, stdin=line).stdout)
+            hub.reload()
+            seed.chmod(0o644)
+            checked = run("check", "-c", site.conf)
+            assert (checked.returncode, f"chmod 600 {seed}" in checked.stdout) == (1, True)
+            supervisor.stopProcess("supvisors")
+            supervisor.startProcess("supvisors", False)
+            wait_for(lambda: f"chmod 600 {seed}" in site.log(), site.log)
+            site.wait_state("supvisors", "FATAL")
+            seed.chmod(0o600)
+            supervisor.startProcess("supvisors", False)
+            hosts.wait_operation()
+            assert site.info("ntp")["pid"] == pid
+
+
 @pytest.fixture
 def store(tmp_path: Path) -> Iterator[Path]:
     """Give the directory of the first server's streams, as a disk of its own."""
@@ -101,6 +128,7 @@ def test_the_stream_catches_up_after_a_full_disk(tmp_path: Path, store: Path) ->
         for _ in range(6):  # more than the last page of a file has room for
             hosts.poke(NAME)
         wait_told(hosts, r"the durable stream is behind by \d+ events")
+        wait_for(lambda: logged(hosts, "the durable stream is behind") == 1, every_s=ROUND_S)
         resize(store, "1g")
         hub.kill()  # its log calls the failed write critical
         hub.start()
