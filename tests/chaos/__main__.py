@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import argparse
 import shutil
+import signal
 import sys
 import tempfile
 import time
@@ -42,6 +43,7 @@ def main() -> int:
         words.hostile,
         words.engine,
     )
+    signal.signal(signal.SIGTERM, signal.default_int_handler)  # hosts and namespaces are removed
     directory = Path(tempfile.mkdtemp(prefix="supvisors-chaos-"))
     until_s = time.monotonic() + words.seconds
     found = 0
