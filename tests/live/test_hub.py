@@ -185,6 +185,8 @@ def test_a_director_is_frozen_until_its_supervisord_ends_it(site: HubSite, name:
         site.wait_master(now())
         site.hosts.poke(name, witnesses=NAMES)
         pause(LIMIT_S)
+    judged = site.hosts.lost_since(begin, *others)
+    assert [each for each in judged if f" that {name} is " not in each] == []
 
 
 def test_a_master_that_is_told_to_end_resigns(site: HubSite) -> None:
