@@ -245,7 +245,6 @@ def test_an_invitation_counts_once_and_for_its_time(tmp_path: Path) -> None:
             for words in ("the name is taken", "was used by gamma"):
                 assert sum(words in each for each in lines) == 1
         it.later_s = 61
-        assert it.admission.warnings() == []
         assert "too old" in await it.join(short, delta)
         old = msgspec.structs.replace(read_invitation(short), expires_s=1)
         assert "too old" in await it.join(old.line, delta)

@@ -17,6 +17,7 @@ import pytest
 
 from supvisors.bus.codec import ANSWER_BYTES_MAX, RelayReply
 from supvisors.bus.nats import jetstream
+from supvisors.bus.nats.refusals import TROUBLES_MAX, HubTroubles
 from supvisors.bus.nats.subjects import api, name_of, token_of
 from supvisors.bus.nats.transport import PART
 from supvisors.cli.demo.servers import NatsServers, ServerPlace
@@ -25,6 +26,7 @@ from supvisors.core.messages import LeaseValue
 from tests.contract.drivers import CODEC
 from tests.contract.hub_hosts import HubHost, HubHosts
 from tests.contract.raw_user import RawUser
+from tests.journal.harness import Heard
 from tests.live.hub import servers
 from tests.ports import free_port
 
@@ -272,19 +274,34 @@ def test_two_servers_are_warned_of(hosts: HubHosts, tmp_path: Path) -> None:
         hosts.told(alpha, "the lease has 2 of 3 replicas", "run three servers")
 
 
+@pytest.mark.slow
+@pytest.mark.parametrize("is_leader", [True, False])
 def test_a_server_that_is_gone_is_named_until_it_is_back(
-    hosts: HubHosts, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+    hosts: HubHosts, tmp_path: Path, monkeypatch: pytest.MonkeyPatch, is_leader: bool
 ) -> None:
     monkeypatch.setattr(jetstream, "CHECK_PERIOD_S", 0.1)
-    monkeypatch.setattr(jetstream, "UNHEARD_NS", 3 * 10**9)
+    monkeypatch.setattr(jetstream, "CHECK_STALE_S", 0.1)
+    monkeypatch.setattr(jetstream, "STALE_S", 1.0)
     with servers(tmp_path, 3) as hub:
-        alpha = hosts.up("alpha", hub.urls[:1])
+        alpha = hosts.up("alpha", hub.urls)
         hosts.read(alpha)
-        hub.kill(2)
-        hosts.until(lambda: alpha.shown("n2"))
-        hosts.told(alpha, "the server n2 has no current copy of the lease", "start it")
-        hub.start(2)
+        logs = [(hub.directory / f"n{index}.log").read_text() for index in range(3)]
+        index = ["stream leader for '$G > KV_" in log for log in logs].index(is_leader)
+        hub.kill(index)
+        hosts.until(lambda: alpha.shown(f"the server n{index} has no current copy of the lease"))
+        hub.start(index)
         hosts.until(lambda: not alpha.shown("no current copy"))
+        assert alpha.logged("no current copy")
+
+
+def test_a_trouble_too_many_is_shown_when_another_one_ends() -> None:
+    troubles = HubTroubles(Heard())
+    for number in range(TROUBLES_MAX + 1):
+        troubles.say(str(number), f"trouble {number}")
+    assert "there are more troubles" in troubles.lines()[-1]
+    troubles.end("0")
+    troubles.say("last", "the last one")
+    assert "the last one" in troubles.lines()
 
 
 def test_a_bucket_in_memory_is_no_lease_until_it_is_deleted(hosts: HubHosts, hub_url: str) -> None:

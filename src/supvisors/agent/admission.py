@@ -11,6 +11,7 @@ from __future__ import annotations
 import asyncio
 import hmac
 import secrets
+import time
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass, replace
 from functools import partial
@@ -94,7 +95,7 @@ class Admission:
         self._services, self._has_keys, self._log = services, has_keys, log
         self._tickets: list[_Ticket] = []
         self._port: ReceptionPort | None = None
-        #: the lines about refused hosts, and until when each is shown, in POSIX s
+        #: the lines about refused hosts, and until when each is shown, on `time.monotonic`
         self._refusals: dict[str, float] = {}
 
     # --- for operators ---------------------------------------------------------------------
@@ -124,7 +125,7 @@ class Admission:
 
     def warnings(self) -> list[str]:
         """Return why hosts were refused lately."""
-        now_s = self._services.clock_s()
+        now_s = time.monotonic()
         self._refusals = {line: end_s for line, end_s in self._refusals.items() if now_s < end_s}
         return list(self._refusals)
 
@@ -161,7 +162,7 @@ class Admission:
     def _refuse(self, answer: Answered, why: str) -> None:
         line = f"a host that wants to join is refused ({' '.join(why.split())[:300]})"
         if line not in (shown := self.warnings()) and len(shown) < REFUSALS_MAX:
-            self._refusals[line] = self._services.clock_s() + RECENT_S
+            self._refusals[line] = time.monotonic() + RECENT_S
             self._log.write("warn", line)
         answer(encode_join(Welcome(why)))
 
@@ -207,10 +208,9 @@ class Admission:
             return
         ticket.answer = None
         try:
-            welcome = self._welcome(entry.name)
+            answer(encode_join(self._welcome(entry.name)))
         except CommandRefused as refused:
-            welcome = Welcome(refused.text)
-        answer(encode_join(welcome))
+            self._refuse(answer, refused.text)
 
     def _listed(self, name: str) -> RosterEntry | None:
         return next((e for e in self._services.roster() if e.name == name and not e.removed), None)

@@ -102,7 +102,7 @@ class EventOutbox:
             return ""
         return (
             f"the durable stream lacks {self._lacking} events of this host, which its journal does "
-            "not have: a larger journal_max_mb bridges a longer outage of the servers"
+            "not have either: journal_max_mb and journal_max_days say how much a journal keeps"
         )
 
     def close(self) -> None:

@@ -42,14 +42,16 @@ CREATE_TIMEOUT_S: Final = 5.0
 #: How often a director looks at the streams: while they are well, and while they are not.
 CHECK_PERIOD_S: Final = 10.0
 CHECK_AGAIN_S: Final = 0.5
+#: The same while the copy of a server is not current, which may last for days.
+CHECK_STALE_S: Final = 2.0
+#: After this time such a server is named: each write makes a copy stale for a moment.
+STALE_S: Final = 5.0
 #: JetStream takes up to nine seconds for a new leader; longer failures are told.
 PATIENCE_S: Final = 10.0
 EVENT_BYTES_MAX: Final = 512 * 1024 * 1024
 _NS_PER_S: Final = 1_000_000_000
 EVENT_AGE_MAX_NS: Final = 7 * 86_400 * _NS_PER_S
 DUPLICATE_WINDOW_NS: Final = 120 * _NS_PER_S
-#: A server that the leader of the bucket has not heard for so long is named.
-UNHEARD_NS: Final = 10 * _NS_PER_S
 
 _NO_MESSAGE: Final = 10037
 _NO_STREAM: Final = 10059
@@ -78,9 +80,7 @@ class _Config(msgspec.Struct):
 
 class _Replica(msgspec.Struct):
     name: str = ""
-    #: how long ago the leader heard it, in ns; 0 for never
-    active: int = 0
-    offline: bool = False
+    current: bool = False
 
 
 class _Cluster(msgspec.Struct):
@@ -180,6 +180,8 @@ class LeaseStore:
         #: the subject of the key, as the bucket has it; '' before that was seen
         self._key = ""
         self._is_sound = False
+        #: by server, since when its copy of the lease is not current
+        self._stale_s: dict[str, float] = {}
         self._failing_s: dict[str, float] = {}
         self._again = asyncio.Event()
         self._task = start_task(self._keep())
@@ -220,7 +222,7 @@ class LeaseStore:
     async def _keep(self) -> None:
         while True:
             with contextlib.suppress(TimeoutError):
-                async with asyncio.timeout(CHECK_PERIOD_S):
+                async with asyncio.timeout(CHECK_STALE_S if self._stale_s else CHECK_PERIOD_S):
                     await self._again.wait()
             self._again.clear()
             if self._connection.server:
@@ -229,7 +231,7 @@ class LeaseStore:
                 await asyncio.sleep(CHECK_AGAIN_S)
 
     async def _check(self) -> bool:
-        """Make the streams that are missing, say what is wrong; return whether all is there."""
+        """Make the streams that are missing, say what is wrong; return whether both are there."""
         troubles = self._connection.troubles
         if (version := self._connection.version) < VERSION_MIN:
             line = f"the server is NATS {version[0]}.{version[1]}, which gives one lease to several"
@@ -242,22 +244,21 @@ class LeaseStore:
         self._is_sound = bucket.config.storage == "file"
         self._judge(bucket.config)
         self._take_key(bucket.config)
-        is_whole = self._judge_servers(bucket.cluster or _Cluster())
+        self._judge_servers(bucket.cluster or _Cluster())
         if (events := await self._find("the events", self._event_config())) is not None:
             self._judge_events(events.config)
-        return events is not None and is_whole
+        return events is not None
 
-    def _judge_servers(self, cluster: _Cluster) -> bool:
-        """Name the servers that are gone; return whether there is none."""
-        gone = [each.name for each in cluster.replicas if each.offline or each.active > UNHEARD_NS]
-        if gone:
+    def _judge_servers(self, cluster: _Cluster) -> None:
+        now, stale = time.monotonic(), (each.name for each in cluster.replicas if not each.current)
+        self._stale_s = {name: self._stale_s.get(name, now) for name in stale}
+        if gone := [name for name, since_s in self._stale_s.items() if now >= since_s + STALE_S]:
             name = " ".join(min(gone).split())[:100]
             line = f"the server {name} has no current copy of the lease"
             cure = "start it, or mend its network"
             self._connection.troubles.say("gone", f"{line}, and no second one may fail: {cure}")
         else:
             self._connection.troubles.end("gone")
-        return not gone
 
     def _judge_events(self, events: _Config) -> None:
         troubles, name = self._connection.troubles, self._subjects.event_stream

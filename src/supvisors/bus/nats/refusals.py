@@ -97,12 +97,9 @@ class HubTroubles:
 
     def say(self, kind: str, line: str) -> None:
         """Show a line in the place of the last one of its kind."""
-        shown = self.lines()
-        if kind not in self._said and len(shown) >= TROUBLES_MAX:
-            kind, line = (
-                "more",
-                "there are more troubles with the hub: mend these to see the others",
-            )
+        shown = len(self.lines()) - ("more" in self._said)
+        if kind not in self._said and shown >= TROUBLES_MAX:
+            kind, line = "more", "there are more troubles with the hub: mend these first"
         if kind not in self._said:
             self._log.write("warn", "trouble with the hub", [("what", line)])
         self._said[kind] = line, time.monotonic() + RECENT_S
