@@ -73,6 +73,8 @@ _PAUSE_S: Final = 0.3
 #: Share of the packets of a line that are lost, and how late they are at the most.
 LOSS: Final = 0.15
 LATE_S: Final = 0.3
+#: An update takes no longer, also where its supervisord is frozen meanwhile.
+UPDATE_S: Final = 30.0
 
 _ALL: Final = (*PROGRAMS, *LOADERS, EVERYWHERE)
 
@@ -340,7 +342,7 @@ class Hosts:
         """
         site = self._site(fault)
         site.conf.write_text(change(site.conf.read_text()))
-        while "STILL_RUNNING" in site.ctl("update"):
+        while not _is_updated(site):
             now_s = time.monotonic()
             for group in _groups():
                 half = Asked(
@@ -354,6 +356,13 @@ class Hosts:
 
     def _site(self, fault: Fault) -> Site:
         return self.cluster.sites[fault.host]
+
+
+def _is_updated(site: Site) -> bool:
+    try:
+        return "STILL_RUNNING" not in site.ctl("update", timeout_s=UPDATE_S)
+    except subprocess.TimeoutExpired:  # it waits for ever where it has not seen the program stopped
+        return False
 
 
 def _nothing() -> None:

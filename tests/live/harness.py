@@ -380,13 +380,13 @@ class Site:
         url = f"unix://{self.directory}/supervisor.sock"
         return ServerProxy("http://127.0.0.1", transport=OneCallTransport(None, None, url))
 
-    def ctl(self, *words: str) -> str:
+    def ctl(self, *words: str, timeout_s: float = 120) -> str:
         """Run supervisorctl; return what it prints."""
         done = subprocess.run(
             [sys.executable, "-m", "supervisor.supervisorctl", "-c", str(self.conf), *words],
             capture_output=True,
             text=True,
-            timeout=120,
+            timeout=timeout_s,
             check=False,
         )
         return done.stdout + done.stderr
