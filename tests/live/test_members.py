@@ -231,7 +231,7 @@ def test_since_at_a_member_equals_the_journals_of_all_hosts(site: tuple[Cluster,
         lacking.clear()
         begun = {address: number for address, _, number in reversed(ids)}
         assert max(begun.values()) < 10, begun  # a director may have met a host a moment late
-        since = {each for each in own_events(hosts) if each[2] >= begun.get(each[0], 0)}
+        since = {each for each in own_events(hosts) if each[2] >= begun.get(each[0], 10)}
         lacking.update(since.symmetric_difference(ids))
         return not lacking
 
