@@ -241,14 +241,14 @@ def _check_rest(plan: PlanStatus) -> None:
         raise InvalidValue(f"nothing is left of {plan.plan_id}, and it is not over")
     for step in rest.steps:
         word("a process of a plan", *step.names)
-    count(*(at_ns for _, _, at_ns in rest.known))
+    count(rest.begun, *(at_ns for _, _, at_ns in rest.known))
 
 
 def check_intent(intent: Intent) -> None:
     """Refuse a register that no agent writes."""
     word("a register's name or writer", intent.name, intent.by)
     word("the member of a register", intent.at or intent.by)
-    count(intent.stamp)
+    count(intent.stamp, intent.begun)
 
 
 def check_wanted(wanted: PastWanted) -> None:

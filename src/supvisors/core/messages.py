@@ -328,6 +328,8 @@ class Intent:
         why: in words, for `why`.
         argument: extra arguments of a process, until it is stopped; see `Intents.argument`.
         at: the member whose stop by Supervisor's own command the master has adopted, else ''.
+        begun: of `started`, the stamp at which its plan began, and later wishes beat it. Of such a
+            wish that was written again, the same. Else 0.
     """
 
     kind: Literal["process", "address"]
@@ -338,6 +340,7 @@ class Intent:
     why: str = ""
     argument: str = ""
     at: str = ""
+    begun: int = 0
 
 
 @dataclass(frozen=True, slots=True)
@@ -417,8 +420,7 @@ class PlanRemainder:
         steps: the one under way, then those to come.
         known: of each loader under way, what had been heard last when its turn came: namespec,
             address, date in POSIX ns. Whatever is told of another date came since.
-        strategy, by_hand, is_careful, is_automatic, is_given_up: as in
-            `Plan`.
+        strategy, by_hand, is_careful, is_automatic, is_given_up, begun: as in `Plan`.
         homes: where some of them should start again, by namespec.
         faults: what went wrong so far, in words.
     """
@@ -432,6 +434,7 @@ class PlanRemainder:
     is_given_up: bool = False
     homes: tuple[tuple[str, str], ...] = ()
     faults: tuple[str, ...] = ()
+    begun: int = 0
 
 
 @dataclass(frozen=True, slots=True)

@@ -104,13 +104,19 @@ class IntentExchange:
     def hear(self, peer: Address, intent: Intent) -> None:
         """Take a register that a peer has written."""
         if self._directors.may(peer.name):
-            self._intents.merge((intent,))
+            self._merge((intent,))
         elif intent.kind == "process" and intent.by == peer.name:
             self._note(peer, intent)
 
     def director_listed(self, peer: Address, intents: Sequence[Intent]) -> None:
         """Take the registers of a list that count as they are, before its processes."""
         if self._directors.may(peer.name):
+            self._merge(intents)
+
+    def _merge(self, intents: Sequence[Intent]) -> None:
+        if self._directors.may(self._addresses.local.name):
+            self._intents.merge_as_director(intents)
+        else:
             self._intents.merge(intents)
 
     def member_listed(self, peer: Address, intents: Sequence[Intent]) -> None:

@@ -89,6 +89,7 @@ def lift_at(
     """
     name, copy = process.namespec, copy_name(process.namespec, address.name)
     written: tuple[Intent, ...] = ()
+    intents.renew_starts([name])
     if intents.is_held(name):
         written = intents.write("process", [name], "started", why, wall_ns)
         if written and not process.rule.single:

@@ -23,6 +23,7 @@ from dataclasses import dataclass, replace
 from typing import Final, Literal
 
 from supvisors.core import refusals
+from supvisors.core.clock import NS_PER_S
 from supvisors.core.messages import Intent, Wanted
 from supvisors.core.outbox import Outbox
 from supvisors.core.outputs import AppendRecord, PersistIntents
@@ -128,6 +129,7 @@ class Intents:
         argument: str | None = None,
         *,
         at: str = "",
+        begun: int = 0,
     ) -> tuple[Intent, ...]:
         """Write registers, tell peers, and have kept what outlives a restart.
 
@@ -137,7 +139,7 @@ class Intents:
         Args:
             wall_ns: now, in POSIX ns.
             argument: extra arguments from now on, None for those that each has.
-            at: as in `Intent`.
+            at, begun: as in `Intent`.
 
         Returns:
             the registers that were written.
@@ -149,10 +151,18 @@ class Intents:
             if becomes != wanted and before is not None and extra == before.argument:
                 continue
             self._stamp = max(self._stamp + 1, wall_ns)
-            intent = Intent(kind, name, becomes, self._stamp, self._local, why, extra, at)
+            since = max(begun, before.stamp) if begun and before is not None else begun
+            intent = Intent(kind, name, becomes, self._stamp, self._local, why, extra, at, since)
             written.append(intent)
         self._commit(written)
         return tuple(written)
+
+    def stamp_at(self, wall_ns: int) -> int:
+        """Return the hybrid time at a date in POSIX ns: no known register has a higher stamp.
+
+        It is 0 after a clock that was far ahead: stamps then only count, and say nothing of time.
+        """
+        return max(self._stamp, wall_ns) if self._stamp < wall_ns + NS_PER_S else 0
 
     def _commit(self, written: Sequence[Intent]) -> None:
         self._note(written)
@@ -236,6 +246,31 @@ class Intents:
         self._take_all(map(self._with_own_argument, intents))
         for intent in intents:
             self._cover(intent)
+
+    def merge_as_director(self, intents: Sequence[Intent]) -> None:
+        """Take registers that others wrote; write our wish again where an older plan overruns it.
+
+        The master of that plan had not heard of the wish. Only its writer knows that it still
+        stands. It gets the lowest stamp that wins, so that it undoes no wish from after the start.
+        """
+        again = [
+            replace(ours, stamp=start.stamp + 1, begun=start.begun)
+            for start in intents
+            if (ours := self.get(start.kind, start.name)) is not None
+            and ours.by == self._local
+            and _is_overrun(ours, start)
+        ]
+        self._commit(again)
+        self.merge(intents)
+
+    def renew_starts(self, namespecs: Iterable[str]) -> None:
+        """An operator wants these to run now: no wish that their last start overran comes back.
+
+        The stamp is one above that of such a wish, and so keeps the date of that start.
+        """
+        starts = filter(None, (self.get("process", name) for name in namespecs))
+        begun = (each for each in starts if each.wanted == "started" and each.begun)
+        self._commit([replace(s, stamp=s.stamp + 2, by=self._local, begun=0) for s in begun])
 
     def obey(self, intents: Sequence[Intent]) -> None:
         """As a member: take the master's registers; one that holds a process beats any of ours.
@@ -458,6 +493,14 @@ def _after(before: Intent | None, wanted: Wanted, argument: str | None) -> tuple
         return wanted, argument
     is_over = before.wanted == "stopped" != wanted
     return wanted, "" if is_over else before.argument
+
+
+def _is_overrun(wish: Intent, start: Intent) -> bool:
+    """Tell whether an operator's wish came after the begin of a plan, and before its start."""
+    is_between = 0 < start.begun < wish.stamp < start.stamp
+    return (
+        is_between and start.wanted == "started" and wish.wanted in HELD and wish.why != BY_COMMAND
+    )
 
 
 def _rank(intent: Intent) -> tuple[int, str, bool, str]:

@@ -30,6 +30,8 @@ from supvisors.model import BY_AUTOSTART, BY_COMMAND, AddressState
 
 #: So long an order may be on its way.
 ON_ITS_WAY_S: Final = 5.0
+#: How far two clocks are taken to be apart where nothing says it.
+SKEW_MS: Final = 1000
 
 
 class DeferredStops:
@@ -94,7 +96,9 @@ class DeferredStops:
                 continue
             info = process.infos[address]
             is_unasked = intent.kind == "process" and info.cause == BY_AUTOSTART
-            if is_unasked or address.here_ms(info.event_ns) < said_ms(intent, self._addresses):
+            # a stop that was written again has the date of the start, by the clock of its master
+            until_ms = said_ms(intent, self._addresses) + (SKEW_MS if intent.begun else 0)
+            if is_unasked or address.here_ms(info.event_ns) < until_ms:
                 yield address, intent
 
     def _intent(self, process: Process, address: Address) -> Intent | None:

@@ -186,6 +186,7 @@ class Plan:
         hosts: the addresses on which it had jobs, or by whose word it needed none.
         known: of one that another master began, what that knew of the loaders of its first step:
             dates in POSIX ns by namespec and address; None of all others.
+        begun: the hybrid time of its begin, as stamps of intents have it; 0 when that is unknown.
         is_given_up: a failure ended the starts.
         is_cancelled: it was ended before its end.
         is_over: nothing of it is left to do.
@@ -214,6 +215,7 @@ class Plan:
     started: list[str] = field(default_factory=list)
     hosts: set[Address] = field(default_factory=set)
     known: Mapping[tuple[str, str], int] | None = None
+    begun: int = 0
     is_given_up: bool = False
     is_cancelled: bool = False
     is_over: bool = False

@@ -116,7 +116,7 @@ class PlanExecutor:
         for name in plan.names:
             assert name not in self._of, f"{name} is in {self._of[name].plan_id} already"
         self._of.reserve(plan)
-        self._active[plan.plan_id] = plan
+        self._active[plan.plan_id], plan.begun = plan, self._intents.stamp_at(self._clock.wall_ns)
         self._outbox.note("plan begins", ("plan", plan.plan_id), ("why", plan.why))
         self._next_steps(plan)
 
@@ -345,7 +345,8 @@ class PlanExecutor:
         ):
             return  # one register stands for all copies
         if process.managed and not self._intents.is_held(name):  # its date counts too
-            self._intents.write("process", [name], "started", plan.why, self._clock.wall_ns)
+            wall_ns, begun = self._clock.wall_ns, plan.begun
+            self._intents.write("process", [name], "started", plan.why, wall_ns, begun=begun)
 
     def _fail(self, plan: Plan, job: Job, why: str) -> None:
         process = job.process

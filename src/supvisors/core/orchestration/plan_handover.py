@@ -52,6 +52,7 @@ class PlanHandover:
             plan.is_given_up,
             tuple(sorted(plan.homes.items())),
             tuple(plan.faults),
+            plan.begun,
         )
         return replace(status, rest=rest)
 
@@ -71,6 +72,7 @@ class PlanHandover:
             homes=dict(rest.homes),
             faults=list(rest.faults),
             known={(name, address): at_ns for name, address, at_ns in rest.known},
+            begun=rest.begun,
             is_given_up=rest.is_given_up,
             is_parked=True,
         )

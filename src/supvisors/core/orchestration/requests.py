@@ -191,6 +191,7 @@ class Requests:
             some = tuple(dict.fromkeys(p.namespec for p, _ in copies[first : first + count]))
             steps += [Step("stop", some, where=where), Step("start", some, where=where)]
         homes = {p.namespec: p.alive[0].name for p in processes}
+        self._intents.renew_starts(homes)
         plan = self._plan(request, plan_id, steps)
         plan.is_careful, plan.homes = True, homes
         plan.faults += _in_part(_NOT_ALL, left)
@@ -337,6 +338,7 @@ class Requests:
         """
         names = [process.namespec for process in processes]
         self._repair.forget(names)
+        self._intents.renew_starts(names)
         held = [name for name in names if self._intents.wanted(name) == "stopped"]
         whole = [p.namespec for p in processes if not (is_restart and p.alive)]
         held += [copy for name in whole for copy in self._intents.held_copies(name)]
