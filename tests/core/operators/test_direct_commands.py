@@ -196,3 +196,17 @@ def test_a_stop_whose_wish_the_master_does_not_keep_says_so() -> None:
     assert response is not None
     assert response.fault == "FAILED"
     assert "it is stopped, but the master did not say" in response.text
+
+
+def test_a_stop_is_over_when_a_list_shows_the_next_run() -> None:
+    site = Site()
+    site.stopped_by_both(wait=True)
+    site.change(S.STOPPING)
+    site.change(S.STOPPED)
+    site.beta(S.STOPPING)
+    assert site.responses() == []
+    beta = site.it.peers["beta"]
+    for state in (S.STOPPED, S.STARTING, S.RUNNING):  # nothing of this is heard
+        beta.tap.change("shop", "web", state)
+    site.it.turn(beta.fetched())
+    assert site.responses() == [CompleteRequest(9)]

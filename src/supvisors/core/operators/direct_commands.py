@@ -37,6 +37,7 @@ class _Part:
         answer: what supervisord said, None before it did.
         end: how it ended, '' for well, None before it did: what comes after does not count.
         waits: it has ended by itself, and can be stopped when its supervisord has started it again.
+        was_stopping: it was seen STOPPING since the order.
     """
 
     process: Process
@@ -45,6 +46,7 @@ class _Part:
     answer: CallResult | None = None
     end: str | None = None
     waits: bool = False
+    was_stopping: bool = False
 
 
 @dataclass(slots=True)
@@ -232,7 +234,10 @@ def _end_of(order: DirectCommand, part: _Part) -> str | None:
     if info is None:  # removed meanwhile: it runs no more
         return ""
     if order.verb == "stop":
-        return None if info.state in PRESENT_STATES else ""
+        part.was_stopping |= info.state is ProcessState.STOPPING
+        # the end itself may have gone unheard, and a list shows the next run
+        is_next = part.was_stopping and info.state is not ProcessState.STOPPING
+        return "" if is_next or info.state not in PRESENT_STATES else None
     if date_ns(info) == part.since_ns or not _is_over(info):
         return None
     return "" if _has_started(info) else f"{info.namespec} is {info.state.name}"
