@@ -329,9 +329,23 @@ def test_a_start_by_hand_is_made_again_when_its_host_is_back_before_a_verdict(
 ) -> None:
     it = Managed({"shop:web": ProcessRule()})
     it.tell("shop:web", "beta", S.STARTING, S.RUNNING, state, cause=BY_COMMAND)
+    reboot_beta(it)
+    assert it.live(10) == ["start shop:web at beta"] * starts
+
+
+def test_so_is_a_second_copy_that_has_outlived_the_one_of_the_rules() -> None:
+    it = Managed({"shop:web": ProcessRule(start_sequence=1)})
+    assert it.live(2) == ["start shop:web at alpha"]
+    it.tell("shop:web", "beta", S.STARTING, S.RUNNING, cause=BY_COMMAND)
+    it.tell("shop:web", "alpha", S.EXITED, expected=False)
+    assert it.live(2) == []
+    reboot_beta(it)
+    assert it.live(10) == ["start shop:web at beta"]
+
+
+def reboot_beta(it: Managed) -> None:
     beta = it.peers["beta"]
     beta.boot, beta.tap.boot, beta.tap.seq, beta.number = "2", "b2", 0, 0
     beta.tap.known = {("shop", "web"): ProcessInfo("shop", "web", S.STOPPED)}
     it.seconds(1)
     it.turn(beta.fetched())
-    assert it.live(10) == ["start shop:web at beta"] * starts

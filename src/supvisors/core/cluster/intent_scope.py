@@ -33,10 +33,12 @@ def said_ms(intent: Intent, addresses: AddressTable) -> int:
     return by.here_ms(intent.stamp) if by is not None else intent.stamp // 1_000_000
 
 
-def is_last_word(intent: Intent, process: Process, addresses: AddressTable) -> bool:
-    """Tell whether a register was written after all that any host tells of its process."""
+def is_last_word(
+    intent: Intent, process: Process, addresses: AddressTable, but: Address | None = None
+) -> bool:
+    """Tell whether a register is newer than all that any host, but one, tells of its process."""
     said = said_ms(intent, addresses)
-    return all(a.here_ms(info.event_ns) < said for a, info in process.infos.items())
+    return all(a is but or a.here_ms(info.event_ns) < said for a, info in process.infos.items())
 
 
 def has_loaded(process: Process, intents: Intents) -> bool:

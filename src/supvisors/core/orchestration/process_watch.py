@@ -12,7 +12,7 @@ from __future__ import annotations
 
 from typing import Final
 
-from supvisors.core.cluster.intent_scope import lift_at, stopped_at
+from supvisors.core.cluster.intent_scope import is_last_word, lift_at, stopped_at
 from supvisors.core.cluster.intents import Intents, copy_name
 from supvisors.core.inputs import GroupRemoved
 from supvisors.core.orchestration.plan_executor import PlanExecutor
@@ -50,7 +50,7 @@ class ProcessWatch:
         recovery: UpdateRecovery,
         executor: PlanExecutor,
     ) -> None:
-        self._local = shared.addresses.local
+        self._addresses, self._local = shared.addresses, shared.addresses.local
         self._intents = intents
         self._plans = plans
         self._repair = repair
@@ -100,7 +100,14 @@ class ProcessWatch:
         What the master has started there is seen to by `vanished_runs.py`.
         """
         self._stranger = None if self._processes.known_to(address) else address
-        self._recovery.rebooted(address, lambda name: self._intents.wanted(name) != "started")
+        self._recovery.rebooted(address, lambda process: self._is_by_hand(process, address))
+
+    def _is_by_hand(self, process: Process, address: Address) -> bool:
+        """Tell whether no register stands for the run on an address: it may be of another copy."""
+        intent = self._intents.get("process", process.namespec)
+        if intent is None or intent.wanted != "started":
+            return True
+        return not is_last_word(intent, process, self._addresses, but=address)
 
     def group_removed(self, removed: GroupRemoved) -> None:
         """The local supervisord stopped some processes only to remove them: that was no wish."""

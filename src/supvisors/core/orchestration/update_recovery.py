@@ -70,10 +70,10 @@ class UpdateRecovery:
         self._loaded -= {p.namespec for p in members if p.newest is address}
         self._note_ended(address, ended)
 
-    def rebooted(self, address: Address, is_by_hand: Callable[[str], bool]) -> None:
+    def rebooted(self, address: Address, is_by_hand: Callable[[Process], bool]) -> None:
         """An address has another supervisord, and nobody has declared it lost meanwhile."""
         ran = (p for p in self._processes.known_to(address) if p.awake == [address])
-        ended = [p.namespec for p in ran if p.managed and p.rule.single and is_by_hand(p.namespec)]
+        ended = [p.namespec for p in ran if p.managed and p.rule.single and is_by_hand(p)]
         self._note_ended(address, ended)
 
     def _note_ended(self, address: Address, ended: list[str]) -> None:
