@@ -265,9 +265,7 @@ class LeaseStore:
         if events.storage != "file":
             troubles.say("events", f"the stream {name} is in memory: delete it")
         elif events.num_replicas < REPLICAS:
-            line = f"the stream {name} has {events.num_replicas} of {REPLICAS} replicas"
-            cure = f"run three servers, then 'nats stream edit {name} --replicas 3'"
-            troubles.say("events", f"{line}, so the loss of one server ends its writes: {cure}")
+            troubles.say("events", _too_few(f"the stream {name}", name, events, "its writes"))
         else:
             troubles.end("events")
 
@@ -295,9 +293,7 @@ class LeaseStore:
             )
             troubles.say("bucket", f"{line}, so there is no master: delete it, and it is made anew")
         elif bucket.num_replicas < REPLICAS:
-            line = f"the lease has {bucket.num_replicas} of {REPLICAS} replicas"
-            cure = f"run three servers, then 'nats stream edit KV_{name} --replicas 3'"
-            troubles.say("bucket", f"{line}, so the loss of one server ends all mastership: {cure}")
+            troubles.say("bucket", _too_few("the lease", f"KV_{name}", bucket, "all mastership"))
         else:
             troubles.end("bucket")
 
@@ -333,6 +329,13 @@ class LeaseStore:
         config = self._config(self._subjects.event_stream, self._subjects.event("*", "*"))
         limits = {"max_bytes": EVENT_BYTES_MAX, "max_age": EVENT_AGE_MAX_NS}
         return {**config, **limits, "discard": "old", "duplicate_window": DUPLICATE_WINDOW_NS}
+
+
+def _too_few(what: str, stream: str, config: _Config, ended: str) -> str:
+    """Return the line about a stream that lacks replicas, with its cure."""
+    line = f"{what} has {config.num_replicas} of {REPLICAS} replicas"
+    cure = f"run three servers, then 'nats stream edit {stream} --replicas 3'"
+    return f"{line}, so the loss of one server ends {ended}: {cure}"
 
 
 def _value_of(data: bytes) -> LeaseValue | None:
