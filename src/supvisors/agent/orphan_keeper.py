@@ -22,7 +22,7 @@ from supvisors.agent.tap_frames import DoneFrame
 from supvisors.core.inputs import PeerSnapshot, ProcessChanged, SupervisordDied
 from supvisors.model import PRESENT_STATES, ExitFacts, ProcessInfo, ProcessState, namespec
 from supvisors.shared.process_roll import RollEntry, RollSuperseded, start_time, survivors
-from supvisors.shared.witness import WitnessPort
+from supvisors.shared.witness import WitnessPlace, WitnessPort
 from supvisors.system.log import Log
 
 #: How often is looked whether they live, besides what their pidfds tell.
@@ -42,7 +42,7 @@ class OrphanWitness:
         place: the secret of its witness, '' where nobody asks; the IP address and the port.
     """
 
-    def __init__(self, boot: str, place: tuple[str, str, int], log: Log) -> None:
+    def __init__(self, boot: str, place: WitnessPlace, log: Log) -> None:
         self._log, self._sockets = log, _SocketMap()
         self._port = WitnessPort(self, boot, lambda: ("orphaned", ""))
         self._port.inherit(*place)  # the next supervisord may have the port already

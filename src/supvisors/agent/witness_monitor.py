@@ -29,7 +29,7 @@ from supvisors.config import WITNESS_PORT_OFFSET, AddressEntry, Settings
 from supvisors.core.inputs import WitnessReport
 from supvisors.core.messages import RosterEntry
 from supvisors.core.outputs import AttendedWitness, AttendWitnesses
-from supvisors.shared.witness import proof
+from supvisors.shared.witness import WitnessPlace, proof
 from supvisors.system.log import Log
 
 CONNECT_TIMEOUT_S: Final = 3.0
@@ -406,7 +406,7 @@ class WitnessMonitor:
             for attendant in self._attended:
                 attendant.look()
 
-    def place(self) -> tuple[str, str, int]:
+    def place(self) -> WitnessPlace:
         """Return the secret of our own witness, '' where nobody asks; its IP address and port."""
         assert self._local.port is not None, f"settings leave {self._local} without a port"
         host = Endpoint(self._local.name, self._local.host, self._local.port).bind_host

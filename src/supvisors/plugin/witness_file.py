@@ -18,13 +18,11 @@ from typing import Final
 
 from supvisors.plugin.guard import Guard
 from supvisors.shared.files import read_whole
+from supvisors.shared.witness import WitnessPlace
 
 #: Beside the pid file of supervisord, whose name it has with this at its end.
 SUFFIX: Final = ".witness"
 BYTES_MAX: Final = 4096
-
-#: The secret, the IP address to listen at or '*', and the port.
-WitnessPlace = tuple[str, str, int]
 
 
 class WitnessFile:

@@ -41,6 +41,9 @@ FULL_ERRNOS = frozenset({errno.EMFILE, errno.ENFILE, errno.ENOBUFS, errno.ENOMEM
 QUESTION = re.compile(rb"([0-9a-f]{32}) ([0-9a-f]{64})")
 RETRY_ERRNOS = frozenset({errno.EAGAIN, errno.EWOULDBLOCK, errno.EINTR})
 
+#: The secret, the IP address to listen at or '*', and the port.
+WitnessPlace = tuple[str, str, int]
+
 
 def proof(secret: str, speaker: str, nonce: str, words: str = "") -> str:
     """Return the HMAC-SHA-256 of what is said, in hexadecimal digits.
