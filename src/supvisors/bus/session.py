@@ -177,9 +177,21 @@ class BusSession:
 
     def short_tick(self, beat: Heartbeat, sent_ms: int) -> bytes:
         """Return our beat as members get it: without our stream, and without other members."""
-        said = replace(beat, heard=(), running=(), late=(), unknown=(), peers=None, away=())
-        said = replace(said, absences=(), absences_sum=0, roster=None, troubles=(), witness="")
-        said = replace(said, intents_sum=0)
+        said = replace(
+            beat,
+            heard=(),
+            running=(),
+            late=(),
+            unknown=(),
+            peers=None,
+            away=(),
+            absences=(),
+            absences_sum=0,
+            roster=None,
+            troubles=(),
+            witness="",
+            intents_sum=0,
+        )
         return self.codec.encode(HeartbeatEnvelope(self._outbox.boot, 0, sent_ms, said))
 
     def record(self, record: StreamRecord) -> bytes | None:

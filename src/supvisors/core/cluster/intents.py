@@ -260,7 +260,8 @@ class Intents:
             and ours.by == self._local
             and _is_overrun(ours, start)
         ]
-        self._commit(again)
+        if again:
+            self._commit(again)
         self.merge(intents)
 
     def renew_starts(self, namespecs: Iterable[str]) -> None:
