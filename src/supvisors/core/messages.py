@@ -249,7 +249,7 @@ class Heartbeat:
     intents_sum: int = 0
 
     def repeats(self, other: Heartbeat) -> bool:
-        """Tell whether it says what another one does, but for what is read at ticks alone."""
+        """Tell whether it says what another one does, whatever their numbers and `intents_sum`."""
         return bool(_CONTENT(self) == _CONTENT(other))
 
 
