@@ -18,7 +18,7 @@ CORES := $(shell nproc)
 PARALLEL := $(BIN)/pytest --numprocesses $(shell expr 2 \* $(CORES) + 1) \
   --dist loadfile --no-loadscope-reorder
 # These tests only compute: no clock and no other process decides their outcome.
-PURE := tests/sim tests/core tests/stories tests/wire tests/commands tests/house
+PURE := tests/sim tests/core tests/stories tests/wire tests/commands tests/architecture
 IDLE := nice -n 19
 # pytest ends with 5 when ARGS choose no test of one part.
 CHOSEN = $(if $(ARGS),$(ARGS) || test $$? = 5)
@@ -42,7 +42,7 @@ form: $(DEV)  ## format and lint
 types: $(DEV)  ## strict types
 	$(BIN)/mypy
 
-fast: $(DEV)  ## house rules and all tests that start no supervisord
+fast: $(DEV)  ## architecture checks and all tests that start no supervisord
 	$(PARALLEL) -q -m "not slow" $(ARGS)
 
 setup:  ## install all that the tests need, side by side; `make test` does that by itself

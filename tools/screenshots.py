@@ -10,7 +10,7 @@ import sys
 
 from playwright.sync_api import expect
 
-from tests.house.tree import ROOT
+from tests.architecture.tree import ROOT
 from tests.page.browser import Tab, chromium, profile
 
 IMAGES = ROOT / "docs" / "images"

@@ -12,7 +12,7 @@ from supvisors.plugin.rpc.interface import SupvisorsRPCInterface
 from supvisors.supervisorctl.commands import COMMANDS as OF_SUPERVISORCTL
 from supvisors.web.routes.openapi import document
 from supvisors.web.routes.table import OTHER_ROUTES
-from tests.house.tree import ROOT
+from tests.architecture.tree import ROOT
 from tools import command_methods
 
 #: `supvisors status` shows these, as parts of `get_status`.

@@ -12,8 +12,8 @@ from typing import Any
 import pytest
 from playwright.sync_api import Browser, BrowserContext, Locator, Page, expect, sync_playwright
 
+from tests.architecture.tree import ROOT
 from tests.cli.harness import run
-from tests.house.tree import ROOT
 from tests.live.cluster import LONG
 from tests.live.harness import TIMEOUT_S, wait_for
 from tests.web.harness import Caller

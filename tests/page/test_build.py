@@ -11,7 +11,7 @@ from pathlib import Path
 import pytest
 
 from supvisors.web.routes.service import ASSET_GZIP_LEVEL, ASSETS, STATIC
-from tests.house.tree import ROOT
+from tests.architecture.tree import ROOT
 from tests.web.harness import succeed
 from tools.sbom import page_libraries
 

@@ -14,7 +14,7 @@ from pathlib import Path
 import pytest
 from playwright.sync_api import Browser, BrowserContext, expect
 
-from tests.house.tree import ROOT
+from tests.architecture.tree import ROOT
 from tests.live.cluster import LONG
 from tests.live.harness import TIMEOUT_S, wait_for
 from tests.page.browser import VIEWS, Tab, profile

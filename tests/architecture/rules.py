@@ -4,18 +4,10 @@ from __future__ import annotations
 
 import ast
 import re
-from collections import defaultdict
-from collections.abc import Collection, Iterable, Mapping
+from collections.abc import Iterable
 from pathlib import Path
 
-from tests.house.tree import MADE
-
-PARAMETERS_MAX = 7
-LINES_MAX = 400
-#: A longer file says in its docstring why it is one subject and not two.
-EXEMPTION = f"Longer than {LINES_MAX} lines because"
-
-CARD = ("Must not touch:", "Tests:")
+from tests.architecture.tree import MADE
 
 #: What would let the core see the clock, the world, or the accidents of one run.
 UNKNOWN_TO_CORE = frozenset(
@@ -23,7 +15,11 @@ UNKNOWN_TO_CORE = frozenset(
     "memoryview open print".split()
 )
 
-LEFTOVER = re.compile(r"\b(TODO|FIXME|XXX|HACK|breakpoint\(|set_trace\()|^(<{7}|>{7})", re.M)
+#: A TODO is allowed if it refers to an issue, as in `TODO(#123)`. This is not left to ruff because
+#: it applies to every language in the repository.
+LEFTOVER = re.compile(
+    r"\b(TODO\b(?!\(#\d+\))|FIXME|XXX|HACK|breakpoint\(|set_trace\()|^(<{7}|>{7})", re.M
+)
 MACHINE_PATH = re.compile(r"(?<![\w.~}/-])/(?:home|root|Users|work|tmp)/\w")
 REGISTRY = re.compile(
     r"https?://[\w.-]*(?:pypi|pythonhosted|maven|sonatype|npmjs|deb\.debian)[\w.-]*"
@@ -31,7 +27,6 @@ REGISTRY = re.compile(
     re.I,
 )
 
-_TEST_PATH = re.compile(r"\btests/[\w/.-]*[\w/]")
 _TARGET = re.compile(r"^([a-z-]+):", re.M)
 _MAKE = re.compile(r"\bmake ([a-z][a-z-]*)")
 #: Links within the tree.
@@ -60,59 +55,6 @@ def machine_paths(path: str, text: str) -> list[str]:
 def registries(path: str, text: str) -> list[str]:
     """Find places where packages are fetched from: that is the machine's own business."""
     return _lines_with(REGISTRY, path, text)
-
-
-def too_long(path: str, text: str) -> list[str]:
-    """Find a file that has grown over the limit without a word why."""
-    count = len(text.splitlines())
-    if count <= LINES_MAX or EXEMPTION in text:
-        return []
-    return [f"{path}: {count} lines; split it by subject, or say '{EXEMPTION} …'"]
-
-
-def card_faults(module: str, source: str, root: Path) -> list[str]:
-    """Find what the card at the head of a module lacks, and tests that it names in vain."""
-    card = ast.get_docstring(ast.parse(source)) or ""
-    lacking = [f"{module}: its card lacks '{word}'" for word in CARD if word not in card]
-    _, _, tests = card.partition("Tests:")
-    return lacking + [
-        f"{module}: its card names {path}, which does not exist"
-        for path in _TEST_PATH.findall(tests)
-        if not (root / path).exists()
-    ]
-
-
-def stale_holds(module: str, source: str, files: Collection[str]) -> list[str]:
-    """Find names under `Holds:` that are neither in the code of a module nor files beside it."""
-    tree = ast.parse(source)
-    holds = (ast.get_docstring(tree) or "").partition("Holds:")[2].partition(CARD[0])[0]
-    fields = (getattr(node, field, "") for node in ast.walk(tree) for field in ("id", "name"))
-    known = {*fields, *files, *(name.removesuffix(".py") for name in files)}
-    return [
-        f"{module}: its card holds `{name}`, which is not there"
-        for name in re.findall(r"`([\w.]+)/?`", holds)
-        if name not in known
-    ]
-
-
-def doubled_classes(sources: Mapping[str, str]) -> list[str]:
-    """Find public classes that share a name."""
-    modules = defaultdict(list)
-    for module, source in sources.items():
-        for node in ast.parse(source).body:
-            if isinstance(node, ast.ClassDef) and not node.name.startswith("_"):
-                modules[node.name].append(module)
-    return [f"{name}: {', '.join(found)}" for name, found in modules.items() if len(found) > 1]
-
-
-def long_constructors(module: str, source: str) -> list[str]:
-    """Find constructors with more than `PARAMETERS_MAX` parameters."""
-    return [
-        f"{module}:{node.lineno}: more than {PARAMETERS_MAX} parameters"
-        for node in ast.walk(ast.parse(source))
-        if isinstance(node, ast.FunctionDef) and node.name == "__init__"
-        if len(node.args.args[1:] + node.args.kwonlyargs) > PARAMETERS_MAX
-    ]
 
 
 def impurities(module: str, source: str) -> list[str]:

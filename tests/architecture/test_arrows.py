@@ -5,9 +5,9 @@ from __future__ import annotations
 import pytest
 
 from supvisors.cli.command_table import COMMANDS
-from tests.house.arrows import ROOMS, dead_modules, forbidden_imports, room_of
-from tests.house.rules import UNKNOWN_TO_CORE, impurities
-from tests.house.tree import sources
+from tests.architecture.arrows import ROOMS, dead_modules, forbidden_imports, room_of
+from tests.architecture.rules import UNKNOWN_TO_CORE, impurities
+from tests.architecture.tree import sources
 
 #: Modules that somebody else than a module of ours reaches for, and who that is.
 ENTRIES = {

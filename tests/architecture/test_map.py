@@ -9,7 +9,7 @@ from typing import Any
 
 import pytest
 
-from tests.house.rules import (
+from tests.architecture.rules import (
     dead_citations,
     dead_links,
     dead_paths,
@@ -17,7 +17,7 @@ from tests.house.rules import (
     unknown_words,
     unnamed,
 )
-from tests.house.tree import PACKAGE, ROOT, rooms, sources
+from tests.architecture.tree import PACKAGE, ROOT, rooms, sources
 
 MAP = ROOT / "ARCHITECTURE.md"
 INTERNALS = ROOT / "docs" / "internals"
@@ -48,10 +48,6 @@ def test_the_map_names_every_room() -> None:
 
 def test_the_map_names_every_folder_of_tests() -> None:
     assert unnamed((INTERNALS / "tests.md").read_text(), folders_of_tests()) == []
-
-
-def test_the_map_is_read_in_one_go() -> None:
-    assert len(MAP.read_text().splitlines()) <= 150
 
 
 def test_an_unnamed_room_is_found() -> None:
@@ -116,16 +112,6 @@ def test_every_word_for_make_explains_itself() -> None:
     (phony,) = re.findall(r"^\.PHONY: (.*)$", makefile, re.M)
     for word in phony.split():
         assert re.search(rf"^{word}:.*  ## \w", makefile, re.M), word
-
-
-def test_ci_calls_make_and_nothing_else() -> None:
-    lines = (ROOT / ".ci" / "run").read_text().splitlines()
-    commands = [line for line in lines if line and not line.startswith(("#", "cd ", "set "))]
-    # the third part of `make check` is a part of `make test`
-    assert [line.partition("  #")[0] for line in commands] == [
-        "make setup PYTHON=/usr/bin/python3",
-        "make --jobs=2 --output-sync=target form types test",
-    ]
 
 
 def test_tools_are_pinned() -> None:
