@@ -48,17 +48,17 @@ LOOK_MS: Final = 100
 Words = tuple[str, ...]
 
 
-class ProgramFailed(Exception):
+class ClientProgramError(Exception):
     """A program did not do its step."""
 
 
-def _hung(program: Words, step: str, timeout_s: float) -> ProgramFailed:
+def _hung(program: Words, step: str, timeout_s: float) -> ClientProgramError:
     words = " ".join(program)
-    return ProgramFailed(f"hung while {step}, killed after {timeout_s:g} s; run it: {words}")
+    return ClientProgramError(f"hung while {step}, killed after {timeout_s:g} s; run it: {words}")
 
 
-def _ended(program: Words, step: str, status: int) -> ProgramFailed:
-    return ProgramFailed(f"ended with {status} while {step}; run it: {' '.join(program)}")
+def _ended(program: Words, step: str, status: int) -> ClientProgramError:
+    return ClientProgramError(f"ended with {status} while {step}; run it: {' '.join(program)}")
 
 
 def build_java() -> Words:
@@ -91,7 +91,7 @@ def report(rounds: int, messages: int) -> None:
     """Measure all modes of all languages in turn; exit with a line when a program fails."""
     try:
         _report(rounds, messages)
-    except ProgramFailed as error:
+    except ClientProgramError as error:
         sys.exit(f"clients: {error}")
 
 

@@ -3,7 +3,6 @@
 Must not touch: behaviour beyond a derived property; bytes; I/O.
 Invariants: codes are never renumbered, additions only (semantics, section 1).
 Tests: tests/core/test_model.py.
-Longer than 400 lines because the values that all packages share stand on one page.
 """
 
 from __future__ import annotations

@@ -29,7 +29,7 @@ from supvisors.bus.zmq.reception import knock
 from supvisors.cli.commands.joining import join_site, leave_site
 from supvisors.cli.conf.key_target import site_of
 from supvisors.cli.errors import CommandError
-from supvisors.commands import CommandRefused, Deferred
+from supvisors.commands import CommandRejectedError, Deferred
 from supvisors.config import HostFacts, parse_settings
 from supvisors.config.addresslist import AddressEntry, parse_address_list
 from supvisors.core.cluster.enrolment import ONLY_NEW
@@ -129,7 +129,7 @@ def play(director: Director, story: Callable[[], Awaitable[None]]) -> None:
     ],
 )
 def test_an_entry_is_refused(tmp_path: Path, entry: tuple[str, str, int, str], words: str) -> None:
-    with pytest.raises(CommandRefused, match=words):
+    with pytest.raises(CommandRejectedError, match=words):
         Director(tmp_path).admission.entry(*entry)
 
 
@@ -142,7 +142,7 @@ def test_any_entry_is_refused_in_one_line_or_fits_an_address_list(tmp_path: Path
     def check(name: str, host: str, port: int, key: str) -> None:
         try:
             entry = desk.entry(name, host, port, key)
-        except CommandRefused as refused:
+        except CommandRejectedError as refused:
             text = refused.text
         else:
             listed = AddressEntry(name, entry.host, entry.port)
@@ -164,16 +164,16 @@ def test_an_entry_gets_our_port_and_the_key_that_is_held(tmp_path: Path) -> None
     held = it.store.peers()["beta"]
     assert it.admission.entry("beta", "0::1", 0, "") == RosterEntry("beta", 0, "::1", it.port, held)
     for key, owner in ((held, "beta"), (it.store.public(), "alpha")):
-        with pytest.raises(CommandRefused, match=f"the key of {owner} already"):
+        with pytest.raises(CommandRejectedError, match=f"the key of {owner} already"):
             it.admission.entry("gamma", "gamma", 0, key)
 
 
 def test_without_keys_nothing_leaves_loopback(tmp_path: Path) -> None:
     admission = Director(tmp_path, has_keys=False).admission
     assert admission.entry("gamma", "localhost", 7, "").key == ""
-    with pytest.raises(CommandRefused, match="agents have no keys here"):
+    with pytest.raises(CommandRejectedError, match="agents have no keys here"):
         admission.entry("gamma", HOST, 7, KEY)
-    with pytest.raises(CommandRefused, match=r"leave loopback, as for far.*keys init"):
+    with pytest.raises(CommandRejectedError, match=r"leave loopback, as for far.*keys init"):
         admission.entry("gamma", "far", 7, "")
 
 
@@ -186,7 +186,7 @@ def test_without_keys_nothing_leaves_loopback(tmp_path: Path) -> None:
     ],
 )
 def test_an_agent_does_not_invite(tmp_path: Path, options: dict[str, str], words: str) -> None:
-    with pytest.raises(CommandRefused, match=words):
+    with pytest.raises(CommandRejectedError, match=words):
         Director(tmp_path, False, **options).admission.invite(60)
 
 

@@ -10,13 +10,13 @@ from collections.abc import Callable
 import pytest
 
 from supvisors.agent.forked import WAITING_MAX, ForkedWorker
-from supvisors.commands import CommandRefused
+from supvisors.commands import CommandRejectedError
 
 pytestmark = pytest.mark.filterwarnings("ignore:.*multi-threaded:DeprecationWarning")
 
 
 def refuse() -> None:
-    raise CommandRefused("BAD_NAME", "no such name")
+    raise CommandRejectedError("BAD_NAME", "no such name")
 
 
 def test_a_fork_has_none_of_our_files() -> None:
@@ -26,7 +26,7 @@ def test_a_fork_has_none_of_our_files() -> None:
 
 @pytest.mark.parametrize(("work", "words"), [(refuse, "no such name"), (lambda: 1 / 0, "failed")])
 def test_a_failure_is_a_refusal(work: Callable[[], object], words: str) -> None:
-    with pytest.raises(CommandRefused, match=words):
+    with pytest.raises(CommandRejectedError, match=words):
         asyncio.run(ForkedWorker().compute(work))
 
 

@@ -7,7 +7,7 @@ import io
 import pytest
 
 from supvisors.model import ProcessEvent, ProcessFacts, ProcessState
-from supvisors.recording.format import NotARecording, Recorder, RecordingEntry, read
+from supvisors.recording.format import InvalidRecordingError, Recorder, RecordingEntry, read
 from supvisors.wire.sync.outputs import Event, Gap, Missed, Status, Vanished
 from tests.client.harness import BODIES
 
@@ -55,5 +55,5 @@ def test_a_file_that_ends_in_a_line_is_read_up_to_there() -> None:
     ],
 )
 def test_what_is_none(text: str, where: str) -> None:
-    with pytest.raises(NotARecording, match=where):
+    with pytest.raises(InvalidRecordingError, match=where):
         list(read(io.StringIO(text)))

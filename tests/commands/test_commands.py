@@ -11,7 +11,7 @@ import json
 import pytest
 from supervisor.xmlrpc import Faults
 
-from supvisors.commands import API_VERSION, COMMANDS, CommandRefused, Immediate, perform
+from supvisors.commands import API_VERSION, COMMANDS, CommandRejectedError, Immediate, perform
 from supvisors.core import ClusterView
 from supvisors.core.inputs import SetAbsence, SetFence
 from supvisors.core.messages import Absence, Fence, Intent, PlanStatus
@@ -365,7 +365,7 @@ def test_an_order_is_one_input_and_then_answered(
 def test_what_cannot_be_done_is_refused(
     view: ClusterView, name: str, params: list[object], fault: str, text: str
 ) -> None:
-    with pytest.raises(CommandRefused) as error:
+    with pytest.raises(CommandRejectedError) as error:
         perform(see(view), name, params)
     assert (error.value.fault, error.value.text) == (fault, text)
     assert hasattr(Faults, fault), "supervisorctl ends at a fault that it does not know"
@@ -373,7 +373,7 @@ def test_what_cannot_be_done_is_refused(
 
 def test_a_refusal_does_not_list_a_whole_site() -> None:
     addresses = tuple(AddressStatus(f"host_{n:02}", AddressState.RUNNING) for n in range(50))
-    with pytest.raises(CommandRefused) as error:
+    with pytest.raises(CommandRejectedError) as error:
         perform(see(VIEW, addresses=addresses), "get_address_info", ["x"])
     known = ", ".join(f"host_{n:02}" for n in range(8))
     assert error.value.text == f"no address is named 'x'; known: {known} …"

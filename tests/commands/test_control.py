@@ -8,7 +8,7 @@ from typing import Any
 import pytest
 from supervisor.xmlrpc import Faults
 
-from supvisors.commands import CommandContext, CommandRefused, Deferred, Strategies, perform
+from supvisors.commands import CommandContext, CommandRejectedError, Deferred, Strategies, perform
 from supvisors.core.inputs import DirectCommand, Input, MasterRequest, RemoteQuery, SetIntent
 from supvisors.core.messages import Intent, PlanStatus, Request
 from supvisors.core.state.process import ProcessOnAddress
@@ -210,7 +210,7 @@ def test_arguments_are_added_where_rules_and_options_let_one(allowed: ExtraArgs)
         if may:
             assert asked_for(sight, name, *params)
         else:
-            with pytest.raises(CommandRefused, match="web:web_1 takes"):
+            with pytest.raises(CommandRejectedError, match="web:web_1 takes"):
                 perform(sight, name, params)
 
 
@@ -270,7 +270,7 @@ STARTING = {
 
 
 def refusal(sight: CommandContext, name: str, *params: object) -> tuple[str, str]:
-    with pytest.raises(CommandRefused) as error:
+    with pytest.raises(CommandRejectedError) as error:
         perform(sight, name, params)
     assert hasattr(Faults, error.value.fault), "supervisorctl ends at one that it does not know"
     return error.value.fault, error.value.text

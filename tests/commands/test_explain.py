@@ -8,7 +8,7 @@ from typing import Any
 
 import pytest
 
-from supvisors.commands import CommandRefused, perform
+from supvisors.commands import CommandRejectedError, perform
 from supvisors.core.messages import Intent
 from supvisors.core.state.process import LostHostState, ProcessOnAddress
 from supvisors.core.view import Why
@@ -233,22 +233,24 @@ def test_dates_of_another_clock_are_told_by_ours() -> None:
 @pytest.mark.parametrize("name", ["why", "get_process_facts", "get_process_rules"])
 def test_an_unknown_process_is_refused(name: str) -> None:
     with pytest.raises(
-        CommandRefused, match="no process is named 'web:web_9'; known: cron:cron"
+        CommandRejectedError, match="no process is named 'web:web_9'; known: cron:cron"
     ) as error:
         perform(SIGHT, name, ["web:web_9"])
     assert error.value.fault == "BAD_NAME"
 
 
 def test_why_is_asked_of_one_process() -> None:
-    with pytest.raises(CommandRefused, match="'web:\\*' is a whole group"):
+    with pytest.raises(CommandRejectedError, match="'web:\\*' is a whole group"):
         perform(SIGHT, "why", ["web:*"])
 
 
 def test_a_process_that_has_just_gone_is_refused() -> None:
-    with pytest.raises(CommandRefused, match="no process is named 'web:web_1'"):
+    with pytest.raises(CommandRejectedError, match="no process is named 'web:web_1'"):
         perform(see(VIEW, why=None), "why", ["web:web_1"])
 
 
 def test_an_unknown_application_is_refused() -> None:
-    with pytest.raises(CommandRefused, match="no application is named 'wep'; known: cron, web"):
+    with pytest.raises(
+        CommandRejectedError, match="no application is named 'wep'; known: cron, web"
+    ):
         perform(SIGHT, "get_application_rules", ["wep"])

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from supvisors.commands import CommandRefused, remote
+from supvisors.commands import CommandRejectedError, remote
 from supvisors.core.inputs import RemoteQuery
 from tests.commands.contexts import VIEW, see
 
@@ -23,5 +23,5 @@ def test_a_follower_is_told_when_the_process_has_moved(file: str, place: str, ga
     "said", ["", "[1]", '{"cpu_percent":NaN}', "\ud800", '{"x":' + "[" * 99_999], ids=len
 )
 def test_a_bad_answer_is_a_refusal(said: str) -> None:
-    with pytest.raises(CommandRefused, match="the answer of beta cannot be read"):
+    with pytest.raises(CommandRejectedError, match="the answer of beta cannot be read"):
         remote.host_statistics(see(VIEW), "beta").answer(said)

@@ -34,7 +34,7 @@ from supvisors.bus.nats.connection import HubOptions
 from supvisors.bus.nats.subjects import Subjects
 from supvisors.bus.nats.transport import NatsTransport
 from supvisors.bus.zmq.peer_link import LocalEnd
-from supvisors.bus.zmq.sockets import BusPortTaken
+from supvisors.bus.zmq.sockets import BusPortInUseError
 from supvisors.bus.zmq.transport import ZmqTransport
 from supvisors.core.inputs import (
     BusFact,
@@ -510,7 +510,9 @@ class MeshDriver(LoopDriver):
                     agent.local(boot, interest),
                     self.log,
                 )
-            except BusPortTaken:  # ZeroMQ lets go of the ports of a closed socket when it likes
+            except (
+                BusPortInUseError
+            ):  # ZeroMQ lets go of the ports of a closed socket when it likes
                 return False
             return True
 

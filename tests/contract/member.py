@@ -15,7 +15,6 @@ from typing import Any, Final
 import msgspec
 
 from supvisors.bus.codec import (
-    BadPeer,
     CallEnvelope,
     CallResultEnvelope,
     Codec,
@@ -23,6 +22,7 @@ from supvisors.bus.codec import (
     HeartbeatEnvelope,
     NothingYet,
     PastReply,
+    PeerMessageError,
     RecordEnvelope,
     RecordsReply,
     SnapshotReply,
@@ -224,8 +224,8 @@ class Member:
         try:
             said = self._codec.decode(self._codec.encode(envelope))
             if self._session.screen(NAME, said, self._now_ms) is None:
-                raise BadPeer("value", self._why_not)
-        except BadPeer as error:
+                raise PeerMessageError("value", self._why_not)
+        except PeerMessageError as error:
             self.dropped[str(error)] = self.dropped.get(str(error), 0) + 1
             self._seq -= isinstance(envelope, RecordEnvelope)
             return []

@@ -1,5 +1,7 @@
-"""Envelopes: what is encoded comes back as it was; any bytes give an envelope or `BadPeer`;
-types and ranges are strict; two versions that follow each other understand each other."""
+"""Envelopes survive a round trip, and any bytes give an envelope or `PeerMessageError`.
+
+Types and ranges are strict, and consecutive versions can decode each other's messages.
+"""
 
 from __future__ import annotations
 
@@ -16,13 +18,13 @@ from hypothesis import strategies as st
 from supvisors.bus.codec import (
     ANSWER_BYTES_MAX,
     VERSION,
-    BadPeer,
     CallEnvelope,
     CallResultEnvelope,
     Codec,
     Envelope,
     HeartbeatEnvelope,
     NothingYet,
+    PeerMessageError,
     RecordEnvelope,
     RecordsReply,
     SnapshotReply,
@@ -220,7 +222,7 @@ def test_a_shape_that_no_agent_sends(envelope: Envelope, path: str, value: objec
 
 
 def reason(data: bytes) -> str:
-    with pytest.raises(BadPeer) as caught:
+    with pytest.raises(PeerMessageError) as caught:
         CODEC.decode(data)
     return caught.value.reason
 

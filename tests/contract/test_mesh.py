@@ -16,8 +16,8 @@ from supvisors.bus import LocalAgent
 from supvisors.bus.codec import STREAM_BYTES_MAX, HeartbeatEnvelope, NothingYet, StreamRequest
 from supvisors.bus.endpoint import Endpoint, Resolver
 from supvisors.bus.zmq.peer_link import LocalEnd, PeerLink
-from supvisors.bus.zmq.sockets import BATCH, BusPortTaken, SocketReader, SocketSecurity
-from supvisors.bus.zmq.transport import NotLoopback, ZmqTransport
+from supvisors.bus.zmq.sockets import BATCH, BusPortInUseError, SocketReader, SocketSecurity
+from supvisors.bus.zmq.transport import NotLoopbackError, ZmqTransport
 from supvisors.core.inputs import (
     GroupsReset,
     HeartbeatReceived,
@@ -107,7 +107,9 @@ def made(
 def test_without_keys_it_runs_on_the_loopback_network_only(
     driver: MeshDriver, own: str, peer: str, hosts: tuple[str, ...]
 ) -> None:
-    with pytest.raises(NotLoopback, match="no keys, and not on the loopback network") as caught:
+    with pytest.raises(
+        NotLoopbackError, match="no keys, and not on the loopback network"
+    ) as caught:
         made(driver, Endpoint("alpha", own, 21000), [Endpoint("beta", peer, 21000)])
     assert caught.value.hosts == hosts
 
@@ -128,7 +130,7 @@ def test_a_port_that_is_taken_is_named(driver: MeshDriver, offset: int) -> None:
     with socket.socket() as other:
         other.bind((end.host, end.port + offset))
         other.listen()
-        with pytest.raises(BusPortTaken) as caught:
+        with pytest.raises(BusPortInUseError) as caught:
             made(driver, end, [driver.ends["beta"]])
         assert (caught.value.host, caught.value.port) == (end.host, end.port + offset)
         assert (

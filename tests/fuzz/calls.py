@@ -18,7 +18,7 @@ from supvisors.agent.tap_frames import CallFrame, decode_command
 from supvisors.commands import (
     COMMANDS,
     CommandContext,
-    CommandRefused,
+    CommandRejectedError,
     Computation,
     Deferred,
     Immediate,
@@ -83,10 +83,10 @@ class _NoNewcomers:
     """A host without keys and ports, which can let nobody in."""
 
     def entry(self, name: str, host: str, port: int, key: str) -> NoReturn:
-        raise CommandRefused("FAILED", "no address is added here")
+        raise CommandRejectedError("FAILED", "no address is added here")
 
     def invite(self, minutes: int) -> NoReturn:
-        raise CommandRefused("FAILED", "nobody is invited here")
+        raise CommandRejectedError("FAILED", "nobody is invited here")
 
 
 class Supervisord:
@@ -152,7 +152,7 @@ class XmlRpc(Door):
         try:
             result = perform(sight, call.method, params)
             result = result.work() if isinstance(result, Computation) else result
-        except CommandRefused as refused:
+        except CommandRejectedError as refused:
             frame({"text": refused.text})
             return f"fault {getattr(Faults, refused.fault)}"
         if isinstance(result, Immediate):

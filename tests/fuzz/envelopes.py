@@ -1,7 +1,7 @@
 """The bus: bytes into its decoder.
 
-The promise: any bytes give an envelope or `BadPeer`, and nothing else ever. What was decoded
-can be encoded, and decodes to itself again.
+The promise: any bytes give an envelope or `PeerMessageError`, and nothing else ever.
+What was decoded can be encoded, and decodes to itself again.
 """
 
 from __future__ import annotations
@@ -10,7 +10,7 @@ import random
 from pathlib import Path
 from typing import Final, get_args
 
-from supvisors.bus.codec import BadPeer, Codec, Envelope
+from supvisors.bus.codec import Codec, Envelope, PeerMessageError
 from tests.contract.anything import Anything
 from tests.fuzz.door import Door, bend
 
@@ -36,7 +36,7 @@ def verdict(data: bytes) -> str:
     """Return what the decoder made of it; any other exception passes."""
     try:
         envelope = CODEC.decode(data)
-    except BadPeer as error:
+    except PeerMessageError as error:
         return error.reason
     assert CODEC.decode(CODEC.encode(envelope)) == envelope
     return type(envelope).__name__

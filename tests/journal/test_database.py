@@ -13,7 +13,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from supvisors.journal.database import CHUNK_ROWS, Database, JournalRow, _chunks, set_aside
-from supvisors.journal.records import NAME, CorruptJournal
+from supvisors.journal.records import NAME, CorruptJournalError
 from supvisors.wire.dialect2 import encode_record
 from tests.journal.harness import BODY
 
@@ -59,7 +59,7 @@ def test_lives_are_taken_over_in_their_order(database: Database) -> None:
 
 def test_a_transaction_that_fails_leaves_nothing(database: Database) -> None:
     database.append([row(1)])
-    with pytest.raises(CorruptJournal):  # the number is taken, which no journal of ours does
+    with pytest.raises(CorruptJournalError):  # the number is taken, which no journal of ours does
         database.append([row(2, address="beta"), row(1)])
     assert database.page(0, 9, 9) == (records(1), 1, 1)
     assert database.lives() == {"alpha": [("b1", 101)]}
@@ -108,7 +108,7 @@ def test_the_oldest_go_while_the_file_is_too_large(database: Database) -> None:
 
 def test_a_file_that_is_no_database_is_damaged(tmp_path: Path) -> None:
     (tmp_path / NAME).write_bytes(b"rubbish" * 1000)
-    with pytest.raises(CorruptJournal):
+    with pytest.raises(CorruptJournalError):
         Database(str(tmp_path))
 
 
@@ -117,7 +117,7 @@ def test_a_database_of_another_format_is_damaged(tmp_path: Path) -> None:
     with sqlite3.connect(tmp_path / NAME) as other:
         other.execute("UPDATE about SET format = 99")
     other.close()
-    with pytest.raises(CorruptJournal, match="of another format"):
+    with pytest.raises(CorruptJournalError, match="of another format"):
         Database(str(tmp_path))
 
 
@@ -129,7 +129,7 @@ def test_a_page_that_was_overwritten_is_found(tmp_path: Path) -> None:
     with open(tmp_path / NAME, "r+b") as stream:
         stream.seek(3 * 4096)
         stream.write(b"\xff" * 8192)
-    with pytest.raises(CorruptJournal), closing(Database(str(tmp_path))) as again:
+    with pytest.raises(CorruptJournalError), closing(Database(str(tmp_path))) as again:
         again.check()
 
 

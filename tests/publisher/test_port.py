@@ -13,7 +13,7 @@ import pytest
 import zmq
 
 from supvisors.model import Body, SupvisorsState, SupvisorsStatus
-from supvisors.publisher import HOST, EventPortTaken, Port
+from supvisors.publisher import HOST, EventPortInUseError, Port
 from supvisors.publisher.port import MESSAGE_BYTES_MAX, MESSAGES_MAX
 from supvisors.wire import encode
 from tests.ports import free_port
@@ -113,21 +113,21 @@ def test_a_port_that_another_listens_on_is_taken(it: Stage, host: str) -> None:
     with socket.socket() as other:
         other.bind((host, port))
         other.listen()
-        with pytest.raises(EventPortTaken):
+        with pytest.raises(EventPortInUseError):
             Port(it.context, HOST, port)
     opened = Port(it.context, HOST, port)
     opened.close()
 
 
 def test_a_port_of_another_publisher_is_taken(it: Stage) -> None:
-    with pytest.raises(EventPortTaken):
+    with pytest.raises(EventPortInUseError):
         Port(it.context, HOST, it.port_number)
 
 
 def test_a_taken_port_may_be_tried_again_at_once(it: Stage) -> None:
     """ZeroMQ gives the name of a closed monitor free a moment later."""
     for _ in range(200):
-        with pytest.raises(EventPortTaken):
+        with pytest.raises(EventPortInUseError):
             Port(it.context, HOST, it.port_number)
 
 

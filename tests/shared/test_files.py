@@ -7,7 +7,7 @@ from pathlib import Path
 
 import pytest
 
-from supvisors.shared.files import UnreadableFile, read_end, read_whole
+from supvisors.shared.files import UnreadableFileError, read_end, read_whole
 from tests.intruder import NOBODY, needs_root
 
 
@@ -31,7 +31,7 @@ def test_what_is_no_file_is_an_error_and_no_wait(tmp_path: Path) -> None:
     os.mkfifo(tmp_path / "pipe")
     for path in (tmp_path / "pipe", tmp_path, Path("/dev/zero")):
         for read in (read_end, read_whole):
-            with pytest.raises(UnreadableFile, match="regular file"):
+            with pytest.raises(UnreadableFileError, match="regular file"):
                 read(str(path), 10)
     with pytest.raises(FileNotFoundError):
         read_end(str(tmp_path / "nothing"), 10)
@@ -41,9 +41,9 @@ def test_a_whole_file_is_no_link_and_no_longer_than_it_may_be(tmp_path: Path) ->
     (tmp_path / "file").write_bytes(b"0123456789")
     (tmp_path / "link").symlink_to("file")
     assert read_whole(str(tmp_path / "file"), 10) == read_end(str(tmp_path / "link"), 10)
-    with pytest.raises(UnreadableFile, match="longer than 9 bytes"):
+    with pytest.raises(UnreadableFileError, match="longer than 9 bytes"):
         read_whole(str(tmp_path / "file"), 9)
-    with pytest.raises(UnreadableFile, match="it is a link"):
+    with pytest.raises(UnreadableFileError, match="it is a link"):
         read_whole(str(tmp_path / "link"), 10)
 
 
@@ -73,5 +73,5 @@ def test_a_link_of_another_user_is_not_followed(tmp_path: Path) -> None:
     (tmp_path / "log").symlink_to("shadow")
     assert read_end(str(tmp_path / "log"), 6) == b"secret"
     os.chown(tmp_path / "log", NOBODY.pw_uid, -1, follow_symlinks=False)
-    with pytest.raises(UnreadableFile, match="a link of another user"):
+    with pytest.raises(UnreadableFileError, match="a link of another user"):
         read_end(str(tmp_path / "log"), 6)

@@ -15,9 +15,9 @@ import pytest
 
 from supvisors.shared import process_roll
 from supvisors.shared.process_roll import (
+    PidTableReplacedError,
     Roll,
     RollEntry,
-    RollSuperseded,
     boot_ns,
     start_time,
     survivors,
@@ -102,7 +102,7 @@ def test_one_that_is_known_to_be_dead_is_not_looked_for(tmp_path: Path, begin: B
     one = entry(begin())
     ours.open((one,))
     assert survivors(ours.path, os.getpid()) == (one,)
-    with pytest.raises(RollSuperseded):
+    with pytest.raises(PidTableReplacedError):
         survivors(ours.path, os.getpid() + 1)
     ours.close()
 

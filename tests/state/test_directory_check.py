@@ -10,7 +10,7 @@ from pathlib import Path
 import pytest
 import zmq
 
-from supvisors.agent.startup import Refusal, keys_in, open_log, security_of
+from supvisors.agent.startup import StartupError, keys_in, open_log, security_of
 from supvisors.agent.tap_frames import HelloFrame
 from supvisors.config import HostFacts, Settings, parse_settings
 from supvisors.keys import KeyStore
@@ -149,7 +149,7 @@ def test_a_directory_that_others_may_write_to_is_refused(tmp_path: Path) -> None
     )
     (fault,) = map(str, look(NEAR, tmp_path / "a" / "state").faults)
     assert f"state_dir = '{tmp_path}/a/state': {tmp_path}: everybody may write there" in fault
-    with pytest.raises(Refusal, match=r"everybody may write there .mode 0777."):
+    with pytest.raises(StartupError, match=r"everybody may write there .mode 0777."):
         keys_in(security_of(settings(NEAR, tmp_path), hello()), Heard())
 
 
@@ -159,7 +159,7 @@ def test_a_directory_of_another_user_is_refused(tmp_path: Path) -> None:
     state.mkdir()
     os.chown(state, NOBODY.pw_uid, NOBODY.pw_gid)
     assert look(NEAR, state).faults == (), "the agent may run as he"
-    with pytest.raises(Refusal, match=r"it belongs to nobody, so .* Run 'chown -R root /"):
+    with pytest.raises(StartupError, match=r"it belongs to nobody, so .* Run 'chown -R root /"):
         keys_in(security_of(settings(NEAR, state), hello()), Heard())
 
 
@@ -188,7 +188,9 @@ def hello() -> HelloFrame:
 
 def test_the_agent_refuses_with_these_words() -> None:
     log = Heard()
-    with pytest.raises(Refusal, match=f"^{FILE}: .supvisors. state_dir: it is not set, and agents"):
+    with pytest.raises(
+        StartupError, match=f"^{FILE}: .supvisors. state_dir: it is not set, and agents"
+    ):
         keys_in(security_of(settings(FAR, None), hello()), log)
     assert log.lines == []
 
@@ -237,7 +239,7 @@ def test_nobody_else_chooses_on_which_file_the_agent_writes(tmp_path: Path) -> N
         "0777), so others could have the agent write on any file of its user. Run 'chmod o-w "
         f"{directory}'."
     )
-    with pytest.raises(Refusal, match="everybody may write there"):
+    with pytest.raises(StartupError, match="everybody may write there"):
         open_log(logged, hello(), log)
     assert not path.exists()
     directory.chmod(0o775)  # as /var/log is where its group is of those who log

@@ -14,7 +14,7 @@ import pytest
 from starlette.requests import Request
 
 from supvisors.web import limits
-from supvisors.web.problems import HttpProblem
+from supvisors.web.problems import HttpError
 from supvisors.web.routes.service import asset_routes
 from tests.live.harness import descriptors, wait_for
 from tests.web.harness import Host, until
@@ -78,7 +78,7 @@ def test_an_asset_that_is_a_link_is_not_followed(tmp_path: Path) -> None:
     async def get() -> None:
         await asset_routes(str(tmp_path))[0].handle(Request({"type": "http", "headers": []}))
 
-    with pytest.raises(HttpProblem, match="it is a link") as refused:
+    with pytest.raises(HttpError, match="it is a link") as refused:
         asyncio.run(get())
     assert refused.value.status == 404
 

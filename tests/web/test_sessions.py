@@ -11,7 +11,7 @@ from supvisors.api.roles import Role
 from supvisors.config.http import parse_http
 from supvisors.system.log import Log
 from supvisors.web.http.access import AccessControl, Expiring
-from supvisors.web.problems import HttpProblem
+from supvisors.web.problems import HttpError
 
 REQUEST = HTTPConnection({"type": "http", "headers": [], "client": ("192.0.2.1", 1)})
 SETTINGS = parse_http({"http_port": "8080"}, {}, lambda _: ("", None))
@@ -24,18 +24,18 @@ def test_a_link_lasts_a_minute_and_a_session_twelve_idle_hours() -> None:
     now = 59
     caller = access.open_session(REQUEST, early)
     now = 60
-    with pytest.raises(HttpProblem, match="run `supvisors page` again"):
+    with pytest.raises(HttpError, match="run `supvisors page` again"):
         access.open_session(REQUEST, late)
     for _ in range(3):
         now += 11 * 3600
         access.confirm(caller)
     now += 12 * 3600
-    with pytest.raises(HttpProblem, match="valid token"):
+    with pytest.raises(HttpError, match="valid token"):
         access.confirm(caller)
 
 
 def test_nobody_is_anonymous_beyond_loopback() -> None:
-    with pytest.raises(HttpProblem, match="valid token"):
+    with pytest.raises(HttpError, match="valid token"):
         asyncio.run(AccessControl(SETTINGS, None, Log()).identify(REQUEST, None))
 
 

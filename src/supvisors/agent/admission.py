@@ -30,8 +30,8 @@ from supvisors.bus.invitation import (
 )
 from supvisors.bus.recent import RECENT_S
 from supvisors.bus.zmq.reception import ReceptionPort
-from supvisors.bus.zmq.sockets import BusPortTaken
-from supvisors.commands import CommandRefused, Deferred
+from supvisors.bus.zmq.sockets import BusPortInUseError
+from supvisors.commands import CommandRejectedError, Deferred
 from supvisors.config import Settings, shared_options
 from supvisors.core.cluster.enrolment import ONLY_NEW
 from supvisors.core.inputs import MasterRequest
@@ -104,18 +104,18 @@ class Admission:
         """Return the line of a new invitation.
 
         Raises:
-            CommandRefused: this agent cannot invite.
+            CommandRejectedError: this agent cannot invite.
         """
         settings = self._services.settings()
         if len(self._tickets) >= INVITATIONS_MAX:
             text = f"{INVITATIONS_MAX} invitations have not expired yet: wait, or invite elsewhere"
-            raise CommandRefused("FAILED", text)
+            raise CommandRejectedError("FAILED", text)
         own = Endpoint(settings.local.name, settings.local.host, settings.internal_port)
         port = own.port + INVITATION_PORT_OFFSET
         try:
             self._port = self._port or ReceptionPort(own.bind_host, port, self._asked, self._log)
-        except BusPortTaken as error:
-            raise CommandRefused("FAILED", f"{error}: end it, or invite elsewhere") from error
+        except BusPortInUseError as error:
+            raise CommandRejectedError("FAILED", f"{error}: end it, or invite elsewhere") from error
         expires_s = int(self._services.clock_s()) + 60 * minutes
         secret = secrets.token_bytes(SECRET_BYTES)
         self._tickets.append(_Ticket(secret, expires_s))
@@ -154,9 +154,11 @@ class Admission:
         asked = decode_request(data)
         try:
             if asked is None:
-                raise CommandRefused("FAILED", "the request cannot be read: compare the versions")
+                raise CommandRejectedError(
+                    "FAILED", "the request cannot be read: compare the versions"
+                )
             self._take(self._ticket(asked.secret), asked, answer)
-        except CommandRefused as refused:
+        except CommandRejectedError as refused:
             self._refuse(answer, refused.text)
 
     def _refuse(self, answer: Answered, why: str) -> None:
@@ -169,7 +171,7 @@ class Admission:
     def _ticket(self, secret: bytes) -> _Ticket:
         found = [ticket for ticket in self._tickets if hmac.compare_digest(ticket.secret, secret)]
         if not found or self._services.clock_s() >= found[0].expires_s:
-            raise CommandRefused("FAILED", f"the invitation is too old: {_AGAIN}")
+            raise CommandRejectedError("FAILED", f"the invitation is too old: {_AGAIN}")
         return found[0]
 
     def _take(self, ticket: _Ticket, asked: JoinRequest, answer: Answered) -> None:
@@ -177,13 +179,17 @@ class Admission:
         if (used := ticket.entry) is not None:
             is_same = (used.name, used.port, used.key) == (asked.name, asked.port, asked.key)
             if not is_same or used.name in self._services.settings().removed:
-                raise CommandRefused("FAILED", f"the invitation was used by {used.name}: {_AGAIN}")
+                raise CommandRejectedError(
+                    "FAILED", f"the invitation was used by {used.name}: {_AGAIN}"
+                )
             ticket.answer = answer
             self._welcome_if_listed(ticket)
             return
         if asked.identifier != asked.name and self._listed(asked.identifier) is not None:
             cure = "write another identifier in [supervisord]"
-            raise CommandRefused("FAILED", f"{asked.identifier} is another host's name: {cure}")
+            raise CommandRejectedError(
+                "FAILED", f"{asked.identifier} is another host's name: {cure}"
+            )
         entry = self._services.entry(asked.name, asked.host, asked.port, asked.key)
         ticket.entry, ticket.answer = entry, answer
         wanted = Request("add_address", (entry.name,), argument=ONLY_NEW, entry=entry)
@@ -209,7 +215,7 @@ class Admission:
         ticket.answer = None
         try:
             answer(encode_join(self._welcome(entry.name)))
-        except CommandRefused as refused:
+        except CommandRejectedError as refused:
             self._refuse(answer, refused.text)
 
     def _listed(self, name: str) -> RosterEntry | None:
@@ -238,4 +244,4 @@ def _rules(file: str | None) -> bytes | None:
         return read_whole(file, WELCOME_BYTES_MAX // 2) if file is not None else None
     except OSError as error:
         text = f"the director cannot read {file} ({error.strerror}): mend that, and join again"
-        raise CommandRefused("FAILED", text) from error
+        raise CommandRejectedError("FAILED", text) from error

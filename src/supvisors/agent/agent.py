@@ -4,7 +4,6 @@ Holds: `Agent`, which composes tap link, bus, core and publisher into the ring. 
 the core decides, its outputs are performed, one timer is set to the core's deadline.
 Must not touch: rules. This is the only file that knows everyone.
 Tests: tests/live/.
-Longer than 400 lines because the whole ring stands on one page.
 
 `agent/startup.py` turns the options into what is composed here.
 """
@@ -33,7 +32,7 @@ from supvisors.agent.orphan_keeper import OrphanKeeper, OrphanWitness
 from supvisors.agent.outlet import Outlet, OutletServices
 from supvisors.agent.peers import PeerBus
 from supvisors.agent.startup import (
-    Refusal,
+    StartupError,
     keys_in,
     make_room,
     open_engine,
@@ -136,12 +135,12 @@ class Agent:
 
         Raises:
             TapError: supervisord does not answer.
-            Refusal: the options cannot be served; supervisord was told.
+            StartupError: the options cannot be served; supervisord was told.
         """
         hello = await self._link.open()
         try:
             await self._compose(hello)
-        except Refusal as refusal:
+        except StartupError as refusal:
             self._link.refuse(str(refusal))
             await asyncio.sleep(0)  # the line leaves before the process does
             self._link.close()

@@ -62,7 +62,7 @@ class CommandRunner:
         """Begin a command; its reply is called once, now or later."""
         try:
             result = commands.perform(self._context(), call.method, call.params)
-        except commands.CommandRefused as refused:
+        except commands.CommandRejectedError as refused:
             call.reply(fault=refused.fault, text=refused.text)
             return
         match result:
@@ -94,11 +94,11 @@ class CommandRunner:
             return
         try:
             reply(result=command.answer(outcome.result))
-        except commands.CommandRefused as refused:
+        except commands.CommandRejectedError as refused:
             reply(fault=refused.fault, text=refused.text)
 
     async def _compute(self, command: commands.Computation, reply: Reply) -> None:
         try:
             reply(result=await self._worker.compute(command.work))
-        except commands.CommandRefused as refused:
+        except commands.CommandRejectedError as refused:
             reply(fault=refused.fault, text=refused.text)

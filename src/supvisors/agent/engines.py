@@ -37,7 +37,7 @@ def make_engine(
         keys: for ZeroMQ; None to talk in the clear, on loopback only.
 
     Raises:
-        BusPortTaken: another process listens on `internal_port`.
+        BusPortInUseError: another process listens on `internal_port`.
     """
     peers = [entry for entry in settings.known if entry != settings.local]
     if settings.topology is not Topology.HUB:

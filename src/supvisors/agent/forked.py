@@ -21,7 +21,7 @@ from collections.abc import Callable
 from typing import Final, NoReturn
 
 from supvisors.api.desk import UNAVAILABLE
-from supvisors.commands import CommandRefused
+from supvisors.commands import CommandRejectedError
 
 #: Below the time that supervisord gives a call.
 TIMEOUT_S: Final = 9
@@ -42,24 +42,24 @@ class ForkedWorker:
         """Return the result of a function, in values that JSON has.
 
         Raises:
-            CommandRefused: by the function; or it failed, took too long, or could not begin.
+            CommandRejectedError: by the function; or it failed, took too long, or could not begin.
         """
         if self._waiting_count >= WAITING_MAX:
-            raise CommandRefused(UNAVAILABLE, f"{WAITING_MAX} dry runs wait: try again later")
+            raise CommandRejectedError(UNAVAILABLE, f"{WAITING_MAX} dry runs wait: try again later")
         self._waiting_count += 1
         try:
             async with asyncio.timeout(self._timeout_s), self._turn:
                 refusal, result = json.loads(await _in_fork(work))
         except TimeoutError:
             text = f"the dry run has no result within {self._timeout_s:g} s: try a smaller part"
-            raise CommandRefused("FAILED", text) from None
+            raise CommandRejectedError("FAILED", text) from None
         except (OSError, ValueError) as error:
             text = f"the dry run failed ({error}): see 'supervisorctl tail supvisors'"
-            raise CommandRefused("FAILED", text) from error
+            raise CommandRejectedError("FAILED", text) from error
         finally:
             self._waiting_count -= 1
         if refusal:
-            raise CommandRefused(*refusal)
+            raise CommandRejectedError(*refusal)
         return result
 
 
@@ -96,7 +96,7 @@ def _be_fork(work: Callable[[], object], answer: socket.socket) -> NoReturn:
         os.nice(NICENESS)
         try:
             outcome = json.dumps([None, work()])
-        except CommandRefused as refused:
+        except CommandRejectedError as refused:
             outcome = json.dumps([[refused.fault, refused.text], None])
         answer.sendall(outcome.encode())
     except Exception:  # noqa: BLE001 - it goes to the agent's log

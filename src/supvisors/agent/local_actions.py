@@ -14,7 +14,7 @@ import time
 from collections.abc import Awaitable, Callable
 from typing import Final, Protocol, get_args
 
-from supvisors.agent.startup import Refusal
+from supvisors.agent.startup import StartupError
 from supvisors.agent.tap_frames import DoneFrame
 from supvisors.agent.tap_link import TapError
 from supvisors.core.cluster.peer_rpc import TIMEOUT_S
@@ -38,8 +38,8 @@ class LocalActions:
     Args:
         supervisord: performs the verbs.
         turn: takes what the core is to be told.
-        read_rules: reads the rules file anew; raises `Refusal` with every mistake in it.
-        measure: returns statistics as JSON; raises `Refusal` where there are none.
+        read_rules: reads the rules file anew; raises `StartupError` with every mistake in it.
+        measure: returns statistics as JSON; raises `StartupError` where there are none.
         upkeep: performs an `UpkeepVerb` with its argument, given a way to supervisord.
 
     Attributes:
@@ -107,7 +107,7 @@ class LocalActions:
     async def _statistics(self, action: RunLocal) -> LocalResult:
         try:
             return LocalResult(action.call_id, result=await self._measure(action.argument))
-        except Refusal as refusal:
+        except StartupError as refusal:
             return LocalResult(action.call_id, "FAILED", str(refusal))
 
     def _rule(self, action: RunLocal) -> LocalResult:
@@ -120,7 +120,7 @@ class LocalActions:
             return LocalResult(action.call_id)
         try:
             rules = self._read_rules()
-        except Refusal as refusal:
+        except StartupError as refusal:
             return LocalResult(action.call_id, "FAILED", f"refused: {refusal}")
         if action.verb == "read_rules":
             self._staged = action.argument, rules

@@ -14,7 +14,7 @@ import signal
 
 from supvisors.agent.agent import EXIT_GONE, Agent
 from supvisors.agent.input_trace import TRACE_VARIABLE, InputTrace
-from supvisors.agent.startup import Refusal
+from supvisors.agent.startup import StartupError
 from supvisors.agent.tap_link import TapError
 from supvisors.shared import run_directory
 from supvisors.system.log import Log
@@ -52,7 +52,7 @@ async def _run(tap: str, log: Log) -> int:
     except (OSError, TapError) as error:
         log.write("critical", "no tap", [("why", error)])
         return EXIT_GONE
-    except Refusal as refusal:
+    except StartupError as refusal:
         log.write("critical", "refused", [("why", refusal)])
         return EXIT_REFUSED
     status = await end

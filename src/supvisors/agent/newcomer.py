@@ -14,7 +14,7 @@ from typing import TYPE_CHECKING, Final
 
 from supvisors.agent.command_runner import Invocation
 from supvisors.bus.validation import ADDRESS_NAME, PORT_MAX
-from supvisors.commands import CommandRefused, Deferred
+from supvisors.commands import CommandRejectedError, Deferred
 from supvisors.config import AddressEntry, Settings
 from supvisors.config.addresslist import is_name, leaves_loopback, parse_address_list
 from supvisors.core.messages import RosterEntry
@@ -58,12 +58,12 @@ class NewcomerDesk:
         """Return the line of a new invitation.
 
         Raises:
-            CommandRefused: this agent cannot invite.
+            CommandRejectedError: this agent cannot invite.
         """
         if not 0 < minutes <= MINUTES_MAX:
             raise _wrong(f"write minutes from 1 to {MINUTES_MAX}")
         if why_not := self._why_not_invite(self._settings()):
-            raise CommandRefused("FAILED", why_not)
+            raise CommandRejectedError("FAILED", why_not)
         if self._admission is None:
             from supvisors.agent.admission import Admission, AdmissionServices
 
@@ -107,7 +107,7 @@ class NewcomerDesk:
         try:
             return KeyStore(state_dir).load() if self._has_keys and state_dir else None
         except KeysError as error:
-            raise CommandRefused("FAILED", str(error)) from error
+            raise CommandRejectedError("FAILED", str(error)) from error
 
 
 def checked_entry(settings: Settings, keys: Keys | None, asked: RosterEntry) -> RosterEntry:
@@ -118,7 +118,7 @@ def checked_entry(settings: Settings, keys: Keys | None, asked: RosterEntry) -> 
         asked: its port is 0 for that of this host, and its key '' for the one that is held.
 
     Raises:
-        CommandRefused: it cannot be added.
+        CommandRejectedError: it cannot be added.
     """
     name, port = asked.name, asked.port or settings.internal_port
     if not (is_name(name) and ADDRESS_NAME.fullmatch(name)):
@@ -167,5 +167,5 @@ def _key(name: str, text: str, local: str, keys: Keys) -> str:
     return key
 
 
-def _wrong(text: str) -> CommandRefused:
-    return CommandRefused("BAD_ARGUMENTS", text)
+def _wrong(text: str) -> CommandRejectedError:
+    return CommandRejectedError("BAD_ARGUMENTS", text)

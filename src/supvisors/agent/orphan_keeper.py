@@ -21,7 +21,7 @@ from typing import Any, Final
 from supvisors.agent.tap_frames import DoneFrame
 from supvisors.core.inputs import PeerSnapshot, ProcessChanged, SupervisordDied
 from supvisors.model import PRESENT_STATES, ExitFacts, ProcessInfo, ProcessState, namespec
-from supvisors.shared.process_roll import RollEntry, RollSuperseded, start_time, survivors
+from supvisors.shared.process_roll import PidTableReplacedError, RollEntry, start_time, survivors
 from supvisors.shared.witness import WitnessPlace, WitnessPort
 from supvisors.system.log import Log
 
@@ -135,7 +135,7 @@ class OrphanKeeper:
         """
         try:
             found = self._survivors(roll, supervisord_pid)
-        except RollSuperseded:  # what runs is its affair, and nothing is known to have ended
+        except PidTableReplacedError:  # what runs is its affair, and nothing is known to have ended
             self.close()
             self._ended(False)
             return

@@ -16,12 +16,12 @@ from typing import Any, TypeVar
 import zmq
 
 from supvisors.agent.tap_frames import HelloFrame
-from supvisors.bus.zmq.sockets import BusPortTaken, allow_peers
+from supvisors.bus.zmq.sockets import BusPortInUseError, allow_peers
 from supvisors.config import ConfigError, Mistake, Settings, Where, locate_in_files, parse_settings
 from supvisors.core.messages import RosterEntry
 from supvisors.journal import Journal, JournalLimits
 from supvisors.keys import Keys
-from supvisors.publisher import HOST, ClientAuth, EventPortTaken, Port
+from supvisors.publisher import HOST, ClientAuth, EventPortInUseError, Port
 from supvisors.publisher.service import EventService
 from supvisors.rules import SiteRules, load_rules
 from supvisors.state.credentials import hub_faults
@@ -43,7 +43,7 @@ _BYTES_PER_MB = 1024**2
 Made = TypeVar("Made")
 
 
-class Refusal(Exception):
+class StartupError(Exception):
     """The agent cannot serve as it is configured; the text is one line for the operator."""
 
 
@@ -51,7 +51,7 @@ def read_settings(hello: HelloFrame, log: Log) -> Settings:
     """Return the settings in force; what an operator should look at goes to the log.
 
     Raises:
-        Refusal: with every mistake.
+        StartupError: with every mistake.
     """
     try:
         settings, warnings = parse_settings(
@@ -62,7 +62,7 @@ def read_settings(hello: HelloFrame, log: Log) -> Settings:
             host=host_facts(),
         )
     except ConfigError as error:
-        raise Refusal(" ".join(map(str, error.mistakes))) from error
+        raise StartupError(" ".join(map(str, error.mistakes))) from error
     for warning in warnings:
         log.write("warn", "configuration", [("what", warning)])
     return settings
@@ -82,14 +82,14 @@ def read_rules(settings: Settings, hello: HelloFrame, log: Log) -> SiteRules:
     """Return the rules in force, none without a file; what to look at goes to the log.
 
     Raises:
-        Refusal: with every mistake.
+        StartupError: with every mistake.
     """
     if settings.rules_file is None:
         return SiteRules()
     try:
         rules, warnings = load_rules(settings.rules_file, settings.rule_names, _where(hello))
     except ConfigError as error:
-        raise Refusal(" ".join(map(str, error.mistakes))) from error
+        raise StartupError(" ".join(map(str, error.mistakes))) from error
     for warning in warnings:
         log.write("warn", "rules", [("what", warning)])
     return rules
@@ -99,13 +99,13 @@ def open_log(settings: Settings, hello: HelloFrame, log: Log) -> None:
     """Let the log go where the settings say, from the level they say.
 
     Raises:
-        Refusal: the file cannot be written, or others could have us write on another one.
+        StartupError: the file cannot be written, or others could have us write on another one.
     """
     log.set_level(settings.loglevel)
     if settings.logfile is None:
         return
     if faults := examine_logfile(settings, _where(hello), os.geteuid()):
-        raise Refusal(" ".join(map(str, faults)))
+        raise StartupError(" ".join(map(str, faults)))
     try:
         log.to_file(settings.logfile, settings.logfile_maxbytes, settings.logfile_backups)
     except OSError as error:
@@ -122,8 +122,8 @@ def security_of(settings: Settings, hello: HelloFrame) -> StateDir:
     """Return what `state_dir` has, once it and the credentials were found sound.
 
     Raises:
-        Refusal: agents leave loopback and there is no key, or it is not as it must be; or others
-            may change what lies in `state_dir`.
+        StartupError: agents leave loopback and there is no key, or it is not as it must be; or
+            others may change what lies in `state_dir`.
     """
     if settings.state_dir is not None:
         with contextlib.suppress(OSError):  # which is told: nothing can be written there
@@ -131,7 +131,7 @@ def security_of(settings: Settings, hello: HelloFrame) -> StateDir:
     found = examine(settings, _where(hello), os.geteuid())
     faults = (*found.faults, *(hub_faults(settings, _where(hello)) if settings.servers else ()))
     if faults:
-        raise Refusal(" ".join(map(str, faults)))
+        raise StartupError(" ".join(map(str, faults)))
     return found
 
 
@@ -151,13 +151,13 @@ def make_room(
     """Allow the files and sockets that the address list needs; `context` has no socket yet.
 
     Raises:
-        Refusal: the list does not fit into the limit of open files.
+        StartupError: the list does not fit into the limit of open files.
     """
     count, has_hub = len(settings.known), bool(settings.servers)
     limit, has_keys = raise_limit(), keys is not None
     faults = too_many_addresses(count, limit, _where(hello), has_keys=has_keys, has_hub=has_hub)
     if faults:
-        raise Refusal(str(faults[0]))
+        raise StartupError(str(faults[0]))
     allow_peers(context, 0 if has_hub else count - 1 + GROWTH)
 
 
@@ -167,7 +167,7 @@ async def open_events(
     """Return the event interface: its ports and, where there is a place for it, the journal.
 
     Raises:
-        Refusal: a port is taken, or may not be used.
+        StartupError: a port is taken, or may not be used.
     """
     ports = [await _open_port(settings, hello, "event_port", lambda: _near(settings, context))]
     auth = None
@@ -179,7 +179,7 @@ async def open_events(
             ports.append(
                 await _open_port(settings, hello, "event_host", lambda: _far(settings, auth))
             )
-        except Refusal:
+        except StartupError:
             ports[0].close()
             auth.close()
             raise
@@ -206,7 +206,7 @@ async def _open_port(
     while True:
         try:
             return make()
-        except EventPortTaken as error:
+        except EventPortInUseError as error:
             if loop.time() > deadline:
                 problem = f"another process listens on {host}:{port}"
                 cure = f"Choose another port, or end that process: 'ss -ltnp sport = :{port}'"
@@ -240,14 +240,14 @@ async def open_engine(settings: Settings, hello: HelloFrame, make: Callable[[], 
     """Return the engine of the bus, once the ports of a predecessor are free.
 
     Raises:
-        Refusal: another process listens on them.
+        StartupError: another process listens on them.
     """
     loop = asyncio.get_running_loop()
     deadline = loop.time() + BIND_TIMEOUT_S
     while True:
         try:
             return make()
-        except BusPortTaken as error:
+        except BusPortInUseError as error:
             if loop.time() > deadline:
                 problem = f"another process listens on port {error.port}, which agents use"
                 cure = f"Choose another port, or end that process: 'ss -ltnp sport = :{error.port}'"
@@ -256,9 +256,9 @@ async def open_engine(settings: Settings, hello: HelloFrame, make: Callable[[], 
         await asyncio.sleep(BIND_RETRY_S)
 
 
-def _refusal(hello: HelloFrame, option: str, value: str, problem: str, cure: str) -> Refusal:
+def _refusal(hello: HelloFrame, option: str, value: str, problem: str, cure: str) -> StartupError:
     file, line = _where(hello)(option)
-    return Refusal(str(Mistake(file, line, option, value, problem, cure)))
+    return StartupError(str(Mistake(file, line, option, value, problem, cure)))
 
 
 def _where(hello: HelloFrame) -> Where:

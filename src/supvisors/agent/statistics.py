@@ -15,7 +15,7 @@ from collections.abc import Callable, Iterable
 from concurrent.futures import Future
 from typing import TYPE_CHECKING, Final
 
-from supvisors.agent.startup import Refusal
+from supvisors.agent.startup import StartupError
 from supvisors.model import ProcessInfo
 
 if TYPE_CHECKING:
@@ -46,20 +46,22 @@ class LocalStatistics:
         """Return the statistics of the `host`, or else of the processes, as JSON.
 
         Raises:
-            Refusal: they are off, or cannot be measured.
+            StartupError: they are off, or cannot be measured.
         """
         where = f"{self._address} has no statistics"
         if not self._is_on:
-            raise Refusal(f"{where}: write statistics = true in its [supvisors]")
+            raise StartupError(f"{where}: write statistics = true in its [supvisors]")
         of_host = subject == "host"
         if of_host not in self._under_way or self._under_way[of_host].done():
             self._under_way[of_host] = self._begin(of_host)
         done, _ = await asyncio.wait([self._under_way[of_host]], timeout=TIMEOUT_S)
         outcome = done.pop().result() if done else TimeoutError("the measurement hangs")
         if isinstance(outcome, ImportError):
-            raise Refusal(f"{where} without psutil: run \"pip install 'supvisors[http]'\" there")
+            raise StartupError(
+                f"{where} without psutil: run \"pip install 'supvisors[http]'\" there"
+            )
         if isinstance(outcome, Exception):
-            raise Refusal(f"{where} ({outcome}): look at its /proc and its disks")
+            raise StartupError(f"{where} ({outcome}): look at its /proc and its disks")
         return outcome
 
     def _begin(self, of_host: bool) -> asyncio.Future[str | Exception]:

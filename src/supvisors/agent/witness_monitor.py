@@ -6,7 +6,6 @@ Must not touch: what follows from an answer.
 Invariants: only a right proof says that a supervisord lives. Only a port that has answered here,
 and refuses again and again, says that it is gone: a firewall refuses too.
 Tests: tests/agent/test_witness_monitor.py, tests/live/test_cluster_witness.py.
-Longer than 400 lines because the three classes have one protocol, and no other user.
 
 The other side is `shared/witness.py`, which also describes the protocol.
 """

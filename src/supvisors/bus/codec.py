@@ -1,13 +1,12 @@
 """Envelopes: the messages between agents, as JSON bytes and back.
 
 Must not touch: sockets; the sender's identity.
-Invariants: any bytes give an envelope or `BadPeer`, and nothing else; an envelope that was
+Invariants: any bytes give an envelope or `PeerMessageError`, and nothing else; an envelope that was
 encoded is decoded to what it was. `v` is the version of its writer and `since` the oldest
 reader that understands it. Changes only add fields that have a default, so that versions `v`
 and `v - 1` understand each other; what a reader does not know it skips. A new kind, or a new
 record, is written with `since` at its version, and an older reader drops it.
 Tests: tests/contract/test_codec.py, tests/fuzz/envelopes.py.
-Longer than 400 lines because every envelope stands beside its form on the wire.
 """
 
 from __future__ import annotations
@@ -20,7 +19,7 @@ import msgspec
 
 from supvisors.bus.validation import (
     PUBLISHED_MAX,
-    InvalidValue,
+    InvalidValueError,
     check_beat,
     check_call,
     check_hosts,
@@ -64,7 +63,7 @@ ASK_BYTES_MAX: Final = 1 << 16
 ANSWER_BYTES_MAX: Final = 1 << 24
 
 
-class BadPeer(Exception):
+class PeerMessageError(Exception):
     """Bytes that no agent of a version that we understand sends: the peer's fault.
 
     Attributes:
@@ -328,19 +327,19 @@ class Codec:
         """Return the envelope that `data` is.
 
         Raises:
-            BadPeer: it is none that this version understands.
+            PeerMessageError: it is none that this version understands.
         """
         if len(data) > ANSWER_BYTES_MAX:
-            raise BadPeer("too long", f"{len(data)} bytes")
+            raise PeerMessageError("too long", f"{len(data)} bytes")
         try:
             incoming = self._decode(data)
             self._check_version(incoming)
             return _opened(incoming.body)
-        except InvalidValue as error:
-            raise BadPeer("value", str(error)) from None
+        except InvalidValueError as error:
+            raise PeerMessageError("value", str(error)) from None
         except (msgspec.DecodeError, UnicodeDecodeError, RecursionError) as error:
             self._check_head(data)
-            raise BadPeer("not an envelope", str(error)) from None
+            raise PeerMessageError("not an envelope", str(error)) from None
 
     def _check_head(self, data: bytes) -> None:
         """Say of what is no envelope to us that it is one to a newer version, if it is."""
@@ -352,7 +351,7 @@ class Codec:
 
     def _check_version(self, head: _Head | _Incoming) -> None:
         if not 1 <= head.since <= head.v or head.since > self.version:
-            raise BadPeer(
+            raise PeerMessageError(
                 "version",
                 f"written by version {head.v} for {head.since} and above, this is {self.version}",
             )
@@ -399,7 +398,7 @@ def _record(form: _AnyRecord) -> StreamRecord:
         if record is not None
     ]
     if len(given) != 1:
-        raise InvalidValue(f"{len(given)} records that are known, not one")
+        raise InvalidValueError(f"{len(given)} records that are known, not one")
     check_record(given[0])
     return given[0]
 

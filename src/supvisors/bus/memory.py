@@ -15,13 +15,13 @@ from typing import Final, Protocol
 from supvisors.bus import Answered, Interest, LocalAgent
 from supvisors.bus.codec import (
     STREAM_BYTES_MAX,
-    BadPeer,
     CallEnvelope,
     CallResultEnvelope,
     Codec,
     Directed,
     Envelope,
     PastRequest,
+    PeerMessageError,
     RelayRequest,
 )
 from supvisors.bus.session import BusSession
@@ -47,15 +47,17 @@ class Message:
     def __init__(self, data: bytes, *, is_short: bool = False) -> None:
         self.data, self.is_short = data, is_short
         self._codec: Codec | None = None
-        self._result: Envelope | BadPeer = BadPeer("not an envelope", "not read yet")
+        self._result: Envelope | PeerMessageError = PeerMessageError(
+            "not an envelope", "not read yet"
+        )
 
-    def read(self, codec: Codec) -> Envelope | BadPeer:
+    def read(self, codec: Codec) -> Envelope | PeerMessageError:
         """Return what it says to a reader with this codec."""
         if codec is not self._codec:
             self._codec = codec
             try:
                 self._result = codec.decode(self.data)
-            except BadPeer as error:
+            except PeerMessageError as error:
                 self._result = error
         return self._result
 
@@ -304,7 +306,7 @@ class MemoryTransport:
         if not self._session.admit(sender):
             return None
         result = message.read(self._session.codec)
-        if isinstance(result, BadPeer):
+        if isinstance(result, PeerMessageError):
             self._session.drop(sender, result.reason)
             return None
         return self._session.screen(sender, result, self._network.wall_ms(self._session.address))

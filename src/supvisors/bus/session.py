@@ -22,7 +22,6 @@ from supvisors.bus.codec import (
     ANSWER_BYTES_MAX,
     STREAM_BYTES_MAX,
     Answer,
-    BadPeer,
     CallEnvelope,
     CallResultEnvelope,
     Codec,
@@ -32,6 +31,7 @@ from supvisors.bus.codec import (
     NothingYet,
     PastReply,
     PastRequest,
+    PeerMessageError,
     RecordEnvelope,
     RecordsReply,
     RelayReply,
@@ -137,7 +137,7 @@ class BusSession:
                 envelope = self.codec.decode(data)
                 if is_allowed or isinstance(envelope, HeartbeatEnvelope):
                     return self.screen(peer, envelope, local_ms)
-        except BadPeer as error:
+        except PeerMessageError as error:
             self.drop(peer, error.reason)
             return None
         self.drop(peer, "more than it may say at a time")

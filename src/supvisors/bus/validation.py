@@ -76,7 +76,7 @@ _NAMED: Final = {
 }
 
 
-class InvalidValue(Exception):
+class InvalidValueError(Exception):
     """A value that no agent sends."""
 
 
@@ -84,34 +84,34 @@ def count(*numbers: int, most: int = NUMBER_MAX) -> None:
     """Refuse a number that is negative or does not fit."""
     for number in numbers:
         if not 0 <= number <= most:
-            raise InvalidValue(f"{number} is out of range")
+            raise InvalidValueError(f"{number} is out of range")
 
 
 def word(what: str, *words: str) -> None:
     """Refuse an empty name, and one that is too long."""
     for each in words:
         if not 0 < len(each) <= NAME_LENGTH_MAX:
-            raise InvalidValue(f"{what} is too long" if each else f"{what} is empty")
+            raise InvalidValueError(f"{what} is too long" if each else f"{what} is empty")
 
 
 def text(*texts: str) -> None:
     """Refuse a text about a process that is too long."""
     if any(len(each) > PEER_TEXT_LENGTH_MAX for each in texts):
-        raise InvalidValue("a text about a process is too long")
+        raise InvalidValueError("a text about a process is too long")
 
 
 def name(what: str, *names: str) -> None:
     """Refuse a name of a group or a process that no Supervisor configuration can give."""
     word(what, *names)
     if any(":" in each for each in names):
-        raise InvalidValue(f"{what} has a colon")
+        raise InvalidValueError(f"{what} has a colon")
 
 
 def masks(*texts: str) -> None:
     """Refuse what is no set of addresses."""
     for each in texts:
         if each and _MASK.fullmatch(each) is None:
-            raise InvalidValue(f"{each[:40]!r} is no set of addresses")
+            raise InvalidValueError(f"{each[:40]!r} is no set of addresses")
 
 
 def check_beat(beat: Heartbeat) -> None:
@@ -142,11 +142,11 @@ def check_call(call: Call) -> None:
     if call.verb in ("start", "stop", "tail"):
         word("a call's process", call.namespec)
     if (call.verb == "request") != (call.request is not None):
-        raise InvalidValue("a request without its verb, or a verb without its request")
+        raise InvalidValueError("a request without its verb, or a verb without its request")
     if call.verb in ("restart", "shutdown") and call.leader is None:
-        raise InvalidValue("the end of a supervisord that no master orders")
+        raise InvalidValueError("the end of a supervisord that no master orders")
     if call.verb == "read_rules" and (call.leader is None or not call.argument):
-        raise InvalidValue("a reload that no master leads, or that has no identity")
+        raise InvalidValueError("a reload that no master leads, or that has no identity")
     if call.request is not None:
         _check_request(call.request)
     for intent in call.intents:
@@ -162,18 +162,18 @@ def _check_request(request: Request) -> None:
     word("a name in a request", *request.names)
     wanted = _NAMED.get(request.verb, 0)
     if len(request.names) != wanted and not (wanted < 0 and request.names):
-        raise InvalidValue(f"{request.verb} of {len(request.names)} names")
+        raise InvalidValueError(f"{request.verb} of {len(request.names)} names")
     known = ConciliationStrategy if request.verb == "conciliate" else StartingStrategy
     if request.strategy not in {each.value for each in known} | {""}:
-        raise InvalidValue(f"{request.verb} by an unknown strategy")
+        raise InvalidValueError(f"{request.verb} by an unknown strategy")
     if request.verb == "conciliate" and not request.strategy:
-        raise InvalidValue("conciliate without a strategy")
+        raise InvalidValueError("conciliate without a strategy")
     if (request.verb == "add_address") != (request.entry is not None):
-        raise InvalidValue("an entry without its verb, or a verb without its entry")
+        raise InvalidValueError("an entry without its verb, or a verb without its entry")
     if request.entry is not None:
         _check_entry(request.entry)
         if request.entry.name != request.names[0] or request.entry.removed:
-            raise InvalidValue("an entry that is not the one to add")
+            raise InvalidValueError("an entry that is not the one to add")
 
 
 def _check_entry(entry: RosterEntry) -> None:
@@ -182,12 +182,12 @@ def _check_entry(entry: RosterEntry) -> None:
     word("a key or a writer", entry.key or "none", entry.by or "nobody")
     _check_endpoint(entry.host, entry.port)
     if ADDRESS_NAME.fullmatch(entry.name) is None:
-        raise InvalidValue(f"{entry.name[:40]!r} is no name of an address")
+        raise InvalidValueError(f"{entry.name[:40]!r} is no name of an address")
 
 
 def _check_endpoint(host: str, port: int) -> None:
     if ADDRESS_NAME.fullmatch(host) is None or not 0 < port <= PORT_MAX:
-        raise InvalidValue(f"{host[:40]!r} and {port} are no host and port")
+        raise InvalidValueError(f"{host[:40]!r} and {port} are no host and port")
 
 
 def check_hosts(hosts: HostSets | None) -> None:
@@ -238,7 +238,7 @@ def _check_rest(plan: PlanStatus) -> None:
     if rest is None:
         return
     if not rest.steps:
-        raise InvalidValue(f"nothing is left of {plan.plan_id}, and it is not over")
+        raise InvalidValueError(f"nothing is left of {plan.plan_id}, and it is not over")
     for step in rest.steps:
         word("a process of a plan", *step.names)
     count(rest.begun, *(at_ns for _, _, at_ns in rest.known))
@@ -276,7 +276,7 @@ def check_past(past: Past) -> None:
         text(event.reason)
         _check_expected(body.state, body.expected)
         if body.address != past.address:
-            raise InvalidValue(f"an event of {body.address} among those of {past.address}")
+            raise InvalidValueError(f"an event of {body.address} among those of {past.address}")
         _check_exit(event.exit)
 
 
@@ -321,7 +321,7 @@ def _check_processes(processes: Iterable[ProcessInfo]) -> None:
 
 def _check_expected(state: ProcessState, expected: bool) -> None:
     if not expected and state is not ProcessState.EXITED:
-        raise InvalidValue(f"an unexpected exit in state {state.name}")
+        raise InvalidValueError(f"an unexpected exit in state {state.name}")
 
 
 def _check_exit(exit_facts: ExitFacts | None) -> None:

@@ -30,7 +30,7 @@ from supvisors.commands import (
 )
 from supvisors.commands.context import (
     CommandContext,
-    CommandRefused,
+    CommandRejectedError,
     Computation,
     Deferred,
     ForDoor,
@@ -42,7 +42,7 @@ __all__ = [
     "API_VERSION",
     "COMMANDS",
     "CommandContext",
-    "CommandRefused",
+    "CommandRejectedError",
     "Computation",
     "Deferred",
     "ForDoor",
@@ -61,18 +61,18 @@ def perform(context: CommandContext, name: str, params: Sequence[object]) -> obj
     That way is an `Immediate`, a `Deferred`, a `Computation` or a `ForDoor`.
 
     Raises:
-        CommandRefused: there is no such command, or it cannot be done.
+        CommandRejectedError: there is no such command, or it cannot be done.
     """
     command = COMMANDS.get(name)
     if command is None:
-        raise CommandRefused("UNKNOWN_METHOD", name)
+        raise CommandRejectedError("UNKNOWN_METHOD", name)
     expected = [_kinds(p) for p in inspect.signature(command).parameters.values()][1:]
     fits = len(params) == len(expected) and all(
         type(param).__name__ in kinds for param, kinds in zip(params, expected, strict=True)
     )
     if not fits:
         words = ", ".join(" or ".join(_XMLRPC_NAMES[kind] for kind in kinds) for kinds in expected)
-        raise CommandRefused("INCORRECT_PARAMETERS", f"{name} takes {words or 'nothing'}")
+        raise CommandRejectedError("INCORRECT_PARAMETERS", f"{name} takes {words or 'nothing'}")
     return command(context, *params)
 
 

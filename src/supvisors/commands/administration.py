@@ -7,7 +7,7 @@ Tests: tests/commands/test_commands.py, tests/commands/test_control.py.
 from __future__ import annotations
 
 from supvisors.commands import control, lookup
-from supvisors.commands.context import CommandContext, CommandRefused, Deferred, Immediate
+from supvisors.commands.context import CommandContext, CommandRejectedError, Deferred, Immediate
 from supvisors.core import ClusterView
 from supvisors.core.cluster.intents import HELD
 from supvisors.core.inputs import MasterRequest, SetAbsence, SetFence, SetIntent
@@ -22,7 +22,7 @@ def enable(context: CommandContext, named: str) -> Deferred:
     names = tuple(map(lookup.name_of, lookup.processes(context.view, named)))
     held = tuple(name for name in names if lookup.wanted(context.view, "process", name) in HELD)
     if not held:
-        raise CommandRefused(
+        raise CommandRejectedError(
             "FAILED", f"{named} is neither disabled nor stopped by an operator: nothing to lift"
         )
     return Deferred(lambda request: SetIntent(request, "process", held, "auto"))
@@ -34,7 +34,7 @@ def disable(context: CommandContext, named: str) -> Deferred:
     control.check_no_door(names)
     enabled = tuple(n for n in names if lookup.wanted(context.view, "process", n) != "disabled")
     if not enabled:
-        raise CommandRefused(
+        raise CommandRejectedError(
             "FAILED", f"{named} is disabled already: 'supvisors enable {named}' ends that"
         )
     return Deferred(lambda request: SetIntent(request, "process", enabled, "disabled"))
@@ -61,7 +61,7 @@ def drain(context: CommandContext, name: str, wait: bool) -> Deferred:
     view = context.view
     lookup.check_address(view.addresses, name)
     if lookup.wanted(view, "address", name) == "drained":
-        raise CommandRefused(
+        raise CommandRejectedError(
             "FAILED", f"{name} is drained already: 'supvisors undrain {name}' ends it"
         )
     lookup.check_master(view)
@@ -73,7 +73,7 @@ def undrain(context: CommandContext, name: str) -> Deferred:
     """Let programs be started on an address again."""
     lookup.check_address(context.addresses, name)
     if lookup.wanted(context.view, "address", name) != "drained":
-        raise CommandRefused("FAILED", f"{name} is not drained: there is nothing to lift")
+        raise CommandRejectedError("FAILED", f"{name} is not drained: there is nothing to lift")
     return Deferred(lambda request: SetIntent(request, "address", (name,), "auto"))
 
 
@@ -82,7 +82,7 @@ def fence(context: CommandContext, name: str) -> Immediate:
     view = context.view
     _check_other("fence", view, name)
     if _is_fenced(view, name):
-        raise CommandRefused(
+        raise CommandRejectedError(
             "FAILED", f"{name} is fenced already: 'supvisors unfence {name}' ends it"
         )
     return Immediate(SetFence(name, fenced=True), _done)
@@ -93,7 +93,7 @@ def unfence(context: CommandContext, name: str) -> Immediate:
     view = context.view
     state = _check_other("unfence", view, name)
     if not _is_fenced(view, name):
-        raise CommandRefused("FAILED", _why_not_fenced(view, name, state))
+        raise CommandRejectedError("FAILED", _why_not_fenced(view, name, state))
     return Immediate(SetFence(name, fenced=False), _done)
 
 
@@ -103,12 +103,14 @@ def absent(context: CommandContext, name: str) -> Immediate:
     lookup.check_address(view.addresses, name)
     (state,) = (each.state for each in view.addresses if each.address_name == name)
     if state in (AddressState.CHECKING, AddressState.RUNNING):
-        raise CommandRefused(
+        raise CommandRejectedError(
             "FAILED", f"{name} is {state.name}: only who is not there can be absent"
         )
     known = {register.address: register for register in view.absences if register.absent}
     if name in known and known[name].by != name:  # its own good-bye is no operator's word
-        raise CommandRefused("FAILED", f"{name} is known to be absent: its next beat ends that")
+        raise CommandRejectedError(
+            "FAILED", f"{name} is known to be absent: its next beat ends that"
+        )
     return Immediate(SetAbsence(name), _done)
 
 
@@ -124,10 +126,10 @@ def _check_other(order: str, view: ClusterView, name: str) -> AddressState:
     """Return the state of an address that may be fenced.
 
     Raises:
-        CommandRefused: it is not listed, or is the local one: semantics, section 3.
+        CommandRejectedError: it is not listed, or is the local one: semantics, section 3.
     """
     if name == view.local:
-        raise CommandRefused(
+        raise CommandRejectedError(
             "BAD_NAME",
             f"{name} is this address, and none is isolated by itself: "
             f"run 'supvisors {order} {name}' at another address",

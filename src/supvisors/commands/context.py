@@ -28,7 +28,7 @@ from supvisors.journal import HistoryEntry
 from supvisors.model import AddressStatus, ConciliationStrategy, ExtraArgs, StartingStrategy
 
 
-class CommandRefused(Exception):
+class CommandRejectedError(Exception):
     """A command that is not done.
 
     Attributes:
@@ -57,7 +57,7 @@ class Strategies:
 
 
 class Newcomers(Protocol):
-    """What the agent does for new addresses; both methods may raise `CommandRefused`."""
+    """What the agent does for new addresses; both methods may raise `CommandRejectedError`."""
 
     def entry(self, name: str, host: str, port: int, key: str) -> RosterEntry:
         """Return the entry of an address, as the roster keeps it."""
@@ -115,7 +115,7 @@ class Deferred:
 
     Attributes:
         order: what the core is told, given the identity of the request.
-        answer: makes the caller's result of the core's; it may raise `CommandRefused`.
+        answer: makes the caller's result of the core's; it may raise `CommandRejectedError`.
     """
 
     order: Callable[[RequestId], DirectCommand | MasterRequest | SetIntent | RemoteQuery]
@@ -134,7 +134,7 @@ class Computation:
     """The result of a command that computes for long, so that the agent's loop must not wait.
 
     Attributes:
-        work: pure; returns values that JSON has, or raises `CommandRefused`.
+        work: pure; returns values that JSON has, or raises `CommandRejectedError`.
     """
 
     work: Callable[[], object]

@@ -12,7 +12,7 @@ from collections.abc import Sequence
 from typing import Any, Final
 
 from supvisors.commands import lookup
-from supvisors.commands.context import CommandContext, CommandRefused, Deferred
+from supvisors.commands.context import CommandContext, CommandRejectedError, Deferred
 from supvisors.core import refusals
 from supvisors.core.cluster.intents import HELD
 from supvisors.core.inputs import DirectCommand, MasterRequest
@@ -36,7 +36,7 @@ def start_args(context: CommandContext, named: str, extra_args: str, wait: bool)
     here = [each.info.namespec for each in view.infos if each.address == view.local]
     missing = [name for name in meant if name not in here]
     if missing:
-        raise CommandRefused(
+        raise CommandRejectedError(
             "BAD_NAME",
             f"{missing[0]} is not a program of this address, {view.local}: ask one that has it",
         )
@@ -84,13 +84,13 @@ def rolling_restart(context: CommandContext, named: str, at_a_time: int, wait: b
     """Restart those of some processes that run, so many at a time, until one fails."""
     meant = _restartable(context, named)
     if at_a_time < 1:
-        raise CommandRefused(
+        raise CommandRejectedError(
             "BAD_ARGUMENTS",
             f"{at_a_time} processes at a time: nothing would be done; say 1 or more",
         )
     running = [name for name in meant if _is_present(context, name)]
     if not running:
-        raise CommandRefused(
+        raise CommandRejectedError(
             "NOT_RUNNING", f"{named} runs nowhere: start it with 'supvisors start {named}'"
         )
     _check_start(context)
@@ -128,7 +128,7 @@ def stop_application(context: CommandContext, name: str, wait: bool) -> Deferred
     is_held = all(lookup.wanted(context.view, "process", each) in HELD for each in meant)
     runs = any(status.addresses for status in _members(context, name))
     if not is_planned and not runs and is_held:
-        raise CommandRefused(
+        raise CommandRejectedError(
             "NOT_RUNNING", f"no process of {name} runs, and no rule starts one: nothing to stop"
         )
     if context.view.master is None:  # stops go on without one, at once and not by rank
@@ -145,9 +145,9 @@ def conciliate(context: CommandContext, strategy: str | int) -> Deferred:
     chosen = lookup.strategy(ConciliationStrategy, "conciliation", strategy)
     chosen = chosen or context.strategies.conciliation
     if chosen is ConciliationStrategy.USER:
-        raise CommandRefused("BAD_ARGUMENTS", refusals.USER_STRATEGY)
+        raise CommandRejectedError("BAD_ARGUMENTS", refusals.USER_STRATEGY)
     if not context.view.conflicts:
-        raise CommandRefused("FAILED", refusals.NO_CONFLICT)
+        raise CommandRejectedError("FAILED", refusals.NO_CONFLICT)
     lookup.check_master(context.view)
     return _request("conciliate", wait=False, strategy=chosen.name)
 
@@ -186,13 +186,15 @@ def _check_args(
     context: CommandContext, meant: Sequence[str], extra_args: str, *, is_here: bool = False
 ) -> None:
     if len(extra_args) > EXTRA_ARGS_MAX:
-        raise CommandRefused("BAD_ARGUMENTS", f"more than {EXTRA_ARGS_MAX} characters of arguments")
+        raise CommandRejectedError(
+            "BAD_ARGUMENTS", f"more than {EXTRA_ARGS_MAX} characters of arguments"
+        )
     for name in meant if extra_args else ():
         group, _, process = name.partition(":")
         allowed = context.rules.process(group, process).extra_args or context.strategies.extra_args
         refused = refusals.extra_arguments(name, allowed, is_here=is_here)
         if refused:
-            raise CommandRefused("FAILED", refused)
+            raise CommandRejectedError("FAILED", refused)
 
 
 def _startable(context: CommandContext, named: str) -> tuple[str, ...]:
@@ -201,13 +203,13 @@ def _startable(context: CommandContext, named: str) -> tuple[str, ...]:
     A disabled one is left out of a group.
 
     Raises:
-        CommandRefused: all that are meant are disabled, or there is none.
+        CommandRejectedError: all that are meant are disabled, or there is none.
     """
     meant = _names(lookup.processes(context.view, named))
     enabled = tuple(n for n in meant if lookup.wanted(context.view, "process", n) != "disabled")
     if enabled:
         return enabled
-    raise CommandRefused("FAILED", refusals.disabled(named))
+    raise CommandRejectedError("FAILED", refusals.disabled(named))
 
 
 def _restartable(context: CommandContext, named: str) -> tuple[str, ...]:
@@ -216,7 +218,7 @@ def _restartable(context: CommandContext, named: str) -> tuple[str, ...]:
     The master leaves these as they are, and names them.
 
     Raises:
-        CommandRefused: all that are meant are disabled, or one is an agent.
+        CommandRejectedError: all that are meant are disabled, or one is an agent.
     """
     startable = _startable(context, named)
     meant = _names(lookup.processes(context.view, named))
@@ -228,14 +230,14 @@ def check_no_door(meant: Sequence[str]) -> None:
     """Refuse to shut the doors of all hosts with one word: the hooks would fall silent too."""
     if DOOR in meant:
         cure = "run supervisorctl on the host that you mean, or remove its http_port"
-        raise CommandRefused("FAILED", f"this would end HTTP and hooks on every host: {cure}")
+        raise CommandRejectedError("FAILED", f"this would end HTTP and hooks on every host: {cure}")
 
 
 def _check_others(meant: Sequence[str]) -> None:
     """Refuse to stop the agents: none could answer, and nobody would start them again."""
     check_no_door(meant)
     if AGENT in meant:
-        raise CommandRefused(
+        raise CommandRejectedError(
             "FAILED",
             "no agent can tell of its own end: on its host, run 'supvisors stop' or 'restart' with "
             f"{AGENT}, or the same of supervisorctl",
@@ -258,7 +260,7 @@ def _check_managed(context: CommandContext, application: str) -> None:
     """Refuse to sequence what no rule orders."""
     lookup.application(context.view, application)
     if not context.rules.is_managed(application):
-        raise CommandRefused(
+        raise CommandRejectedError(
             "FAILED",
             f"{application} is not managed: no rule says in which order its processes start and "
             f"stop. Name it in the rules file, or start and stop its processes, '{application}:*'",
@@ -270,7 +272,7 @@ def _check_sequence(context: CommandContext, application: str) -> None:
     _check_managed(context, application)
     names = [status.process_name for status in _members(context, application)]
     if all(context.rules.process(application, name).start_sequence <= 0 for name in names):
-        raise CommandRefused(
+        raise CommandRejectedError(
             "FAILED",
             f"no process of {application} has a start_sequence above 0, so starting it would "
             f"start nothing: write ranks into the rules file, or start '{application}:*'",

@@ -8,15 +8,19 @@ from __future__ import annotations
 
 from supvisors.api.roles import CALLER_NAME, Role
 from supvisors.commands import lookup
-from supvisors.commands.context import CommandContext, CommandRefused, ForDoor
+from supvisors.commands.context import CommandContext, CommandRejectedError, ForDoor
 
 
 def open_session(_context: CommandContext, role: str, user: str) -> ForDoor:
     """Return a link that signs a browser in, once."""
     if role not in list(Role):
-        raise CommandRefused("BAD_ARGUMENTS", f"no role is '{role}'; known: {', '.join(Role)}")
+        raise CommandRejectedError(
+            "BAD_ARGUMENTS", f"no role is '{role}'; known: {', '.join(Role)}"
+        )
     if not CALLER_NAME.fullmatch(user):
-        raise CommandRefused("BAD_ARGUMENTS", f"'{user}' is no name: use letters, digits and _.@-")
+        raise CommandRejectedError(
+            "BAD_ARGUMENTS", f"'{user}' is no name: use letters, digits and _.@-"
+        )
     return ForDoor((role, user))
 
 

@@ -11,7 +11,7 @@ from collections.abc import Iterable
 from enum import StrEnum
 from typing import Final, TypeVar
 
-from supvisors.commands.context import CommandContext, CommandRefused
+from supvisors.commands.context import CommandContext, CommandRejectedError
 from supvisors.core import ClusterView
 from supvisors.core.cluster.system_state import ENDING
 from supvisors.core.messages import Intent, Wanted
@@ -29,11 +29,13 @@ KNOWN_MAX: Final = 8
 _Strategy = TypeVar("_Strategy", bound=StrEnum)
 
 
-def unknown(what: str, name: str, known: Iterable[str]) -> CommandRefused:
+def unknown(what: str, name: str, known: Iterable[str]) -> CommandRejectedError:
     """Return the refusal of a name that is not known."""
     names = sorted(known)
     shown = ", ".join(names[:KNOWN_MAX]) + (" …" if len(names) > KNOWN_MAX else "")
-    return CommandRefused("BAD_NAME", f"no {what} is named '{name}'; known: {shown or 'none'}")
+    return CommandRejectedError(
+        "BAD_NAME", f"no {what} is named '{name}'; known: {shown or 'none'}"
+    )
 
 
 def name_of(status: ProcessStatus) -> str:
@@ -45,7 +47,7 @@ def application(view: ClusterView, name: str) -> ApplicationStatus:
     """Return the application of a name.
 
     Raises:
-        CommandRefused: there is none.
+        CommandRejectedError: there is none.
     """
     for status in view.applications:
         if status.application_name == name:
@@ -59,7 +61,7 @@ def processes(view: ClusterView, named: str) -> list[ProcessStatus]:
     As Supervisor reads it: `name` is `name:name`, `group:` and `group:*` are a whole group.
 
     Raises:
-        CommandRefused: there is none.
+        CommandRejectedError: there is none.
     """
     group, name = _parts(named)
     found = [
@@ -76,7 +78,7 @@ def one_process(context: CommandContext, named: str) -> ProcessStatus:
     """Return the process that is meant.
 
     Raises:
-        CommandRefused: there is none, or a whole group is meant.
+        CommandRejectedError: there is none, or a whole group is meant.
     """
     known = context.why(named)
     if known is not None and name_of(known.status) == named:
@@ -85,7 +87,7 @@ def one_process(context: CommandContext, named: str) -> ProcessStatus:
     found = processes(view, named)
     if is_group(named):
         names = ", ".join(map(name_of, found[:KNOWN_MAX]))
-        raise CommandRefused(
+        raise CommandRejectedError(
             "BAD_NAME",
             f"'{named}' is a whole group, and one process is asked for: name one of {names}",
         )
@@ -118,7 +120,7 @@ def strategy(kinds: type[_Strategy], what: str, wanted: str | int) -> _Strategy 
         what: what it is a strategy of, for the refusal.
 
     Raises:
-        CommandRefused: there is none.
+        CommandRejectedError: there is none.
     """
     members = list(kinds)
     text = str(wanted).strip()
@@ -128,7 +130,7 @@ def strategy(kinds: type[_Strategy], what: str, wanted: str | int) -> _Strategy 
         if text.upper() == member.name or text == str(number):
             return member
     known = ", ".join(f"{number} {member.name}" for number, member in enumerate(members))
-    raise CommandRefused(
+    raise CommandRejectedError(
         "BAD_ARGUMENTS",
         f"no {what} strategy is '{text}'; known: {known}; or nothing, for the one in force",
     )
@@ -148,7 +150,7 @@ def wanted(view: ClusterView, kind: str, name: str) -> Wanted:
 def check_master(view: ClusterView) -> None:
     """Refuse what only a master does when there is none, or when everything is being stopped."""
     if view.supvisors.state in (*ENDING, SupvisorsState.SHUTDOWN):
-        raise CommandRefused(
+        raise CommandRejectedError(
             "SHUTDOWN_STATE",
             f"Supvisors is {view.supvisors.state.name}, so nothing else is begun: "
             "ask again once it is over",
@@ -156,7 +158,7 @@ def check_master(view: ClusterView) -> None:
     if view.master is None:
         if any(warning.startswith("no quorum") for warning in view.warnings):
             check_quorum(view)
-        raise CommandRefused(
+        raise CommandRejectedError(
             "FAILED", _why(view, "no master", "'supvisors status' shows who is missing")
         )
 
@@ -164,7 +166,7 @@ def check_master(view: ClusterView) -> None:
 def check_quorum(view: ClusterView) -> None:
     """Refuse what starts something where too few addresses are RUNNING."""
     if not view.has_quorum:
-        raise CommandRefused(
+        raise CommandRejectedError(
             "FAILED",
             _why(view, "no quorum", "too few addresses are RUNNING, see 'supvisors status'")
             + ": bring the missing addresses back, or lower quorum; "

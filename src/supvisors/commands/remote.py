@@ -16,7 +16,7 @@ import msgspec
 from supvisors.api.results import HostStatistics, OutputBody, ProcessStatistics
 from supvisors.api.table import OUTPUT_BYTES_MAX
 from supvisors.commands import lookup
-from supvisors.commands.context import CommandContext, CommandRefused, Deferred
+from supvisors.commands.context import CommandContext, CommandRejectedError, Deferred
 from supvisors.core.inputs import RemoteQuery
 
 CHANNELS: Final = ("stdout", "stderr")
@@ -52,7 +52,7 @@ def read_output(
     before = _FILE.fullmatch(file)
     if before is None or not _OFFSET.fullmatch(str(offset)):
         cure = "pass those of the last answer, or a number of bytes and no file"
-        raise CommandRefused("BAD_ARGUMENTS", f"offset '{offset}' of file '{file}': {cure}")
+        raise CommandRejectedError("BAD_ARGUMENTS", f"offset '{offset}' of file '{file}': {cure}")
     has_moved = before[2] not in (None, address)
     place = "run" if has_moved else f"{offset} {before[1] or 0}"
 
@@ -95,12 +95,14 @@ def checked(address: str, shape: Any, result: str) -> Any:
         return msgspec.json.decode(result, type=shape)
     except (msgspec.DecodeError, ValueError, RecursionError) as error:
         text = f"the answer of {address} cannot be read ({error}): compare the versions"
-        raise CommandRefused("FAILED", text) from error
+        raise CommandRejectedError("FAILED", text) from error
 
 
 def _check_length(length: int, least: int) -> None:
     if not least <= length <= OUTPUT_BYTES_MAX:
-        raise CommandRefused("BAD_ARGUMENTS", f"{length} bytes: say {least} to {OUTPUT_BYTES_MAX}")
+        raise CommandRejectedError(
+            "BAD_ARGUMENTS", f"{length} bytes: say {least} to {OUTPUT_BYTES_MAX}"
+        )
 
 
 def _log_of(context: CommandContext, named: str, address: str, channel: str) -> tuple[str, str]:
@@ -108,7 +110,7 @@ def _log_of(context: CommandContext, named: str, address: str, channel: str) -> 
     status = lookup.one_process(context, named)
     name = lookup.name_of(status)
     if channel not in CHANNELS:
-        raise CommandRefused(
+        raise CommandRejectedError(
             "BAD_ARGUMENTS", f"no output is '{channel}': say {' or '.join(CHANNELS)}"
         )
     if address:
@@ -126,5 +128,5 @@ def _where(context: CommandContext, name: str, addresses: tuple[str, ...]) -> st
         default=None,
     )
     if last is None:
-        raise CommandRefused("BAD_NAME", f"no address tells of {name}: name one")
+        raise CommandRejectedError("BAD_NAME", f"no address tells of {name}: name one")
     return last.address

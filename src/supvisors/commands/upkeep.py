@@ -13,7 +13,7 @@ from typing import Any, Final
 
 from supvisors.api.results import CheckBody, RereadBody, UpdateBody, VersionsBody
 from supvisors.commands import lookup
-from supvisors.commands.context import CommandContext, CommandRefused, Deferred
+from supvisors.commands.context import CommandContext, CommandRejectedError, Deferred
 from supvisors.commands.remote import checked
 from supvisors.core.inputs import RemoteQuery
 from supvisors.core.messages import UpkeepVerb
@@ -30,7 +30,7 @@ def update(context: CommandContext, name: str, digest: str) -> Deferred:
     """Begin the update that a reading has shown."""
     if not _DIGEST.fullmatch(digest):
         text = f"'{digest[:80]}' is no digest: pass the one of reread_configuration"
-        raise CommandRefused("BAD_ARGUMENTS", text)
+        raise CommandRejectedError("BAD_ARGUMENTS", text)
     return _ask(context, name, "update", UpdateBody, digest)
 
 

@@ -12,7 +12,7 @@ from dataclasses import asdict
 from functools import partial
 
 from supvisors.commands import administration, control, lookup
-from supvisors.commands.context import CommandContext, CommandRefused, Computation, Deferred
+from supvisors.commands.context import CommandContext, CommandRejectedError, Computation, Deferred
 from supvisors.core import Policy
 from supvisors.core.dry_run import DryRunOutcome, try_loss, try_request, try_stop
 from supvisors.core.inputs import DirectCommand, MasterRequest
@@ -60,7 +60,9 @@ def plan_loss(context: CommandContext, name: str) -> Computation:
     lookup.check_address(view.addresses, name)
     (state,) = (each.state for each in view.addresses if each.address_name == name)
     if state is not AddressState.RUNNING:
-        raise CommandRefused("FAILED", f"{name} is {state.name} already: see 'supvisors status'")
+        raise CommandRejectedError(
+            "FAILED", f"{name} is {state.name} already: see 'supvisors status'"
+        )
     notes = [f"{name} is the master: repairs wait for an election"] if name == view.master else []
     return Computation(
         lambda: _body(context, try_loss(view, context.rules, _policy(context), name), *notes)
@@ -79,7 +81,7 @@ def _tried(context: CommandContext, command: Deferred) -> object:
     assert isinstance(order, MasterRequest), "only the master makes plans"
     outcome = try_request(context.view, context.rules, _policy(context), order.wanted)
     if outcome.fault:
-        raise CommandRefused(outcome.fault, *outcome.problems)
+        raise CommandRejectedError(outcome.fault, *outcome.problems)
     return _body(context, outcome)
 
 

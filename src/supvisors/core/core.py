@@ -4,7 +4,6 @@ Must not touch: the rules of the parts it asks.
 Invariants: every decision gives a note that says why; inputs come in the order that the
 adapters promise, else an assertion fails.
 Tests: tests/core/test_core.py, tests/core/test_properties.py, tests/stories/, tests/sim/.
-Longer than 400 lines because the way of every input stands on one page.
 """
 
 from __future__ import annotations

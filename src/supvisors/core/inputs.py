@@ -2,7 +2,6 @@
 
 Must not touch: behaviour.
 Tests: tests/core/.
-Longer than 400 lines because all that can happen stands on one page.
 
 Times: `now` is given to `Core.handle` apart from the input and is monotonic. A wall time that
 a message needs comes inside the input, with its unit in its name.

@@ -2,7 +2,6 @@
 
 Must not touch: bytes (the bus turns these into envelopes), behaviour.
 Tests: tests/core/, tests/contract/.
-Longer than 400 lines because all that agents say stands on one page.
 """
 
 from __future__ import annotations

@@ -27,7 +27,7 @@ from supvisors.journal.records import (
     FORMAT,
     HISTORY_ENTRIES_MAX,
     NAME,
-    CorruptJournal,
+    CorruptJournalError,
     HistoryEntry,
     JournalReader,
     Lives,
@@ -112,7 +112,7 @@ class Database(JournalReader):
         directory: it is there.
 
     Raises:
-        CorruptJournal: what is there is not a journal that can be read. Every method raises it too.
+        CorruptJournalError: the file is not a readable journal. Any method can raise this.
         sqlite3.OperationalError: the file cannot be opened, made or written; then nothing has
             changed.
     """
@@ -131,21 +131,21 @@ class Database(JournalReader):
         """Look at every page of the file.
 
         Raises:
-            CorruptJournal: with what is wrong.
+            CorruptJournalError: with what is wrong.
         """
         with as_corruption():
             said = self._one("PRAGMA quick_check(1)")
             if said != "ok":
-                raise CorruptJournal(str(said))
+                raise CorruptJournalError(str(said))
             wrong = self._db.execute(_WRONG_ROW, (NUMBER_MAX,)).fetchone()
         if wrong is not None:
-            raise CorruptJournal(f"event {wrong[0]} is none")
+            raise CorruptJournalError(f"event {wrong[0]} is none")
 
     def append(self, rows: Sequence[JournalRow]) -> None:
         """Add rows, in the order of their numbers; the highest of each life goes with them.
 
         Raises:
-            CorruptJournal: the file is not whole.
+            CorruptJournalError: the file is not whole.
             sqlite3.OperationalError: the disk is full, for example; nothing was added.
         """
         # no loop over rows here: the loop of the agent would wait for each turn of it
@@ -167,7 +167,7 @@ class Database(JournalReader):
         """Take over what was the highest of each life, into a database that is new.
 
         Raises:
-            CorruptJournal: the file is not whole.
+            CorruptJournalError: the file is not whole.
             sqlite3.OperationalError: it cannot be written.
         """
         with as_corruption(), self._transaction():
@@ -178,7 +178,7 @@ class Database(JournalReader):
         """Raise the highest numbers of lives to those of events that will never be taken.
 
         Raises:
-            CorruptJournal: the file is not whole.
+            CorruptJournalError: the file is not whole.
             sqlite3.OperationalError: it cannot be written.
         """
         with as_corruption(), self._transaction():
@@ -188,7 +188,7 @@ class Database(JournalReader):
         """Add entries to the history, and forget the oldest.
 
         Raises:
-            CorruptJournal: the file is not whole.
+            CorruptJournalError: the file is not whole.
             sqlite3.OperationalError: it cannot be written.
         """
         with as_corruption(), self._transaction():
@@ -206,7 +206,7 @@ class Database(JournalReader):
             How many rows went.
 
         Raises:
-            CorruptJournal: the file is not whole.
+            CorruptJournalError: the file is not whole.
             sqlite3.OperationalError: it cannot be written.
         """
         with as_corruption():

@@ -26,7 +26,7 @@ from supvisors.journal import pages as paging
 from supvisors.journal.database import Database, JournalLimits, JournalRow, set_aside
 from supvisors.journal.directory import MARK, prepare
 from supvisors.journal.pending_history import PendingHistory
-from supvisors.journal.records import CorruptJournal, HistoryEntry
+from supvisors.journal.records import CorruptJournalError, HistoryEntry
 from supvisors.journal.spool import Spool, SpoolItem, item_of
 from supvisors.journal.write_buffer import WriteBuffer
 from supvisors.system.log import Log
@@ -89,7 +89,7 @@ class Journal:
         self._is_told = False
         self._closing = threading.Event()
         self._is_torn = False
-        self._spoiled: tuple[str, CorruptJournal] | None = None
+        self._spoiled: tuple[str, CorruptJournalError] | None = None
         self._pages = paging.PageReader(self.directory, self._tail, self._spoil, log, deliver)
         self._thread = threading.Thread(target=self._run, name="journal", daemon=True)
         self._thread.start()
@@ -238,14 +238,14 @@ class Journal:
             database = Database(self.directory)
             try:
                 return database, HighWatermarks(database.look())
-            except CorruptJournal:
+            except CorruptJournalError:
                 database.close()
                 raise
-        except CorruptJournal as error:
+        except CorruptJournalError as error:
             self._set_aside(error)
             return Database(self.directory), HighWatermarks()
 
-    def _set_aside(self, error: CorruptJournal) -> None:
+    def _set_aside(self, error: CorruptJournalError) -> None:
         aside = set_aside(self.directory)
         facts = [("why", error), ("aside", aside)]
         self._log.write("warn", "the journal is damaged, and a new one is begun", facts)
@@ -310,18 +310,18 @@ class Journal:
         except (OSError, sqlite3.OperationalError) as error:
             self._say_trouble(str(error))
             return False
-        except CorruptJournal as error:
+        except CorruptJournalError as error:
             with self._pages.paused():
                 return self._begin_anew(error)
         return True
 
-    def _begin_anew(self, error: CorruptJournal) -> bool:
+    def _begin_anew(self, error: CorruptJournalError) -> bool:
         self._database.close()
         try:
             self._set_aside(error)
             self._database = Database(self.directory)
             self._database.note(self._high.lives())
-        except (OSError, sqlite3.OperationalError, CorruptJournal) as other:
+        except (OSError, sqlite3.OperationalError, CorruptJournalError) as other:
             self._say_trouble(str(other))
             return False
         with self._lock:
@@ -363,7 +363,7 @@ class Journal:
         with self._lock:
             return paging.JournalTail(*self._safe, self._buffer.all())
 
-    def _spoil(self, identity: str, error: CorruptJournal) -> None:
+    def _spoil(self, identity: str, error: CorruptJournalError) -> None:
         self._spoiled = identity, error
         self._work.set()
 

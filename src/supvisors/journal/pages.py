@@ -21,7 +21,7 @@ from operator import attrgetter
 from typing import Final
 
 from supvisors.journal.database import JournalRow
-from supvisors.journal.records import CorruptJournal, JournalReader
+from supvisors.journal.records import CorruptJournalError, JournalReader
 from supvisors.system.log import Log
 
 #: How long the end of the agent waits for a page that is being read.
@@ -117,7 +117,7 @@ class PageReader:
         self,
         directory: str,
         tail: Callable[[], JournalTail],
-        spoil: Callable[[str, CorruptJournal], None],
+        spoil: Callable[[str, CorruptJournalError], None],
         log: Log,
         deliver: Deliver,
     ) -> None:
@@ -180,7 +180,7 @@ class PageReader:
         except (OSError, sqlite3.OperationalError) as error:
             self._say_trouble(str(error))
             return
-        except CorruptJournal as error:
+        except CorruptJournalError as error:
             self._close_file()
             self._open = tail.identity, None
             self._spoil(tail.identity, error)

@@ -39,7 +39,7 @@ class PendingHistory:
         """Write all that waits.
 
         Raises:
-            CorruptJournal: the file is not whole.
+            CorruptJournalError: the file is not whole.
             sqlite3.OperationalError: it cannot be written; everything waits on.
         """
         with self._lock:

@@ -51,7 +51,7 @@ class HistoryEntry(NamedTuple):
     why: str
 
 
-class CorruptJournal(Exception):
+class CorruptJournalError(Exception):
     """The file is no journal, or not whole."""
 
 
@@ -70,9 +70,9 @@ def as_corruption() -> Iterator[None]:
     except sqlite3.OperationalError as error:
         if _OF_DAMAGE.search(str(error)) is None:
             raise
-        raise CorruptJournal(str(error)) from error
+        raise CorruptJournalError(str(error)) from error
     except (sqlite3.DatabaseError, ValueError, TypeError, RecursionError, WireError) as error:
-        raise CorruptJournal(str(error)) from error
+        raise CorruptJournalError(str(error)) from error
 
 
 class JournalReader:
@@ -87,7 +87,7 @@ class JournalReader:
         identity: of the journal.
 
     Raises:
-        CorruptJournal: what is there is not a journal that can be read. Every method raises it too.
+        CorruptJournalError: the file is not a readable journal. Any method can raise this.
         sqlite3.OperationalError: the file cannot be opened.
     """
 
@@ -236,7 +236,7 @@ class JournalReader:
         kinds = "type IN ('view', 'trigger') OR sql LIKE 'CREATE VIRTUAL%'"
         found = self._db.execute(f"SELECT type, name FROM sqlite_master WHERE {kinds}").fetchone()
         if found is not None:
-            raise CorruptJournal("it has a {} {}, and no journal has one".format(*found))
+            raise CorruptJournalError("it has a {} {}, and no journal has one".format(*found))
 
     def _prepare(self) -> None:
         self._db.execute("PRAGMA query_only = ON")
@@ -244,7 +244,7 @@ class JournalReader:
     def _read_identity(self) -> str:
         about = self._db.execute("SELECT format, identity FROM about").fetchall()
         if len(about) != 1 or about[0][0] != FORMAT or not isinstance(about[0][1], str):
-            raise CorruptJournal(f"it is of another format: {about}")
+            raise CorruptJournalError(f"it is of another format: {about}")
         return str(about[0][1])
 
     def _one(self, statement: str, *parameters: object) -> Any:

@@ -68,7 +68,7 @@ _READABLE: Final = int(zmq.POLLIN)
 Socket = zmq.Socket[Any]
 
 
-class EventPortTaken(Exception):
+class EventPortInUseError(Exception):
     """Another process listens on the event port."""
 
 
@@ -95,7 +95,7 @@ class Port:
         auth: says by their keys who is let in; None in the clear.
 
     Raises:
-        EventPortTaken: another process listens there.
+        EventPortInUseError: another process listens there.
         zmq.ZMQError: it cannot be bound for another reason.
     """
 
@@ -121,7 +121,7 @@ class Port:
         except zmq.ZMQError as error:
             self.close()
             if error.errno == zmq.EADDRINUSE:
-                raise EventPortTaken(port) from error
+                raise EventPortInUseError(port) from error
             raise
 
     def filenos(self) -> tuple[int, int]:

@@ -27,7 +27,7 @@ FORMAT: Final = {"supvisors_recording": 1}
 Told = Status | Event | Vanished | Gap | Missed
 
 
-class NotARecording(Exception):
+class InvalidRecordingError(Exception):
     """The file is none, or damaged; the text says where."""
 
 
@@ -63,7 +63,7 @@ def read(file: IO[str]) -> Iterator[RecordingEntry]:
     """Everything in a recording, in order.
 
     Raises:
-        NotARecording: it is none, or a line in it is none.
+        InvalidRecordingError: it is none, or a line in it is none.
     """
     number = 0
     for number, text in enumerate(file, 1):
@@ -76,9 +76,9 @@ def read(file: IO[str]) -> Iterator[RecordingEntry]:
             else:
                 yield RecordingEntry(int(line["at_ms"]), _told(line))
         except (ValueError, KeyError, TypeError, WireError, msgspec.ValidationError) as error:
-            raise NotARecording(f"line {number}: {error}") from error
+            raise InvalidRecordingError(f"line {number}: {error}") from error
     if number == 0:
-        raise NotARecording("line 1: nothing is there")
+        raise InvalidRecordingError("line 1: nothing is there")
 
 
 def _check(line: object) -> None:

@@ -79,7 +79,7 @@ class RelayHost:
     changed: Callable[[], None]
 
 
-class _FeedLost(Exception):
+class _FeedLostError(Exception):
     """The feed that is followed does not answer, or there is a better one."""
 
 
@@ -180,7 +180,7 @@ class FeedFollower:
                 source = self.source = await self._choose()
                 try:
                     await self._follow(source, catches_up=has_listeners)
-                except (_FeedLost, ValueError) as why:
+                except (_FeedLostError, ValueError) as why:
                     facts = [("director", source.name or None), ("why", why)]
                     self._log.write("info", "a feed of events ends", facts)
                 has_listeners = has_listeners or self.is_ready
@@ -267,7 +267,7 @@ class FeedFollower:
         """Return the answer to a request, which may be made several times.
 
         Raises:
-            _FeedLost: this feed is not to be followed any more.
+            _FeedLostError: this feed is not to be followed any more.
             ValueError: the answer cannot be read.
         """
         answer: asyncio.Future[bytes] = self._loop.create_future()
@@ -283,15 +283,15 @@ class FeedFollower:
             await asyncio.wait([answer], timeout=LOOK_S)
             if answer.done():
                 return decode(answer.result(), kind)
-        raise _FeedLost("it does not answer")
+        raise _FeedLostError("it does not answer")
 
     def _check(self, source: DirectorHeard) -> None:
         heard = self._host.directors()
         if heard:
             self._heard_s = self._loop.time()
         if not self._is_wanted():
-            raise _FeedLost("no client is left")
+            raise _FeedLostError("no client is left")
         if source is OWN and heard:
-            raise _FeedLost("a director is heard again")
+            raise _FeedLostError("a director is heard again")
         if source is not OWN and all(each.incarnation != source.incarnation for each in heard):
-            raise _FeedLost("its beats do not come")
+            raise _FeedLostError("its beats do not come")

@@ -19,7 +19,7 @@ from typing import IO, Final
 _WITHOUT_WAITING: Final = os.O_RDONLY | os.O_NONBLOCK | os.O_NOCTTY | os.O_CLOEXEC
 
 
-class UnreadableFile(OSError):
+class UnreadableFileError(OSError):
     """The path leads to no file that can be read, today or later."""
 
 
@@ -32,18 +32,18 @@ def opened(path: str, *, follows: bool = True) -> Iterator[IO[bytes]]:
             lead to any file that we may read.
 
     Raises:
-        UnreadableFile: it is something else.
+        UnreadableFileError: it is something else.
         OSError: it cannot be read.
     """
     is_link = os.path.islink(path)
     if is_link and not follows:
-        raise UnreadableFile(errno.ELOOP, "it is a link", path)
+        raise UnreadableFileError(errno.ELOOP, "it is a link", path)
     if is_link and os.lstat(path).st_uid not in (0, os.geteuid()):
-        raise UnreadableFile(errno.ELOOP, "it is a link of another user", path)
+        raise UnreadableFileError(errno.ELOOP, "it is a link of another user", path)
     descriptor = os.open(path, _WITHOUT_WAITING | (0 if is_link else os.O_NOFOLLOW))
     try:
         if not stat.S_ISREG(os.fstat(descriptor).st_mode):
-            raise UnreadableFile(errno.EINVAL, "it is no regular file", path)
+            raise UnreadableFileError(errno.EINVAL, "it is no regular file", path)
         with open(descriptor, "rb", buffering=0, closefd=False) as stream:
             yield stream
     finally:
@@ -68,13 +68,13 @@ def read_whole(path: str, bytes_max: int, writers: Collection[int] | None = None
         writers: the users that may have written it, beside root; None for all.
 
     Raises:
-        UnreadableFile: it is something else than a file, or longer.
+        UnreadableFileError: it is something else than a file, or longer.
         OSError: it cannot be read, or another user may have written it.
     """
     with opened(path, follows=False) as stream:
         info = os.fstat(stream.fileno())
         if info.st_size > bytes_max:
-            raise UnreadableFile(errno.EFBIG, f"it is longer than {bytes_max} bytes", path)
+            raise UnreadableFileError(errno.EFBIG, f"it is longer than {bytes_max} bytes", path)
         is_open = info.st_mode & (stat.S_IWGRP | stat.S_IWOTH)
         if writers is not None and (is_open or info.st_uid not in (0, *writers)):
             raise PermissionError(errno.EPERM, "another user may have written it", path)

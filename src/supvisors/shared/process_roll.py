@@ -192,7 +192,7 @@ class Roll:
         self._fd, self._stale_lines = fd, 0
 
 
-class RollSuperseded(Exception):
+class PidTableReplacedError(Exception):
     """Another supervisord has begun its roll in the place of the one that was asked for."""
 
 
@@ -207,7 +207,7 @@ def survivors(path: str, dead_pid: int | None = None) -> tuple[RollEntry, ...]:
     Raises:
         OSError: the file cannot be read, or another user may have written it.
         ValueError: it is damaged.
-        RollSuperseded: it is of another one than `dead_pid`.
+        PidTableReplacedError: it is of another one than `dead_pid`.
     """
     try:
         data = read_whole(path, FILE_BYTES_MAX, {os.geteuid()})
@@ -229,7 +229,7 @@ def _living(data: bytes, dead_pid: int | None) -> tuple[RollEntry, ...]:
         raise ValueError(f"it is not of version {VERSION}")
     if dead_pid is not None:
         if writer["pid"] != dead_pid:
-            raise RollSuperseded
+            raise PidTableReplacedError
     elif writer.get("boot") != _boot_id() or start_time(writer["pid"]) == writer["started"]:
         return ()
     living: dict[int, RollEntry] = {}

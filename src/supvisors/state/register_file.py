@@ -18,7 +18,7 @@ from typing import Any, Final, Generic, TypeVar
 import msgspec
 
 from supvisors.core.messages import Absence, Checkpoint, Fence, Intent, RosterEntry
-from supvisors.shared.files import UnreadableFile, read_whole
+from supvisors.shared.files import UnreadableFileError, read_whole
 from supvisors.system.atomic_file import make_directory, sync_directory, write_file
 
 Register = TypeVar("Register", Fence, Intent, Absence, RosterEntry, Checkpoint)
@@ -122,7 +122,7 @@ class StateFile(Generic[Register]):
             return self._decoded(read_whole(self._path, FILE_BYTES_MAX))
         except FileNotFoundError:
             return ()
-        except UnreadableFile as error:
+        except UnreadableFileError as error:
             raise self._damaged(error.strerror) from error
         except OSError as error:
             raise self._refused("cannot be read", error, "read and write") from error

@@ -19,7 +19,7 @@ import msgspec
 from supvisors.api import desk
 from supvisors.api.desk import BoardUpdate, DeskAnswer, DeskCall, DoorWarnings
 from supvisors.system.log import Log
-from supvisors.web.problems import NO_ANSWER, HttpProblem
+from supvisors.web.problems import NO_ANSWER, HttpError
 
 #: How long the agent may take to begin a call, to answer it, and to answer one that waits.
 BEGIN_TIMEOUT_S: Final = 8.0
@@ -39,7 +39,7 @@ class AgentLink:
 
     Args:
         heard: takes each board, and None when the agent is gone.
-        answer: performs the commands that the agent passes on; raises `HttpProblem`.
+        answer: performs the commands that the agent passes on; raises `HttpError`.
     """
 
     def __init__(
@@ -92,11 +92,11 @@ class AgentLink:
         """Return the result of a question.
 
         Raises:
-            HttpProblem: with its fault.
+            HttpError: with its fault.
         """
         answer = await self.call(method, params)
         if answer.fault:
-            raise HttpProblem(answer.fault, answer.text)
+            raise HttpError(answer.fault, answer.text)
         return msgspec.json.decode(answer.result, type=shape)
 
     def abandon(self) -> None:
@@ -127,7 +127,7 @@ class AgentLink:
     async def _perform(self, writer: asyncio.StreamWriter, call: DeskCall) -> None:
         try:
             _send(writer, DeskAnswer(call.id, msgspec.Raw(desk.as_json(await self._answer(call)))))
-        except HttpProblem as problem:
+        except HttpError as problem:
             _send(writer, DeskAnswer(call.id, fault=problem.fault, text=problem.detail))
 
     def _drop(self, error: Exception) -> None:

@@ -35,7 +35,7 @@ from supvisors.web.http.access import AccessControl
 from supvisors.web.http.app import Handler, HttpApp, HttpRoute
 from supvisors.web.http.certificate import Certificate
 from supvisors.web.http.listener import HttpListener
-from supvisors.web.problems import HttpProblem
+from supvisors.web.problems import HttpError
 from supvisors.web.routes.events import EventRoutes
 from supvisors.web.routes.gateway import CommandGateway
 from supvisors.web.routes.live import LiveRoute
@@ -153,7 +153,7 @@ class Door:
             case "get_statistics_history", [str(address), str(namespec)]:
                 return await self._statistics.history(address, namespec)
         cure = "run 'supervisorctl restart supvisors_http'"
-        raise HttpProblem(
+        raise HttpError(
             "FAILED", f"the door is older than the agent, and lacks {call.method}: {cure}"
         )
 

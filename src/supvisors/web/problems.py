@@ -55,7 +55,7 @@ class ProblemBody(TypedDict):
     detail: str
 
 
-class HttpProblem(Exception):
+class HttpError(Exception):
     """A request that is refused."""
 
     def __init__(self, fault: str, detail: str, headers: Mapping[str, str] | None = None) -> None:

@@ -6,7 +6,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from supvisors.bus.validation import InvalidValue, masks
+from supvisors.bus.validation import InvalidValueError, masks
 from supvisors.core.state.mask import format_mask, indexes, parse_mask
 
 
@@ -27,5 +27,5 @@ def test_the_forms(mask: int, text: str) -> None:
     "text", ["x", "-1", "1,", "999999", "xg", " 1", "1\n", "1," * 8 + "1", "²"]
 )
 def test_what_is_no_set_is_refused_at_the_bus(text: str) -> None:
-    with pytest.raises(InvalidValue):
+    with pytest.raises(InvalidValueError):
         masks(text)

@@ -104,7 +104,7 @@ class StoredMessage(NamedTuple):
     data: bytes
 
 
-class _Refused(StoreError):
+class _JetStreamError(StoreError):
     """JetStream has answered with an error."""
 
     def __init__(self, fault: _Fault) -> None:
@@ -131,7 +131,7 @@ async def _ask(
     except (errors.Error, OSError, msgspec.MsgspecError, UnicodeError, RecursionError) as error:
         raise StoreError(str(error).removeprefix("nats: ")) from error
     if answer.error is not None:
-        raise _Refused(answer.error)
+        raise _JetStreamError(answer.error)
     return answer
 
 
@@ -139,7 +139,7 @@ async def _get(connection: HubConnection, stream: str, **which: object) -> Store
     """Return one message, as the leader of its stream has it; None when there is none."""
     try:
         found = (await _ask(connection, api("MSG.GET", stream), which)).message
-    except _Refused as refused:
+    except _JetStreamError as refused:
         if refused.code == _NO_MESSAGE:
             return None
         raise
@@ -200,10 +200,10 @@ class LeaseStore:
                 self._connection, self._subjects.lease_stream, last_by_subj=self._key
             )
         except StoreError as error:
-            if isinstance(error, _Refused) and error.code in _OTHER_REVISION:
+            if isinstance(error, _JetStreamError) and error.code in _OTHER_REVISION:
                 return LeaseResult(number, "refused")
             self._again.set()
-            if isinstance(error, _Refused) and error.code == _NO_STREAM:
+            if isinstance(error, _JetStreamError) and error.code == _NO_STREAM:
                 self._is_sound = False  # the next one may be in memory
             return LeaseResult(number, "failed")
         if found is None:
@@ -303,7 +303,7 @@ class LeaseStore:
         try:
             try:
                 found = await _ask(connection, api("INFO", name), b"")
-            except _Refused as refused:
+            except _JetStreamError as refused:
                 if refused.code != _NO_STREAM:
                     raise
                 found = await _ask(connection, api("CREATE", name), config, None, CREATE_TIMEOUT_S)

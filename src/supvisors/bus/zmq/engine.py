@@ -21,8 +21,8 @@ from supvisors.bus.recent import RecentCounts
 from supvisors.bus.zmq.curve import CurveSecurity
 from supvisors.bus.zmq.gate import Gate, OwnUsers
 from supvisors.bus.zmq.peer_link import LocalEnd
-from supvisors.bus.zmq.sockets import BusPortTaken
-from supvisors.bus.zmq.transport import NotLoopback, ZmqTransport
+from supvisors.bus.zmq.sockets import BusPortInUseError
+from supvisors.bus.zmq.transport import NotLoopbackError, ZmqTransport
 from supvisors.core.messages import RosterEntry
 from supvisors.core.outputs import LeaseOutput
 from supvisors.keys import Keys, KeysError, KeyStore
@@ -57,7 +57,7 @@ class ZmqEngine:
         keys: those in force and their store; None to talk in the clear, on loopback only.
 
     Raises:
-        BusPortTaken: another process listens on `internal_port`.
+        BusPortInUseError: another process listens on `internal_port`.
     """
 
     server = ""
@@ -182,9 +182,9 @@ class ZmqEngine:
         self._guard()
         try:
             self.bus.add(peer)
-        except NotLoopback:
+        except NotLoopbackError:
             self._fail(peer.name, "it is on another machine: give every agent keys, and restart it")
-        except BusPortTaken as error:
+        except BusPortInUseError as error:
             self._fail(peer.name, f"another process has port {error.port}: restart the agent")
 
     def _fail(self, name: str, why: str) -> None:

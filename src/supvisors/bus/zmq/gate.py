@@ -58,7 +58,7 @@ class _Seen(NamedTuple):
     whose: str
 
 
-class _Stranger(Exception):
+class _ConnectionRejectedError(Exception):
     """A connection that may not be there.
 
     Attributes:
@@ -132,7 +132,7 @@ class Gate:
             return
         try:
             whose = self._whose(file) if stat.S_ISSOCK(info.st_mode) else ""
-        except _Stranger as stranger:
+        except _ConnectionRejectedError as stranger:
             self._cut.add(info.st_ino)
             if stranger.user is not None:
                 self.cut_counts[f"uid {stranger.user}"] += 1
@@ -144,12 +144,14 @@ class Gate:
         """Return the owner of a connection to us, '' for anything else; None while unknown.
 
         Raises:
-            _Stranger: the owner may not connect, and is cut.
+            _ConnectionRejectedError: the owner may not connect, and is cut.
         """
         with self._far.borrow(file) as sock:
             if sock is None:
                 if self._users is not None and self._far.has_ended(file):
-                    raise _Stranger(None)  # whoever it was may have said something before
+                    raise _ConnectionRejectedError(
+                        None
+                    )  # whoever it was may have said something before
                 return None
             try:
                 is_caller = sock.getsockname()[1] in self._own
@@ -165,7 +167,7 @@ class Gate:
                 return None
             with contextlib.suppress(OSError):
                 sock.shutdown(sockets.SHUT_RDWR)
-            raise _Stranger(user)
+            raise _ConnectionRejectedError(user)
 
     def _make_room(self) -> None:
         callers = {file: seen.whose for file, seen in self._seen.items() if seen.whose}

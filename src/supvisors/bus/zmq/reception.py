@@ -40,7 +40,7 @@ class ReceptionPort:
         key: its public key.
 
     Raises:
-        BusPortTaken: another process listens there.
+        BusPortInUseError: another process listens there.
     """
 
     def __init__(
@@ -78,7 +78,7 @@ class ReceptionPort:
             self._reader.wake()
 
 
-class NoReception(Exception):
+class DirectorUnreachableError(Exception):
     """The director of an invitation has not answered; the text is one line with the cure."""
 
 
@@ -86,7 +86,7 @@ def find_way(invitation: Invitation) -> tuple[str, str]:
     """Return the IP address of the director, and the one of this host from which it is reached.
 
     Raises:
-        NoReception: nobody listens there.
+        DirectorUnreachableError: nobody listens there.
     """
     place = invitation.host, invitation.port
     try:
@@ -94,7 +94,7 @@ def find_way(invitation: Invitation) -> tuple[str, str]:
             return probe.getpeername()[0], probe.getsockname()[0]
     except (OSError, UnicodeError, OverflowError) as error:
         why = getattr(error, "strerror", None) or error
-        raise NoReception(
+        raise DirectorUnreachableError(
             f"nobody takes invitations at port {invitation.port} of {invitation.host} ({why}): "
             f"open that port; if the agent of {invitation.director} has started again, run "
             "'supvisors site invite' again"
@@ -105,7 +105,7 @@ def knock(invitation: Invitation, ip: str, request: bytes) -> bytes:
     """Send a request to the director of an invitation; return the answer.
 
     Raises:
-        NoReception: there is none.
+        DirectorUnreachableError: there is none.
     """
     public, secret = new_pair()
     with zmq.Context() as context, made(context, zmq.DEALER, QUEUE, WELCOME_BYTES_MAX) as socket:
@@ -121,12 +121,12 @@ def knock(invitation: Invitation, ip: str, request: bytes) -> bytes:
             )
             socket.disable_monitor()
         if not is_greeted:
-            raise NoReception(
+            raise DirectorUnreachableError(
                 f"the invitation is of another site than the one at {invitation.host}, or of an "
                 f"earlier agent of {invitation.director}: run 'supvisors site invite' there again"
             )
         if not socket.poll(ANSWER_TIMEOUT_S * 1000):
-            raise NoReception(
+            raise DirectorUnreachableError(
                 f"{invitation.director} has not answered within {ANSWER_TIMEOUT_S} s: "
                 "see 'supvisors status' there, and run this command again"
             )

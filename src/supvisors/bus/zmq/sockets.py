@@ -74,7 +74,7 @@ class SocketSecurity(Protocol):
         """Return whose key the sender of a message has, None when it is nobody's."""
 
 
-class BusPortTaken(Exception):
+class BusPortInUseError(Exception):
     """Another process listens where this agent should.
 
     Attributes:
@@ -183,7 +183,7 @@ class SocketListener:
         host: IP address, `*` for all.
 
     Raises:
-        BusPortTaken: another process listens there.
+        BusPortInUseError: another process listens there.
     """
 
     def __init__(self, make: Callable[[], Socket], host: str, port: int, log: Log) -> None:
@@ -200,7 +200,7 @@ class SocketListener:
         except zmq.ZMQError as error:
             self.close()
             if error.errno == zmq.EADDRINUSE:
-                raise BusPortTaken(host, port) from error
+                raise BusPortInUseError(host, port) from error
             raise
 
     def _bind(self) -> None:

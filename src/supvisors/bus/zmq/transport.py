@@ -45,7 +45,7 @@ LINKS_AT_ONCE: Final = 16
 LINKS_PAUSE_S: Final = 0.05
 
 
-class NotLoopback(Exception):
+class NotLoopbackError(Exception):
     """Without keys the bus runs on the loopback network only.
 
     Attributes:
@@ -67,8 +67,8 @@ class ZmqTransport(NetworkTransport):
         peers: where the other addresses listen. Without any, nothing is opened.
 
     Raises:
-        NotLoopback: hosts elsewhere need `local.security`.
-        BusPortTaken: another process listens where we should.
+        NotLoopbackError: hosts elsewhere need `local.security`.
+        BusPortInUseError: another process listens where we should.
     """
 
     def __init__(
@@ -83,7 +83,7 @@ class ZmqTransport(NetworkTransport):
         own, security = local.endpoint, local.security
         elsewhere = [end.host for end in (own, *peers) if not end.is_loopback]
         if peers and security is None and elsewhere:
-            raise NotLoopback(elsewhere)
+            raise NotLoopbackError(elsewhere)
         super().__init__(own.name, [peer.name for peer in peers], agent, log, codec)
         self._local = replace(local, topic=_TOPICS[agent.interest])
         self._peers = {peer.name: peer for peer in peers}
@@ -128,10 +128,10 @@ class ZmqTransport(NetworkTransport):
         """Talk with an address that is new, or listens elsewhere now.
 
         Raises:
-            NotLoopback, BusPortTaken: as the constructor does.
+            NotLoopbackError, BusPortInUseError: as the constructor does.
         """
         if self._security is None and not (peer.is_loopback and self._local.endpoint.is_loopback):
-            raise NotLoopback([peer.host])
+            raise NotLoopbackError([peer.host])
         if self._is_closed or self._peers.get(peer.name) == peer:
             return
         if self._requests is None:

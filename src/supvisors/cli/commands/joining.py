@@ -22,7 +22,7 @@ from supvisors.bus.invitation import (
     encode_join,
     read_invitation,
 )
-from supvisors.bus.zmq.reception import NoReception, find_way, knock
+from supvisors.bus.zmq.reception import DirectorUnreachableError, find_way, knock
 from supvisors.cli.conf import conf_file, joined_block, supervisor_conf
 from supvisors.cli.conf.key_target import KeyTarget, site_of, tell
 from supvisors.cli.conf.supervisor_conf import ConfReading
@@ -67,7 +67,7 @@ def join_site(line: str, name: str, host: str, port: int, conf: str | None) -> N
             invitation.secret, own.name, own.host, own.port or 0, key, reading.identifier
         )
         welcome = decode_welcome(knock(invitation, ip, encode_join(asked)))
-    except NoReception as error:
+    except DirectorUnreachableError as error:
         raise CommandError(str(error)) from error
     if welcome.refusal:
         raise CommandError(welcome.refusal)

@@ -15,8 +15,8 @@ import zmq
 from supvisors.cli.conf.event_port import default_port, tell
 from supvisors.cli.errors import CommandError
 from supvisors.cli.show.streaming import streaming
-from supvisors.publisher import EventPortTaken
-from supvisors.recording.format import NotARecording, read
+from supvisors.publisher import EventPortInUseError
+from supvisors.recording.format import InvalidRecordingError, read
 from supvisors.recording.player import FaultRates, play
 
 #: How long clients are served after the end, in s: a beat tells them what they lost at last.
@@ -65,7 +65,7 @@ def replay(
             moments = list(read(stream))
     except (OSError, UnicodeDecodeError) as error:
         raise CommandError(f"{file}: {error}", "name a file of 'supvisors record'") from None
-    except NotARecording as error:
+    except InvalidRecordingError as error:
         raise CommandError(f"{file}: {error}", "make another one with 'supvisors record'") from None
 
     async def publish() -> None:
@@ -75,7 +75,7 @@ def replay(
     tell(f"publishing {file} on 127.0.0.1:{event_port}")
     try:
         streaming(publish, None)
-    except EventPortTaken:
+    except EventPortInUseError:
         raise CommandError(f"port {event_port} is taken", "name another one with --port") from None
     except zmq.ZMQError as error:
         raise CommandError(f"port {event_port}: {error}", "name another with --port") from None

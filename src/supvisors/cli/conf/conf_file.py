@@ -64,14 +64,14 @@ def parse(file: str) -> Any:
         reader = _SectionReader()
         reader.configfile = file
         reader.process_config_file(False)
-    except _Parsed as parsed:
+    except _StopParsingError as parsed:
         return parsed.args[0]
     except Exception:  # noqa: BLE001 - `supervisor_conf.read` meets it again, and has words for it
         return None
     raise AssertionError("Supervisor has read a configuration without a look at its plugins")
 
 
-class _Parsed(Exception):
+class _StopParsingError(Exception):
     """The files are read; the argument is the parser."""
 
 
@@ -79,4 +79,4 @@ class _SectionReader(ServerOptions):  # type: ignore[misc]
     """Supervisor's own reader, which ends before plugins and programs."""
 
     def get_plugins(self, parser: Any, _factory_key: str, _section_prefix: str) -> Any:
-        raise _Parsed(parser)
+        raise _StopParsingError(parser)

@@ -28,7 +28,7 @@ _NULLABLE: Final = ("exit_code", "signal", "run_time_ms")
 Send = Callable[[CommandSpec, Sequence[Any]], Any]
 
 
-class CommandFailed(Exception):
+class CommandFailed(Exception):  # noqa: N818 - published name of the Python client
     """A command was refused or has failed; the text tells why, and the cure.
 
     Attributes:

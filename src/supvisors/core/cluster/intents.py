@@ -6,7 +6,6 @@ agents agree whatever the order in which they hear; a stamp that is written is a
 writer had seen for the name, so no older wish undoes it. The extra arguments of a process hold for
 every start of it, until an operator stops it or starts it with others.
 Tests: tests/core/cluster/test_intents.py, tests/sim/.
-Longer than 400 lines because every way in which a register changes stands on one page.
 
 Source: semantics, section 4 ("Intent is stored"). `started` is no wish: it says that the rules
 need not start the process any more. It does not outlive all agents, and is kept as `auto`.

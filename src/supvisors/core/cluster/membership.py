@@ -5,7 +5,6 @@ Invariants: nothing but beats, or their absence, says that a host lives or is go
 peers still hear is not gone, and one alone is believed for a time; what an isolated address says
 changes nothing, except that it no longer fences us.
 Tests: tests/core/cluster/test_membership.py, tests/stories/, tests/sim/.
-Longer than 400 lines because all that moves an address stands on one page.
 
 Source: semantics, section 3. Times are those of `Clock.now`, in s.
 """

@@ -38,7 +38,7 @@ _ALWAYS: Final = frozenset({"stop_application", "restart", "shutdown"})
 _NOT_ALL: Final = "not all of it is restarted"
 
 
-class _Refused(Exception):
+class _RequestRejectedError(Exception):
     """A request that is not done: the fault among Supervisor's `Faults`, and why."""
 
     def __init__(self, fault: str, text: str) -> None:
@@ -88,7 +88,7 @@ class Requests:
         """
         try:
             if not may_act and request.verb not in _ALWAYS:
-                raise _Refused(
+                raise _RequestRejectedError(
                     "FAILED", "two masters have just met and settle which of them stays: try again"
                 )
             self._check_arguments(request)
@@ -97,7 +97,7 @@ class Requests:
                 plan = None
             else:
                 plan = self._table[request.verb](request, plan_id)
-        except _Refused as refused:
+        except _RequestRejectedError as refused:
             return CallResult(plan_id, refused.fault, str(refused))
         self._executor.begin(plan or Plan(plan_id, deque(), _cause(request)))
         return CallResult(plan_id)
@@ -110,7 +110,7 @@ class Requests:
         due = self._without_done(members)
         steps = self._starts_of(application, due)
         if all(self._runs(self._find(name)) for step in steps for name in step.names):
-            raise _Refused("ALREADY_STARTED", f"{application} runs already")
+            raise _RequestRejectedError("ALREADY_STARTED", f"{application} runs already")
         # these stay held: an automatic start would take an earlier run of the loader for enough
         blocked = behind_disabled_loaders(due, self._intents)
         self._clear([p for p in members if p not in blocked], _cause(request))
@@ -124,7 +124,9 @@ class Requests:
         names = [process.namespec for process in members]
         is_idle = not alive and all(self._executor.plan_for(name) is None for name in names)
         if is_idle and all(map(self._intents.is_held, names)):
-            raise _Refused("NOT_RUNNING", f"nothing of {application} runs, and it stays so already")
+            raise _RequestRejectedError(
+                "NOT_RUNNING", f"nothing of {application} runs, and it stays so already"
+            )
         for plan in self._plans_of(members):
             self._executor.withdraw(plan, set(names), f"ended by {_cause(request)}")
         held = [name for process in members for name in stopped(process, self._addresses)]
@@ -138,7 +140,7 @@ class Requests:
         for name in [name for step in steps for name in step.names]:
             if self._intents.is_disabled(name) and not self._find(name).alive:
                 text = f"{self._intents.why_no_start([name])}; nothing of {application} was stopped"
-                raise _Refused("FAILED", text)
+                raise _RequestRejectedError("FAILED", text)
         self._clear(members, _cause(request), is_restart=True)
         alive = [process for process in members if process.alive]
         stops = stop_steps(p for p in alive if not self._intents.is_disabled(p.namespec))
@@ -156,7 +158,9 @@ class Requests:
         self._check_free(processes)
         self._check_enabled(processes)
         if all(process.awake and process.rule.single for process in processes):
-            raise _Refused("ALREADY_STARTED", f"{', '.join(request.names)} runs already")
+            raise _RequestRejectedError(
+                "ALREADY_STARTED", f"{', '.join(request.names)} runs already"
+            )
         self._check_places(processes, request)
         self._clear(processes, _cause(request))
         self._run_with(request)
@@ -179,7 +183,7 @@ class Requests:
         enabled, left = self._restartable(request)
         processes = [process for process in enabled if process.alive]
         if not processes:
-            raise _Refused("NOT_RUNNING", f"none of {', '.join(request.names)} runs")
+            raise _RequestRejectedError("NOT_RUNNING", f"none of {', '.join(request.names)} runs")
         copies = [(process, address) for process in processes for address in copies_of(process)]
         count = max(1, request.at_a_time)
         steps = []
@@ -204,7 +208,9 @@ class Requests:
         (name,) = request.names
         address = self._addresses.get(name)
         if address is None:
-            raise _Refused("BAD_NAME", f"'{name}' is not in the address list of the master")
+            raise _RequestRejectedError(
+                "BAD_NAME", f"'{name}' is not in the address list of the master"
+            )
         there = [p for p in self._processes if p.managed and address in p.alive]
         self._check_free([*there, *self._executor.starting_on(address)])
         stays = left_running(there, self._intents)
@@ -229,18 +235,20 @@ class Requests:
     def _conciliate(self, request: Request) -> None:
         strategy = ConciliationStrategy(request.strategy)
         if not self._repair.has_conflicts:
-            raise _Refused("FAILED", refusals.NO_CONFLICT)
+            raise _RequestRejectedError("FAILED", refusals.NO_CONFLICT)
         if strategy is ConciliationStrategy.USER:
-            raise _Refused("INCORRECT_PARAMETERS", refusals.USER_STRATEGY)
+            raise _RequestRejectedError("INCORRECT_PARAMETERS", refusals.USER_STRATEGY)
         if not self._repair.conciliate(strategy):
-            raise _Refused("FAILED", "every conflict is being resolved already")
+            raise _RequestRejectedError("FAILED", "every conflict is being resolved already")
 
     # --- checks ----------------------------------------------------------------------------
 
     def _find(self, name: str) -> Process:
         process = self._processes.find(name)
         if process is None:
-            raise _Refused("BAD_NAME", f"no process is named '{name}' where the master looks")
+            raise _RequestRejectedError(
+                "BAD_NAME", f"no process is named '{name}' where the master looks"
+            )
         return process
 
     def _plans_of(self, processes: Iterable[Process]) -> Iterator[Plan]:
@@ -250,31 +258,31 @@ class Requests:
     def _check_free(self, processes: list[Process]) -> None:
         for process in processes:
             if (host := self._vanished_runs.possible_host(process)) is not None:
-                raise _Refused(
+                raise _RequestRejectedError(
                     "FAILED",
                     f"{process.namespec} may run on {host.name}, which others hear and the master "
                     "does not: try again, or look at the network between these two",
                 )
         for plan in self._plans_of(processes):
-            raise _Refused(
+            raise _RequestRejectedError(
                 "FAILED", f"a conflicting request is under way: {plan.why}; wait for it, or stop it"
             )
 
     def _check_stoppable(self, processes: Iterable[Process]) -> None:
         for plan in self._plans_of(processes):
             if plan.step is not None and plan.step.verb == "stop" and not plan.status().waiting:
-                raise _Refused("FAILED", f"it is being stopped already: {plan.why}")
+                raise _RequestRejectedError("FAILED", f"it is being stopped already: {plan.why}")
 
     def _check_arguments(self, request: Request) -> None:
         for name in request.names if request.argument else ():
             refused = refusals.extra_arguments(name, self._intents.allowed(name))
             if refused:
-                raise _Refused("FAILED", refused)
+                raise _RequestRejectedError("FAILED", refused)
 
     def _check_enabled(self, processes: Iterable[Process]) -> None:
         refused = self._intents.why_no_start(process.namespec for process in processes)
         if refused:
-            raise _Refused("FAILED", refused)
+            raise _RequestRejectedError("FAILED", refused)
 
     def _restartable(self, request: Request) -> tuple[list[Process], list[str]]:
         """Return what is meant and not disabled, and a line for each other one that runs on."""
@@ -290,7 +298,7 @@ class Requests:
             placement = self._placer.place(self._plan(request, "", []), process)
             is_held = bool(self._intents.held_copies(process.namespec))  # which this start ends
             if placement.address is None and not process.alive and not is_held:
-                raise _Refused("FAILED", f"{process.namespec}: {placement.text}")
+                raise _RequestRejectedError("FAILED", f"{process.namespec}: {placement.text}")
 
     def _runs(self, process: Process) -> bool:
         """Tell whether a start would change nothing, be it of one copy."""
@@ -313,7 +321,7 @@ class Requests:
             running: what starts again, whether it has a rank or not.
 
         Raises:
-            _Refused: a plan has to do with it, or nothing of it may be started.
+            _RequestRejectedError: a plan has to do with it, or nothing of it may be started.
         """
         self._check_free(members)
         # one that is required and disabled stops what follows it
@@ -322,7 +330,7 @@ class Requests:
             (p for p in running if not self._intents.is_disabled(p.namespec)),
         )
         if not steps:
-            raise _Refused(
+            raise _RequestRejectedError(
                 "FAILED",
                 f"nothing of {application} has a start_sequence above 0 in the rules and may be "
                 "started: see 'supvisors rules show' and 'supvisors why'",

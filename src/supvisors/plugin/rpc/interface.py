@@ -3,7 +3,6 @@
 Must not touch: what a command means: the agent's table of commands knows that.
 Invariants: every method is listed on every server, and refused where the access policy forbids it.
 Tests: tests/plugin/test_interface.py, tests/live/test_rpc.py.
-Longer than 400 lines because Supervisor lists only the methods of one class.
 """
 
 from __future__ import annotations

@@ -6,7 +6,6 @@ Must not touch: the meaning of a record or a line; threads.
 Invariants: never blocks; memory of a connection is bounded whatever the agent does; only
 the agent that supervisord started is served.
 Tests: tests/plugin/test_server.py, tests/live/test_tap.py.
-Longer than 400 lines because listener and connections hand each other their sockets.
 
 There are two connections because registering a descriptor for writing takes its reading out of
 Supervisor's poller. On one connection, commands would starve behind a blocked stream.

@@ -35,7 +35,7 @@ from supvisors.web.feed.messages import (
 )
 from supvisors.web.feed.ring import MessageRing
 from supvisors.web.feed.selection import StreamFilter, now_ms
-from supvisors.web.problems import HttpProblem
+from supvisors.web.problems import HttpError
 from supvisors.wire.sync.outputs import Event, Joined, Notification, Status
 from supvisors.wire.sync.synchroniser import Synchroniser
 
@@ -101,9 +101,9 @@ class Feed:
         self.ring.wake()
 
     def check_joined(self) -> None:
-        """Raise `HttpProblem` while the mirror is stale."""
+        """Raise `HttpError` while the mirror is stale."""
         if not self.is_joined:
-            raise HttpProblem(UNAVAILABLE, NO_AGENT)
+            raise HttpError(UNAVAILABLE, NO_AGENT)
 
     def board_message(self) -> StreamMessage:
         """Return the board as a message; that of a silent agent passes every filter."""
@@ -121,13 +121,13 @@ class Feed:
 
     @contextlib.asynccontextmanager
     async def another_link(self, machine: Synchroniser, owner: str) -> AsyncIterator[EventLink]:
-        """Give a connection for a replay of a caller; raise `HttpProblem` when there is none."""
+        """Give a connection for a replay of a caller; raise `HttpError` when there is none."""
         try:
             async with asyncio.timeout(limits.REPLAY_WAIT_S):
                 await self._replays[owner].acquire()
         except TimeoutError:
             text = f"{owner} reads the journal {limits.REPLAYS_MAX} times already: try again later"
-            raise HttpProblem(UNAVAILABLE, text) from None
+            raise HttpError(UNAVAILABLE, text) from None
         try:
             self.check_joined()
             assert self._port is not None, "a joined feed has its port"

@@ -21,7 +21,7 @@ from supvisors.model import (
     ProcessStatus,
     namespec,
 )
-from supvisors.web.problems import HttpProblem
+from supvisors.web.problems import HttpError
 from supvisors.wire import dialect1
 from supvisors.wire.sync.outputs import Event, Gap, Missed, Status, Vanished
 
@@ -46,12 +46,12 @@ def parse_id(text: str) -> StreamId:
     """Return the id of a text.
 
     Raises:
-        HttpProblem: it is none.
+        HttpError: it is none.
     """
     match = _ID.fullmatch(text)
     if match is None:
         form = "STREAM-NUMBER~JOURNAL-RECORD"
-        raise HttpProblem("BAD_REQUEST", f"'{text}' is no id: pass that of a message, {form}")
+        raise HttpError("BAD_REQUEST", f"'{text}' is no id: pass that of a message, {form}")
     return StreamId(match[1], int(match[2]), match[3], int(match[4]))
 
 

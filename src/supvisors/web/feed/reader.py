@@ -29,7 +29,7 @@ BEAT: Final = StreamMessage("beat", b"{}")
 Batches = AsyncGenerator[list[StreamMessage], None]
 
 
-class StreamEnd(Exception):
+class StreamClosedError(Exception):
     """The door ends a stream; `message` tells the reader why."""
 
     def __init__(self, why: str, **facts: object) -> None:
@@ -49,26 +49,26 @@ class FeedReader:
         self._best = (limits.RING_MESSAGES_MAX, limits.RING_BYTES_MAX)
 
     def check_pace(self) -> None:
-        """Raise `StreamEnd` for a reader that has fallen behind."""
+        """Raise `StreamClosedError` for a reader that has fallen behind."""
         if self._place is None:
             return
         count = self._ring.head.number - self._place.number
         if not self._ring.holds(self._place):
-            raise StreamEnd("slow", behind=count)
+            raise StreamClosedError("slow", behind=count)
         size = self._ring.bytes_after(self._place.number)
         self._best = min(self._best[0], count), min(self._best[1], size)
         if (
             count - self._best[0] > limits.BEHIND_MESSAGES_MAX
             or size - self._best[1] > limits.BEHIND_BYTES_MAX
         ):
-            raise StreamEnd("slow", behind=count)
+            raise StreamClosedError("slow", behind=count)
 
     async def batches(self) -> Batches:
         """Yield the messages that pass the filter, for ever.
 
         Raises:
-            StreamEnd: the reader is too slow.
-            HttpProblem: the journal cannot be read now.
+            StreamClosedError: the reader is too slow.
+            HttpError: the journal cannot be read now.
         """
         passes, beat_due_s = self._request.filter.passes, time.monotonic() + BEAT_PERIOD_S
         async with aclosing(self._unfiltered()) as batches:

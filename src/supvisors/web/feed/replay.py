@@ -15,7 +15,7 @@ from typing import Final
 from supvisors.api.desk import UNAVAILABLE
 from supvisors.web.feed.feed import Feed
 from supvisors.web.feed.messages import NOWHERE, StreamId, StreamMessage, message_of
-from supvisors.web.problems import HttpProblem
+from supvisors.web.problems import HttpError
 from supvisors.wire.sync.outputs import Event, Gap, Missed, Notification
 from supvisors.wire.sync.synchroniser import Synchroniser
 from supvisors.wire.sync.watermarks import Cursor
@@ -48,7 +48,7 @@ class JournalReplay:
         self._machine = Synchroniser(secrets.token_hex(8), ["event"], cursor, since_ms)
 
     async def pages(self) -> AsyncGenerator[list[StreamMessage]]:
-        """Yield the messages page by page; raise `HttpProblem` when the agent gives none."""
+        """Yield the messages page by page; raise `HttpError` when the agent gives none."""
         async with self._feed.another_link(self._machine, self._owner) as link:
             while not self._is_over():
                 page: list[StreamMessage] = []
@@ -59,7 +59,7 @@ class JournalReplay:
                             self._feed.check_joined()
                 except TimeoutError:
                     text = "the agent does not read its journal: see 'supvisors status'"
-                    raise HttpProblem(UNAVAILABLE, text) from None
+                    raise HttpError(UNAVAILABLE, text) from None
                 yield page
         if self.place is not None and self._is_known(self._machine.told + 1):
             yield [message_of(Gap("event", 0, 0))]  # the reader knows more than this journal

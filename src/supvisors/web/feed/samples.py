@@ -17,7 +17,7 @@ from typing import Any, Final
 
 from supvisors.api.results import StatisticsHistoryBody
 from supvisors.web.agent_link import AgentLink
-from supvisors.web.problems import HttpProblem
+from supvisors.web.problems import HttpError
 
 PERIOD_S: Final = 5
 KEPT_S: Final = 600
@@ -59,7 +59,7 @@ class StatisticsHistory:
             await asyncio.gather(asyncio.sleep(PERIOD_S), *(self._sample(*q) for q in questions))
 
     async def history(self, address: str, namespec: str) -> StatisticsHistoryBody:
-        """Return the samples; raise `HttpProblem` when there are none and none can be had."""
+        """Return the samples; raise `HttpError` when there are none and none can be had."""
         series = {name: self._want(address, name) for name in ("", namespec)}
         empty = (name for name, each in series.items() if not each.recent())
         for problem in await asyncio.gather(*(self._sample(address, bool(n)) for n in empty)):
@@ -79,11 +79,11 @@ class StatisticsHistory:
         self._series[address, namespec] = series
         return series
 
-    async def _sample(self, address: str, of_processes: bool) -> HttpProblem | None:
+    async def _sample(self, address: str, of_processes: bool) -> HttpError | None:
         method = "get_process_statistics" if of_processes else "get_host_statistics"
         try:
             found = await self._agent.ask(method, address)
-        except HttpProblem as problem:
+        except HttpError as problem:
             return problem  # the dates of the samples show the hole
         now = time.monotonic()
         for sample in found if of_processes else [found]:

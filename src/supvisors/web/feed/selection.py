@@ -16,7 +16,7 @@ from typing import Final
 
 from supvisors.model import AddressState, ApplicationState, ProcessState, SupvisorsState
 from supvisors.web.feed.messages import StreamId, StreamMessage, Subject, parse_id
-from supvisors.web.problems import HttpProblem
+from supvisors.web.problems import HttpError
 from supvisors.wire import HEADERS
 
 #: The keys of a query, each with its help.
@@ -98,7 +98,7 @@ def parse_request(
         own_keys, own_header: those that the route has beside the usual ones.
 
     Raises:
-        HttpProblem: a key or a value is not known; it lists what there is.
+        HttpError: a key or a value is not known; it lists what there is.
     """
     check_known("filter", query, [*FILTER_KEYS, *START_KEYS, *own_keys])
     headers = [word for text in query.get("header", ()) for word in text.split(",")]
@@ -117,22 +117,22 @@ def parse_request(
 
 
 def check_known(what: str, given: Collection[str], known: Collection[str]) -> None:
-    """Raise `HttpProblem` for a word that is not known."""
+    """Raise `HttpError` for a word that is not known."""
     for word in given:
         if word not in known:
-            raise HttpProblem("BAD_REQUEST", f"no {what} is '{word}'; known: {', '.join(known)}")
+            raise HttpError("BAD_REQUEST", f"no {what} is '{word}'; known: {', '.join(known)}")
 
 
 def single(query: Query, key: str) -> str:
-    """Return the one value of a key, '' without one; raise `HttpProblem` for several."""
+    """Return the one value of a key, '' without one; raise `HttpError` for several."""
     values = query.get(key) or [""]
     if len(values) > 1:
-        raise HttpProblem("BAD_REQUEST", f"'{key}' is given {len(values)} times: give it once")
+        raise HttpError("BAD_REQUEST", f"'{key}' is given {len(values)} times: give it once")
     return values[0]
 
 
 def flag(query: Query, key: str, default: str = "no") -> bool:
-    """Return yes or no; raise `HttpProblem` for another word."""
+    """Return yes or no; raise `HttpError` for another word."""
     word = single(query, key).lower() or default
     check_known(f"value of {key}", [word], ["yes", "no", "true", "false", "1", "0"])
     return word in ("yes", "true", "1")
@@ -144,7 +144,7 @@ def now_ms() -> int:
 
 
 def time_ms(query: Query, key: str) -> int | None:
-    """Return a time in POSIX ms, None without one; raise `HttpProblem` for another text."""
+    """Return a time in POSIX ms, None without one; raise `HttpError` for another text."""
     text = single(query, key)
     if match := re.fullmatch(r"([0-9]{1,15})([smhd]?)", text):
         return max(0, now_ms() - int(match[1]) * _UNITS_MS[match[2]]) if match[2] else int(text)
@@ -152,4 +152,4 @@ def time_ms(query: Query, key: str) -> int | None:
         return max(0, int(datetime.fromisoformat(text).timestamp() * 1000)) if text else None
     except (ValueError, OverflowError):
         cure = "write 90s, 30m, 2h, 7d, a date as 2026-01-31T12:00Z, or POSIX ms"
-        raise HttpProblem("BAD_REQUEST", f"{key} '{text}' is no time: {cure}") from None
+        raise HttpError("BAD_REQUEST", f"{key} '{text}' is no time: {cure}") from None

@@ -17,7 +17,7 @@ from supvisors.api.results import OutputBody
 from supvisors.web.agent_link import AgentLink
 from supvisors.web.feed.messages import StreamMessage
 from supvisors.web.feed.reader import BEAT, BEAT_PERIOD_S, Batches
-from supvisors.web.problems import HttpProblem
+from supvisors.web.problems import HttpError
 
 POLL_S: Final = 0.25
 RETRY_S: Final = 1.0
@@ -40,7 +40,7 @@ async def follow_output(agent: AgentLink, values: Mapping[str, Any], piece: Outp
         values = {**values, "offset": piece["offset"], "file": piece["file"]}
         try:
             piece = await agent.ask("read_output", *values.values())
-        except HttpProblem as problem:
+        except HttpError as problem:
             if problem.detail != obstacle:
                 yield [StreamMessage("problem", as_json(problem.body()))]
             obstacle = problem.detail

@@ -23,14 +23,14 @@ from supvisors.model import Body
 from supvisors.system.log import Log
 from supvisors.web.feed.feed import Feed
 from supvisors.web.feed.messages import NOWHERE, StreamMessage, Subject
-from supvisors.web.feed.reader import FeedReader, StreamEnd
+from supvisors.web.feed.reader import FeedReader, StreamClosedError
 from supvisors.web.feed.selection import ReaderRequest, StreamFilter, now_ms
 from supvisors.web.hooks.delivery import deliver
 from supvisors.web.hooks.happening import Happening, concerns, id_of, of_event
 from supvisors.web.hooks.queue import HookBacklog, HookQueue
 from supvisors.web.hooks.site_watch import SiteWatch
 from supvisors.web.hooks.store import HookStore
-from supvisors.web.problems import HttpProblem
+from supvisors.web.problems import HttpError
 from supvisors.web.startup import HookReading
 
 #: The first door of a host looks back so far: programs begin, and fail, while it starts.
@@ -76,7 +76,7 @@ class HookDispatcher:
             while self._queues:
                 try:
                     await self._follow()
-                except (StreamEnd, HttpProblem) as error:
+                except (StreamClosedError, HttpError) as error:
                     self._log.write("warn", "hooks resume from the journal", [("why", error)])
 
     def observe(self, news: Body | Board) -> None:
@@ -129,18 +129,18 @@ class HookDispatcher:
                 yield f"the hook {name} cannot deliver: see 'supvisors hooks list'"
 
     async def test(self, name: str) -> None:
-        """Send a test message, past filters and queue; raise `HttpProblem` when that fails."""
+        """Send a test message, past filters and queue; raise `HttpError` when that fails."""
         if name in self._broken:
-            raise HttpProblem("FAILED", f"the hook {name} is refused; {self._broken[name]}")
+            raise HttpError("FAILED", f"the hook {name} is refused; {self._broken[name]}")
         if name not in self._queues:
             known = ", ".join(self._queues) or "none"
-            raise HttpProblem("BAD_NAME", f"no hook is named '{name}'; known: {known}")
+            raise HttpError("BAD_NAME", f"no hook is named '{name}'; known: {known}")
         queue, local = self._queues[name], self._feed.board.address
         subject, text = Subject("test", addresses=(local,)), f"a test of the hook {name} on {local}"
         if problem := await queue.try_once(
             Happening(id_of("test", now_ms()), now_ms(), subject, text)
         ):
-            raise HttpProblem("FAILED", f"{queue.hook.target} did not take it: {problem}")
+            raise HttpError("FAILED", f"{queue.hook.target} did not take it: {problem}")
 
     def _forget_removed(self, headers: set[str]) -> None:
         """A hook that is added again one day shall not tell the days in between."""

@@ -21,7 +21,7 @@ from supvisors.system.atomic_file import write_file
 from supvisors.system.log import Log
 from supvisors.web.feed.messages import StreamId, parse_id
 from supvisors.web.hooks.queue import HookBacklog
-from supvisors.web.problems import HttpProblem
+from supvisors.web.problems import HttpError
 
 FILE_BYTES_MAX: Final = 64 * 1024 * 1024
 SAVE_PERIOD_S: Final = 0.5
@@ -83,7 +83,7 @@ class HookStore:
             data = read_whole(self._path, FILE_BYTES_MAX, writers=[os.geteuid()])
             state = msgspec.json.decode(data, type=HookState)
             state.after = parse_id(str(state.after)) if state.after is not None else None
-        except (OSError, ValueError, RecursionError, HttpProblem) as error:
+        except (OSError, ValueError, RecursionError, HttpError) as error:
             self._log.write("error", "hooks begin anew", [("file", self._path), ("why", error)])
             return HookState(StreamId("lost", 0, "lost", 0))  # the hooks are told a gap
         return state

@@ -26,7 +26,7 @@ from supvisors.state.tokens import TokenStore, digest_of
 from supvisors.system.log import Log
 from supvisors.web import limits
 from supvisors.web.http.origins import is_loopback
-from supvisors.web.problems import HttpProblem
+from supvisors.web.problems import HttpError
 
 #: Every refusal of a token takes this long, whatever was looked up.
 REFUSAL_S: Final = 0.02
@@ -78,11 +78,11 @@ class HttpCaller:
     secret: str = field(default="", repr=False)
 
     def require(self, role: Role) -> None:
-        """Raise `HttpProblem` when the role of this caller is too small."""
+        """Raise `HttpError` when the role of this caller is too small."""
         if not self.role.includes(role):
             cure = f"use a token of 'supvisors tokens add NAME --role {role}'"
             text = f"this needs the role {role}, and {self.name} has the role {self.role}: {cure}"
-            raise HttpProblem("FORBIDDEN", text)
+            raise HttpError("FORBIDDEN", text)
 
 
 class AccessControl:
@@ -110,7 +110,7 @@ class AccessControl:
         self.refusals: Counter[str] = Counter()
 
     async def identify(self, request: HTTPConnection, secret: str | None) -> HttpCaller:
-        """Return the caller that has a token or a session, or none; else raise `HttpProblem`."""
+        """Return the caller that has a token or a session, or none; else raise `HttpError`."""
         due_s, address = time.monotonic() + REFUSAL_S, self._address_of(request)
         if secret is None:
             is_direct = not any(name in request.headers for name in _PROXY_HEADERS)
@@ -122,17 +122,17 @@ class AccessControl:
         raise self._refuse(address, NO_TOKEN)
 
     def confirm(self, caller: HttpCaller) -> None:
-        """Raise `HttpProblem` when the token or the session of a caller has ended meanwhile."""
+        """Raise `HttpError` when the token or the session of a caller has ended meanwhile."""
         if caller.secret and self._use(caller.secret) != (caller.name, caller.role):
-            raise HttpProblem("UNAUTHORIZED", NO_TOKEN)
+            raise HttpError("UNAUTHORIZED", NO_TOKEN)
 
     @contextlib.contextmanager
     def serving(self, caller: HttpCaller) -> Iterator[None]:
-        """Count a request while it lasts; raise `HttpProblem` for one anonymous caller too many."""
+        """Count a request while it lasts; raise `HttpError` for one anonymous caller too many."""
         weight = 0 if caller.secret else 1
         if self._anonymous_count + weight > limits.ANONYMOUS_MAX:
             text = f"{limits.ANONYMOUS_MAX} requests without a token are under way: use a token"
-            raise HttpProblem("TOO_MANY_REQUESTS", text)
+            raise HttpError("TOO_MANY_REQUESTS", text)
         self._anonymous_count += weight
         try:
             yield
@@ -146,7 +146,7 @@ class AccessControl:
         return f"{self._settings.url}/#t={ticket}"
 
     def open_session(self, request: HTTPConnection, ticket: str) -> HttpCaller:
-        """Swap a ticket for a session; raise `HttpProblem` for a used or an old one."""
+        """Swap a ticket for a session; raise `HttpError` for a used or an old one."""
         owner, address = self._tickets.pop(digest_of(ticket)), self._address_of(request)
         if owner is None:
             raise self._refuse(address, NO_TICKET)
@@ -175,16 +175,16 @@ class AccessControl:
             return forwarded[-1].rpartition(",")[2].strip()[:64]
         return request.client.host if request.client is not None else ""
 
-    def _refuse(self, address: str, text: str) -> HttpProblem:
+    def _refuse(self, address: str, text: str) -> HttpError:
         now = self._clock()
         times_s = [at_s for at_s in self._refused_s.get(address) or () if now < at_s + 60]
         if len(times_s) >= limits.REFUSALS_PER_MINUTE_MAX:
             wait = {"Retry-After": str(math.ceil(times_s[0] + 60 - now))}
             text = f"{len(times_s)} refusals within a minute; {text}"
-            problem = HttpProblem("TOO_MANY_REQUESTS", text, wait)
+            problem = HttpError("TOO_MANY_REQUESTS", text, wait)
         else:
             self._refused_s.put(address, [*times_s, now])
             self._log.write("warn", "a caller is refused", [("from", address)])
-            problem = HttpProblem("UNAUTHORIZED", text)
+            problem = HttpError("UNAUTHORIZED", text)
         self.refusals[problem.fault] += 1
         return problem

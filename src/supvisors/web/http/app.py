@@ -26,7 +26,7 @@ from supvisors.config.http import HttpSettings
 from supvisors.system.log import Log
 from supvisors.web.http.access import AccessControl, HttpCaller
 from supvisors.web.http.origins import check_origin
-from supvisors.web.problems import MEDIA_TYPE, HttpProblem
+from supvisors.web.problems import MEDIA_TYPE, HttpError
 
 SECURITY_HEADERS: Final = (
     (
@@ -77,7 +77,7 @@ class _Path:
         if route is None:
             allowed = ", ".join([*self._routes, *(["HEAD"] if "GET" in self._routes else [])])
             text = f"{scope['path']} takes {allowed}, not {request.method}"
-            raise HttpProblem("METHOD_NOT_ALLOWED", text, {"Allow": allowed})
+            raise HttpError("METHOD_NOT_ALLOWED", text, {"Allow": allowed})
         if route.role is None:
             await (await route.handle(request))(scope, receive, send)
             return
@@ -126,12 +126,12 @@ class HttpApp:
             return
         except (ClientDisconnect, asyncio.CancelledError):  # the caller has left, or the door ends
             return
-        except HttpProblem as refused:
+        except HttpError as refused:
             problem = refused
         except Exception:  # noqa: BLE001 - no request ends the door
             self._log.exception("an error of ours", [("path", scope["path"])])
             text = "an error of ours: please report 'supervisorctl tail supvisors_http'"
-            problem = HttpProblem("INTERNAL_ERROR", text)
+            problem = HttpError("INTERNAL_ERROR", text)
         if not has_begun:
             body = as_json(problem.body()) + b"\n"
             await Response(body, problem.status, problem.headers, MEDIA_TYPE)(
@@ -147,4 +147,4 @@ def _bearer(request: Request) -> str | None:
 
 
 async def _not_found(scope: Scope, _receive: Receive, _send: Send) -> None:
-    raise HttpProblem("NOT_FOUND", f"no route is {scope['path']}: see {PREFIX}/openapi.json")
+    raise HttpError("NOT_FOUND", f"no route is {scope['path']}: see {PREFIX}/openapi.json")

@@ -19,7 +19,7 @@ from starlette.responses import Response
 from supvisors.api.desk import as_json
 from supvisors.api.table import Parameter
 from supvisors.web import limits
-from supvisors.web.problems import HttpProblem
+from supvisors.web.problems import HttpError
 
 JSON: Final = "application/json"
 #: Above it, readers of JSON round.
@@ -39,10 +39,10 @@ def query_of(request: Request) -> dict[str, list[str]]:
 
 
 async def read_object(request: Request) -> dict[str, Any]:
-    """Return the JSON object of a request, an empty one for no body; raise `HttpProblem`."""
+    """Return the JSON object of a request, an empty one for no body; raise `HttpError`."""
     if request.headers.get("content-type", "").partition(";")[0].strip().lower() != JSON:
         text = f"a POST takes JSON: send 'Content-Type: {JSON}', as curl --json '{{}}' does"
-        raise HttpProblem("UNSUPPORTED_MEDIA_TYPE", text)
+        raise HttpError("UNSUPPORTED_MEDIA_TYPE", text)
     _check_size(int(request.headers.get("content-length", 0)))
     body = bytearray()
     async for chunk in request.stream():
@@ -52,7 +52,7 @@ async def read_object(request: Request) -> dict[str, Any]:
 
 
 def parse_object(text: str) -> dict[str, Any]:
-    """Return the JSON object of a text; raise `HttpProblem` for anything else."""
+    """Return the JSON object of a text; raise `HttpError` for anything else."""
     try:
         found = json.loads(text, object_pairs_hook=_without_doubles)
     except (ValueError, RecursionError) as error:
@@ -63,7 +63,7 @@ def parse_object(text: str) -> dict[str, Any]:
 
 
 def typed(parameters: Sequence[Parameter], query: Mapping[str, Sequence[str]]) -> dict[str, Any]:
-    """Return the values of a query, as integers where they shall be; raise `HttpProblem`."""
+    """Return the values of a query, as integers where they shall be; raise `HttpError`."""
     given = _without_doubles((key, value) for key, values in query.items() for value in values)
     for each in parameters:
         if each.kind is int and re.fullmatch(r"-?[0-9]{1,18}", given.get(each.name, "")):
@@ -72,7 +72,7 @@ def typed(parameters: Sequence[Parameter], query: Mapping[str, Sequence[str]]) -
 
 
 def bind(parameters: Sequence[Parameter], given: Mapping[str, Any]) -> dict[str, Any]:
-    """Return the value of each parameter, in their order; raise `HttpProblem`."""
+    """Return the value of each parameter, in their order; raise `HttpError`."""
     names = [each.name for each in parameters]
     for key in given:
         if key not in names:
@@ -88,15 +88,15 @@ def bind(parameters: Sequence[Parameter], given: Mapping[str, Any]) -> dict[str,
     return values
 
 
-def incorrect(text: str) -> HttpProblem:
+def incorrect(text: str) -> HttpError:
     """Return the refusal of a value."""
-    return HttpProblem("INCORRECT_PARAMETERS", text)
+    return HttpError("INCORRECT_PARAMETERS", text)
 
 
 def _check_size(size: int) -> None:
     if size > limits.BODY_BYTES_MAX:
         text = f"the body has more than {limits.BODY_BYTES_MAX} bytes: send a shorter one"
-        raise HttpProblem("CONTENT_TOO_LARGE", text)
+        raise HttpError("CONTENT_TOO_LARGE", text)
 
 
 def _without_doubles(pairs: Iterable[tuple[str, Any]]) -> dict[str, Any]:

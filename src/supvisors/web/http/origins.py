@@ -14,7 +14,7 @@ from typing import Final
 from starlette.requests import HTTPConnection
 
 from supvisors.config.http import HttpSettings
-from supvisors.web.problems import HttpProblem
+from supvisors.web.problems import HttpError
 
 _AUTHORITY: Final = re.compile(r"(?:\[([0-9a-f:.]+)\]|([^:/\[\]]+))(?::[0-9]{1,5})?")
 _MAPPED: Final = "::ffff:"
@@ -26,7 +26,7 @@ def is_loopback(address: str) -> bool:
 
 
 def check_origin(request: HTTPConnection, settings: HttpSettings) -> None:
-    """Raise `HttpProblem` for a request that a page of another site may have made.
+    """Raise `HttpError` for a request that a page of another site may have made.
 
     The port in `Host` does not count: a tunnel changes it, and rebinding needs a foreign name.
     """
@@ -36,7 +36,7 @@ def check_origin(request: HTTPConnection, settings: HttpSettings) -> None:
     names = dict.fromkeys([*settings.names, reached, "127.0.0.1", "localhost", "::1"])
     if _name_in(host) not in names:
         problem = f"this door is called {', '.join(names)}, not '{host}'"
-        raise HttpProblem("MISDIRECTED_REQUEST", f"{problem}: add a name of yours to http_names")
+        raise HttpError("MISDIRECTED_REQUEST", f"{problem}: add a name of yours to http_names")
     ours = f"{'https' if settings.proxy or settings.certificate else 'http'}://{host}"
     allowed = {
         ours,
@@ -46,14 +46,14 @@ def check_origin(request: HTTPConnection, settings: HttpSettings) -> None:
     origin = headers.get("origin")
     if origin is not None and origin.lower() not in allowed:
         cure = "open the door's own page; behind a proxy, set http_proxy and http_names"
-        raise HttpProblem("FORBIDDEN", f"a page of '{origin}' may not call {ours}: {cure}")
+        raise HttpError("FORBIDDEN", f"a page of '{origin}' may not call {ours}: {cure}")
     opens_page = (scope.get("method"), scope["path"]) == ("GET", "/")
     opens_page &= headers.get("sec-fetch-mode", "navigate") == "navigate"
     site = headers.get("sec-fetch-site")
     if site in ("cross-site", "same-site") and not opens_page:
         page = origin or headers.get("referer", "another site")
         problem = f"a page of '{page}' (Sec-Fetch-Site: {site}) may not call {ours}"
-        raise HttpProblem("FORBIDDEN", f"{problem}: type the URL, or open the door's own page")
+        raise HttpError("FORBIDDEN", f"{problem}: type the URL, or open the door's own page")
 
 
 def _name_in(authority: str) -> str:

@@ -25,7 +25,7 @@ from wsproto.events import CloseConnection
 
 from supvisors.api.desk import as_json
 from supvisors.web import limits
-from supvisors.web.problems import MEDIA_TYPE, HttpProblem
+from supvisors.web.problems import MEDIA_TYPE, HttpError
 
 #: How long a refused caller may go on sending; a close at once could destroy the answer.
 LINGER_S: Final = 1.0
@@ -37,21 +37,21 @@ _SMUGGLING: Final = re.compile(rb"(?<!\r)\n|\n[ \t]")
 
 
 def check_header(received: bytes) -> None:
-    """Raise `HttpProblem` for a header, whole or not, that h11 would wrongly take or wait for."""
+    """Raise `HttpError` for a header, whole or not, that h11 would wrongly take or wait for."""
     header = received.partition(b"\r\n\r\n")[0]
     if len(header) > limits.HEADER_BYTES_MAX:
         text = f"the header has more than {limits.HEADER_BYTES_MAX} bytes: send a shorter one"
-        raise HttpProblem("HEADER_TOO_LARGE", text)
+        raise HttpError("HEADER_TOO_LARGE", text)
     if _SMUGGLING.search(header):
-        raise HttpProblem("BAD_REQUEST", "a line is folded, or ends without CR: send plain lines")
+        raise HttpError("BAD_REQUEST", "a line is folded, or ends without CR: send plain lines")
     line, is_whole, _ = received.partition(b"\r\n")
     match = _REQUEST_LINE.fullmatch(line)
     if is_whole and match is None:
-        raise HttpProblem("BAD_REQUEST", "this is no request of HTTP/1.1 or HTTP/1.0")
+        raise HttpError("BAD_REQUEST", "this is no request of HTTP/1.1 or HTTP/1.0")
     if match is not None and len(match[1]) > limits.URL_BYTES_MAX:
-        raise HttpProblem("URI_TOO_LONG", f"the URL has more than {limits.URL_BYTES_MAX} bytes")
+        raise HttpError("URI_TOO_LONG", f"the URL has more than {limits.URL_BYTES_MAX} bytes")
     if b"\ncontent-length:" in header.lower() and b"\ntransfer-encoding:" in header.lower():
-        raise HttpProblem("BAD_REQUEST", "both Content-Length and Transfer-Encoding: send one")
+        raise HttpError("BAD_REQUEST", "both Content-Length and Transfer-Encoding: send one")
 
 
 class _StrictConnection(h11.Connection):
@@ -63,7 +63,7 @@ class _StrictConnection(h11.Connection):
         except h11.RemoteProtocolError as error:
             # what follows its colon may quote a token
             why = str(error).partition(": bytearray")[0]
-            raise HttpProblem("BAD_REQUEST", f"this is no valid HTTP ({why})") from error
+            raise HttpError("BAD_REQUEST", f"this is no valid HTTP ({why})") from error
 
 
 class StrictHttp(H11Protocol):
@@ -100,7 +100,7 @@ class StrictHttp(H11Protocol):
     def handle_events(self) -> None:
         try:
             super().handle_events()
-        except HttpProblem as problem:
+        except HttpError as problem:
             self._refuse(problem)
             return
         if self.conn.their_state is h11.IDLE:
@@ -124,7 +124,7 @@ class StrictHttp(H11Protocol):
             self._timer.cancel()
         self._timer = self.loop.call_later(timeout_s, self.transport.close) if timeout_s else None
 
-    def _refuse(self, problem: HttpProblem) -> None:
+    def _refuse(self, problem: HttpError) -> None:
         self._is_refused = True
         self._allow(LINGER_S)
         if (

@@ -26,7 +26,7 @@ from supvisors.web.feed.replay import JournalReplay
 from supvisors.web.feed.selection import ReaderRequest, StreamFilter
 from supvisors.web.http.app import caller_of
 from supvisors.web.http.bodies import query_of
-from supvisors.web.problems import HttpProblem
+from supvisors.web.problems import HttpError
 from supvisors.web.routes.rest import compressed
 from supvisors.web.routes.streaming import OpenStream, StreamCarrier, format_of
 
@@ -132,5 +132,5 @@ def _names(happening: dict[str, Any], wanted: StreamFilter) -> bool:
 def _limit(query: selection.Query) -> int:
     text = selection.single(query, "limit") or "1000"
     if not re.fullmatch(r"[1-9][0-9]{0,3}|10000", text):
-        raise HttpProblem("BAD_REQUEST", f"limit is '{text}': write a number from 1 to 10000")
+        raise HttpError("BAD_REQUEST", f"limit is '{text}': write a number from 1 to 10000")
     return int(text)

@@ -24,11 +24,11 @@ from supvisors.web import limits
 from supvisors.web.agent_link import CALL_TIMEOUT_S, WAIT_TIMEOUT_S, AgentLink
 from supvisors.web.http.access import AccessControl, Expiring, HttpCaller
 from supvisors.web.http.bodies import incorrect
-from supvisors.web.problems import HttpProblem
+from supvisors.web.problems import HttpError
 
 
 class CommandGateway:
-    """Its methods take the parameters in their order, and raise `HttpProblem`."""
+    """Its methods take the parameters in their order, and raise `HttpError`."""
 
     def __init__(self, agent: AgentLink, access: AccessControl, log: Log) -> None:
         self._agent, self._access, self._log = agent, access, log
@@ -64,7 +64,7 @@ class CommandGateway:
                 request=answer.request, done=False, fault=answer.fault, detail=answer.text
             )
         if answer.fault:
-            raise HttpProblem(answer.fault, answer.text)
+            raise HttpError(answer.fault, answer.text)
         outcome = OutcomeBody(request=answer.request)
         if values.get("wait", not spec.only_begins):
             outcome["done"] = True

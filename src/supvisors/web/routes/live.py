@@ -25,11 +25,11 @@ from supvisors.web.agent_link import AgentLink
 from supvisors.web.feed import selection
 from supvisors.web.feed.feed import Feed
 from supvisors.web.feed.messages import StreamMessage
-from supvisors.web.feed.reader import FeedReader, StreamEnd
+from supvisors.web.feed.reader import FeedReader, StreamClosedError
 from supvisors.web.feed.tails import follow_output
 from supvisors.web.http import bodies
 from supvisors.web.http.access import AccessControl, HttpCaller
-from supvisors.web.problems import HttpProblem
+from supvisors.web.problems import HttpError
 from supvisors.web.routes.gateway import CommandGateway
 from supvisors.web.routes.streaming import CHECK_PERIOD_S, OpenStream, StreamCarrier, race
 
@@ -42,7 +42,7 @@ _VERBS: Final = {"watch": (), "tail": (), "do": ("params", "key", "by"), "end": 
 _STATUSES: Final = frozenset({"supvisors", "address", "application", "process", "board"})
 
 
-class _BinaryFrame(Exception):
+class _BinaryFrameError(Exception):
     """The caller sent something else than text."""
 
 
@@ -67,14 +67,14 @@ class LiveRoute:
                 with self.access.serving(caller):
                     socket.state.caller.append(caller)
                     await _Connection(self, socket, caller).serve()
-            except _BinaryFrame:
+            except _BinaryFrameError:
                 await _close(socket, UNSUPPORTED_DATA, "send JSON in text frames")
-            except HttpProblem as problem:
+            except HttpError as problem:
                 await _close(socket, OWN_CODES + problem.status, problem.detail)
 
     async def _sign_in(self, socket: WebSocket) -> HttpCaller:
         first: dict[str, Any] = {}
-        with contextlib.suppress(TimeoutError, HttpProblem):
+        with contextlib.suppress(TimeoutError, HttpError):
             async with asyncio.timeout(limits.HEADER_TIMEOUT_S):
                 first = bodies.parse_object(await _receive(socket))
         match first:
@@ -83,7 +83,7 @@ class LiveRoute:
             case {"anonymous": True}:
                 return await self.access.identify(socket, None)
         text = f'send {{"auth":"TOKEN"}} or {{"anonymous":true}} within {limits.HEADER_TIMEOUT_S} s'
-        raise HttpProblem("UNAUTHORIZED", text)
+        raise HttpError("UNAUTHORIZED", text)
 
 
 class _Connection:
@@ -115,7 +115,7 @@ class _Connection:
                 request = bodies.parse_object(text)
                 number = _id_of(request)
                 await self._take(number, request)
-            except HttpProblem as problem:
+            except HttpError as problem:
                 await self._tell(number, "error", problem.body())
             await asyncio.sleep(0)  # a caller that never pauses leaves time for the others
 
@@ -133,14 +133,14 @@ class _Connection:
                     raise bodies.incorrect("a command cannot be ended: wait for its answer")
                 task.cancel()
                 await asyncio.wait([task])
-            await self._send(number, [StreamEnd("asked").message])
+            await self._send(number, [StreamClosedError("asked").message])
         elif number in self._requests:
             raise bodies.incorrect(f"the id {number} is in use: take another one")
         elif len(self._requests) >= limits.SOCKET_REQUESTS_MAX:
             text = (
                 f"{limits.SOCKET_REQUESTS_MAX} requests are under way on this connection: end one"
             )
-            raise HttpProblem("TOO_MANY_REQUESTS", text)
+            raise HttpError("TOO_MANY_REQUESTS", text)
         else:
             self._requests[number] = asyncio.create_task(
                 self._perform(number, verb, request), name=verb
@@ -151,7 +151,7 @@ class _Connection:
         try:
             with self._parts.access.serving(self._caller):
                 await perform(number, request)
-        except HttpProblem as problem:
+        except HttpError as problem:
             await self._tell(number, "error", problem.body())
 
     async def _watch(self, number: int, request: Mapping[str, Any]) -> None:
@@ -231,7 +231,7 @@ async def _receive(socket: WebSocket) -> str:
     if message["type"] == "websocket.disconnect":
         raise WebSocketDisconnect(message["code"])
     if message.get("text") is None:
-        raise _BinaryFrame
+        raise _BinaryFrameError
     return str(message["text"])
 
 

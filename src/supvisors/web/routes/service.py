@@ -22,7 +22,7 @@ from supvisors.web.feed.feed import SILENCE_S, Feed
 from supvisors.web.http import bodies
 from supvisors.web.http.access import AccessControl
 from supvisors.web.http.app import HttpRoute, caller_of
-from supvisors.web.problems import HttpProblem
+from supvisors.web.problems import HttpError
 from supvisors.web.routes.openapi import document
 from supvisors.web.routes.rest import compressed
 from supvisors.web.routes.table import TICKET, CallerBody, SessionBody
@@ -62,7 +62,7 @@ async def _asset(path: str, media_type: str, request: Request) -> ASGIApp:
         text = (
             f"{os.path.basename(path)} cannot be read ({error.strerror}): install Supvisors again"
         )
-        raise HttpProblem("NOT_FOUND", text) from None
+        raise HttpError("NOT_FOUND", text) from None
 
 
 class ServiceRoutes:
@@ -97,7 +97,7 @@ class ServiceRoutes:
         self._feed.check_joined()
         if not self._feed.board.agent:
             text = f"the agent is silent for {SILENCE_S:g} s: see 'supervisorctl status supvisors'"
-            raise HttpProblem(UNAVAILABLE, text)
+            raise HttpError(UNAVAILABLE, text)
         if not self._feed.board.master:
-            raise HttpProblem(UNAVAILABLE, "no master is known: 'supvisors status' tells why")
+            raise HttpError(UNAVAILABLE, "no master is known: 'supvisors status' tells why")
         return PlainTextResponse("ok\n")

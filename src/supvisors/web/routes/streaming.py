@@ -20,10 +20,10 @@ from starlette.types import ASGIApp, Receive, Scope, Send
 
 from supvisors.system.log import Log
 from supvisors.web.feed.messages import StreamMessage
-from supvisors.web.feed.reader import Batches, StreamEnd
+from supvisors.web.feed.reader import Batches, StreamClosedError
 from supvisors.web.feed.selection import Query, check_known, single
 from supvisors.web.http.access import AccessControl, HttpCaller
-from supvisors.web.problems import HttpProblem
+from supvisors.web.problems import HttpError
 
 CHECK_PERIOD_S: Final = 0.5
 MEDIA_TYPES: Final = {"sse": "text/event-stream", "ndjson": "application/x-ndjson"}
@@ -37,7 +37,7 @@ class OpenStream:
 
     Attributes:
         kind: `sse`, `ndjson` or `websocket`.
-        check_pace: raises `StreamEnd` when the reader has fallen behind.
+        check_pace: raises `StreamClosedError` when the reader has fallen behind.
     """
 
     caller: HttpCaller
@@ -60,7 +60,7 @@ async def race(*works: Coroutine[Any, Any, None]) -> None:
 
 
 def format_of(request: Request, query: Query) -> str:
-    """Return `sse` or `ndjson`, by the key `format`, else by `Accept`; raise `HttpProblem`."""
+    """Return `sse` or `ndjson`, by the key `format`, else by `Accept`; raise `HttpError`."""
     accepted = "ndjson" if MEDIA_TYPES["ndjson"] in request.headers.get("accept", "") else "sse"
     chosen = single(query, "format") or accepted
     check_known("format", [chosen], MEDIA_TYPES)
@@ -102,7 +102,7 @@ class StreamCarrier:
         self.readers[stream.kind] += 1
         try:
             await race(_pump(stream, write), self._check(stream), self._await_stop())
-        except StreamEnd as end:
+        except StreamClosedError as end:
             last = end.message
             self.ended[end.why] += 1
             facts = [("why", end.why), ("by", stream.caller.name), ("from", stream.caller.address)]
@@ -140,12 +140,12 @@ class StreamCarrier:
             stream.check_pace()
             try:
                 self._access.confirm(stream.caller)
-            except HttpProblem as problem:
-                raise StreamEnd("token", detail=problem.detail) from None
+            except HttpError as problem:
+                raise StreamClosedError("token", detail=problem.detail) from None
 
     async def _await_stop(self) -> None:
         await self._stopping.wait()
-        raise StreamEnd("shutdown")
+        raise StreamClosedError("shutdown")
 
 
 async def _pump(stream: OpenStream, write: Write) -> None:
@@ -153,8 +153,8 @@ async def _pump(stream: OpenStream, write: Write) -> None:
         async with aclosing(stream.batches) as batches:
             async for batch in batches:
                 await write(batch)
-    except HttpProblem as problem:
-        raise StreamEnd("agent", detail=problem.detail) from None
+    except HttpError as problem:
+        raise StreamClosedError("agent", detail=problem.detail) from None
 
 
 async def _until_caller_leaves(receive: Receive) -> None:
