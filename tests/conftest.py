@@ -1,7 +1,8 @@
-"""What all tests share: which of them are slow, and how hypothesis searches.
+"""Settings for all tests: which tests are slow, and how Hypothesis searches.
 
-By default hypothesis draws the same examples in every run, so that nothing turns red by
-chance; `pytest --hypothesis-profile=search` draws new ones, and many more.
+By default Hypothesis draws the same examples in every run, so that no test fails by chance.
+`pytest --hypothesis-profile=search` draws new examples, and many more of them.
+The `needs` and `long` markers are defined in tests/runner/plugin.py.
 """
 
 from __future__ import annotations

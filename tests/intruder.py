@@ -1,6 +1,6 @@
 """Another user of the host, who changes files in between two calls of a process that is root.
 
-Holds: `NOBODY`, that user; `needs_root`, for tests that become him; `common_directory`, where both
+Holds: `NOBODY`, that user; `common_directory`, where both
 come in; `between_calls`, which lets him act before each call that names a file.
 """
 
@@ -16,11 +16,7 @@ from contextlib import contextmanager
 from pathlib import Path
 from typing import Final
 
-import pytest
-
 NOBODY = pwd.getpwnam("nobody")
-
-needs_root = pytest.mark.skipif(os.geteuid() != 0, reason="only root can act as another user")
 
 #: What he does, and how many calls he lets pass before that.
 _plans: list[tuple[str, int]] = []

@@ -1,23 +1,20 @@
 #!/bin/sh
-# Sets up what this machine lacks. The Makefile calls it from the root of the tree.
+# Installs missing tools. The Makefile calls this script from the repository root.
 #
-#   setup.sh run   .venv with supvisors and what it needs to run
-#   setup.sh dev   the same, with the tools of `make check` and `make test`
-#   setup.sh cpp   a C++ compiler, CMake and what the C++ client and example are built with;
-#                  clang and valgrind, without which the checks with them are left out
-#   setup.sh java  a JDK of Java 17 or newer and Maven, for the Java client
-#   setup.sh page  Chromium, and the packages that build and judge the page; they need Node 20.19
-#   setup.sh net   ip, for the tests in network namespaces, which are skipped without it
-#   setup.sh http  the foreign programs that judge the HTTP door: curl, Node, Prometheus, nginx,
-#                  caddy, and tools of OpenAPI; the tests with a missing one are skipped
-#   setup.sh top   tmux, for the tests of `supvisors top`, which are skipped without it
-#   setup.sh nats  Debian's nats-server, as one that is too old; the test with it is skipped without
-#   setup.sh go    a subscriber of go-zeromq, which is left out of the tests without Go
-#   setup.sh zmq41 libzmq 4.1.6 as pyzmq 16.0.2 brought it, left out without a C++ compiler
+#   setup.sh run   .venv with supvisors and its dependencies
+#   setup.sh dev   the same, plus the Python tools for `make check` and `make test`
+#   setup.sh cpp   g++, clang, CMake, valgrind and the libraries of the C++ client
+#   setup.sh java  JDK 17 and Maven
+#   setup.sh page  Chromium, and the npm packages of the web UI (these need Node.js 20.19)
+#   setup.sh net   ip, for network namespaces
+#   setup.sh http  curl, Node.js, OpenSSL, Prometheus, nginx, Caddy and the OpenAPI tools
+#   setup.sh top   tmux, for the tests of `supvisors top`
+#   setup.sh nats  Debian's nats-server, to test a server that is too old
+#   setup.sh go    an event subscriber built with go-zeromq (needs Go)
+#   setup.sh zmq41 libzmq 4.1.6, built from the sources in pyzmq 16.0.2 (needs g++)
 #
-# Packages come from wherever pip and apt-get of this machine are told to look. A Debian
-# package is installed only when it is missing and only by root; otherwise one line says what
-# is needed.
+# Debian packages are installed only if they are missing and the user is root. If a tool cannot be
+# installed, the script prints one line. tests/runner/requirements.py decides which tests can run.
 set -eu
 
 PYTHON=${PYTHON:-python3}
@@ -35,6 +32,7 @@ APT_LOCK=build/apt.lock
 APT_UPDATED=build/apt.updated
 
 update_apt() {
+    [ "$(id -u)" -eq 0 ] || return 1
     [ -z "$(find $APT_UPDATED -mmin -10 2>/dev/null)" ] || return 0
     apt-get update -qq </dev/null >/dev/null && touch $APT_UPDATED
 }
@@ -50,6 +48,12 @@ debian() {
         flock 9 && update_apt &&
             apt-get install -qq -y --no-install-recommends "$@" </dev/null >/dev/null
     ) 9>$APT_LOCK
+}
+
+# ensure PROGRAM PACKAGE: installs the package if the program is missing, or says how to.
+ensure() {
+    command -v "$1" >/dev/null || debian "$2" ||
+        say "$1 is missing; as root, run 'apt-get install $2'"
 }
 
 # Debian keeps a part of the module venv in a package of its own, which may be missing.
@@ -134,6 +138,7 @@ unpack() {
     [ ! -e "$place/$2" ] || return 0
     shift 2
     command -v apt-get >/dev/null && mkdir -p "$place" || return 1
+    say "downloading $* into $place"
     (
         fetch() { (cd "$place" && apt-get download -qq "$@" 2>/dev/null); }
         flock 9 && { fetch "$@" || { update_apt && fetch "$@"; }; } && flock --unlock 9 || exit 1
@@ -145,6 +150,7 @@ unpack() {
 # They have an environment of their own: they want another typer than our users get.
 install_openapi_tools() {
     [ ! -e "$PEERS/openapi/bin/openapi-python-client" ] || return 0
+    say "installing the OpenAPI tools into $PEERS/openapi"
     "$VENV/bin/python" -m pip install --quiet --disable-pip-version-check --no-compile \
         --no-warn-conflicts --target "$PEERS/openapi" \
         openapi-python-client==0.29.1 openapi-spec-validator==0.9.0
@@ -154,7 +160,7 @@ install_page_tools() {
     ! cmp -s page/package-lock.json page/node_modules/.installed || return 0
     node -e 'process.exit(+(process.version.localeCompare("v20.19", "en", { numeric: true }) < 0))' \
         2>/dev/null || return 1
-    say "installing the tools of the page with npm"
+    say "installing the web UI's packages with npm"
     (cd page && npm ci --silent --ignore-scripts --no-audit && cp package-lock.json node_modules/.installed) ||
         fail "npm could not install: run 'npm ci' in page/ to see why, then make again"
 }
@@ -166,48 +172,31 @@ cpp)
     packages="g++ cmake make pkg-config libzmq3-dev cppzmq-dev nlohmann-json3-dev doctest-dev"
     # shellcheck disable=SC2086
     has_cpp || debian $packages && has_cpp ||
-        fail "the C++ client is built with more than is here: as root run 'apt-get install $packages', then make again"
-    has_clang || install_clang && has_clang ||
-        say "no clang with sanitizers: the C++ client is not fuzzed, and checked with g++ alone"
-    command -v valgrind >/dev/null || debian valgrind ||
-        say "no valgrind: the C++ example does not run under it; as root run 'apt-get install valgrind'"
+        fail "the C++ tools are missing; as root, run 'apt-get install $packages'"
+    has_clang || install_clang && has_clang || say "clang or its sanitizer libraries are missing"
+    ensure valgrind valgrind
     ;;
 java)
     has_java || debian openjdk-17-jdk-headless maven && has_java ||
-        fail "the Java client needs JDK 17 and Maven: as root run 'apt-get install openjdk-17-jdk-headless maven', then make again"
+        fail "JDK 17 or Maven is missing; as root, run 'apt-get install openjdk-17-jdk-headless maven'"
     ;;
 page)
     command -v chromium-headless-shell >/dev/null ||
-        debian chromium-headless-shell fonts-dejavu-core || command -v chromium >/dev/null ||
-        say "no chromium: the tests of the page are skipped; as root run 'apt-get install chromium'"
-    install_page_tools || say "no Node 20.19 or newer: the page is not built, and tests with axe are skipped"
+        debian chromium-headless-shell fonts-dejavu-core || ensure chromium chromium
+    install_page_tools || say "Node.js 20.19 or newer is missing, so the web UI cannot be built"
     ;;
-net)
-    command -v ip >/dev/null || debian iproute2 ||
-        say "no ip: the tests in network namespaces are skipped; as root run 'apt-get install iproute2'"
-    ;;
+net) ensure ip iproute2 ;;
 http)
-    for pair in curl:curl node:nodejs openssl:openssl; do
-        command -v "${pair%:*}" >/dev/null || debian "${pair#*:}" ||
-            say "no ${pair%:*}: the tests with it are skipped; as root run 'apt-get install ${pair#*:}'"
-    done
+    ensure curl curl
+    ensure node nodejs
+    ensure openssl openssl
     unpack debian usr/bin/promtool caddy nginx prometheus ||
-        say "no Prometheus, nginx and caddy: the tests with them are skipped"
-    install_openapi_tools || say "no tools of OpenAPI: the tests with them are skipped"
+        say "could not download the Debian packages of Caddy, nginx and Prometheus"
+    install_openapi_tools || say "could not install the OpenAPI tools"
     ;;
-top)
-    command -v tmux >/dev/null || debian tmux ||
-        say "no tmux: the tests of 'supvisors top' are skipped; as root run 'apt-get install tmux'"
-    ;;
-nats)
-    unpack nats usr/sbin/nats-server nats-server ||
-        say "no nats-server of Debian: the test with a server before 2.11 is skipped"
-    ;;
-go)
-    make_gozeromq || say "no subscriber of go-zeromq: the tests go on without it"
-    ;;
-zmq41)
-    make_libzmq41 || say "no libzmq 4.1: the tests go on without it"
-    ;;
+top) ensure tmux tmux ;;
+nats) unpack nats usr/sbin/nats-server nats-server || say "could not download Debian's nats-server" ;;
+go) make_gozeromq || say "could not build the go-zeromq subscriber, which needs Go" ;;
+zmq41) make_libzmq41 || say "could not build libzmq 4.1, which needs g++" ;;
 *) fail "usage: setup.sh run | dev | cpp | java | net | http | page | top | nats | go | zmq41" ;;
 esac

@@ -16,7 +16,7 @@ from supvisors.agent.command_runner import Invocation
 from supvisors.agent.desk import Desk, DeskServices
 from supvisors.agent.lane import BURST_S, TIME_SHARE
 from supvisors.api.desk import AgentMetrics, Board, BoardUpdate, DeskCall, encode_line
-from tests.intruder import NOBODY, common_directory, needs_root
+from tests.intruder import NOBODY, common_directory
 
 
 def answers(data: bytes, count: int, cost_s: float = 0.0, uid: int | None = None) -> list[Any]:
@@ -86,6 +86,6 @@ def test_a_bad_line_costs_the_connection_alone(line: bytes) -> None:
     assert answers(line + b"\n" + call("get_status"), 1) == []
 
 
-@needs_root
+@pytest.mark.needs("root")
 def test_another_user_is_not_heard_even_through_an_open_socket() -> None:
     assert answers(call("shutdown"), 1, uid=NOBODY.pw_uid) == []

@@ -233,7 +233,7 @@ def test_without_a_roll_what_was_told_must_do(play: Play) -> None:
     play(story)
 
 
-@pytest.mark.skipif(os.getuid() != 0, reason="only root can become somebody else, and come back")
+@pytest.mark.needs("root")
 def test_what_the_agents_user_may_not_stop_is_said(play: Play) -> None:
     async def story(it: Orphans) -> None:
         it.spawn("one", STAYS)

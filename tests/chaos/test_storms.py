@@ -13,11 +13,8 @@ from typing import Final
 import pytest
 
 from tests.chaos.storm import Chosen, run
-from tests.live.netns import needs_net
 
-pytestmark = [pytest.mark.slow, pytest.mark.timeout(900)]
-
-needs_net()
+pytestmark = [pytest.mark.slow, pytest.mark.timeout(900), pytest.mark.needs("netns")]
 
 #: Its first two storms have nine kinds of faults, the loss of the master while data is loaded among
 #: them, and orders of seven kinds.

@@ -10,7 +10,7 @@ import zmq
 
 from supvisors.keys import KeyStore
 from tests.cli.harness import BASE, check_one_line, run, write
-from tests.intruder import NOBODY, common_directory, needs_root
+from tests.intruder import NOBODY, common_directory
 
 pytestmark = pytest.mark.slow  # each test runs the command
 
@@ -179,7 +179,7 @@ def test_wrong_usage_is_one_line(args: list[str], said: list[str]) -> None:
     check_one_line(run("keys", *args), 2, *said)
 
 
-@needs_root
+@pytest.mark.needs("root")
 def test_what_root_makes_belongs_to_the_agents_user() -> None:
     with common_directory() as directory:
         options = OPTIONS.replace("/state", "/new/state")

@@ -14,7 +14,7 @@ from supvisors.cli.commands.keys import keys
 from supvisors.cli.demo.servers import find_server
 from supvisors.cli.errors import CommandError
 from tests.cli.harness import BASE, run, write
-from tests.intruder import NOBODY, common_directory, needs_root
+from tests.intruder import NOBODY, common_directory
 
 HUB = f"{BASE}[supvisors]\ncluster = nats://127.0.0.1\ncluster_name = shop\ndirectors = alpha\n"
 WITH_SEED = f"{HUB}state_dir = none\ncluster_credentials = %(here)s/nats.nk\n"
@@ -39,7 +39,7 @@ def test_init_makes_a_seed_once_and_prints_its_public_half(tmp_path: Path) -> No
     assert path.read_bytes().strip() == seed
 
 
-@needs_root
+@pytest.mark.needs("root")
 @pytest.mark.parametrize("mode", [0o755, 0o1777])
 def test_the_seed_belongs_to_the_user_of_the_agent(mode: int) -> None:
     with common_directory() as directory:

@@ -14,9 +14,9 @@ from supvisors.cli.conf.key_target import KeyTarget, site_of
 from supvisors.cli.conf.owner import Owner, acting_as, make_for
 from supvisors.cli.errors import CommandError
 from tests.cli.harness import BASE, write
-from tests.intruder import NOBODY, between_calls, common_directory, needs_root, run_as_nobody
+from tests.intruder import NOBODY, between_calls, common_directory, run_as_nobody
 
-pytestmark = needs_root
+pytestmark = pytest.mark.needs("root")
 
 OWNER = Owner(NOBODY.pw_uid, NOBODY.pw_gid, (NOBODY.pw_gid,))
 #: So many calls that name a file are made at the most: he acts from each of them on.

@@ -26,7 +26,7 @@ from tests.cli.harness import BASE, COMMAND, TIMEOUT_S, check_one_line, run, sta
 from tests.client.conftest import make_site
 from tests.client.harness import BODIES
 from tests.client.site import Site
-from tests.intruder import between_calls, common_directory, needs_root, run_as_nobody
+from tests.intruder import between_calls, common_directory, run_as_nobody
 from tests.ports import free_port
 
 pytestmark = pytest.mark.slow  # each test runs the commands
@@ -86,7 +86,7 @@ def test_the_port_of_a_configuration(make_site: MakeSite, tmp_path: Path) -> Non
     check_one_line(run("record", file, "-c", conf), 1, str(file), "File exists")
 
 
-@needs_root
+@pytest.mark.needs("root")
 def test_no_other_file_is_removed_when_nobody_is_heard() -> None:
     """Where another user may write, he puts a link to any directory in the place of his own."""
     with common_directory() as common:

@@ -13,7 +13,7 @@ from supvisors.cli.commands.tokens import add, list_tokens, remove, show
 from supvisors.cli.errors import CommandError
 from supvisors.state.tokens import TokenStore
 from tests.cli.harness import BASE, write
-from tests.intruder import NOBODY, common_directory, needs_root
+from tests.intruder import NOBODY, common_directory
 
 CONF = f"{BASE}[supvisors]\nstate_dir = %(here)s/state\n"
 
@@ -48,7 +48,7 @@ def test_refusals(tmp_path: Path) -> None:
         add("bot", conf=str(write(tmp_path, f"{BASE}[supvisors]\nstate_dir = none\n")))
 
 
-@needs_root
+@pytest.mark.needs("root")
 def test_root_makes_tokens_for_the_agents_user() -> None:
     with common_directory() as directory:
         add("bot", conf=str(write(directory, f"{CONF}user = nobody")))

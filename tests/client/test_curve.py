@@ -19,7 +19,7 @@ from supvisors.publisher import HOST, ClientAuth, Port
 from supvisors.publisher.service import EventService
 from supvisors.system.log import Log
 from tests.client.harness import BODIES, TIMEOUT_S
-from tests.intruder import NOBODY, needs_root
+from tests.intruder import NOBODY
 from tests.ports import free_port
 
 
@@ -81,7 +81,7 @@ def test_a_key_that_others_may_read_is_refused(tmp_path: Path) -> None:
             Curve.load(40 * "a", str(file))
 
 
-@needs_root
+@pytest.mark.needs("root")
 def test_who_gives_us_a_key_may_give_it_to_our_group(tmp_path: Path) -> None:
     file = tmp_path / "secret"
     make_pair_file(str(file))

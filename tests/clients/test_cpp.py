@@ -24,10 +24,7 @@ from tests.clients.builds import (
 )
 from tests.wire.vectors import CASES, VALID
 
-pytestmark = [
-    pytest.mark.slow,
-    pytest.mark.skipif(shutil.which("cmake") is None, reason="no C++ here: tools/setup.sh cpp"),
-]
+pytestmark = [pytest.mark.slow, pytest.mark.needs("cpp")]
 
 #: A project of somebody who uses the client.
 USER_PROJECT = """
@@ -75,10 +72,14 @@ def test_its_own_tests(sanitized: Path) -> None:
     assert "Status: SUCCESS" in run(sanitized / "tests" / "event_tests")
 
 
-@pytest.mark.parametrize(("compiler", "kind"), OTHER_BUILDS)
+@pytest.mark.parametrize(
+    ("compiler", "kind"),
+    [
+        pytest.param(compiler, kind, marks=[pytest.mark.needs("clang")] * (compiler == "clang++"))
+        for compiler, kind in OTHER_BUILDS
+    ],
+)
 def test_it_builds_without_a_warning(compiler: str, kind: str) -> None:
-    if shutil.which(compiler) is None:
-        pytest.skip(f"no {compiler} here: tools/setup.sh cpp")
     build_with(compiler, kind)
 
 
@@ -135,7 +136,7 @@ def test_print_events_refuses(
         assert program.errors == error
 
 
-@pytest.mark.skipif(shutil.which("valgrind") is None, reason="no valgrind here")
+@pytest.mark.needs("valgrind")
 def test_print_events_under_valgrind(publisher: Publisher, plain: Path) -> None:
     command = ["valgrind", "--quiet", "--leak-check=full", "--error-exitcode=9"]
     command += [str(plain / "examples" / "print_events"), str(publisher.port)]

@@ -2,18 +2,13 @@
 
 from __future__ import annotations
 
-import shutil
-
 import pytest
 
 from tests.clients.absence import nothing_is_missed
 from tests.clients.builds import build_release
 from tests.live.harness import Site
 
-pytestmark = [
-    pytest.mark.slow,
-    pytest.mark.skipif(shutil.which("cmake") is None, reason="no C++ here: tools/setup.sh cpp"),
-]
+pytestmark = [pytest.mark.slow, pytest.mark.needs("cpp")]
 
 
 @pytest.fixture(scope="module")

@@ -1,14 +1,12 @@
 """The Java client: its jars, the sample of the specification, and its lines beside ours.
 
-`make client-java` builds the jars and runs the client's own tests; here is what needs more than
-one language or more than one release of JeroMQ.
+The client's JUnit tests run from here too, through Maven.
 """
 
 from __future__ import annotations
 
 import functools
 import re
-import shutil
 import subprocess
 import sys
 import zipfile
@@ -20,23 +18,18 @@ import pytest
 from supvisors import __version__
 from tests.client.harness import Publisher
 from tests.client.program import running
-from tests.clients.builds import alone
+from tests.clients.builds import alone, run
 from tests.clients.lines import Program, differences, expected, play, vectors
 from tests.wire.vectors import VALID
 
-pytestmark = [
-    pytest.mark.slow,
-    pytest.mark.skipif(
-        shutil.which("javac") is None or shutil.which("mvn") is None,
-        reason="no JDK or no Maven here: tools/setup.sh java",
-    ),
-]
+pytestmark = [pytest.mark.slow, pytest.mark.needs("java")]
 
 ROOT = Path(__file__).parents[2]
 SOURCE = ROOT / "clients" / "java"
 TARGET = SOURCE / "target"
 #: What the names of the jars have after the version.
 JARS = ("", "-plain", "-sources", "-javadoc")
+MAVEN = ("mvn", "--batch-mode", "--quiet", "--file", str(SOURCE / "pom.xml"))
 PAGE = ROOT / "docs" / "java-client.md"
 PRINT_EVENTS = "org.supvisors.event.examples.PrintEvents"
 FOLLOW_CLUSTER = "org.supvisors.event.examples.FollowCluster"
@@ -53,15 +46,12 @@ def build() -> None:
 
 
 def _build() -> None:
-    made_of = [SOURCE / "pom.xml", *(SOURCE / "src" / "main").rglob("*.java")]
+    made_of = [SOURCE / "pom.xml", *(SOURCE / "src").rglob("*.*")]
     newest = max(file.stat().st_mtime for file in made_of)
     jars = [TARGET / f"supvisors-client-{__version__}{classifier}.jar" for classifier in JARS]
     if all(jar.exists() and jar.stat().st_mtime >= newest for jar in jars):
         return
-    command = ["mvn", "--batch-mode", "--quiet", "--file", str(SOURCE / "pom.xml")]
-    command += ["package", "-DskipTests"]
-    done = subprocess.run(command, capture_output=True, text=True, timeout=280, check=False)
-    assert done.returncode == 0, done.stdout + done.stderr
+    run(*MAVEN, "package", "-DskipTests")
 
 
 def jar(classifier: str = "") -> Path:
@@ -114,6 +104,11 @@ def compiled(block: str, port: int, directory: Path, class_path: str) -> str:
     )
     assert done.returncode == 0, done.stdout + done.stderr
     return f"{directory}:{class_path}"
+
+
+def test_junit_tests_pass() -> None:
+    build()
+    run(*MAVEN, "surefire:test", "-DfailIfNoTests")
 
 
 def test_the_version_is_ours() -> None:

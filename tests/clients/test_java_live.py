@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import shutil
 import signal
 import sys
 
@@ -12,10 +11,7 @@ from tests.clients.absence import nothing_is_missed
 from tests.clients.test_java import FOLLOW_CLUSTER, jar
 from tests.live.harness import Site
 
-pytestmark = [
-    pytest.mark.slow,
-    pytest.mark.skipif(shutil.which("mvn") is None, reason="no Java here: tools/setup.sh java"),
-]
+pytestmark = [pytest.mark.slow, pytest.mark.needs("java")]
 
 #: A shell that starts tests in the background leaves Ctrl-C ignored, and Java heeds that.
 HEED_CTRL_C = (

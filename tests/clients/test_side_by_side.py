@@ -7,7 +7,6 @@ three hosts, one of them killed and one frozen.
 from __future__ import annotations
 
 import json
-import shutil
 import sys
 from collections.abc import Sequence
 from pathlib import Path
@@ -20,13 +19,7 @@ from tests.clients.lines import Program, differences, expected, listening, play,
 from tests.clients.test_java import PRINT_EVENTS, jar
 from tests.live.harness import Site, wait_for
 
-pytestmark = [
-    pytest.mark.slow,
-    pytest.mark.skipif(
-        shutil.which("mvn") is None or shutil.which("cmake") is None,
-        reason="not all languages are here: tools/setup.sh cpp; tools/setup.sh java",
-    ),
-]
+pytestmark = [pytest.mark.slow, pytest.mark.needs("java", "cpp")]
 
 RECORDING: Final = Path(__file__).with_name("demo.jsonl")
 

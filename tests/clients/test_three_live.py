@@ -9,7 +9,6 @@ from __future__ import annotations
 
 import json
 import os
-import shutil
 import signal
 import sqlite3
 import sys
@@ -28,13 +27,7 @@ from tests.live.harness import Site, wait_for
 from tests.live.test_event_clients import PROGRAMS, is_stopped, section
 from tests.soak.processes import Source
 
-pytestmark = [
-    pytest.mark.slow,
-    pytest.mark.skipif(
-        shutil.which("mvn") is None or shutil.which("cmake") is None,
-        reason="not all languages are here: tools/setup.sh cpp; tools/setup.sh java",
-    ),
-]
+pytestmark = [pytest.mark.slow, pytest.mark.needs("java", "cpp")]
 
 EXAMPLES: Final = Path(__file__).parents[2] / "examples"
 #: Messages that the publisher lets wait for one client.

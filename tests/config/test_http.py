@@ -9,7 +9,7 @@ import pytest
 from supvisors.cli.conf import supervisor_conf
 from supvisors.cli.conf.config_checks import examine
 from tests.cli.harness import BASE, write
-from tests.intruder import common_directory, needs_root
+from tests.intruder import common_directory
 from tests.ports import free_port
 from tests.web.harness import make_certificate
 
@@ -35,9 +35,11 @@ def found(directory: Path, text: str, severity: str = "fault") -> list[str]:
         ("http_anonymous = admin", "watch, none"),
         ("http_names = https://a", "without scheme and port"),
         ("http_key = /k", "Add http_certificate"),
-        (f"{TLS}none.key", "cannot be read"),
-        (f"{TLS}open.key", "chmod 600"),
-        (f"{TLS}other.key", "does not fit http_key"),
+        pytest.param(f"{TLS}none.key", "cannot be read", marks=pytest.mark.needs("openssl")),
+        pytest.param(f"{TLS}open.key", "chmod 600", marks=pytest.mark.needs("openssl")),
+        pytest.param(
+            f"{TLS}other.key", "does not fit http_key", marks=pytest.mark.needs("openssl")
+        ),
         (f"{HOOK}command = true", "either url or command"),
         (f"{HOOK}url = file:///etc/passwd", "http or https"),
         (f"{HOOK}on = crash", "event, process"),
@@ -73,7 +75,8 @@ def test_what_has_no_effect_is_a_warning(tmp_path: Path, text: str, words: str) 
     assert words in str(found(tmp_path, text.format(port=free_port()), "warning"))
 
 
-@needs_root
+@pytest.mark.needs("root")
+@pytest.mark.needs("openssl")
 def test_root_is_told_of_a_key_that_the_door_cannot_read() -> None:
     with common_directory() as directory:
         make_certificate(directory)

@@ -19,10 +19,10 @@ from supvisors.core.messages import Call, Heartbeat
 from supvisors.model import SupvisorsState
 from tests.contract.drivers import CODEC, MeshDriver
 from tests.contract.test_mesh import TICK, Linked
-from tests.intruder import NOBODY, connected_as_nobody, needs_root
+from tests.intruder import NOBODY, connected_as_nobody
 from tests.ports import free_port
 
-pytestmark = [pytest.mark.slow, needs_root]
+pytestmark = [pytest.mark.slow, pytest.mark.needs("root")]
 
 HIS = f"uid {NOBODY.pw_uid}"
 CAUSE = "operator beta#1: start shop:web"

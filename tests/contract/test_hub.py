@@ -29,10 +29,9 @@ from tests.contract.raw_user import RawUser
 from tests.journal.harness import Heard
 from tests.live.hub import servers
 from tests.ports import free_port
+from tests.runner.requirements import OLD_NATS_SERVER
 
 pytestmark = pytest.mark.slow  # most tests wait for servers
-
-OLD_SERVER = Path(__file__).parents[2] / "build/peers/nats/usr/sbin/nats-server"
 
 
 @pytest.fixture
@@ -352,14 +351,12 @@ def test_a_server_without_jetstream_carries_beats_and_is_told(
     hears(hosts, alpha, member)
 
 
-@pytest.mark.skipif(not OLD_SERVER.exists(), reason="run 'sh tools/setup.sh nats'")
+@pytest.mark.needs("old-nats-server")
 def test_an_old_server_carries_beats_and_gives_no_lease(hosts: HubHosts, tmp_path: Path) -> None:
-    hub = NatsServers(tmp_path, [ServerPlace(free_port(), free_port())], str(OLD_SERVER))
+    hub = NatsServers(tmp_path, [ServerPlace(free_port(), free_port())], str(OLD_NATS_SERVER))
     hub.start()
     try:
         alpha, member = hosts.up("alpha", hub.urls), hosts.up("m", hub.urls)
-        if alpha.engine.bus.connection.version >= jetstream.VERSION_MIN:
-            pytest.skip("this Debian has no old server")
         hosts.told(alpha, "the server is NATS 2.", "no master: upgrade it to 2.11")
         assert hosts.lease(alpha, 0).outcome == "failed"
         hears(hosts, alpha, member)

@@ -5,7 +5,6 @@ from __future__ import annotations
 import base64
 import json
 import os
-import shutil
 import subprocess
 from collections.abc import Iterator
 from contextlib import closing
@@ -276,7 +275,7 @@ def test_tls_against_a_plain_server_is_told(hosts: HubHosts, hub_url: str) -> No
     hosts.told(host, "the server has no TLS", "write nats:// in cluster")
 
 
-@pytest.mark.skipif(shutil.which("openssl") is None, reason="run 'sh tools/setup.sh http'")
+@pytest.mark.needs("openssl")
 def test_a_certificate_is_a_credential(hosts: HubHosts, bare: NatsServers, tmp_path: Path) -> None:
     def made(name: str, *more: str) -> dict[str, str]:
         cert, key = (str(tmp_path / f"{name}.{end}") for end in ("pem", "key"))

@@ -126,11 +126,10 @@ read word
 """
 
 
+@pytest.mark.needs("user-namespaces")
 def test_a_network_that_comes_up_late_is_waited_for(tmp_path: Path) -> None:
     """In a network of its own, whose only address comes when both agents run."""
     shell = ["unshare", "--user", "--map-root-user", "--net", "sh", "-c"]
-    if subprocess.run([*shell, "ip addr"], capture_output=True).returncode:
-        pytest.skip("no namespaces here")
     script = NETWORK.format(internal_port(), internal_port())
     command = [*shell, script, "sh", sys.executable, str(PROGRAM)]
     process = subprocess.Popen(command, stdin=subprocess.PIPE, cwd=tmp_path)

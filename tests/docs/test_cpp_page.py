@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import re
-import shutil
 import subprocess
 from collections.abc import Iterator
 from pathlib import Path
@@ -13,13 +12,7 @@ import pytest
 from tests.client.program import running
 from tests.live.harness import Site, serving
 
-pytestmark = [
-    pytest.mark.slow,
-    pytest.mark.skipif(
-        shutil.which("cmake") is None or shutil.which("g++") is None,
-        reason="no C++ here: tools/setup.sh cpp",
-    ),
-]
+pytestmark = [pytest.mark.slow, pytest.mark.needs("cpp")]
 
 ROOT = Path(__file__).parents[2]
 PAGE = (ROOT / "docs" / "cpp-client.md").read_text()

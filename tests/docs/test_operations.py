@@ -61,7 +61,7 @@ def test_every_state_has_its_row() -> None:
 
 
 @pytest.mark.slow
-@pytest.mark.skipif(not LONG, reason="Ansible takes its time: make live-long")
+@pytest.mark.long("live-long")
 def test_the_playbook_puts_programs_in_force(tmp_path: Path) -> None:
     (book,) = re.findall(r"^```yaml\n(.*?)^```$", TEXT, re.M | re.S)
     (tmp_path / "site.yml").write_text(book)

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import os
-import resource
 import subprocess
 import sys
 from pathlib import Path
@@ -63,10 +62,7 @@ spool.append(b"third")
 """
 
 
-@pytest.mark.skipif(
-    resource.getrlimit(resource.RLIMIT_FSIZE)[1] != resource.RLIM_INFINITY,
-    reason="files are limited here anyway",
-)
+@pytest.mark.needs("unlimited-file-size")
 def test_a_record_that_a_full_disk_tore_takes_no_other_with_it(tmp_path: Path) -> None:
     subprocess.run([sys.executable, "-c", FULL, str(tmp_path)], check=True)
     assert {b"first", b"third"} <= set(left(tmp_path))

@@ -1,7 +1,6 @@
 """Several hosts, each in a network namespace of its own, with a network of our own between them.
 
-Holds: `Net`, the namespaces and the wire; `net_cluster`, the hosts in them; `needs_net`, which
-skips where that cannot be.
+Holds: `Net`, the namespaces and the wire; `net_cluster`, the hosts in them.
 Must not touch: the network of this machine. What is made here has names of its own and is removed.
 
 Each namespace has a TUN device; a thread carries the packets from one to the others. So who hears
@@ -28,8 +27,6 @@ from contextlib import AbstractContextManager, ExitStack, contextmanager, suppre
 from pathlib import Path
 from typing import Any, TypeVar
 
-import pytest
-
 from tests.live.cluster import Cluster
 from tests.live.harness import Heard, Site, listen
 
@@ -47,29 +44,6 @@ _CLONE_NEWNET = 0x40000000
 _TCP = 6
 _nets = itertools.count()  # the name of a device is short: packets are counted apart
 _packets = itertools.count()
-
-
-def _lacks() -> str:
-    """Return why there can be no namespaces here, '' when there can."""
-    if os.getuid() != 0:
-        return "network namespaces are made by root"
-    if shutil.which("ip") is None:
-        return "no ip: install iproute2"
-    try:
-        os.close(os.open(TUN_PATH, os.O_RDWR))
-    except OSError as error:
-        return f"{TUN_PATH} cannot be opened ({error.strerror})"
-    probe = f"svprobe{os.getpid()}"
-    if subprocess.run(["ip", "netns", "add", probe], check=False, capture_output=True).returncode:
-        return "'ip netns add' fails here"
-    _ip("netns", "del", probe)
-    return ""
-
-
-def needs_net() -> None:
-    """Skip the tests of a module where namespaces cannot be made."""
-    if reason := _lacks():
-        pytest.skip(reason, allow_module_level=True)
 
 
 def _ip(*words: str) -> None:

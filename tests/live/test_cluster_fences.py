@@ -85,7 +85,7 @@ def test_a_fence_is_mutual_and_outlives_the_agents(tmp_path: Path) -> None:
 
 @contextmanager
 def full_disk(path: Path) -> Iterator[None]:
-    """Let nothing more be written to a directory: a full disk for root, else by its mode."""
+    """Make writes to a directory fail: a full disk for root, otherwise a read-only mode."""
     path.mkdir()
     if os.getuid() != 0:
         path.chmod(0o500)
@@ -93,8 +93,7 @@ def full_disk(path: Path) -> Iterator[None]:
         path.chmod(0o700)
         return
     mount = ["mount", "-t", "tmpfs", "-o", "size=16k", "tmpfs", str(path)]
-    if subprocess.run(mount, check=False, capture_output=True).returncode != 0:
-        pytest.skip("root may not mount a file system here")
+    subprocess.run(mount, check=True)
     try:
         with pytest.raises(OSError, match="No space left"):
             (path / "filler").write_bytes(bytes(1_000_000))
@@ -103,6 +102,7 @@ def full_disk(path: Path) -> Iterator[None]:
         subprocess.run(["umount", "--lazy", str(path)], check=True)
 
 
+@pytest.mark.needs(*["mount"] if os.getuid() == 0 else [])
 def test_a_fence_acts_though_the_disk_is_full(tmp_path: Path) -> None:
     with full_disk(tmp_path / "disk"), cluster(tmp_path, options=QUICK) as hosts:
         hosts.write("alpha", hosts.names, f"{QUICK}\nstate_dir = {tmp_path}/disk/state")

@@ -27,7 +27,6 @@ from tests.live.managed import managed, told
 from tests.live.netkeys import NAMES
 
 pytestmark = pytest.mark.slow
-only_long = pytest.mark.skipif(not LONG, reason="a part of make live-long")
 
 #: No address list of the five names it.
 NEWCOMER: Final = "zeta"
@@ -172,7 +171,7 @@ def test_the_token_of_a_master_that_was_frozen_is_refused(site: HubSite) -> None
     assert taken.fault == "ALREADY_STARTED"
 
 
-@only_long
+@pytest.mark.long("live-long")
 @pytest.mark.parametrize("name", DIRECTORS)
 def test_a_director_is_frozen_until_its_supervisord_ends_it(site: HubSite, name: str) -> None:
     host, others = site.hosts.sites[name], [each for each in NAMES if each != name]
@@ -215,7 +214,7 @@ def test_the_token_rises_over_the_deletion_of_the_bucket(site: HubSite) -> None:
     assert site.observer.lines("the lease is given up", master) != before
 
 
-@only_long
+@pytest.mark.long("live-long")
 def test_a_full_stream_is_behind_and_catches_up(site: HubSite) -> None:
     site.hosts.poke(MEMBER, witnesses=NAMES)
     site.wait_stored(MEMBER)

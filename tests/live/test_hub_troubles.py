@@ -14,7 +14,7 @@ import pytest
 
 from supvisors.cli.demo.servers import NatsServers
 from tests.cli.harness import run
-from tests.live.cluster import LONG, Cluster, cluster
+from tests.live.cluster import Cluster, cluster
 from tests.live.harness import wait_for
 from tests.live.hub import SITE, as_user, on_hub, servers
 from tests.live.hub_probe import HubProbe
@@ -109,8 +109,7 @@ def store(tmp_path: Path) -> Iterator[Path]:
     path = tmp_path / "nats/n0"
     path.mkdir(parents=True)
     mount = ["mount", "-t", "tmpfs", "-o", "size=1g", "tmpfs", str(path)]
-    if subprocess.run(mount, capture_output=True, check=False).returncode:
-        pytest.skip("only root makes a disk")
+    subprocess.run(mount, check=True)
     yield path
     subprocess.run(["umount", "--lazy", str(path)], check=True)
 
@@ -119,7 +118,8 @@ def resize(disk: Path, size: int | str) -> None:
     subprocess.run(["mount", "-o", f"remount,size={size}", str(disk)], check=True)
 
 
-@pytest.mark.skipif(not LONG, reason="a part of make live-long")
+@pytest.mark.long("live-long")
+@pytest.mark.needs("mount")
 def test_the_stream_catches_up_after_a_full_disk(tmp_path: Path, store: Path) -> None:
     with servers(tmp_path, 1) as hub, host_on(hub, tmp_path) as hosts:
         hosts.wait_operation()

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import resource
 import subprocess
 import sys
 
@@ -12,9 +11,7 @@ from tests.live.cluster import EVERY_S
 from tests.live.harness import Site, descriptors, wait_for
 from tests.live.mesh import peers_of, running, write_mesh
 
-pytestmark = pytest.mark.skipif(
-    resource.getrlimit(resource.RLIMIT_NOFILE)[1] < 4096, reason="the hard limit is below 4096"
-)
+pytestmark = pytest.mark.needs("open-files")
 
 REFUSAL = "171 addresses need 1488 open files, and the agent may have 1024, which is enough for 113"
 

@@ -8,7 +8,6 @@ from __future__ import annotations
 import asyncio
 import json
 import re
-import shutil
 import signal
 import sqlite3
 import subprocess
@@ -109,8 +108,8 @@ def replayed(port: int) -> list[Any]:
 
 
 def foreign_followers(port: int, directory: Path) -> Followers:
-    """Return the clients of Java and C++, where this machine can build them."""
-    commands = commands_of_all() if shutil.which("mvn") and shutil.which("cmake") else {}
+    """Return the Java and C++ clients."""
+    commands = commands_of_all()
     commands.pop("python", None)
     return Followers(Follower(name, words, port, directory) for name, words in commands.items())
 
@@ -182,6 +181,7 @@ def test_a_stop_by_supervisorctl_at_a_member_holds_for_the_site(
     wait_copies(hosts, "shop:db", ["far"])
 
 
+@pytest.mark.needs("java", "cpp")
 def test_no_event_is_lost_when_the_director_of_a_member_is_killed(
     site: tuple[Cluster, Caller], tmp_path: Path
 ) -> None:

@@ -9,11 +9,9 @@ import pytest
 from tests.live.cluster import LIMIT_S, LONG, QUICK, QUICK_LIMIT_S, now, pause
 from tests.live.harness import wait_for
 from tests.live.netkeys import NAMES, make_keys
-from tests.live.netns import INTERNAL_PORT, NetCluster, needs_net, net_cluster
+from tests.live.netns import INTERNAL_PORT, NetCluster, net_cluster
 
-pytestmark = pytest.mark.slow
-
-needs_net()
+pytestmark = [pytest.mark.slow, pytest.mark.needs("netns")]
 
 THREE = NAMES[:3]
 #: How long a line is bad: three times the limit, and 30 s with `make live-long`.

@@ -20,11 +20,9 @@ from tests.live.harness import wait_for
 from tests.live.hub_site import DIRECTORS, MEMBERS, OPTIONS, PROGRAMS, ROUND_S, RULES, Observer
 from tests.live.nethub import PORT, SERVERS, net_servers
 from tests.live.netkeys import NAMES, make_keys
-from tests.live.netns import NetCluster, needs_net, net_cluster
+from tests.live.netns import NetCluster, net_cluster
 
-pytestmark = pytest.mark.slow
-
-needs_net()
+pytestmark = [pytest.mark.slow, pytest.mark.needs("netns")]
 
 ALL: Final = (*NAMES, *SERVERS)
 #: How long a partition lasts in which nothing may happen: more than lease and limit together.
@@ -184,7 +182,7 @@ def test_programs_that_outlive_supervisord_are_not_doubled_without_a_server(tmp_
         assert "cannot listen" not in site.log()
 
 
-@pytest.mark.skipif(not LONG, reason="a part of make live-long")
+@pytest.mark.long("live-long")
 @pytest.mark.parametrize("auto_fence", [False, True])
 def test_a_slow_and_lossy_network_moves_nothing(tmp_path: Path, auto_fence: bool) -> None:
     with _site(tmp_path, auto_fence) as hosts:
@@ -199,7 +197,7 @@ def test_a_slow_and_lossy_network_moves_nothing(tmp_path: Path, auto_fence: bool
         print(len(observer.lines("the lease is given up")), "times the lease was given up")
 
 
-@pytest.mark.skipif(not LONG, reason="a part of make live-long")
+@pytest.mark.long("live-long")
 @pytest.mark.parametrize("auto_fence", [False, True])
 def test_a_network_that_comes_late_starts_everything_once(tmp_path: Path, auto_fence: bool) -> None:
     with _site(tmp_path, auto_fence, without=NAMES) as hosts:

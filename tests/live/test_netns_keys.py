@@ -11,11 +11,9 @@ from tests.cli.harness import run
 from tests.live.cluster import QUICK, now
 from tests.live.harness import wait_for
 from tests.live.netkeys import NAMES, make_keys
-from tests.live.netns import NetCluster, needs_net, net_cluster
+from tests.live.netns import NetCluster, net_cluster
 
-pytestmark = pytest.mark.slow
-
-needs_net()
+pytestmark = [pytest.mark.slow, pytest.mark.needs("netns")]
 
 THREE = NAMES[:3]
 

@@ -10,11 +10,9 @@ import pytest
 from tests.live.cluster import LONG, QUICK, QUICK_LIMIT_S, now, pause
 from tests.live.harness import wait_for
 from tests.live.netkeys import NAMES, make_keys
-from tests.live.netns import NetCluster, needs_net, net_cluster
+from tests.live.netns import NetCluster, net_cluster
 
-pytestmark = pytest.mark.slow
-
-needs_net()
+pytestmark = [pytest.mark.slow, pytest.mark.needs("netns")]
 
 FEW, MANY = NAMES[:2], NAMES[2:]
 #: Each side has a master, who fences the other.

@@ -18,11 +18,13 @@ import pytest
 from tests.live.cluster import LONG, QUICK, now, pause
 from tests.live.managed import copies, programs, wait_copies
 from tests.live.netkeys import NAMES, make_keys
-from tests.live.netns import NetCluster, needs_net, net_cluster
+from tests.live.netns import NetCluster, net_cluster
 
-pytestmark = [pytest.mark.slow, pytest.mark.timeout(3600 if LONG else 600)]
-
-needs_net()
+pytestmark = [
+    pytest.mark.slow,
+    pytest.mark.timeout(3600 if LONG else 600),
+    pytest.mark.needs("netns"),
+]
 
 DATABASE: Final = "shop:database"
 #: Where it may run, and where nothing does.

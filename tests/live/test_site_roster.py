@@ -25,7 +25,7 @@ from supvisors.client.subscriber import SupvisorsEventInterface
 from supvisors.keys import KeyStore
 from supvisors.keys.pairs import new_pair
 from tests.cli.harness import RPC, check_one_line, run
-from tests.live.cluster import EVERY_S, HOST, LONG, PROGRAMS, Cluster, cluster, now
+from tests.live.cluster import EVERY_S, HOST, PROGRAMS, Cluster, cluster, now
 from tests.live.harness import BASE, Site, listen, wait_for
 from tests.live.hub import on_hub, servers
 from tests.live.managed import programs
@@ -390,7 +390,7 @@ def test_a_star_gets_a_member(tmp_path: Path, capsys: pytest.CaptureFixture[str]
         assert hosts.sites["alpha"].agent_pid() == agent
 
 
-@pytest.mark.skipif(not LONG, reason="'make live-long' runs it")
+@pytest.mark.long("live-long")
 def test_a_hub_keeps_a_removed_member_out_until_it_is_added(
     tmp_path: Path, capsys: pytest.CaptureFixture[str]
 ) -> None:

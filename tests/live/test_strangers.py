@@ -8,11 +8,11 @@ from pathlib import Path
 import pytest
 
 from tests.cli.harness import run
-from tests.intruder import NOBODY, connected_as_nobody, needs_root
+from tests.intruder import NOBODY, connected_as_nobody
 from tests.live.cluster import QUICK, cluster
 from tests.live.harness import Site, wait_for
 
-pytestmark = [pytest.mark.slow, needs_root]
+pytestmark = [pytest.mark.slow, pytest.mark.needs("root")]
 
 #: What the agent may have open, as by default, and more than that.
 FILES_MAX = 1024

@@ -9,17 +9,16 @@ from contextlib import contextmanager
 from pathlib import Path
 from typing import Any
 
-import pytest
 from playwright.sync_api import Browser, BrowserContext, Locator, Page, expect, sync_playwright
 
 from tests.architecture.tree import ROOT
 from tests.cli.harness import run
 from tests.live.cluster import LONG
 from tests.live.harness import TIMEOUT_S, wait_for
+from tests.runner.requirements import AXE, REQUIREMENTS
 from tests.web.harness import Caller
 
 ARTEFACTS = ROOT / "build" / "screenshots"
-AXE = ROOT / "page" / "node_modules" / "axe-core" / "axe.min.js"
 VIEWS = "overview hosts applications processes timeline plans conflicts what-if settings".split()
 VIOLATIONS = """addEventListener("securitypolicyviolation",
     (event) => reportError(new Error(`CSP: ${event.violatedDirective} ${event.blockedURI}`)))"""
@@ -31,12 +30,8 @@ ROWS = """(grids) => grids.flatMap((grid) => [...grid.querySelectorAll("[role=ro
 def chromium(*, is_whole: bool = LONG) -> Iterator[Browser]:
     """Give Debian's Chromium. Its headless shell is the same engine at a third of the cost."""
     whole, shell = map(shutil.which, ("chromium", "chromium-headless-shell"))
-    path = (
-        (is_whole and whole)
-        or shell
-        or whole
-        or pytest.skip("no chromium: run 'sh tools/setup.sh page'")
-    )
+    path = (is_whole and whole) or shell or whole
+    assert path, f"Chromium was not found: {REQUIREMENTS['chromium'].fix}"
     expect.set_options(timeout=1000 * TIMEOUT_S)
     with sync_playwright() as playwright:
         yield playwright.chromium.launch(executable_path=path, args=["--disable-gpu"])
@@ -137,8 +132,6 @@ class Tab:
 
     def inspect(self, name: str) -> list[str]:
         """Keep a screenshot; return the violations that axe finds, and a page that is too wide."""
-        if not AXE.exists():
-            pytest.skip("no axe: run 'sh tools/setup.sh page'")
         self.page.screenshot(path=ARTEFACTS / f"{name}.png", caret="initial")
         if not self.page.evaluate("'axe' in window"):
             self.page.evaluate(AXE.read_text())

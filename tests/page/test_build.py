@@ -15,21 +15,17 @@ from tests.architecture.tree import ROOT
 from tests.web.harness import succeed
 from tools.sbom import page_libraries
 
-needs_node = pytest.mark.skipif(
-    not (ROOT / "page/node_modules").exists(), reason="run 'sh tools/setup.sh page'"
-)
-
 
 def files(directory: Path = Path(STATIC)) -> dict[str, bytes]:
     return {str(path.relative_to(directory)): path.read_bytes() for path in directory.rglob("*.*")}
 
 
-@needs_node
+@pytest.mark.needs("npm")
 def test_form_types_and_unit_tests_of_the_sources() -> None:
     succeed("npm", "run", "check", cwd=ROOT / "page")
 
 
-@needs_node
+@pytest.mark.needs("npm")
 def test_a_new_build_has_the_same_bytes(tmp_path: Path) -> None:
     succeed("npm", "run", "build", "--", "--outDir", tmp_path, cwd=ROOT / "page")
     assert not {name for name, _ in files(tmp_path).items() ^ files().items()}, "run 'make page'"

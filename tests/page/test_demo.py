@@ -20,6 +20,8 @@ from tests.live.harness import TIMEOUT_S, wait_for
 from tests.page.browser import VIEWS, Tab, profile
 from tests.web.harness import succeed
 
+pytestmark = pytest.mark.needs("chromium")
+
 DETAILS = {
     "why": "process:office:printer",
     "facts": "process:shop:database&tab=facts",
@@ -56,7 +58,7 @@ class RunningDemo:
 
 @pytest.fixture(scope="module")
 def demo(tmp_path_factory: pytest.TempPathFactory) -> Iterator[RunningDemo]:
-    """The first command of the README; `make test-page LONG=1` runs it in a fresh clone."""
+    """The README's first command; `make test-browser LONG=1` runs it in a fresh clone."""
     directory, tree = tmp_path_factory.mktemp("stranger"), ROOT
     if LONG:
         succeed("git", "clone", ROOT, tree := directory / "clone")
@@ -113,6 +115,7 @@ def test_four_questions_are_answered_from_the_screen(
 
 @pytest.mark.parametrize("look", ["light", "dark"])
 @pytest.mark.parametrize("width_px", [1280, 360])
+@pytest.mark.needs("npm")
 def test_every_view_passes_axe_and_fits(
     browser: Browser, demo: RunningDemo, width_px: int, look: str
 ) -> None:

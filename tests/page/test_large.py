@@ -19,6 +19,8 @@ from tests.page.browser import Tab, profile
 from tests.page.large import change, fill, tick
 from tests.web.synthetic import SyntheticAgent, synthetic
 
+pytestmark = pytest.mark.needs("chromium")
+
 FATAL, RUNNING, STOPPED = ProcessState.FATAL, ProcessState.RUNNING, ProcessState.STOPPED
 
 
@@ -84,6 +86,7 @@ def test_nothing_moves_under_the_pointer_and_an_act_keeps_its_name(
     assert "namespec=app0:p30" in "".join(log.read_text() for log in agent.directory.glob("door.*"))
 
 
+@pytest.mark.needs("npm")
 def test_the_overview_of_300_hosts_holds_still(
     context: BrowserContext, agent: SyntheticAgent
 ) -> None:

@@ -8,14 +8,17 @@ import socket
 from dataclasses import replace
 from pathlib import Path
 
+import pytest
 from playwright.sync_api import BrowserContext, expect
 
 from tests.cli.harness import run
 from tests.live.managed import wait_copies
 from tests.live.netkeys import make_keys
-from tests.live.netns import needs_net, net_cluster
+from tests.live.netns import net_cluster
 from tests.page.browser import Tab
 from tests.page.shop import OPTIONS, PROGRAMS, RULES, Shop, cable
+
+pytestmark = pytest.mark.needs("chromium")
 
 
 def expect_stale(tab: Tab, words: str) -> None:
@@ -35,6 +38,7 @@ def test_fourteen_tabs_are_live_at_once(context: BrowserContext, shop: Shop) -> 
         expect(tab.row("tool:idle")).to_contain_text("RUNNINGbeta")
 
 
+@pytest.mark.needs("npm")
 def test_the_rows_of_a_silent_host_are_only_the_last_known(
     context: BrowserContext, shop: Shop
 ) -> None:
@@ -51,6 +55,7 @@ def test_the_rows_of_a_silent_host_are_only_the_last_known(
     expect(tab.row("shop:db")).to_contain_text("● RUNNINGbeta")
 
 
+@pytest.mark.needs("npm")
 def test_a_host_is_killed_and_comes_back(context: BrowserContext, shop: Shop) -> None:
     tab = Tab(context, shop.admin, "overview?show=process:shop:db")
     pinned = Tab(context, shop.admin, "overview?show=process:shop:db&on=beta")
@@ -112,6 +117,7 @@ def test_the_door_dies_under_an_order_which_is_not_repeated(
     assert run("history", "-c", shop.conf).stdout.count("asks for restart_application") == 1
 
 
+@pytest.mark.needs("npm")
 def test_the_cable_to_the_browser_is_pulled(context: BrowserContext, shop: Shop) -> None:
     with cable(shop.door.port) as (port, is_plugged):
         door = replace(shop.admin, port=port)
@@ -147,10 +153,10 @@ def test_a_group_goes_under_its_confirmation_and_then_the_master(
     tab.wait_true(shop.conf)
 
 
+@pytest.mark.needs("netns")
 def test_the_host_of_the_page_is_cut_from_the_others(
     context: BrowserContext, tmp_path: Path
 ) -> None:
-    needs_net()
     (tmp_path / "keys").mkdir()
     (tmp_path / "rules.xml").write_text(RULES)
     keys, names = make_keys(tmp_path / "keys"), ("alpha", "beta", "gamma")

@@ -16,7 +16,7 @@ from supvisors.plugin.guard import Guard
 from supvisors.plugin.tap.autostart_hold import FILE_NAME, AutostartHold
 from supvisors.state.registers import Registers
 from supvisors.system.log import Log
-from tests.intruder import NOBODY, needs_root
+from tests.intruder import NOBODY
 
 OWN = os.geteuid()
 
@@ -144,7 +144,7 @@ def test_without_a_file_nothing_is_held_back_and_nothing_is_said(
     assert logger.getvalue() == b""
 
 
-@needs_root
+@pytest.mark.needs("root")
 def test_what_another_user_has_written_holds_nothing_back(
     tmp_path: Path, guard: Guard, logger: Any
 ) -> None:

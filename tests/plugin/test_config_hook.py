@@ -392,7 +392,7 @@ def test_the_directory_of_the_socket_cannot_be_guessed() -> None:
     assert not os.path.exists(config_hook.RUN_DIRECTORY), "made when supervisord runs"
 
 
-@pytest.mark.skipif(os.geteuid() != 0, reason="only root can name another user")
+@pytest.mark.needs("root")
 @pytest.mark.parametrize(
     "text",
     [

@@ -13,9 +13,9 @@ from pathlib import Path
 import pytest
 
 from supvisors.shared.run_directory import listen, remove, remove_socket
-from tests.intruder import NOBODY, between_calls, common_directory, needs_root, run_as_nobody
+from tests.intruder import NOBODY, between_calls, common_directory, run_as_nobody
 
-pytestmark = needs_root
+pytestmark = pytest.mark.needs("root")
 
 
 @pytest.fixture

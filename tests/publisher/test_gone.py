@@ -10,12 +10,10 @@ import zmq
 from supvisors.publisher import Port, port
 from supvisors.wire import encode
 from tests.live.harness import wait_for
-from tests.live.netns import EVENT_PORT, Net, needs_net
+from tests.live.netns import EVENT_PORT, Net
 from tests.publisher.harness import event
 
-pytestmark = [pytest.mark.slow]
-
-needs_net()
+pytestmark = [pytest.mark.slow, pytest.mark.needs("netns")]
 
 
 def test_clients_of_a_host_that_is_gone_are_cut(monkeypatch: pytest.MonkeyPatch) -> None:

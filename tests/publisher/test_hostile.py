@@ -19,7 +19,7 @@ from supvisors.publisher.port import CONNECTIONS_MAX, MESSAGE_BYTES_MAX
 from supvisors.publisher.registrations import NAMELESS_MAX, SUBSCRIPTIONS_MAX
 from supvisors.wire import encode
 from supvisors.wire.requests import BEAT, TOPICS, SnapshotRequest
-from tests.intruder import NOBODY, connected_as_nobody, needs_root
+from tests.intruder import NOBODY, connected_as_nobody
 from tests.publisher.harness import BODIES, Socket, Stage, stage
 from tests.soak.peers import zmtp30
 
@@ -258,7 +258,7 @@ for _ in range(count):
 """
 
 
-@needs_root
+@pytest.mark.needs("root")
 def test_one_user_cannot_take_the_places_of_others(it: Stage, good: Socket) -> None:
     with connected_as_nobody(it.port_number, 400, SUBSCRIBE):
         it.until(lambda: it.port.cut_counts[CUT_CROWD] > 100)

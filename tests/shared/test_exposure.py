@@ -9,7 +9,7 @@ from pathlib import Path
 import pytest
 
 from supvisors.shared.exposure import exposed
-from tests.intruder import NOBODY, needs_root
+from tests.intruder import NOBODY
 
 
 @pytest.fixture
@@ -56,7 +56,7 @@ def test_a_link_to_itself_is_nothing(tmp_path: Path) -> None:
     assert problem(tmp_path / "link") is None
 
 
-@needs_root
+@pytest.mark.needs("root")
 def test_a_group_may_write_when_nobody_else_is_in_it(state: Path) -> None:
     state.chmod(0o775)
     assert problem(state) is None, "nobody but root is in the group of root"
@@ -66,7 +66,7 @@ def test_a_group_may_write_when_nobody_else_is_in_it(state: Path) -> None:
     assert problem(state) == (str(state), "the group daemon may write there (mode 0775)")
 
 
-@needs_root
+@pytest.mark.needs("root")
 def test_what_belongs_to_another_user_is_his(state: Path, tmp_path: Path) -> None:
     os.chown(state.parent, NOBODY.pw_uid, -1)
     assert problem(state) == (str(state.parent), "it belongs to nobody")

@@ -8,7 +8,7 @@ from pathlib import Path
 import pytest
 
 from supvisors.shared.files import UnreadableFileError, read_end, read_whole
-from tests.intruder import NOBODY, needs_root
+from tests.intruder import NOBODY
 
 
 @pytest.mark.parametrize(
@@ -56,7 +56,7 @@ def test_what_others_may_have_written_is_not_believed(tmp_path: Path) -> None:
         read_whole(str(file), 10, {os.geteuid()})
 
 
-@needs_root
+@pytest.mark.needs("root")
 def test_a_file_of_another_user_is_not_believed(tmp_path: Path) -> None:
     file = tmp_path / "file"
     file.write_bytes(b"1")
@@ -66,7 +66,7 @@ def test_a_file_of_another_user_is_not_believed(tmp_path: Path) -> None:
         read_whole(str(file), 10, {os.geteuid()})
 
 
-@needs_root
+@pytest.mark.needs("root")
 def test_a_link_of_another_user_is_not_followed(tmp_path: Path) -> None:
     """As the log of a program, which that user may have replaced: `supvisors tail` shows it."""
     (tmp_path / "shadow").write_bytes(b"secret")

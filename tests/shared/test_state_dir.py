@@ -5,8 +5,10 @@ from __future__ import annotations
 import os
 from pathlib import Path
 
+import pytest
+
 from supvisors.shared.state_dir import default_state_dir
-from tests.intruder import NOBODY, common_directory, needs_root
+from tests.intruder import NOBODY, common_directory
 
 
 def default(directory: Path, identifier: str = "lab1", uid: int | None = None) -> str | None:
@@ -35,7 +37,7 @@ def test_a_directory_for_all_is_passed_over_and_no_identifier_leaves_the_other(
     assert default(tmp_path, "../x") == str(tmp_path / "lib/supvisors/_._x")
 
 
-@needs_root
+@pytest.mark.needs("root")
 def test_it_is_one_that_the_agents_user_can_write() -> None:
     with common_directory() as directory:
         assert default(directory, uid=NOBODY.pw_uid) is None

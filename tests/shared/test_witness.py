@@ -131,10 +131,10 @@ def test_a_long_reason_is_cut(place: Place) -> None:
     assert len(place.ask(place.connect())["why"]) == WHY_CHARACTERS_MAX
 
 
-@pytest.mark.parametrize("host", ["127.0.0.1", "::1"])
+@pytest.mark.parametrize(
+    "host", ["127.0.0.1", pytest.param("::1", marks=pytest.mark.needs("ipv6"))]
+)
 def test_all_addresses_of_the_host_are_served_where_none_is_named(place: Place, host: str) -> None:
-    if host == "::1" and not socket.has_dualstack_ipv6():
-        pytest.skip("this machine has no IPv6")
     assert place.open("*") == ""
     assert place.ask(place.connect(host))["boot"] == BOOT
 

@@ -1,7 +1,6 @@
 """Subscribers of ZMTP 3.0 hear all that is published, and nothing else, for as long as they like.
 
-They answer no heartbeats, and hand them to their users. libzmq 4.1 and go-zeromq are left out where
-`make soak` could not build them (tools/setup.sh).
+They answer no heartbeats, and hand them to their users.
 """
 
 from __future__ import annotations
@@ -104,12 +103,19 @@ def is_built(name: str) -> bool:
 
 
 @pytest.mark.parametrize("topic", HEADERS)
-@pytest.mark.parametrize("name", PROGRAMS)
+@pytest.mark.parametrize(
+    "name",
+    [
+        "raw",
+        pytest.param(
+            "libzmq 4.1", marks=[pytest.mark.long("soak"), pytest.mark.needs("libzmq-4.1")]
+        ),
+        pytest.param("go-zeromq", marks=pytest.mark.needs("go-zeromq")),
+    ],
+)
 def test_a_peer_of_zmtp_30_hears_everything_and_nothing_else(
     flow: Flow, name: str, topic: str
 ) -> None:
-    if not is_built(name):
-        pytest.skip(f"{name} is not here: see tools/setup.sh")
     peer = flow.peers[name, topic]
     wait_for(
         lambda: flow.last in numbers(peer.messages()[-10:]) or not peer.is_running(),

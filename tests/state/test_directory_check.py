@@ -17,7 +17,7 @@ from supvisors.keys import KeyStore
 from supvisors.state.directory_check import StateDir, examine, examine_logfile
 from supvisors.system.log import Log
 from tests.contract.test_curve import Heard
-from tests.intruder import NOBODY, needs_root
+from tests.intruder import NOBODY
 
 FILE = "/etc/supervisord.conf"
 FAR = "<alpha>192.0.2.1, <beta>192.0.2.2"
@@ -122,7 +122,7 @@ def test_a_file_in_its_place_is_told(tmp_path: Path) -> None:
     )
 
 
-@pytest.mark.skipif(os.geteuid() != 0, reason="only root may write for others")
+@pytest.mark.needs("root")
 def test_a_user_that_may_not_write_there_is_told(tmp_path: Path) -> None:
     daemon = pwd.getpwnam("daemon")  # who is alone in his group
     (warning,) = map(str, look(NEAR, tmp_path, "daemon").warnings)
@@ -153,7 +153,7 @@ def test_a_directory_that_others_may_write_to_is_refused(tmp_path: Path) -> None
         keys_in(security_of(settings(NEAR, tmp_path), hello()), Heard())
 
 
-@needs_root
+@pytest.mark.needs("root")
 def test_a_directory_of_another_user_is_refused(tmp_path: Path) -> None:
     state = tmp_path / "state"
     state.mkdir()
@@ -169,7 +169,7 @@ def test_the_agent_makes_it_before_somebody_else_does(tmp_path: Path) -> None:
     assert (tmp_path / "state").stat().st_mode & 0o777 == 0o700
 
 
-@pytest.mark.skipif(os.geteuid() != 0, reason="only root may write for others")
+@pytest.mark.needs("root")
 def test_a_key_that_is_not_the_users_is_a_fault(tmp_path: Path) -> None:
     nobody = pwd.getpwnam("nobody")
     store = KeyStore(str(tmp_path))

@@ -39,8 +39,7 @@ def full_disk(tmp_path: Path) -> Iterator[Path]:
     directory = tmp_path / "disk"
     directory.mkdir()
     mount = ["mount", "-t", "tmpfs", "-o", "size=16k", "none", str(directory)]
-    if os.geteuid() != 0 or subprocess.run(mount, capture_output=True, check=False).returncode:
-        pytest.skip("only who may mount can make a disk that is full")
+    subprocess.run(mount, check=True)
     try:
         yield directory
     finally:
@@ -164,6 +163,7 @@ def test_a_file_in_the_place_of_the_directory_is_told(tmp_path: Path) -> None:
         StateFile(str(tmp_path / "state"), KIND).save(FENCES)
 
 
+@pytest.mark.needs("mount")
 def test_a_full_disk_is_told_and_the_last_save_holds(full_disk: Path) -> None:
     state = StateFile(str(full_disk), KIND)
     state.save(FENCES)
@@ -177,6 +177,7 @@ def test_a_full_disk_is_told_and_the_last_save_holds(full_disk: Path) -> None:
     assert state.load() == OTHERS
 
 
+@pytest.mark.needs("mount")
 def test_a_disk_that_may_only_be_read_is_told(full_disk: Path) -> None:
     state = StateFile(str(full_disk), KIND)
     state.save(FENCES)

@@ -11,7 +11,7 @@ from contextlib import suppress
 import pytest
 
 from supvisors.system.far_ends import NOBODY_YET, FarEnds, surplus
-from tests.intruder import NOBODY, connected_as_nobody, needs_root
+from tests.intruder import NOBODY, connected_as_nobody
 
 HOST = "127.0.0.1"
 
@@ -37,7 +37,7 @@ def test_the_user_of_a_connection_within_this_host(far: FarEnds) -> None:
             assert far.user(there) is None, "whoever it was"
 
 
-@needs_root
+@pytest.mark.needs("root")
 def test_another_user_is_told_from_us(far: FarEnds) -> None:
     with (
         socket.create_server((HOST, 0)) as server,

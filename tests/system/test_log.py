@@ -18,7 +18,7 @@ from hypothesis import example, given
 from hypothesis import strategies as st
 
 from supvisors.system.log import LEVELS, Log, line
-from tests.intruder import NOBODY, needs_root
+from tests.intruder import NOBODY
 
 #: any text, the lone surrogates included that a file of an odd encoding yields
 ANY_TEXT = st.text(st.characters(exclude_categories=()))
@@ -212,7 +212,7 @@ def test_a_pipe_that_nobody_reads_is_an_error_and_no_wait(tmp_path: Path) -> Non
         pass
 
 
-@needs_root
+@pytest.mark.needs("root")
 def test_a_link_of_another_user_is_not_followed(tmp_path: Path) -> None:
     (tmp_path / "shadow").write_text("")
     link = tmp_path / "agent.log"

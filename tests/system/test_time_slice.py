@@ -20,12 +20,8 @@ print(shorten_time_slice(), os.getpriority(os.PRIO_PROCESS, 0) - before, os.sche
 threading.Thread(target=lambda: print(open("/proc/thread-self/sched").read())).start()
 """
 SCHED = Path("/proc/self/sched")
-KERNEL = tuple(int(part) for part in os.uname().release.partition("-")[0].split(".")[:2])
 
-pytestmark = pytest.mark.skipif(
-    KERNEL < (6, 12) or not SCHED.exists() or "se.slice" not in SCHED.read_text(),
-    reason="this kernel has no slices to choose, or does not show them",
-)
+pytestmark = pytest.mark.needs("time-slices")
 
 
 def run(policy: str) -> tuple[list[str], int]:

@@ -5,7 +5,6 @@ from __future__ import annotations
 import os
 import re
 import shlex
-import shutil
 import signal
 import subprocess
 import tempfile
@@ -13,12 +12,9 @@ from collections.abc import Callable, Iterator
 from contextlib import contextmanager, suppress
 from pathlib import Path
 
-import pytest
-
 from tests.cli.harness import COMMAND
 from tests.live.harness import TIMEOUT_S, wait_for
 
-NEEDS_TMUX = pytest.mark.skipif(not shutil.which("tmux"), reason="run 'sh tools/setup.sh top'")
 USER = "alice"
 
 

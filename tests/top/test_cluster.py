@@ -13,9 +13,9 @@ import pytest
 from tests.live.cluster import Cluster
 from tests.live.harness import alive, wait_for
 from tests.live.managed import copies, managed, pid_of, programs, wait_copies
-from tests.top.harness import NEEDS_TMUX, USER, Terminal, terminal
+from tests.top.harness import USER, Terminal, terminal
 
-pytestmark = [pytest.mark.slow, NEEDS_TMUX]
+pytestmark = [pytest.mark.slow, pytest.mark.needs("tmux")]
 
 RULES = """<root>
   <application name="shop"><program name="twin"/></application>

@@ -17,7 +17,7 @@ from supvisors.cli.remote.server import ask, find_server
 from supvisors.keys import KeyKind, KeyStore
 from tests.cli.harness import check_one_line, run
 from tests.live.harness import Site, free_port
-from tests.top.harness import NEEDS_TMUX, USER, terminal
+from tests.top.harness import USER, terminal
 
 pytestmark = pytest.mark.slow
 
@@ -67,7 +67,7 @@ def test_a_name_counts_only_at_the_unix_socket_and_in_form(site: Site, inet_port
     assert ("(bob)" in history, "mallory" in history) == (True, False)
 
 
-@NEEDS_TMUX
+@pytest.mark.needs("tmux")
 def test_another_host_is_watched_with_keys(site: Site, tmp_path: Path) -> None:
     public = run("keys", "client", "make", tmp_path / "key").stdout.strip()
     keys = (f"--server-key={(site.directory / 'public').read_text()}", "--key", tmp_path / "key")
@@ -82,7 +82,7 @@ def test_another_host_is_watched_with_keys(site: Site, tmp_path: Path) -> None:
     assert site.info("radio")["statename"] == "STOPPED"
 
 
-@NEEDS_TMUX
+@pytest.mark.needs("tmux")
 def test_watch_is_read_only(site: Site) -> None:
     with terminal() as top:
         top.run_top("-c", site.conf, "--watch")
@@ -94,7 +94,7 @@ def test_watch_is_read_only(site: Site) -> None:
     assert site.info("radio")["statename"] == "STOPPED"
 
 
-@NEEDS_TMUX
+@pytest.mark.needs("tmux")
 def test_an_agent_is_frozen_killed_stopped_and_started(site: Site) -> None:
     supervisor = site.rpc().supervisor
     with terminal() as top:

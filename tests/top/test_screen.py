@@ -15,11 +15,11 @@ import pytest
 
 from supvisors.model import ProcessFacts, ProcessState
 from tests.live.harness import alive, wait_for
-from tests.top.harness import NEEDS_TMUX, Terminal, terminal
+from tests.top.harness import Terminal, terminal
 from tests.top.large_site import change, flood, large_site, process
 from tests.web.synthetic import SyntheticAgent
 
-pytestmark = [pytest.mark.slow, NEEDS_TMUX]
+pytestmark = [pytest.mark.slow, pytest.mark.needs("tmux")]
 
 SCREENS = Path(__file__).with_name("screens")
 COLOUR = re.compile(r"\x1b\[(?:\d+;)*(?:[349]|10)[0-8][;m]")

@@ -5,7 +5,6 @@ from __future__ import annotations
 import http.client
 import json
 import os
-import shutil
 import socket
 import ssl
 import subprocess
@@ -19,16 +18,15 @@ from pathlib import Path
 from typing import Any
 from xmlrpc.client import Fault
 
-import pytest
 from prometheus_client.parser import text_string_to_metric_families
 
 from supvisors.api.roles import Role
 from supvisors.state.tokens import TokenStore, new_token
 from tests.live.harness import TIMEOUT_S, Site, wait_for
 from tests.ports import free_port
+from tests.runner.requirements import find_program
 
 ROOT = Path(__file__).parents[2]
-PEERS = ROOT / "build" / "peers"
 DOOR = "supvisors_http"
 #: `stopsignal`: a SIGTERM that comes before a program is executed would be lost.
 PROGRAMS = """
@@ -223,10 +221,10 @@ def until(messages: Iterator[Any], event: str, **keys: object) -> list[Any]:
 
 
 def tool(name: str) -> str:
-    """Return the path of a foreign program; the test is skipped without it."""
-    places = [PEERS / each for each in ("debian/usr/bin", "debian/usr/sbin", "openapi/bin")]
-    found = shutil.which(name, path=os.pathsep.join([*map(str, places), os.environ["PATH"]]))
-    return found or pytest.skip(f"{name} is not here: run 'sh tools/setup.sh http'")
+    """Return the path of a third-party program. The test must declare it with `needs`."""
+    found = find_program(name)
+    assert found, f"{name} was not found: add @pytest.mark.needs to the test"
+    return found
 
 
 def succeed(*words: str | Path, **options: Any) -> str:

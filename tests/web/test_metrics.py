@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import os
 
+import pytest
 from prometheus_client.parser import text_string_to_metric_families
 
 from tests.live.harness import wait_for
@@ -11,6 +12,7 @@ from tests.web.harness import Host, succeed, tool
 from tests.web.synthetic import synthetic
 
 
+@pytest.mark.needs("prometheus")
 def test_metrics_follow_the_processes(host: Host) -> None:
     metric = host.anonymous.metric
     host.alice.post("processes/crash/start")
@@ -26,6 +28,7 @@ def test_metrics_follow_the_processes(host: Host) -> None:
     )
 
 
+@pytest.mark.needs("prometheus")
 def test_ten_thousand_processes() -> None:
     with synthetic() as agent:
         agent.fill(10_000)

@@ -6,7 +6,10 @@ import os
 import sys
 from pathlib import Path
 
-from tests.web.harness import PEERS, Host, succeed, tool
+import pytest
+
+from tests.runner.requirements import PEERS
+from tests.web.harness import Host, succeed, tool
 
 USE = """
 import sys
@@ -21,6 +24,7 @@ print(stop_process.sync("radio:radio", client=client, body=models.StopProcessBod
 """
 
 
+@pytest.mark.needs("openapi")
 def test_the_document_is_valid_and_a_generated_client_works(host: Host, tmp_path: Path) -> None:
     (tmp_path / "api.json").write_bytes(host.anonymous.get("openapi.json").body)
     (tmp_path / "config.yaml").write_text("post_hooks: []")

@@ -49,7 +49,6 @@ def blocks(page: str, language: str) -> list[str]:
 
 
 def run_shell(host: Host, page: str) -> str:
-    tool("curl")
     script = "".join(blocks(page, "sh")).replace("65080", str(host.port))
     variables = {"PATH": f"{Path(sys.executable).parent}:{os.environ['PATH']}"}
     return succeed("bash", "-euxc", script, cwd=host.site.directory, env=variables)
@@ -74,6 +73,7 @@ def test_every_block_is_run_and_every_name_is_explained() -> None:
     assert [n for page in names for n in names[page] if f"`{n}`" not in TEXTS[page]] == []
 
 
+@pytest.mark.needs("openssl")
 def test_the_options_are_accepted(tmp_path: Path) -> None:
     make_certificate(tmp_path)
     for text in blocks("http.md", "ini"):
@@ -81,11 +81,13 @@ def test_the_options_are_accepted(tmp_path: Path) -> None:
         assert done.returncode == 0, done.stdout
 
 
+@pytest.mark.needs("curl")
 def test_the_shell_lines(host: Host) -> None:
     assert '{"name":"deploy","role":"operate"}' in run_shell(host, "http.md")
     assert "(script by http): stop camera:camera" in run_shell(host, "http-api.md")
 
 
+@pytest.mark.needs("curl")
 def test_the_chat_and_the_mail(fresh: Host, tmp_path: Path) -> None:
     mails = tmp_path / "mails"
     write(tmp_path, f"#!/bin/sh\ncat >> {mails}\n", "sendmail").chmod(0o755)
@@ -114,7 +116,14 @@ def proxied(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Host]:
         yield host
 
 
-@pytest.mark.parametrize("language", ["nginx", "caddyfile"])
+@pytest.mark.parametrize(
+    "language",
+    [
+        pytest.param("nginx", marks=pytest.mark.needs("nginx")),
+        pytest.param("caddyfile", marks=pytest.mark.needs("caddy")),
+    ],
+)
+@pytest.mark.needs("openssl")
 def test_behind_a_proxy(proxied: Host, tmp_path: Path, language: str) -> None:
     caller = replace(proxied.alice, port=free_port(), tls=make_certificate(tmp_path))
     ours = {
@@ -160,6 +169,7 @@ def test_behind_a_proxy(proxied: Host, tmp_path: Path, language: str) -> None:
             assert "hello" in socket.recv(TIMEOUT_S)
 
 
+@pytest.mark.needs("curl", "prometheus")
 def test_prometheus_scrapes_alerts_and_answers_the_dashboard(host: Host) -> None:
     directory, server = host.site.directory, Caller(free_port())
     run_shell(host, "prometheus.md")

@@ -97,8 +97,8 @@ def heard(file: Path) -> list[str]:
 
 
 @pytest.mark.timeout(600 + 20 * ROUNDS)
+@pytest.mark.needs("curl", "node")
 def test_nothing_is_lost_and_nothing_doubled(fresh: Host, tmp_path: Path) -> None:
-    tool("curl")
     readers: dict[Path, list[str | Path]] = {
         tmp_path / "python": [sys.executable, ROOT / "examples/http/reader.py"],
         tmp_path / "node": [tool("node"), ROOT / "examples/http/reader.mjs"],

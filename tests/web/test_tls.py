@@ -5,6 +5,8 @@ from __future__ import annotations
 import asyncio
 from dataclasses import replace
 
+import pytest
+
 from supvisors.client.commands import Commands
 from tests.live.harness import wait_for
 from tests.web.harness import Caller, Host, make_certificate
@@ -18,6 +20,7 @@ async def master_by(caller: Caller) -> str:
         return await site.get_master_address()
 
 
+@pytest.mark.needs("openssl")
 def test_tls_serves_and_a_renewal_needs_no_restart(fresh: Host) -> None:
     directory = fresh.site.directory
     old, new = (replace(fresh.alice, tls=make_certificate(directory, n)) for n in ("door", "new"))

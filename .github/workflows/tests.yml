@@ -1,0 +1,74 @@
+# One job for each part of `make test`; see docs/internals/tests.md.
+#
+# The tests run in Debian 12 containers as root, because tools/setup.sh installs Debian packages.
+# GitHub sets CI=true, so a tool that could not be installed fails the job.
+# --privileged allows mounts and network namespaces. --init reaps the processes that tests orphan.
+name: tests
+
+on:
+  push:
+    branches: [main]
+  pull_request:
+
+permissions:
+  contents: read
+
+concurrency:
+  group: ${{ github.workflow }}-${{ github.ref }}
+  cancel-in-progress: ${{ github.event_name == 'pull_request' }}
+
+jobs:
+  lint:
+    runs-on: ubuntu-24.04
+    timeout-minutes: 15
+    steps:
+      - uses: actions/checkout@v5
+      - uses: actions/setup-python@v6
+        with:
+          python-version: "3.11"
+      - uses: actions/setup-go@v6
+        with:
+          go-version: stable
+          cache: false
+      - run: make --keep-going form types lint-workflows
+
+  python:
+    name: test-python (${{ matrix.python }})
+    runs-on: ubuntu-24.04
+    timeout-minutes: 30
+    strategy:
+      fail-fast: false
+      matrix:
+        python: ["3.11", "3.12", "3.13", "3.14"]
+    container:
+      image: python:${{ matrix.python }}-bookworm
+      options: --privileged --init
+    steps:
+      - uses: actions/checkout@v5
+      - run: make test-python
+
+  part:
+    name: test-${{ matrix.part }}
+    runs-on: ubuntu-24.04
+    timeout-minutes: 30
+    strategy:
+      fail-fast: false
+      matrix:
+        part: [java, cpp, interop, browser, netns, tools]
+    container:
+      image: python:3.11-bookworm
+      options: --privileged --init
+    steps:
+      - uses: actions/checkout@v5
+      # The checkout belongs to another user, and `go build` calls git.
+      - run: git config --global --add safe.directory "$GITHUB_WORKSPACE"
+      - if: matrix.part == 'browser' || matrix.part == 'tools'
+        uses: actions/setup-node@v5
+        with:
+          node-version: 20
+      - if: matrix.part == 'tools'
+        uses: actions/setup-go@v6
+        with:
+          go-version: stable
+          cache: false
+      - run: make test-${{ matrix.part }}

@@ -1,0 +1,125 @@
+"""The pytest plugin behind the `needs` and `long` markers. It also reports to the runner."""
+
+from __future__ import annotations
+
+import os
+from pathlib import Path
+
+import pytest
+
+from tests.runner import results
+from tests.runner.requirements import (
+    LONG_TARGETS,
+    PARTS,
+    REQUIREMENTS,
+    ROOT,
+    is_available,
+    is_ci,
+    part_of,
+)
+
+#: The outcome of these tests depends on no clock and no other process, so they can run at the
+#: lowest priority. All other tests form the group "timed".
+CPU_FOLDERS = [
+    ROOT / "tests" / name for name in "architecture checker commands core sim stories wire".split()
+]
+
+
+def pytest_addoption(parser: pytest.Parser) -> None:
+    options = parser.getgroup("supvisors")
+    options.addoption("--part", action="append", choices=PARTS, help="run only this part")
+    options.addoption("--group", choices=("cpu", "timed"), help="run only this scheduling group")
+    options.addoption("--results", type=Path, help="append the results to this JSON Lines file")
+
+
+def pytest_configure(config: pytest.Config) -> None:
+    for marker in (
+        "needs(*names): requires tools or privileges listed in tests/runner/requirements.py",
+        "long(target): runs only in this make target, not in `make test`",
+    ):
+        config.addinivalue_line("markers", marker)
+    # With xdist, the controller receives the reports of all workers.
+    if config.option.results and not hasattr(config, "workerinput"):
+        config.pluginmanager.register(ResultWriter(config.option.results))
+
+
+def _needs(item: pytest.Item) -> list[str]:
+    names = sorted({name for marker in item.iter_markers("needs") for name in marker.args})
+    if unknown := [name for name in names if name not in REQUIREMENTS]:
+        raise pytest.UsageError(
+            f"{item.nodeid}: unknown requirement {unknown[0]!r}; "
+            "add it to tests/runner/requirements.py"
+        )
+    return names
+
+
+def _is_in_group(path: Path, config: pytest.Config) -> bool:
+    group = "cpu" if any(path.is_relative_to(folder) for folder in CPU_FOLDERS) else "timed"
+    return config.option.group in (None, group)
+
+
+def pytest_ignore_collect(collection_path: Path, config: pytest.Config) -> bool | None:
+    """Save the time that importing the other group's modules would take."""
+    if collection_path.suffix == ".py" and not _is_in_group(collection_path, config):
+        return True
+    return None
+
+
+def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item]) -> None:
+    parts = config.option.part or PARTS
+    selected: list[pytest.Item] = []
+    deselected: list[pytest.Item] = []
+    for item in items:
+        is_selected = part_of(_needs(item)) in parts and _is_in_group(item.path, config)
+        (selected if is_selected else deselected).append(item)
+    config.hook.pytest_deselected(items=deselected)
+    items[:] = selected
+
+
+def pytest_collection_finish(session: pytest.Session) -> None:
+    # Every xdist worker collects the same tests, and the controller collects none.
+    worker = getattr(session.config, "workerinput", {}).get("workerid", "gw0")
+    if session.config.option.results and worker == "gw0":
+        parts = {item.nodeid: part_of(_needs(item)) for item in session.items}
+        results.append(session.config.option.results, results.Selection(parts))
+
+
+@pytest.hookimpl(tryfirst=True)
+def pytest_runtest_setup(item: pytest.Item) -> None:
+    """Skip a test that cannot run here, before any of its fixtures starts. In CI, fail it."""
+    for marker in item.iter_markers("long"):
+        (target,) = marker.args
+        if not os.environ.get(LONG_TARGETS[target]):
+            item.user_properties.append(("long", target))
+            pytest.skip(f"runs only in 'make {target}'")
+    missing = [name for name in _needs(item) if not is_available(name)]
+    if not missing:
+        return
+    item.user_properties.extend(("missing", name) for name in missing)
+    message = "; ".join(f"needs {name}: {REQUIREMENTS[name].fix}" for name in missing)
+    if is_ci() and any(REQUIREMENTS[name].required_in_ci for name in missing):
+        pytest.fail(f"cannot be skipped because CI is set; {message}", pytrace=False)
+    pytest.skip(message)
+
+
+class ResultWriter:
+    """Merges the reports of a test's set-up, call and teardown into one record."""
+
+    def __init__(self, path: Path) -> None:
+        self._path = path
+        self._running: dict[str, results.Result] = {}
+
+    def pytest_runtest_logreport(self, report: pytest.TestReport) -> None:
+        result = self._running.setdefault(report.nodeid, results.Result(report.nodeid))
+        result.duration_s += report.duration
+        properties = report.user_properties
+        result.reasons = [str(value) for key, value in properties if key in {"long", "missing"}]
+        if report.failed:
+            result.outcome = "failed"
+        elif report.skipped and hasattr(report, "wasxfail"):
+            result.outcome = "xfailed"
+        elif report.skipped:
+            result.outcome = "long" if "long" in dict(properties) else "skipped"
+        # The report of a crashed worker has a phase of its own, and no teardown follows it.
+        if report.when not in {"setup", "call"}:
+            results.append(self._path, self._running.pop(report.nodeid))
