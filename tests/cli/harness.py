@@ -1,7 +1,4 @@
-"""The command as its users run it, and configurations to run it on.
-
-Holds: `run`, `start`; `BASE`, a configuration without a fault; `write`.
-"""
+"""Helpers that run the `supvisors` command, and configuration files to run it on."""
 
 from __future__ import annotations
 
@@ -10,6 +7,9 @@ import subprocess
 import sys
 from pathlib import Path
 from typing import Any
+
+from supvisors.cli import main
+from tests.forked import run_forked
 
 #: Until when a command must have ended: far above what is needed, on a busy machine too.
 TIMEOUT_S = 120.0
@@ -35,10 +35,24 @@ def write(directory: Path, text: str, name: str = "supervisord.conf") -> Path:
 def run(
     *args: str | Path, cwd: Path | None = None, stdin: str = "", **environment: str
 ) -> subprocess.CompletedProcess[str]:
-    """Run `supvisors` to its end."""
+    """Run `supvisors` in a forked process and wait until it exits."""
+    assert not any(name.startswith("PYTHON") for name in environment), "use run_in_new_interpreter"
+    return run_forked(
+        main,
+        ["supvisors", *map(str, args)],
+        timeout_s=TIMEOUT_S,
+        cwd=cwd,
+        stdin=stdin,
+        environment={**_environment(), **environment},
+    )
+
+
+def run_in_new_interpreter(
+    *args: str | Path, stdin: str = "", **environment: str
+) -> subprocess.CompletedProcess[str]:
+    """Run `python -m supvisors.cli` and wait until it exits, to test imports and start-up."""
     return subprocess.run(
         [*COMMAND, *map(str, args)],
-        cwd=cwd,
         env={**_environment(), **environment},
         input=stdin,
         capture_output=True,

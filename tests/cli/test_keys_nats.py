@@ -13,7 +13,7 @@ from supvisors.bus.nats.server_conf import account
 from supvisors.cli.commands.keys import keys
 from supvisors.cli.demo.servers import find_server
 from supvisors.cli.errors import CommandError
-from tests.cli.harness import BASE, run, write
+from tests.cli.harness import BASE, run_in_new_interpreter, write
 from tests.intruder import NOBODY, common_directory
 
 HUB = f"{BASE}[supvisors]\ncluster = nats://127.0.0.1\ncluster_name = shop\ndirectors = alpha\n"
@@ -99,10 +99,12 @@ def test_only_a_new_key_needs_the_extra(tmp_path: Path) -> None:
     for library in ("nats", "nkeys"):
         write(tmp_path / "without", "raise ImportError", f"{library}.py")
     conf, without = write(tmp_path, WITH_SEED), str(tmp_path / "without")
-    done = run("keys", "nats", "-", "-c", conf, stdin=f"beta {KEY}\n", PYTHONPATH=without)
+    done = run_in_new_interpreter(
+        "keys", "nats", "-", "-c", conf, stdin=f"beta {KEY}\n", PYTHONPATH=without
+    )
     assert done.stdout == account("shop", {"beta": KEY}, ["alpha"])
     assert "these directors have no line, and are shut out: alpha" in done.stderr
-    done = run("keys", "nats", "--init", "-c", conf, PYTHONPATH=without)
+    done = run_in_new_interpreter("keys", "nats", "--init", "-c", conf, PYTHONPATH=without)
     assert (done.returncode, done.stdout) == (1, "")
     assert "pip install 'supvisors[nats]'" in done.stderr
     assert not (tmp_path / "nats.nk").exists()

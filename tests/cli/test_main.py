@@ -14,7 +14,7 @@ from supvisors import __version__
 from supvisors.cli import COMMANDS
 from supvisors.cli.command_table import command_of
 from supvisors.config import OPTIONS
-from tests.cli.harness import TIMEOUT_S, check_one_line, run
+from tests.cli.harness import TIMEOUT_S, check_one_line, run, run_in_new_interpreter
 
 pytestmark = pytest.mark.slow  # each test runs the command
 
@@ -50,7 +50,8 @@ def test_without_a_command_it_shows_the_help() -> None:
 
 @pytest.mark.parametrize("name", COMMANDS)
 def test_every_command_explains_itself(name: str) -> None:
-    done = run(name, "--help")
+    """A new interpreter also shows that the command's module can be imported first."""
+    done = run_in_new_interpreter(name, "--help")
     assert done.returncode == 0
     assert f"supvisors {name}" in done.stdout
     assert "Show this message" in done.stdout
@@ -90,7 +91,7 @@ def test_the_help_of_check_explains_every_option() -> None:
 
 
 def test_the_version_is_shown() -> None:
-    done = run("--version")
+    done = run_in_new_interpreter("--version")
     assert (done.returncode, done.stdout) == (0, f"supvisors {__version__}\n")
 
 
@@ -147,7 +148,7 @@ def test_an_error_of_ours_is_one_line_too(tmp_path: Path) -> None:
     """A broken library stands for what we cannot foresee."""
     (tmp_path / "zmq.py").write_text("raise RuntimeError('broken\\nlibrary')\n")
     path = os.pathsep.join(filter(None, (str(tmp_path), os.environ.get("PYTHONPATH"))))
-    done = run("events", PYTHONPATH=path)
+    done = run_in_new_interpreter("events", PYTHONPATH=path)
     check_one_line(done, 1, "an error of ours", "RuntimeError", "zmq.py:1", "broken library")
 
 

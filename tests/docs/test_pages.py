@@ -19,6 +19,7 @@ from pathlib import Path
 import pytest
 
 from supvisors.rules import parse_rules
+from tests.cli.harness import run
 from tests.live.harness import Site, serving, wait_for
 
 ROOT = Path(__file__).parents[2]
@@ -132,13 +133,7 @@ def test_configuration_blocks_are_accepted(tmp_path: Path, page: str, text: str)
     if "address_list" in text or "state_dir" in text:  # the page says that keys are needed then
         words.insert(0, ["keys", "init"])
     for command in words:
-        done = subprocess.run(
-            [sys.executable, "-m", "supvisors.cli", *command, "-c", str(base.conf)],
-            capture_output=True,
-            text=True,
-            timeout=120,
-            check=False,
-        )
+        done = run(*command, "-c", base.conf)
         assert done.returncode == 0, done.stdout + done.stderr
 
 

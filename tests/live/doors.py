@@ -7,8 +7,6 @@ from __future__ import annotations
 
 import json
 import shlex
-import subprocess
-import sys
 from collections.abc import Iterator
 from contextlib import contextmanager, suppress
 from dataclasses import dataclass
@@ -100,13 +98,7 @@ def through(door: Door, site: Site, call: Call) -> Outcome:
         return Outcome(True, json.dumps(result))
     program, *words = shlex.split(call.words)
     if program == "supervisorctl":
-        done = subprocess.run(
-            [sys.executable, "-m", "supervisor.supervisorctl", "-c", str(site.conf), *words],
-            capture_output=True,
-            text=True,
-            timeout=TIMEOUT_S,
-            check=False,
-        )
+        done = site.run_ctl(*words)
     else:
         done = run(program, *words, "-c", site.conf)
     assert "Traceback" not in done.stderr, done.stderr

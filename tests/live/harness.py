@@ -25,9 +25,11 @@ from typing import Any, TypeVar
 from xmlrpc.client import Fault, ServerProxy
 
 import zmq
+from supervisor import supervisorctl
 from supervisor.xmlrpc import SupervisorTransport
 
 import supvisors
+from tests.forked import run_forked
 from tests.ports import free_port as free_port
 
 T = TypeVar("T")
@@ -380,15 +382,16 @@ class Site:
         url = f"unix://{self.directory}/supervisor.sock"
         return ServerProxy("http://127.0.0.1", transport=OneCallTransport(None, None, url))
 
-    def ctl(self, *words: str, timeout_s: float = 120) -> str:
+    def run_ctl(
+        self, *words: str, timeout_s: float = TIMEOUT_S
+    ) -> subprocess.CompletedProcess[str]:
+        """Run supervisorctl with this host's configuration and wait until it exits."""
+        argv = ["supervisorctl", "-c", str(self.conf), *words]
+        return run_forked(supervisorctl.main, argv, timeout_s=timeout_s)
+
+    def ctl(self, *words: str, timeout_s: float = TIMEOUT_S) -> str:
         """Run supervisorctl; return what it prints."""
-        done = subprocess.run(
-            [sys.executable, "-m", "supervisor.supervisorctl", "-c", str(self.conf), *words],
-            capture_output=True,
-            text=True,
-            timeout=timeout_s,
-            check=False,
-        )
+        done = self.run_ctl(*words, timeout_s=timeout_s)
         return done.stdout + done.stderr
 
     def info(self, namespec: str) -> dict[str, Any]:

@@ -13,7 +13,7 @@ from xmlrpc.client import Fault
 import psutil
 import pytest
 
-from tests.cli.harness import run
+from tests.cli.harness import run, run_in_new_interpreter
 from tests.live.harness import wait_for
 from tests.web.harness import DOOR, PROGRAMS, Host, succeed, until
 
@@ -67,10 +67,8 @@ def test_without_the_extra_the_cure_is_named(fresh: Host) -> None:
     fresh.site.start()
     cure = "pip install 'supvisors[http]'"
     assert cure in fresh.site.wait_state(DOOR, "FATAL")["spawnerr"]
-    assert (
-        cure
-        in run("check", fresh.site.conf, PYTHONPATH=fresh.site.environment["PYTHONPATH"]).stdout
-    )
+    path = fresh.site.environment["PYTHONPATH"]
+    assert cure in run_in_new_interpreter("check", fresh.site.conf, PYTHONPATH=path).stdout
     assert cure in run("stats", "-c", fresh.site.conf).stderr
 
 
