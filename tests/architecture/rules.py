@@ -1,4 +1,4 @@
-"""The house rules that can be read off a text. Each returns what it finds, a line for each."""
+"""Checks of source files and documentation. Each returns one message per violation."""
 
 from __future__ import annotations
 

@@ -17,7 +17,7 @@ from tests.architecture.rules import (
     unknown_words,
     unnamed,
 )
-from tests.architecture.tree import PACKAGE, ROOT, rooms, sources
+from tests.architecture.tree import PACKAGE, ROOT, packages, sources
 
 MAP = ROOT / "ARCHITECTURE.md"
 INTERNALS = ROOT / "docs" / "internals"
@@ -30,8 +30,8 @@ def project() -> dict[str, Any]:
     return tomllib.loads((ROOT / "pyproject.toml").read_text())
 
 
-def names_of_rooms() -> list[str]:
-    return [f"{room}/" if (PACKAGE / room).is_dir() else f"{room}.py" for room in rooms()]
+def package_paths() -> list[str]:
+    return [f"{name}/" if (PACKAGE / name).is_dir() else f"{name}.py" for name in packages()]
 
 
 def folders_of_tests() -> list[str]:
@@ -42,15 +42,15 @@ def folders_of_tests() -> list[str]:
     ]
 
 
-def test_the_map_names_every_room() -> None:
-    assert unnamed(MAP.read_text(), names_of_rooms()) == []
+def test_the_map_names_every_package() -> None:
+    assert unnamed(MAP.read_text(), package_paths()) == []
 
 
 def test_the_map_names_every_folder_of_tests() -> None:
     assert unnamed((INTERNALS / "tests.md").read_text(), folders_of_tests()) == []
 
 
-def test_an_unnamed_room_is_found() -> None:
+def test_an_unnamed_package_is_found() -> None:
     assert unnamed("`core/` and attic.py", ["core/", "attic.py"]) == ["attic.py"]
 
 

@@ -1,4 +1,4 @@
-"""The files that the house rules look at."""
+"""The files that the architecture tests check."""
 
 from __future__ import annotations
 
@@ -54,7 +54,7 @@ def module_name(path: Path) -> str:
     return ".".join(parts[:-1] if parts[-1] == "__init__" else parts)
 
 
-def rooms() -> list[str]:
-    """Return the rooms of the package: its folders and the modules beside them."""
+def packages() -> list[str]:
+    """Return the names of the packages and modules directly under `supvisors`."""
     found = {name.split(".")[1] for name in sources() if "." in name}
     return sorted(found)

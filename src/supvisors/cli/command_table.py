@@ -3,7 +3,7 @@
 Must not touch: what a command does.
 Invariants: a command's file is imported only when it is run, so that `--help` and completion are
 quick.
-Tests: tests/cli/test_main.py; tests/architecture/test_arrows.py reads the table as imports.
+Tests: tests/cli/test_main.py; tests/architecture/test_imports.py reads the table as imports.
 """
 
 from __future__ import annotations

@@ -1,15 +1,21 @@
-"""A room imports only what stands above it, the core is pure, and no module is dead."""
+"""Imports follow the table in `imports.py`, the core is pure, and every module is used."""
 
 from __future__ import annotations
 
 import pytest
 
 from supvisors.cli.command_table import COMMANDS
-from tests.architecture.arrows import ROOMS, dead_modules, forbidden_imports, room_of
+from tests.architecture.imports import (
+    ALLOWED,
+    UPWARD_DEPENDENCIES,
+    dead_modules,
+    forbidden_imports,
+    row_of,
+)
 from tests.architecture.rules import UNKNOWN_TO_CORE, impurities
-from tests.architecture.tree import sources
+from tests.architecture.tree import packages, sources
 
-#: Modules that somebody else than a module of ours reaches for, and who that is.
+#: Modules that are loaded from outside the package, and what loads them.
 ENTRIES = {
     "supvisors": "everybody",
     "supvisors.agent.__main__": "the plugin, as the program of the agent",
@@ -25,7 +31,7 @@ ENTRIES = {
 }
 
 
-def test_imports_follow_the_arrows() -> None:
+def test_imports_follow_the_table() -> None:
     modules = sources()
     assert [
         fault
@@ -34,16 +40,24 @@ def test_imports_follow_the_arrows() -> None:
     ] == []
 
 
-def test_the_table_names_the_rooms_that_exist() -> None:
+def test_the_table_names_only_existing_modules() -> None:
     modules = sources()
-    assert [name for name in ROOMS if f"supvisors.{name}" not in modules] == []
+    assert [name for name in ALLOWED if f"supvisors.{name}" not in modules] == []
 
 
-def test_the_table_lets_a_room_import_only_what_stands_above_it() -> None:
-    order = list(ROOMS)
-    for position, (name, room) in enumerate(ROOMS.items()):
-        below = set(order[:position])
-        assert {room_of(ours) for ours in room.ours} <= below | {name.split(".")[0]}, name
+def test_the_table_has_one_row_per_package_outside_the_core() -> None:
+    assert sorted(name for name in ALLOWED if not name.startswith("core.")) == packages()
+
+
+def test_rows_only_refer_to_earlier_rows() -> None:
+    order = list(ALLOWED)
+    upward = {
+        (name, row_of(imported))
+        for name, allowed in ALLOWED.items()
+        for imported in allowed.internal
+        if order.index(row_of(imported)) > order.index(name)
+    }
+    assert upward == UPWARD_DEPENDENCIES
 
 
 @pytest.mark.parametrize(
@@ -72,9 +86,9 @@ def test_the_table_lets_a_room_import_only_what_stands_above_it() -> None:
         ("supvisors.plugin.tap.tap", "import msgspec"),
         ("supvisors.plugin.tap.tap", "import zmq"),
         ("supvisors.plugin.tap.tap", "from supvisors.model import ProcessState"),
-        ("supvisors.agent.tap_frames", "from supvisors.core.core import Core"),
+        ("supvisors.bus.codec", "from supvisors.core.core import Core"),
         ("supvisors.agent.tap_link", "from supvisors.plugin import records"),
-        ("supvisors.agent.tap_link", "from supvisors import agent"),
+        ("supvisors.core.state.process_table", "from supvisors.core import cluster"),
         ("supvisors.publisher", "from supvisors.core import Core"),
         ("supvisors.client.subscriber", "from supvisors.agent.tap_link import Link"),
         ("supvisors.client.subscriber", "import supvisors.agent"),
@@ -87,7 +101,7 @@ def test_the_table_lets_a_room_import_only_what_stands_above_it() -> None:
         ("supvisors.attic", "import os"),
     ],
 )
-def test_an_import_against_the_table_is_found(module: str, line: str) -> None:
+def test_a_forbidden_import_is_reported(module: str, line: str) -> None:
     assert len(forbidden_imports(module, line, [*sources(), "supvisors.plugin.tap.tap"])) == 1
 
 
@@ -101,7 +115,7 @@ def test_an_import_against_the_table_is_found(module: str, line: str) -> None:
         ("supvisors.cli.commands.check", "from supvisors import __version__"),
     ],
 )
-def test_an_import_by_the_table_is_not(module: str, line: str) -> None:
+def test_an_allowed_import_is_not_reported(module: str, line: str) -> None:
     assert forbidden_imports(module, line, sources()) == []
 
 

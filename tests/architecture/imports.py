@@ -1,0 +1,186 @@
+"""The table of allowed imports, and the functions that check source code against it.
+
+We do not use import-linter because the same table also restricts third-party libraries and, for
+pure packages, the standard library.
+"""
+
+from __future__ import annotations
+
+import ast
+import sys
+from collections.abc import Collection, Iterator
+from dataclasses import dataclass
+
+#: Standard library modules that pure packages may import.
+PURE = frozenset(
+    "__future__ abc bisect collections contextlib dataclasses difflib enum functools heapq "
+    "ipaddress itertools json math operator re string types typing".split()
+)
+
+
+@dataclass(frozen=True)
+class Allowed:
+    """The imports that a package may use, in addition to its own modules.
+
+    Attributes:
+        internal: packages or modules of Supvisors, without the `supvisors.` prefix.
+        libraries: third-party libraries.
+        standard: standard library modules, or None to allow all of them.
+    """
+
+    internal: frozenset[str]
+    libraries: frozenset[str]
+    standard: frozenset[str] | None
+
+
+def _allow(
+    internal: str = "", libraries: str = "", standard: frozenset[str] | None = None
+) -> Allowed:
+    return Allowed(frozenset(internal.split()), frozenset(libraries.split()), standard)
+
+
+def _core(internal: str) -> Allowed:
+    return _allow(internal, standard=PURE - {"contextlib", "ipaddress", "json", "re"})
+
+
+#: The modules that all decision-making packages of the core may import.
+_CORE_BASE = (
+    "model core.messages core.inputs core.outputs core.clock core.outbox core.state core.shared "
+    "core.refusals"
+)
+
+#: One row per package, plus the layers inside `core`. The longest name that matches a module
+#: applies to it. A row may only refer to earlier rows, except for `UPWARD_DEPENDENCIES`.
+ALLOWED = {
+    "utils": _allow(standard=frozenset({"typing"})),
+    "model": _allow(standard=frozenset({"__future__", "dataclasses", "enum", "typing"})),
+    "shared": _allow(),
+    "config": _allow("model shared", standard=PURE | {"hashlib", "shlex", "urllib"}),
+    "rules": _allow("model config", "lxml", PURE | {"hashlib", "importlib"}),
+    "core.messages": _core("model"),
+    "core.rulebook": _core("model"),
+    "core.inputs": _core("model core.messages core.rulebook"),
+    "core.outputs": _core("model core.messages core.inputs"),
+    "core.clock": _core(""),
+    "core.plausibility": _core("core.messages core.clock"),
+    "core.refusals": _core("model"),
+    "core.outbox": _core("core.outputs"),
+    "core.state": _core("model core.messages core.rulebook core.inputs core.clock"),
+    "core.view": _core("model core.messages core.state"),
+    "core.publication": _core(
+        "model core.messages core.rulebook core.outputs core.outbox core.state"
+    ),
+    "core.shared": _core("core.clock core.outbox core.state core.publication"),
+    "core.cluster": _core(_CORE_BASE),
+    "core.orchestration": _core(f"{_CORE_BASE} core.view core.cluster"),
+    "core.operators": _core(f"{_CORE_BASE} core.cluster core.orchestration"),
+    "core.ingest": _core(f"{_CORE_BASE} core.cluster core.orchestration.plan_log"),
+    "core": _core("model"),
+    "wire": _allow("utils model", "msgspec", PURE),
+    "api": _allow("wire", "msgspec", PURE),
+    "system": _allow("api config shared", "psutil"),
+    "keys": _allow("shared system", "zmq"),
+    "state": _allow(
+        "api config core.inputs core.messages core.outputs core.plausibility keys shared system",
+        "msgspec",
+    ),
+    "bus": _allow(
+        "core.inputs core.messages core.outputs core.plausibility keys model system",
+        "msgspec nats zmq",
+    ),
+    "journal": _allow("bus core.messages core.outputs model system wire", "msgspec"),
+    "publisher": _allow(
+        "bus.zmq.curve core.messages core.outputs journal keys model system utils wire", "zmq"
+    ),
+    "relay": _allow(
+        "api bus core.messages core.outputs core.view journal model system wire", "msgspec"
+    ),
+    "commands": _allow("api core journal model wire", "msgspec"),
+    "plugin": _allow("shared", "supervisor"),
+    "supervisorctl": _allow("shared", "supervisor"),
+    "agent": _allow(
+        "api bus commands config core journal keys model publisher relay rules shared state "
+        "system wire",
+        "msgspec zmq",
+    ),
+    "client": _allow("api cli.errors cli.remote.server model shared utils wire", "supervisor zmq"),
+    "web": _allow(
+        "api client config model shared state.tokens system wire",
+        "h11 msgspec prometheus_client starlette uvicorn wsproto zmq",
+    ),
+    "recording": _allow("core.outputs journal model publisher system wire", "msgspec zmq"),
+    "top": _allow(
+        "api cli.commands.plans cli.commands.why cli.errors cli.remote cli.show client model "
+        "shared utils wire",
+        "rich textual zmq",
+    ),
+    "cli": _allow(
+        "api bus.invitation bus.nats.nkey bus.nats.server_conf bus.zmq.reception client config "
+        "keys model plugin.config_hook plugin.rpc publisher recording rules shared state system "
+        "top utils web.startup wire",
+        "rich supervisor typer zmq",
+    ),
+}
+
+#: Pairs of (importer, imported) that go against the order of the table. `cli` imports both
+#: packages, and both use its helpers. Do not add to this set.
+UPWARD_DEPENDENCIES = {("client", "cli"), ("top", "cli")}
+
+
+def row_of(module: str) -> str:
+    """Return the name of the row for `module` (without `supvisors.`), or '' if there is none."""
+    return max((name for name in ALLOWED if _within(module, name)), key=len, default="")
+
+
+def imports(source: str, modules: Collection[str]) -> Iterator[tuple[int, str]]:
+    """Yield the line number and dotted name of every import, including those in functions.
+
+    Args:
+        modules: the names of all our modules, to distinguish a submodule from an attribute.
+    """
+    for node in ast.walk(ast.parse(source)):
+        if isinstance(node, ast.Import):
+            yield from ((node.lineno, alias.name) for alias in node.names)
+        elif isinstance(node, ast.ImportFrom):
+            base = "." * node.level + (node.module or "")
+            for alias in node.names:
+                full = f"{base}.{alias.name}"
+                yield node.lineno, full if full in modules else base
+
+
+def forbidden_imports(module: str, source: str, modules: Collection[str]) -> list[str]:
+    """Return a message for each import in `source` that the table does not allow."""
+    _, _, inner = module.partition(".")
+    name = row_of(inner)
+    if inner and not name:
+        return [f"{module}: no row in ALLOWED; add one for its package"]
+    allowed = ALLOWED[name] if name else _allow(standard=frozenset())
+    return [
+        f"{module}:{line}: imports {imported}"
+        for line, imported in imports(source, modules)
+        if not _is_allowed(name, allowed, imported)
+    ]
+
+
+def _is_allowed(name: str, allowed: Allowed, imported: str) -> bool:
+    top, _, inner = imported.partition(".")
+    if top == "supvisors":
+        # Any module may import the top-level package, which only defines the version.
+        return not inner or any(_within(inner, each) for each in (name, *allowed.internal))
+    if top in sys.stdlib_module_names:
+        return allowed.standard is None or top in allowed.standard
+    return top in allowed.libraries
+
+
+def _within(module: str, package: str) -> bool:
+    return module == package or module.startswith(f"{package}.")
+
+
+def dead_modules(sources: dict[str, str], entries: Collection[str]) -> list[str]:
+    """Return the modules that are neither imported nor listed in `entries`."""
+    used = set(entries)
+    for source in sources.values():
+        for _, imported in imports(source, sources):
+            parts = imported.split(".")
+            used.update(".".join(parts[:count]) for count in range(1, len(parts) + 1))
+    return sorted(set(sources) - used)
