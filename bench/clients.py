@@ -8,8 +8,8 @@ Messages per second are taken twice: `flowing`, sent as fast as one sender can w
 receives, and `waiting`, all of them in the client's memory before it starts. The first is what
 the sender and the sockets allow, the second what the client alone would.
 
-Each program and each build has a time limit. One that hangs is killed, and the last line of the
-output says which it was, in which mode, at what step; likewise for one that ends by itself.
+Each program and each build has a time limit. One that hangs is killed, and the summary of
+missed goals says which it was, in which mode, at what step; likewise for one that ends by itself.
 """
 
 from __future__ import annotations
@@ -17,7 +17,6 @@ from __future__ import annotations
 import json
 import statistics
 import subprocess
-import sys
 import time
 from collections.abc import Iterator
 from contextlib import contextmanager
@@ -26,6 +25,7 @@ from typing import Any, Final
 
 import zmq
 
+from bench.goals import Goal, Scorecard
 from bench.raw import BODY
 from bench.table import percentiles_ms, row
 from supvisors import __version__
@@ -43,6 +43,17 @@ START_TIMEOUT_S: Final = 30.0
 RUN_TIMEOUT_S: Final = 60.0
 #: From look to look whether a program that starts has ended.
 LOOK_MS: Final = 100
+
+#: Goals by language and mode.
+RATIO_GOALS: Final = {
+    ("Java", "plain"): Goal("Java, plain: ratio to raw", 0.6, is_minimum=True),
+    ("Java", "sync"): Goal("Java, sync: ratio to raw", 0.4, is_minimum=True),
+    ("C++", "sync"): Goal("C++, sync: ratio to raw", 0.5, is_minimum=True),
+}
+LATENCY_GOALS: Final = {
+    ("Java", "plain"): Goal("Java, plain: 99th percentile, ms", 3),
+    ("Java", "sync"): Goal("Java, sync: 99th percentile, ms", 3),
+}
 
 
 Words = tuple[str, ...]
@@ -87,15 +98,15 @@ def _build(command: Words) -> None:
         raise _hung(command, "building", BUILD_TIMEOUT_S) from None
 
 
-def report(rounds: int, messages: int) -> None:
-    """Measure all modes of all languages in turn; exit with a line when a program fails."""
+def report(score: Scorecard, rounds: int, messages: int) -> None:
+    """Measure all modes of all languages in turn; a program that fails counts as a missed goal."""
     try:
-        _report(rounds, messages)
+        _report(score, rounds, messages)
     except ClientProgramError as error:
-        sys.exit(f"clients: {error}")
+        score.fail("clients", str(error))
 
 
-def _report(rounds: int, messages: int) -> None:
+def _report(score: Scorecard, rounds: int, messages: int) -> None:
     programs = {"Java": build_java(), "C++": build_cpp()}
     print(f"Clients, {messages} messages, medians of {rounds}; latency of {SAMPLES} messages\n")
     row("", "flowing/s", "ratio to raw", "waiting/s", "latency in ms: median, 99 %, maximum")
@@ -112,6 +123,10 @@ def _report(rounds: int, messages: int) -> None:
             wait = statistics.median(waiting[mode])
             delays = percentiles_ms(_delays(program, mode))
             row(f"{language}, {mode}", round(rate), round(rate / bare, 2), round(wait), delays)
+            if goal := RATIO_GOALS.get((language, mode)):
+                score.check(goal, rate / bare)
+            if goal := LATENCY_GOALS.get((language, mode)):
+                score.check(goal, delays[1])
     print()
 
 

@@ -17,6 +17,7 @@ from dataclasses import replace
 from pathlib import Path
 from typing import Any
 
+from bench.goals import Goal, Scorecard
 from bench.sites import cpu_ns, pss_mib
 from bench.table import percentiles_ms, row
 from supvisors.web.__main__ import NICENESS
@@ -41,8 +42,11 @@ ROUNDS = 5
 RATE_PER_S = 500
 EXITED = 100
 
+IDLE_CPU = Goal("idle HTTP server: % of a core", 0.2)
+IDLE_MEMORY = Goal("idle HTTP server: PSS, MiB", 35)
 
-def report(directory: Path, samples: int, seconds: int) -> None:
+
+def report(score: Scorecard, directory: Path, samples: int, seconds: int) -> None:
     """Print the three tables."""
     with hosted(directory) as host:
         caller = replace(host.anonymous, tls=make_certificate(directory))
@@ -52,10 +56,13 @@ def report(directory: Path, samples: int, seconds: int) -> None:
         caller.wait_ready()
         _head("cost", "% of a core", "PSS, MiB")
         time.sleep(6)  # the first statistics
-        _cost(
+        costs = _cost(
             {"door, idle": host.pid(), "its agent": host.pid("supvisors")},
             lambda: time.sleep(seconds),
         )
+        cpu_percent, memory_mib = costs["door, idle"]
+        score.check(IDLE_CPU, cpu_percent)
+        score.check(IDLE_MEMORY, memory_mib)
         _floods(directory, seconds // 3)
         with listen(host.site.event_port) as heard:
             heard.wait("address")
@@ -69,12 +76,17 @@ def _head(*titles: str) -> None:
     row(*["---"] * len(titles))
 
 
-def _cost(pids: dict[str, int], work: Callable[[], None]) -> None:
+def _cost(pids: dict[str, int], work: Callable[[], None]) -> dict[str, tuple[float, float]]:
+    """Print and return the CPU use (% of a core) and PSS (MiB) of each process during `work`."""
     began_ns, before = time.monotonic_ns(), {name: cpu_ns(pid) for name, pid in pids.items()}
     work()
+    costs = {}
     for name, pid in pids.items():
         share = (cpu_ns(pid) - before[name]) / (time.monotonic_ns() - began_ns)
-        row(name, f"{100 * share:.2f}", f"{pss_mib(pid):.1f}")
+        memory_mib = pss_mib(pid)
+        row(name, f"{100 * share:.2f}", f"{memory_mib:.1f}")
+        costs[name] = (100 * share, memory_mib)
+    return costs
 
 
 def _paced(count: int, per_s: float) -> Iterator[None]:

@@ -8,6 +8,7 @@ import sys
 import time
 from collections.abc import Callable
 from contextlib import ExitStack
+from functools import partial
 from pathlib import Path
 from typing import Any
 
@@ -61,8 +62,8 @@ def report(directory: Path, samples: int) -> None:
         context = stack.enter_context(zmq.Context())
         pairs = {case: _start(stack, context, directory, case) for case in CASES}
         for case, (ours, callback, stock) in pairs.items():
-            _wait(lambda c=callback: c.told, samples)
-            _wait(lambda s=stock: told_to_listener(s), stock_samples)
+            _wait(callback.told.copy, samples)
+            _wait(partial(told_to_listener, stock), stock_samples)
             state = "RUNNING" if case == "RUNNING" else "EXITED"
             a = percentiles_ms(_delays(ours, callback.told, case, samples))
             b = percentiles_ms(_delays(stock, told_to_listener(stock), case, stock_samples))

@@ -16,6 +16,7 @@ from collections.abc import Iterator
 from contextlib import ExitStack, contextmanager
 from pathlib import Path
 
+from bench.goals import Goal, Scorecard
 from bench.sites import cpu_s, pss_mib, wait_until
 from bench.table import row
 from tests.live.harness import Site, descriptors, wait_for
@@ -25,9 +26,16 @@ SIZE = 300
 FILES = 4096
 #: Supervisord replaces an agent that is silent for 15 s, so it is frozen too.
 FROZEN_S = 20
+SNAPSHOT_LOADED = "process list loaded"
+
+LAUNCH = Goal("mesh: launch to OPERATION, s", 10)
+IDLE_CPU = Goal("mesh: idle, % of a core", 6)
+DESCRIPTORS = Goal("mesh: descriptors per peer", 6)
+STARVED_LAUNCH = Goal("mesh: all RUNNING after a launch with nice 19, s", 60)
+STARVED_SNAPSHOTS = Goal("mesh: process snapshots loaded in a launch with nice 19", 900)
 
 
-def report(directory: Path, seconds: int) -> None:
+def report(score: Scorecard, directory: Path, seconds: int) -> None:
     """Start the host quietly, and once more with the lowest priority beside two busy loops."""
     print(f"One agent among {SIZE} addresses with keys, at a hard limit of {FILES} files\n")
     row("", "value")
@@ -39,19 +47,26 @@ def report(directory: Path, seconds: int) -> None:
     with ExitStack() as stack:
         stack.callback(site.clean)
         stack.enter_context(peers_of(site))
-        row("launch to OPERATION with all RUNNING, s", _launch(site))
+        launch_s = _launch(site)
+        row("launch to OPERATION with all RUNNING, s", launch_s)
+        score.check(LAUNCH, launch_s)
         wait_until(seconds / 2)
         pid = site.agent_pid()
         before_s = cpu_s(pid)
         wait_until(seconds)
-        row("idle, % of a core", round((cpu_s(pid) - before_s) / seconds * 100, 1))
+        idle_percent = round((cpu_s(pid) - before_s) / seconds * 100, 1)
+        row("idle, % of a core", idle_percent)
+        score.check(IDLE_CPU, idle_percent)
         row("PSS, MiB", round(pss_mib(pid)))
-        row("descriptors", len(descriptors(pid)))
-        _bad_times(site)
+        open_files = len(descriptors(pid))
+        row("descriptors", open_files)
+        # Rounding down leaves out the few dozen descriptors that an agent needs without any peer.
+        score.check(DESCRIPTORS, open_files // (SIZE - 1))
+        _bad_times(score, site)
     print()
 
 
-def _bad_times(site: Site) -> None:
+def _bad_times(score: Scorecard, site: Site) -> None:
     with busy_loops():
         pids = [site.pid, site.agent_pid()]
         for number in (signal.SIGSTOP, signal.SIGCONT):
@@ -69,13 +84,19 @@ def _bad_times(site: Site) -> None:
         wait_until(30)
     began_s = time.monotonic()
     _wait_all(site)
-    row("launch with nice 19 beside them: all RUNNING after their end, s", _since(began_s))
+    launch_s = _since(began_s)
+    row("launch with nice 19 beside them: all RUNNING after their end, s", launch_s)
+    score.check(STARVED_LAUNCH, launch_s)
     _row_of_verdicts("that launch", site)
+    snapshots = site.agent_log().count(SNAPSHOT_LOADED)
+    # Without this, rewording the log message would make the goal impossible to miss.
+    assert snapshots >= SIZE - 1, f"the log has too few {SNAPSHOT_LOADED!r} lines"
+    score.check(STARVED_SNAPSHOTS, snapshots)
 
 
 def _row_of_verdicts(when: str, site: Site) -> None:
     log = site.agent_log()
-    counts = [log.count(words) for words in ("to=SILENT", "host lost", "process list loaded")]
+    counts = [log.count(words) for words in ("to=SILENT", "host lost", SNAPSHOT_LOADED)]
     row(f"{when}: SILENT, lost, lists taken", ", ".join(map(str, counts)))
 
 

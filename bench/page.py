@@ -10,9 +10,11 @@ import time
 from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import contextmanager
+from dataclasses import replace
 
 from playwright.sync_api import BrowserContext, CDPSession
 
+from bench.goals import Goal, Scorecard
 from bench.table import percentiles_ms, row
 from supvisors.model import ProcessState
 from tests.page.browser import Tab, chromium, profile
@@ -21,6 +23,14 @@ from tests.web.synthetic import SyntheticAgent, synthetic
 
 RATE_PER_S, TURNS_PER_S = 500, 100
 VISIBLE_ROWS = 17
+
+MAIN_THREAD = Goal("main thread, %", 25)
+COMPLETE = Goal("complete, ms", 1000)
+CLICK = Goal("slowest click, ms", 100)
+PAINTED_MEDIAN = Goal("painted, median, ms", 25)
+PAINTED_P99 = Goal("painted, 99th percentile, ms", 100)
+HEAP_GROWTH = Goal("web UI: growth of the heap, %", 20)
+
 #: A task that is posted from an animation frame runs when that frame is painted. The cause of each
 #: change is the date of its publication, so the delay is read from the very text that is shown.
 PROBE = """
@@ -77,7 +87,7 @@ def _metrics(session: CDPSession) -> dict[str, float]:
     return {m["name"]: m["value"] for m in session.send("Performance.getMetrics")["metrics"]}
 
 
-def report(seconds: int) -> None:
+def report(score: Scorecard, seconds: int) -> None:
     """Print a row for each load; the first one is the reference."""
     titles = (
         "view, changes",
@@ -102,10 +112,18 @@ def report(seconds: int) -> None:
         context.add_init_script(PROBE)
         for title, among in loads.items():
             with _changing(agent, among):
-                row(title, *_measure(context, agent, title.partition(",")[0], seconds))
+                cells, measured = _measure(context, agent, title.partition(",")[0], seconds)
+            row(title, *cells)
+            for goal, value in measured.items():
+                score.check(replace(goal, name=f"web UI, {title}: {goal.name}"), value)
+            if among == VISIBLE_ROWS and PAINTED_MEDIAN not in measured:
+                score.fail(f"web UI, {title}", "no change was painted")
 
 
-def _measure(context: BrowserContext, agent: SyntheticAgent, view: str, seconds: int) -> list[str]:
+def _measure(
+    context: BrowserContext, agent: SyntheticAgent, view: str, seconds: int
+) -> tuple[list[str], dict[Goal, float]]:
+    """Return the cells of one table row, and the measured value for each goal."""
     tab = Tab(context, f"{agent.caller.url}/#/{view}")
     tab.wait_live()
     tab.wait_answered()
@@ -117,12 +135,12 @@ def _measure(context: BrowserContext, agent: SyntheticAgent, view: str, seconds:
     after = _metrics(session)
     busy_s, took_s = (after[name] - before[name] for name in ("TaskDuration", "Timestamp"))
     cells = [f"{(agent.number - first) / took_s:.0f}", f"{100 * busy_s / took_s:.1f}"]
-    cells += _times(tab) if view == "processes" else [""] * 3
+    time_cells, measured = _times(tab) if view == "processes" else ([""] * 3, {})
     tab.page.close()
-    return cells
+    return cells + time_cells, {MAIN_THREAD: 100 * busy_s / took_s, **measured}
 
 
-def _times(tab: Tab) -> list[str]:
+def _times(tab: Tab) -> tuple[list[str], dict[Goal, float]]:
     delays_ns = [1_000_000 * each for each in tab.page.evaluate("delays")]
     for number in range(20):
         tab.page.mouse.click(400, 270 + 32 * (number % 10))
@@ -134,18 +152,21 @@ def _times(tab: Tab) -> list[str]:
         tab.page.reload()
         tab.page.wait_for_timeout(2000)
         loads_ms.append(tab.page.evaluate("completeMs || Infinity"))
-    painted = "{:.0f} / {:.0f}".format(*percentiles_ms(delays_ns)) if delays_ns else ""
-    return [
-        f"{statistics.median(loads_ms):.0f}",
-        f"{statistics.median(clicks_ms):.0f} / {max(clicks_ms):.0f}",
-        painted and f"{painted} (of {len(delays_ns):,})",
-    ]
+    measured = {COMPLETE: statistics.median(loads_ms), CLICK: max(clicks_ms)}
+    painted = ""
+    if delays_ns:
+        median_ms, p99_ms, _ = percentiles_ms(delays_ns)
+        measured |= {PAINTED_MEDIAN: median_ms, PAINTED_P99: p99_ms}
+        painted = f"{median_ms:.0f} / {p99_ms:.0f} (of {len(delays_ns):,})"
+    clicks = f"{statistics.median(clicks_ms):.0f} / {max(clicks_ms):.0f}"
+    return [f"{measured[COMPLETE]:.0f}", clicks, painted], measured
 
 
-def report_heap(minutes: int) -> None:
+def report_heap(score: Scorecard, minutes: int) -> None:
     """Print the heap of one tab, which goes through its views and is never loaded again."""
     row("minute", "changes", "heap, MiB", "nodes", "listeners")
     row(*["---"] * 5)
+    heaps_mib = []
     with synthetic() as agent, chromium(is_whole=True) as browser, profile(browser) as context:
         fill(agent)
         tab = Tab(context, agent.caller, "processes")
@@ -158,11 +179,12 @@ def report_heap(minutes: int) -> None:
                 tab.wait_live()
                 session.send("HeapProfiler.collectGarbage")
                 now = _metrics(session)
-                heap = f"{now['JSHeapUsedSize'] / 2**20:.1f}"
+                heaps_mib.append(now["JSHeapUsedSize"] / 2**20)
                 row(
                     sixth * minutes // 6,
                     f"{agent.number:,}",
-                    heap,
+                    f"{heaps_mib[-1]:.1f}",
                     now["Nodes"],
                     now["JSEventListeners"],
                 )
+    score.check(HEAP_GROWTH, 100 * (heaps_mib[-1] / heaps_mib[0] - 1))

@@ -18,6 +18,7 @@ from typing import Any
 
 import zmq
 
+from bench.goals import Goal, Scorecard
 from bench.table import row
 from supvisors.core.outputs import Publish
 from supvisors.journal import Journal, JournalLimits
@@ -33,8 +34,11 @@ HERE = Path(__file__).parent
 AHEAD = 5_000
 VARIANTS = ("1", "2", "both", "2 journal", "2 CURVE", "1 CURVE")
 
+JOURNAL_RATIO = Goal("publisher with journal, one client: ratio to bare", 0.5, is_minimum=True)
+JOURNAL_COST = Goal("publisher: cost of the journal per event, µs", 3)
 
-def report(rounds: int, messages: int) -> None:
+
+def report(score: Scorecard, rounds: int, messages: int) -> None:
     """Measure each variant and the bare sockets in turn, for 1 client and for 10."""
     print(f"Publisher alone, {messages} prepared process events, medians of {rounds}\n")
     row("dialect", "clients", "messages per second", "ratio to bare PUB→SUB")
@@ -48,6 +52,11 @@ def report(rounds: int, messages: int) -> None:
         for variant, values in figures.items():
             rate = statistics.median(values)
             row(variant, clients, round(rate), round(rate / bare, 3))
+        if clients == 1:
+            with_journal = statistics.median(figures["2 journal"])
+            without_journal = statistics.median(figures["2"])
+            score.check(JOURNAL_RATIO, with_journal / bare)
+            score.check(JOURNAL_COST, 1e6 / with_journal - 1e6 / without_journal)
     print()
 
 

@@ -17,6 +17,8 @@
 Every figure that is quoted is measured side by side with its reference in the same run, on
 the same machine, at the same time or in turn; medians are of five rounds. Percentiles are
 over the samples of all rounds.
+
+The exit status is 1 if a measurement misses a goal. `bench/README.md` lists the known misses.
 """
 
 from __future__ import annotations
@@ -48,20 +50,22 @@ from bench import (
     top,
     way,
 )
+from bench.goals import Scorecard
 
 ROUNDS = 5
 
 
-def main() -> None:
-    """Run all measurements and print the tables."""
+def main(argv: list[str] | None = None) -> int:
+    """Run the selected measurements, print their tables and return the exit status."""
     parser = argparse.ArgumentParser(description="Measure Supvisors beside a stock supervisord.")
     parser.add_argument("--quick", action="store_true", help="a tenth of the samples")
     parser.add_argument("--samples", type=int, default=500, help="of each latency")
     parser.add_argument("--against", type=Path, help="another checkout, for way and start")
     parser.add_argument("only", nargs="*", help="latency, burst, pipeline, publishing, …")
-    arguments = parser.parse_args()
+    arguments = parser.parse_args(argv)
     only = set(arguments.only) or {"latency", "burst", "pipeline", "idle", "commands"}
     divisor = 10 if arguments.quick else 1
+    score = Scorecard()
     with ExitStack() as stack:
         directory = Path(stack.enter_context(tempfile.TemporaryDirectory(prefix="bench-")))
         machine = f"{os.uname().machine}, Linux {os.uname().release}"
@@ -74,24 +78,29 @@ def main() -> None:
             "burst": lambda: burst.report(directory, rounds=ROUNDS),
             "pipeline": lambda: pipeline.report(directory, ROUNDS, events=50_000 // divisor),
             "idle": lambda: idle.report(directory, seconds=60 // divisor),
-            "publishing": lambda: publishing.report(ROUNDS, messages=100_000 // divisor),
-            "page": lambda: page.report(seconds=30 // divisor),
-            "page-hour": lambda: page.report_heap(minutes=60 // divisor),
+            "publishing": lambda: publishing.report(score, ROUNDS, messages=100_000 // divisor),
+            "page": lambda: page.report(score, seconds=30 // divisor),
+            "page-hour": lambda: page.report_heap(score, minutes=60 // divisor),
             "joining": lambda: joining.report(joins=100 // divisor),
             "moving": lambda: moving.report(directory, rounds=1 if arguments.quick else ROUNDS),
             "commands": lambda: commands.report(directory, samples=samples),
-            "clients": lambda: clients.report(rounds=ROUNDS, messages=300_000 // divisor),
-            "door": lambda: door.report(directory, samples, seconds=30 // divisor),
+            "clients": lambda: clients.report(score, rounds=ROUNDS, messages=300_000 // divisor),
+            "door": lambda: door.report(score, directory, samples, seconds=30 // divisor),
             "top": lambda: top.report(seconds=30 // divisor),
-            "way": lambda: way.report(directory, sources, samples),
-            "start": lambda: way.report_start(directory, sources, ROUNDS, idle_s=30 / divisor),
-            "mesh": lambda: mesh.report(directory, seconds=20),
-            "scale": lambda: scale.report(sizes[:-1] if arguments.quick else sizes),
+            "way": lambda: way.report(score, directory, sources, samples),
+            "start": lambda: way.report_start(
+                score, directory, sources, ROUNDS, idle_s=30 / divisor
+            ),
+            "mesh": lambda: mesh.report(score, directory, seconds=20),
+            "scale": lambda: scale.report(score, sizes[:-1] if arguments.quick else sizes),
         }
+        if unknown := only - set(measures):
+            parser.error(f"unknown measurement {min(unknown)}; choose from {', '.join(measures)}")
         for name, measure in measures.items():
             if name in only:
                 measure()
+    return score.finish()
 
 
 if __name__ == "__main__":
-    main()
+    sys.exit(main())

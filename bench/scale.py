@@ -14,6 +14,7 @@ import time
 from collections import defaultdict
 from collections.abc import Callable
 
+from bench.goals import Goal, Scorecard
 from bench.table import row
 from supvisors.core.outputs import Output
 from tests.core.large import PROCESSES, LargeSite
@@ -30,20 +31,40 @@ STEPS = (
     "event of a peer",
     "order",
 )
+BEAT_BYTES = "bytes of a beat"
+#: The goals apply to this number of addresses.
+GOAL_SIZE = 1000
+#: Upper limits by column: medians in µs, or a size in bytes.
+LIMITS = {
+    "changed beat": 30,
+    "changed beat, decided alone": 30,
+    "tick": 1000,
+    "loss": 2000,
+    "list": 1000,
+    "own event": 20,
+    BEAT_BYTES: 500,
+}
 
 
-def report(sizes: tuple[int, ...] = SIZES) -> None:
+def report(score: Scorecard, sizes: tuple[int, ...] = SIZES) -> None:
     """Measure sites of several sizes and print the table."""
     print(f"The master among N addresses with {PROCESSES} processes each: medians in µs\n")
-    row("N", "programs", *STEPS, "bytes of a beat")
+    row("N", "programs", *STEPS, BEAT_BYTES)
     row(*["---"] * (len(STEPS) + 3))
     for is_same in (False, True):
         for size in sizes:
-            row(size, "same" if is_same else "own", *_measure(size, is_same))
+            programs = "same" if is_same else "own"
+            measured = _measure(size, is_same)
+            row(size, programs, *measured.values())
+            if size == GOAL_SIZE:
+                for column, limit in LIMITS.items():
+                    name = column if column == BEAT_BYTES else f"{column}, µs"
+                    goal = Goal(f"scale, {programs} programs: {name}", limit)
+                    score.check(goal, measured[column])
     print()
 
 
-def _measure(size: int, is_same: bool) -> list[int]:
+def _measure(size: int, is_same: bool) -> dict[str, int]:
     spent_ns: defaultdict[str, list[int]] = defaultdict(list)
 
     def probe(name: str, step: Callable[[], list[Output]]) -> list[Output]:
@@ -65,4 +86,5 @@ def _measure(size: int, is_same: bool) -> list[int]:
         return probe(name, step) if name == "order" else step()
 
     LargeSite(size, probe_orders, is_same=is_same).restart()  # a site that has lost no host
-    return [*(round(statistics.median(spent_ns[step]) / 1000) for step in STEPS), beat_bytes]
+    medians_us = {step: round(statistics.median(spent_ns[step]) / 1000) for step in STEPS}
+    return medians_us | {BEAT_BYTES: beat_bytes}

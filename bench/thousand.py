@@ -5,7 +5,8 @@
     make thousand ARGS=star                     the star alone
     make thousand ARGS="--hosts 200 launches"   `--help` has the other options
 
-`bench/README.md` explains the method.
+`bench/README.md` explains the method and lists the known misses. The exit status is 1 if a goal is
+missed or a part cannot be completed.
 """
 
 from __future__ import annotations
@@ -21,6 +22,7 @@ from pathlib import Path
 
 sys.path.insert(0, str(Path(__file__).parents[1]))
 
+from bench.goals import Goal, Scorecard
 from bench.mesh import busy_loops
 from bench.sites import cpu_s, wait_until
 from bench.table import row
@@ -38,21 +40,36 @@ HUB_VERDICT_S = 16
 OUTAGE_S = 8
 PATIENCE_S = 60
 RULES_PATIENCE_S = 300
+LAUNCH_GOAL_S = 30
 
 
 class Table:
     """The rows, each printed as soon as it is known."""
 
+    def __init__(self, score: Scorecard) -> None:
+        self._score = score
+        self._title = ""
+
     def begin(self, title: str) -> None:
+        """Print the header of a new table."""
+        self._title = title
         print()
         row(title, "measured", "goal", "")
         row("---", "---", "---", "---")
 
     def add(self, what: str, *values: float, most: float | None = None) -> None:
         """Print some figures; none of them may be above `most`."""
-        is_missed = most is not None and max(values) > most
         shown = ", ".join(f"{round(value, 1):,g}" for value in values)
-        row(what, shown, *(("", "") if most is None else (most, "missed" if is_missed else "met")))
+        if most is None:
+            row(what, shown, "", "")
+        else:
+            is_met = self._score.check(Goal(f"{self._title}: {what}", most), *values)
+            row(what, shown, most, "met" if is_met else "missed")
+
+    def fail(self, what: str, reason: str) -> None:
+        """Print and record a part that could not be completed."""
+        self._score.fail(f"{self._title}: {what}", reason)
+        row(what, reason, "", "missed")
 
 
 class Trial:
@@ -64,7 +81,9 @@ class Trial:
     def launch(self, what: str) -> None:
         site = self._site
         site.wait_all(site.is_up, PATIENCE_S)
-        self._table.add(f"{what} → all RUNNING, s", time.monotonic() - site.launched_s, most=30)
+        self._table.add(
+            f"{what} → all RUNNING, s", time.monotonic() - site.launched_s, most=LAUNCH_GOAL_S
+        )
         wait_until(VERDICT_S)
         by_members = sum(verdicts for _, verdicts in site.order("count").values())
         self._table.add("SILENT at directors, at members", site.verdicts(), by_members, most=0)
@@ -178,7 +197,7 @@ def _resident_mb(pid: int) -> float:
     return int(text.partition("VmRSS:")[2].split()[0]) * 1024 / 1e6
 
 
-def _options() -> argparse.Namespace:
+def _options(argv: list[str] | None) -> argparse.Namespace:
     parser = argparse.ArgumentParser(description="Hold a large site to its goals.")
     add: Callable[..., object] = parser.add_argument
     add("parts", nargs="*", help=", ".join(PARTS))
@@ -192,7 +211,7 @@ def _options() -> argparse.Namespace:
     add("--listed", action="store_true", help="the directors have all members in address_list")
     add("--walled", action="store_true", help="each member names a witness, whose port refuses")
     add("--keep", type=Path, help="a new directory for all logs, which stays")
-    options = parser.parse_args()
+    options = parser.parse_args(argv)
     if unknown := set(options.parts) - set(PARTS):
         parser.error(f"there is no part {unknown.pop()}: choose among {', '.join(PARTS)}")
     return options
@@ -209,7 +228,7 @@ def _run(directory: Path, table: Table, options: argparse.Namespace) -> None:
                     getattr(trial, step)()
                 assert not site.errors(), site.summary()
             except AssertionError as error:
-                row(name, " ".join(str(error).split())[:1000], "", "missed")
+                table.fail(name, " ".join(str(error).split())[:1000])
 
     parts, rest = options.parts or PARTS, (options.listed, options.walled, options.processes)
     hub, steps = Shape(options.hosts, False, *rest), [step for step in STEPS if step in parts]
@@ -230,14 +249,16 @@ def _run(directory: Path, table: Table, options: argparse.Namespace) -> None:
         on_site("launch of the star", star, [step for step in STEPS if "server" not in step])
 
 
-def main() -> None:
-    """Run the parts that are chosen, and print their tables."""
-    options, table = _options(), Table()
+def main(argv: list[str] | None = None) -> int:
+    """Run the selected parts, print their tables and return the exit status."""
+    options = _options(argv)
+    score = Scorecard()
     with ExitStack() as stack:
         made = options.keep or stack.enter_context(tempfile.TemporaryDirectory(prefix="bench-"))
         Path(made).mkdir(exist_ok=True)
-        _run(Path(made).resolve(), table, options)
+        _run(Path(made).resolve(), Table(score), options)
+    return score.finish()
 
 
 if __name__ == "__main__":
-    main()
+    sys.exit(main())

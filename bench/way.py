@@ -18,10 +18,11 @@ from collections import defaultdict
 from collections.abc import Iterator
 from contextlib import ExitStack, contextmanager
 from pathlib import Path
-from typing import Any
+from typing import Any, NamedTuple
 
 import zmq
 
+from bench.goals import Goal, Scorecard
 from bench.latency import CHILD, Callback
 from bench.sites import cpu_ns, pss_mib, rpc, wait_until
 from bench.table import percentiles_ms, row
@@ -39,6 +40,28 @@ CALLERS = 16
 QUIET = "stdout_logfile = NONE\nstderr_logfile = NONE\nautostart = false\n"
 
 Samples = defaultdict[str, list[int]]
+
+
+class Limits(NamedTuple):
+    """The latency goals of one row; None if there is no goal."""
+
+    median_ms: float | None = None
+    p99_ms: float | None = None
+
+
+EVENT_LIMITS = {
+    "exit → client, one host alone": Limits(1.5, 5),
+    "exit → client": Limits(1.5, 5),
+    "exit → client of another host": Limits(2.5, 7),
+    "startsecs → client": Limits(1.5, 5),
+    "startsecs → client of another host": Limits(2.5, 7),
+    f"exit → client, beside {CALLERS} callers": Limits(p99_ms=10),
+    f"first fork of {BURST} → client": Limits(median_ms=10),
+}
+START_LIMITS = {
+    "launch of three → OPERATION at all": Limits(median_ms=1200),
+    "supvisors status": Limits(median_ms=120),
+}
 
 
 class _Hosts(Cluster):
@@ -66,7 +89,7 @@ def _hosts(directory: Path, source: Path, programs: str, count: int = 3) -> Iter
         yield hosts
 
 
-def report(directory: Path, sources: dict[str, Path], samples: int) -> None:
+def report(score: Scorecard, directory: Path, sources: dict[str, Path], samples: int) -> None:
     """Measure each of the sources in turn, and print the stages."""
     (directory / "child.py").write_text(CHILD)
     child = f"{sys.executable} -I -S {directory}/child.py"
@@ -88,6 +111,16 @@ def report(directory: Path, sources: dict[str, Path], samples: int) -> None:
             with _hosts(directory, source, burst) as hosts:
                 _bursts(hosts, found[name])
     _table("median, 99th percentile and maximum in ms", found)
+    _check(score, EVENT_LIMITS, found["now"])
+
+
+def _check(score: Scorecard, limits: dict[str, Limits], samples: Samples) -> None:
+    for stage, limit in limits.items():
+        median_ms, p99_ms, _ = percentiles_ms(samples[stage])
+        if limit.median_ms is not None:
+            score.check(Goal(f"{stage}: median, ms", limit.median_ms), median_ms)
+        if limit.p99_ms is not None:
+            score.check(Goal(f"{stage}: 99th percentile, ms", limit.p99_ms), p99_ms)
 
 
 def _table(title: str, found: dict[str, Samples]) -> None:
@@ -222,7 +255,9 @@ def _delays(
 # --- the start -----------------------------------------------------------------------------
 
 
-def report_start(directory: Path, sources: dict[str, Path], rounds: int, idle_s: float) -> None:
+def report_start(
+    score: Scorecard, directory: Path, sources: dict[str, Path], rounds: int, idle_s: float
+) -> None:
     """Measure the start of three hosts, `supvisors status`, and their idle cost."""
     found: dict[str, Samples] = {name: defaultdict(list) for name in sources}
     for _ in range(rounds):
@@ -232,6 +267,7 @@ def report_start(directory: Path, sources: dict[str, Path], rounds: int, idle_s:
                 for _ in range(3):
                     found[name]["supvisors status"].append(_status(hosts.sites["alpha"]))
     _table("median, 99th percentile and maximum in ms", found)
+    _check(score, START_LIMITS, found["now"])
     row(f"three hosts idle for {idle_s:.0f} s, at the same time", "% of a core", "PSS, MiB")
     row("---", "---", "---")
     with ExitStack() as stack:
