@@ -1,0 +1,326 @@
+"""The complete input of the checker: what was configured, requested, injected and executed.
+
+The simulator and the chaos runs both fill in a `History`. All times are seconds on one true clock,
+whatever the clocks of the hosts show. An event that has not happened has the time `NEVER`.
+Programs are named by namespec (`application:name`).
+"""
+
+from __future__ import annotations
+
+import math
+from collections.abc import Collection, Iterable, Mapping
+from dataclasses import dataclass, field
+from enum import Enum, auto
+from typing import Final
+
+from supvisors.model import ApplicationRule, ConciliationStrategy, ProcessRule
+
+NEVER: Final = math.inf
+
+
+def application_of(program: str) -> str:
+    """Return the application part of a namespec."""
+    return program.partition(":")[0]
+
+
+@dataclass(frozen=True, kw_only=True)
+class Deadlines:
+    """The stated times within which the cluster must act.
+
+    Attributes:
+        message_s: for a message between two hosts to arrive and be acted on, without faults.
+        recovery_s: from the end of a fault until all hosts follow one master and are up to date.
+        stop_s: from the return of contact until a stopped program or a duplicate has ended.
+        settle_s: from the last fault or command until everything runs that should.
+        stop_timeout_s: after which the next stop sequence proceeds without a slow program.
+    """
+
+    message_s: float = 1.0
+    recovery_s: float = 25.0
+    stop_s: float = 45.0
+    settle_s: float = 150.0
+    stop_timeout_s: float = 10.0
+
+
+@dataclass(frozen=True, kw_only=True)
+class Configuration:
+    """The rules file and the options that apply to the whole history.
+
+    Attributes:
+        directors: the hosts that vote; empty if all do.
+        quorum: the option of that name; None for its default.
+        programs: the rule of each managed program. All other programs are unmanaged.
+    """
+
+    hosts: tuple[str, ...]
+    programs: Mapping[str, ProcessRule]
+    applications: Mapping[str, ApplicationRule]
+    directors: tuple[str, ...] = ()
+    quorum: int | None = None
+    conciliation: ConciliationStrategy = ConciliationStrategy.USER
+    deadlines: Deadlines = Deadlines()
+
+    @property
+    def voters(self) -> tuple[str, ...]:
+        return self.directors or self.hosts
+
+    @property
+    def allows_two_masters(self) -> bool:
+        """Whether the quorum is below a majority, as it is by default with two hosts."""
+        if self.quorum is None:
+            return len(self.voters) == 2
+        return 2 * self.quorum <= len(self.voters)
+
+
+class Action(Enum):
+    """The commands of Supvisors that can start or stop programs.
+
+    `supervisorctl start` and `stop` are not listed, because they appear in `Run`.
+    """
+
+    START = auto()
+    START_HERE = auto()
+    STOP = auto()
+    RESTART = auto()
+    ROLLING_RESTART = auto()
+    ENABLE = auto()
+    DISABLE = auto()
+    START_APPLICATION = auto()
+    STOP_APPLICATION = auto()
+    RESTART_APPLICATION = auto()
+    DRAIN = auto()
+    UNDRAIN = auto()
+    CONCILIATE = auto()
+    #: `cluster restart` or `cluster shutdown`.
+    END_CLUSTER = auto()
+
+
+class Result(Enum):
+    """What the operator received."""
+
+    PENDING = auto()
+    SUCCEEDED = auto()
+    #: Any error. The command may have been executed in part or in full.
+    FAILED = auto()
+    #: The connection was lost before a response arrived.
+    DISCONNECTED = auto()
+
+
+@dataclass(kw_only=True, eq=False)
+class Command:
+    """A command of an operator.
+
+    Attributes:
+        host: where it was issued.
+        targets: namespecs, one application or one host, depending on `action`.
+        waits: a success means that the work is finished, not only that it was accepted.
+        at_a_time: the limit of a rolling restart.
+        strategy: the argument of CONCILIATE.
+    """
+
+    action: Action
+    host: str
+    issued_s: float
+    targets: tuple[str, ...] = ()
+    waits: bool = False
+    at_a_time: int = 1
+    strategy: ConciliationStrategy | None = None
+    result: Result = Result.PENDING
+    answered_s: float = NEVER
+
+    def __str__(self) -> str:
+        name = " ".join([self.action.name.lower(), *self.targets])
+        return f"'{name}' ({self.host}, {self.issued_s:.2f} s, {self.result.name.lower()})"
+
+
+class FaultKind(Enum):
+    """What a fault prevents, regardless of how it was injected."""
+
+    #: The hosts may look dead while their programs run: a network fault, a freeze, an outage of
+    #: NATS, or the death of both supervisord and its agent.
+    UNREACHABLE = auto()
+    #: The hosts may be fenced, by an operator or by `auto_fence`, until the fences are lifted.
+    FENCED = auto()
+    #: The agent does not run, or its supervisord is reloading or shutting down.
+    AGENT_DOWN = auto()
+    #: Supervisord was killed, and its programs and its agent continue without it.
+    ORPHANED = auto()
+    #: Nothing runs on the host. This includes the time before its first boot.
+    HOST_DOWN = auto()
+
+
+@dataclass(eq=False)
+class Fault:
+    """An injected fault. For a partition, `hosts` contains the hosts of both sides."""
+
+    kind: FaultKind
+    hosts: tuple[str, ...]
+    start_s: float
+    end_s: float = NEVER
+
+
+class Origin(Enum):
+    """Who asked supervisord to start a run."""
+
+    AGENT = auto()
+    SUPERVISORCTL = auto()
+    AUTOSTART = auto()
+
+
+class Ending(Enum):
+    """Why a run ends."""
+
+    COMPLETED = auto()
+    CRASHED = auto()
+    START_FAILED = auto()
+    STOPPED_BY_AGENT = auto()
+    STOPPED_BY_SUPERVISORCTL = auto()
+    #: Stopped by `supervisorctl update`, which has not removed the group, and may never do so.
+    UNFINISHED_UPDATE = auto()
+    #: Stopped by a finished update, or by a reload.
+    UPDATED = auto()
+    SHUT_DOWN = auto()
+    POWER_LOST = auto()
+
+
+@dataclass(eq=False)
+class Run:
+    """One execution of a program on one host.
+
+    Supervisor's start retries and `autorestart` continue the same run, and so does the adoption
+    of an orphaned process by the next supervisord.
+
+    Attributes:
+        running_s: when it first reached RUNNING.
+        stopping_s: when supervisord began to stop it.
+        ending: set from `stopping_s` or `end_s` on, whichever comes first.
+    """
+
+    program: str
+    host: str
+    origin: Origin
+    start_s: float
+    running_s: float = NEVER
+    stopping_s: float = NEVER
+    end_s: float = NEVER
+    ending: Ending | None = None
+
+    def is_alive(self, at_s: float) -> bool:
+        return self.start_s <= at_s < self.end_s
+
+    def __str__(self) -> str:
+        return f"{self.program} (started on {self.host} at {self.start_s:.2f} s)"
+
+
+@dataclass(eq=False)
+class Installation:
+    """The period in which a running supervisord had a program in its configuration.
+
+    Attributes:
+        is_updated: the period ended with an update, a reload or a removal of the group, and not
+            with the end of supervisord.
+    """
+
+    program: str
+    host: str
+    start_s: float
+    end_s: float = NEVER
+    is_updated: bool = False
+
+
+@dataclass(frozen=True)
+class HostLoss:
+    """A master declared a host lost."""
+
+    host: str
+    at_s: float
+
+
+@dataclass
+class History:
+    """Everything that the checker may know. Each list is in chronological order.
+
+    Attributes:
+        clock_offsets: every setting of any host's wall clock, as (when, seconds ahead).
+    """
+
+    configuration: Configuration
+    commands: list[Command] = field(default_factory=list)
+    faults: list[Fault] = field(default_factory=list)
+    clock_offsets: list[tuple[float, float]] = field(default_factory=list)
+    losses: list[HostLoss] = field(default_factory=list)
+    runs: list[Run] = field(default_factory=list)
+    installations: list[Installation] = field(default_factory=list)
+
+
+class SupervisordRecorder:
+    """Records the runs and installations of one host, over all its supervisords."""
+
+    def __init__(self, history: History, host: str) -> None:
+        self._history = history
+        self._host = host
+        self._latest: dict[str, Run] = {}
+        self._installed: dict[str, Installation] = {}
+
+    def started(self, at_s: float, program: str, origin: Origin) -> None:
+        """Record a new run, unless the previous one has not ended."""
+        if self._alive(program) is None:
+            self._latest[program] = Run(program, self._host, origin, at_s)
+            self._history.runs.append(self._latest[program])
+
+    def running(self, at_s: float, program: str) -> None:
+        """Record that a process has reached RUNNING."""
+        if run := self._alive(program):
+            run.running_s = min(run.running_s, at_s)
+
+    def stopping(self, at_s: float, program: str, ending: Ending) -> None:
+        """Record that supervisord has begun to stop a process."""
+        run = self._alive(program)
+        if run is not None and run.ending is None:
+            run.stopping_s = at_s
+            run.ending = ending
+
+    def ended(self, at_s: float, program: str, ending: Ending = Ending.CRASHED) -> None:
+        """Record the end of a run that supervisord will not restart by itself.
+
+        `ending` is ignored if the run was being stopped. A crash before RUNNING is recorded as a
+        failed start.
+        """
+        if run := self._alive(program):
+            if ending is Ending.CRASHED and run.running_s == NEVER:
+                ending = Ending.START_FAILED
+            run.end_s = at_s
+            run.ending = run.ending or ending
+
+    def installed(self, at_s: float, programs: Iterable[str]) -> None:
+        """Record that supervisord has loaded programs; those that it already has are ignored."""
+        for program in programs:
+            if program not in self._installed:
+                self._installed[program] = Installation(program, self._host, at_s)
+                self._history.installations.append(self._installed[program])
+
+    def removed(self, at_s: float, programs: Iterable[str], stopped: Collection[str] = ()) -> None:
+        """Record that an update or a reload has removed programs.
+
+        Args:
+            stopped: the programs that this update stopped.
+        """
+        for program in programs:
+            self.ended(at_s, program, Ending.UPDATED)
+            run = self._latest.get(program)
+            if run and program in stopped and run.ending is Ending.UNFINISHED_UPDATE:
+                run.ending = Ending.UPDATED
+            installation = self._installed.pop(program)
+            installation.end_s = at_s
+            installation.is_updated = True
+
+    def exited(self, at_s: float, ending: Ending) -> None:
+        """Record that supervisord has ended, together with all its programs."""
+        for program, installation in self._installed.items():
+            self.ended(at_s, program, ending)
+            installation.end_s = at_s
+        self._installed.clear()
+
+    def _alive(self, program: str) -> Run | None:
+        run = self._latest.get(program)
+        return run if run is not None and run.end_s == NEVER else None
