@@ -217,15 +217,15 @@ class Installation:
     """The period in which a running supervisord had a program in its configuration.
 
     Attributes:
-        is_updated: the period ended with an update, a reload or a removal of the group, and not
-            with the end of supervisord.
+        ending: UPDATED after an update, a reload or the removal of the group; otherwise how
+            supervisord ended.
     """
 
     program: str
     host: str
     start_s: float
     end_s: float = NEVER
-    is_updated: bool = False
+    ending: Ending | None = None
 
 
 @dataclass(frozen=True)
@@ -312,13 +312,14 @@ class SupervisordRecorder:
                 run.ending = Ending.UPDATED
             installation = self._installed.pop(program)
             installation.end_s = at_s
-            installation.is_updated = True
+            installation.ending = Ending.UPDATED
 
     def exited(self, at_s: float, ending: Ending) -> None:
         """Record that supervisord has ended, together with all its programs."""
         for program, installation in self._installed.items():
             self.ended(at_s, program, ending)
             installation.end_s = at_s
+            installation.ending = ending
         self._installed.clear()
 
     def _alive(self, program: str) -> Run | None:

@@ -1,0 +1,398 @@
+"""Lists the causes for which the cluster may start or stop a slot, and matches starts to them.
+
+A cause justifies at most one start of each slot. It also expires once a run has satisfied it,
+so that an old command cannot excuse a start that happens much later.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from dataclasses import dataclass, replace
+from enum import Enum, auto
+from typing import Final
+
+from supvisors.model import ConciliationStrategy, RunningFailureStrategy, StartingFailureStrategy
+from tests.checker.failures import (
+    HOST_ENDINGS,
+    RESTART_WINDOW_S,
+    RESTARTING,
+    RESTARTS_MAX,
+    Failure,
+    cleared_s,
+    conciliations,
+    failures_of,
+    idle_s,
+    updates_s,
+)
+from tests.checker.history import NEVER, Action, Command, Ending, FaultKind, Origin, Run
+from tests.checker.report import Exemption
+from tests.checker.slots import RESTART_ACTIONS, Cluster, Slot
+
+
+class Kind(Enum):
+    """Why the cluster acts."""
+
+    RULE = auto()
+    #: A command that names the program.
+    PROGRAM_COMMAND = auto()
+    #: A command for the whole application, or for the whole cluster.
+    APPLICATION_COMMAND = auto()
+    #: RESTART_APPLICATION or STOP_APPLICATION.
+    APPLICATION_STRATEGY = auto()
+    #: The application lost its last process, and starts again in order.
+    ORDERED_FAILOVER = auto()
+    #: The previous run crashed, was lost or interrupted, or failed to start.
+    REPLACEMENT = auto()
+    #: The agent stopped the previous run, and the program may still be wanted.
+    RESUMPTION = auto()
+    #: The following only stop programs.
+    DRAIN = auto()
+    CONFLICT = auto()
+    START_TIMEOUT = auto()
+    STARTING_FAILURE = auto()
+
+
+#: The causes that act on a whole application, in the order of its sequences.
+ORDERED: Final = (Kind.RULE, Kind.APPLICATION_COMMAND, Kind.APPLICATION_STRATEGY)
+
+_ANY: Final = frozenset({None, *Ending})
+_HAS_RUN: Final = frozenset(Ending)
+_UNFINISHED: Final = _HAS_RUN - {Ending.COMPLETED}
+
+
+@dataclass(frozen=True, eq=False)
+class Cause:
+    """A reason to start or stop a slot, valid from `at_s` on.
+
+    Attributes:
+        known_s: by when the master has acted on it, if it could.
+        restarts: it also justifies stopping the runs that began before `known_s`.
+        after: the endings of the previous run after which it applies; None stands for no run.
+        is_retry: it counts toward the restart limit.
+    """
+
+    kind: Kind
+    at_s: float
+    known_s: float = NEVER
+    source: Command | Run | None = None
+    restarts: bool = False
+    after: frozenset[Ending | None] = _ANY
+    is_retry: bool = False
+    exemption: Exemption | None = None
+
+
+class Causes:
+    """The causes of all starts and stops that agents requested for the managed programs.
+
+    Attributes:
+        failures: by slot.
+        of_start: by run, the causes that were still unused at its start. Empty for a start
+            without a cause.
+        of_stop: by run, the causes that can explain why an agent stopped it.
+        over_limit: the runs whose only cause was a crash beyond the restart limit.
+    """
+
+    def __init__(self, cluster: Cluster) -> None:
+        self._cluster = cluster
+        self._calm_after = cluster.timeline.calm_after
+        self.failures = {slot: list(failures_of(cluster, slot)) for slot in cluster.slots}
+        self.of_start: dict[Run, list[Cause]] = {}
+        self.of_stop: dict[Run, list[Cause]] = {}
+        self.over_limit: set[Run] = set()
+        self._all: dict[Slot, list[Cause]] = {}
+        self._used: set[Cause] = set()
+        failovers = {
+            name: list(self._failovers(name)) for name in cluster.configuration.applications
+        }
+        for slot in cluster.slots:
+            causes = [*self._requests(slot), *self._replacements(slot), *self._strategies(slot)]
+            causes += [_for_slot(cause, slot) for cause in failovers[slot.application]]
+            self._all[slot] = causes
+            self._match(slot)
+
+    def current(self, slot: Slot, at_s: float) -> list[Cause]:
+        """Return the causes of a slot that have not expired at a time, whether used or not."""
+        previous = slot.last_ended(at_s)
+        return [
+            cause
+            for cause in self._all[slot]
+            if cause.at_s <= at_s
+            and (previous.ending if previous else None) in cause.after
+            and not self._has_expired(cause, slot, at_s)
+        ]
+
+    def unused(self, slot: Slot, at_s: float) -> list[Cause]:
+        """Return the causes for which a slot may start at a time."""
+        return [cause for cause in self.current(slot, at_s) if cause not in self._used]
+
+    def application_failures(self, slot: Slot, strategy: RunningFailureStrategy) -> list[Failure]:
+        """Return the failures with one strategy in the application of a slot."""
+        members = self._cluster.members(slot.application)
+        return [f for member in members for f in self.failures[member] if f.strategy is strategy]
+
+    # --- matching ---------------------------------------------------------------------------
+
+    def _match(self, slot: Slot) -> None:
+        starts = [(run.start_s, False, run) for run in slot.runs if run.origin is Origin.AGENT]
+        stops = [(r.stopping_s, True, r) for r in slot.runs if r.ending is Ending.STOPPED_BY_AGENT]
+        retries_s: list[float] = []
+        for at_s, is_stop, run in sorted(starts + stops, key=lambda event: event[:2]):
+            if is_stop:
+                self._explain_stop(slot, run)
+                continue
+            causes = self.unused(slot, at_s)
+            self.of_start[run] = causes
+            self._use(slot, run, causes)
+            if causes and all(cause.is_retry for cause in self.current(slot, at_s)):
+                retries_s = [each_s for each_s in retries_s if at_s - each_s < RESTART_WINDOW_S]
+                retries_s.append(at_s)
+                if len(retries_s) > RESTARTS_MAX:
+                    self.over_limit.add(run)
+            else:
+                retries_s = []
+
+    def _use(self, slot: Slot, run: Run, causes: list[Cause]) -> None:
+        """Mark the causes that a start has certainly used up, choosing the weakest."""
+        previous = slot.last_ended(run.start_s)
+        own = [cause for cause in causes if previous is not None and cause.source is previous]
+        if own and previous is not None:
+            self._used.update(own)
+            stop_causes = self.of_stop.get(previous, [])
+            self._used.update(stop_causes if len(stop_causes) == 1 else ())
+        elif causes:
+            self._used.add(min(causes, key=lambda c: (bool(c.exemption), c.restarts, c.at_s)))
+
+    def _has_expired(self, cause: Cause, slot: Slot, at_s: float) -> bool:
+        for run in slot.runs:
+            is_ordered = run.origin is Origin.AGENT
+            seen_s = run.start_s if is_ordered else self._cluster.reported_s(run, run.start_s)
+            if cause.restarts:
+                is_satisfied = cause.known_s < run.start_s and seen_s < at_s
+            else:
+                seen_s = max(seen_s, cause.known_s)
+                is_satisfied = seen_s < min(run.stopping_s, run.end_s, at_s)
+            if is_satisfied and cause.source is not run:
+                return True
+        return False
+
+    # --- causes of starts -------------------------------------------------------------------
+
+    def _cause(self, kind: Kind, at_s: float, source: Command | Run | None) -> Cause:
+        return Cause(kind, at_s, self._calm_after(at_s), source)
+
+    def _requests(self, slot: Slot) -> Iterator[Cause]:
+        if slot.is_automatic:
+            yield self._cause(Kind.RULE, 0.0, None)
+        for command in slot.commands:
+            named = self._cause(Kind.PROGRAM_COMMAND, command.issued_s, command)
+            whole = replace(named, kind=Kind.APPLICATION_COMMAND)
+            match command.action:
+                case Action.START | Action.START_HERE | Action.RESTART:
+                    yield replace(named, restarts=command.action in RESTART_ACTIONS)
+                case Action.ROLLING_RESTART:
+                    yield replace(named, restarts=True, after=_HAS_RUN)
+                case Action.ENABLE:
+                    yield replace(named, after=_ANY if slot.is_automatic else _UNFINISHED)
+                case Action.START_APPLICATION if slot.rule.start_sequence > 0:
+                    is_done = slot.rule.wait_exit and self._is_in_service(slot, whole)
+                    yield replace(whole, after=_ANY - {Ending.COMPLETED}) if is_done else whole
+                case Action.RESTART_APPLICATION:
+                    yield _for_slot(replace(whole, restarts=True), slot)
+                case Action.END_CLUSTER:
+                    after = _ANY if slot.is_automatic else _UNFINISHED
+                    yield replace(whole, restarts=True, after=after)
+
+    def _is_in_service(self, slot: Slot, cause: Cause) -> bool:
+        """Return whether a program that depends on an init job ran while a start was handled."""
+        return any(
+            self._cluster.reported_s(run, run.start_s) <= cause.at_s
+            and cause.known_s < min(run.stopping_s, run.end_s)
+            and not self._cluster.timeline.is_disturbed(run.host, cause.at_s, cause.known_s)
+            for other in self._cluster.members(slot.application)
+            if other.rule.start_sequence > 0 and not other.rule.wait_exit
+            for run in other.runs
+        )
+
+    def _replacements(self, slot: Slot) -> Iterator[Cause]:
+        for run in slot.runs:
+            cause = self._cause(Kind.REPLACEMENT, run.end_s, run)
+            if run.ending in (Ending.START_FAILED, Ending.UPDATED, Ending.UNFINISHED_UPDATE):
+                yield cause
+            elif run.ending in HOST_ENDINGS:
+                may_move = slot.rule.running_failure_strategy in RESTARTING
+                boot_s = self._cluster.timeline.next_boot(run.host, run.end_s)
+                is_free = may_move or slot.ready_s(run) > run.end_s
+                yield cause if is_free else self._cause(Kind.REPLACEMENT, boot_s, run)
+            elif run.ending is Ending.CRASHED:
+                for update_s in updates_s(self._cluster, run)[:1]:
+                    yield self._cause(Kind.REPLACEMENT, update_s, run)
+        for failure in self.failures[slot]:
+            yield from self._after_failure(failure)
+
+    def _after_failure(self, failure: Failure) -> Iterator[Cause]:
+        slot = failure.slot
+        run = failure.run
+        cause = self._cause(Kind.REPLACEMENT, failure.at_s, run)
+        cause = replace(cause, exemption=failure.exemption, is_retry=not failure.is_loss)
+        ready_s = slot.ready_s(run)
+        if failure.strategy is RunningFailureStrategy.RESTART_APPLICATION:
+            yield replace(cause, kind=Kind.APPLICATION_STRATEGY, restarts=True)
+        elif failure.strategy is RunningFailureStrategy.RESTART_PROCESS:
+            yield cause
+        if failure.is_loss and ready_s > failure.at_s:
+            yield cause  # an interrupted start begins again, whatever the strategy
+        elif failure.is_loss and self._cluster.reported_s(run, ready_s) > failure.at_s:
+            yield replace(cause, exemption=failure.exemption or Exemption.UNREPORTED_START)
+
+    def _strategies(self, slot: Slot) -> Iterator[Cause]:
+        """Yield the causes that come from failures anywhere in the application."""
+        delay_s = self._cluster.deadlines.recovery_s  # covers the longest back-off
+        for failure in self.application_failures(slot, RunningFailureStrategy.RESTART_APPLICATION):
+            if failure.slot is not slot:
+                known_s = self._calm_after(failure.at_s, lasting_s=delay_s)
+                cause = Cause(Kind.APPLICATION_STRATEGY, failure.at_s, known_s, failure.run)
+                yield _for_slot(replace(cause, restarts=True, exemption=failure.exemption), slot)
+        for failure in self.application_failures(slot, RunningFailureStrategy.STOP_APPLICATION):
+            cause = self._cause(Kind.ORDERED_FAILOVER, cleared_s(self._cluster, failure), None)
+            yield _for_slot(replace(cause, restarts=True, exemption=failure.exemption), slot)
+
+    def _failovers(self, application: str) -> Iterator[Cause]:
+        """Yield a cause for each event that may leave an application without a live process."""
+        cluster = self._cluster
+        for start_s, end_s, after, exemption in self._interruptions(application):
+            at_s = idle_s(cluster, application, start_s, self._calm_after(end_s))
+            if at_s < NEVER:
+                cause = Cause(Kind.ORDERED_FAILOVER, at_s, self._calm_after(end_s))
+                yield replace(cause, restarts=True, after=after, exemption=exemption)
+
+    def _interruptions(
+        self, application: str
+    ) -> Iterator[tuple[float, float, frozenset[Ending | None], Exemption | None]]:
+        cluster = self._cluster
+        members = cluster.members(application)
+        not_failed = _ANY - {Ending.CRASHED}
+        for slot in members:
+            for failure in self.failures[slot]:
+                if failure.is_loss:
+                    back_s = self._back_s(failure.run, failure.at_s)
+                    yield failure.at_s, back_s, not_failed, failure.exemption
+            for run in slot.runs:
+                if run.ending is Ending.SHUT_DOWN:
+                    yield run.end_s, self._back_s(run, run.end_s), not_failed, None
+                for drain in cluster.drained[run.host].possibly_set(run.stopping_s):
+                    if run.ending is Ending.STOPPED_BY_AGENT:
+                        yield max(drain.issued_s, run.start_s), run.end_s, not_failed, None
+        is_automatic = any(slot.is_automatic for slot in members)
+        for at_s in self._updates_s(members, is_automatic=is_automatic):
+            yield at_s, at_s, _ANY, None
+        for at_s in self._cold_starts_s() if is_automatic else ():
+            yield at_s, at_s, _ANY, None
+
+    def _back_s(self, run: Run, at_s: float) -> float:
+        boot_s = self._cluster.timeline.next_boot(run.host, run.end_s)
+        return boot_s if run.ending in HOST_ENDINGS and boot_s < NEVER else at_s
+
+    def _updates_s(self, members: list[Slot], *, is_automatic: bool) -> list[float]:
+        """Return the times of the updates that may start an application again."""
+        times_s = set()
+        for run in (run for slot in members for run in slot.runs):
+            if is_automatic or run.ending is not Ending.COMPLETED:
+                times_s.update(updates_s(self._cluster, run)[:1])
+        return sorted(times_s)
+
+    def _cold_starts_s(self) -> list[float]:
+        """Return the times at which every director had rebooted since the previous such time."""
+        voters = set(self._cluster.configuration.voters)
+        boots = [
+            (fault.end_s, fault.hosts[0])
+            for fault in self._cluster.history.faults
+            if fault.kind is FaultKind.HOST_DOWN and fault.start_s > 0.0 and fault.end_s < NEVER
+        ]
+        times_s = []
+        booted: set[str] = set()
+        for at_s, host in sorted(boots):
+            booted.add(host)
+            if booted >= voters:
+                times_s.append(at_s)
+                booted.clear()
+        return times_s
+
+    # --- causes of stops --------------------------------------------------------------------
+
+    def _explain_stop(self, slot: Slot, run: Run) -> None:
+        halts = list(self._halts(slot, run))
+        others = [*self._stop_requests(slot, run), *self._other_stops(slot, run)]
+        self.of_stop[run] = halts + others
+        if others or not halts:
+            self._all[slot].append(self._cause(Kind.RESUMPTION, run.end_s, run))
+
+    def _halts(self, slot: Slot, run: Run) -> Iterator[Cause]:
+        """Yield the causes that stop a run and leave its program down."""
+        delay_s = self._cluster.deadlines.recovery_s
+        for failure in self.application_failures(slot, RunningFailureStrategy.STOP_APPLICATION):
+            known_s = self._calm_after(failure.at_s, lasting_s=delay_s)
+            if failure.at_s <= run.stopping_s and run.start_s <= known_s:
+                yield Cause(Kind.APPLICATION_STRATEGY, failure.at_s, source=failure.run)
+        if conciliations(self._cluster, slot, run) == {ConciliationStrategy.STOP}:
+            yield Cause(Kind.CONFLICT, run.stopping_s)
+
+    def _stop_requests(self, slot: Slot, run: Run) -> Iterator[Cause]:
+        at_s = run.stopping_s
+        for write in slot.stopped.possibly_set(at_s):
+            source = write.source
+            is_whole = isinstance(source, Command) and source.action is not Action.STOP
+            kind = Kind.APPLICATION_COMMAND if is_whole else Kind.PROGRAM_COMMAND
+            yield Cause(kind, write.issued_s, source=source)
+        for cause in self._all[slot]:
+            is_due = cause.restarts and cause.at_s <= at_s and run.start_s <= cause.known_s
+            if is_due and cause not in self._used:
+                yield cause
+        for write in self._cluster.drained[run.host].possibly_set(run.start_s, at_s):
+            yield Cause(Kind.DRAIN, write.issued_s, source=write.source)
+
+    def _other_stops(self, slot: Slot, run: Run) -> Iterator[Cause]:
+        cluster = self._cluster
+        at_s = run.stopping_s
+        if conciliations(cluster, slot, run) - {ConciliationStrategy.STOP}:
+            yield Cause(Kind.CONFLICT, at_s)
+        for fault in cluster.timeline.faults(FaultKind.ORPHANED, run.host):
+            if run.start_s <= fault.start_s <= at_s <= self._calm_after(fault.start_s):
+                yield Cause(Kind.DRAIN, fault.start_s)  # programs move away from a dead supervisord
+        ready_s = min(slot.ready_s(run), at_s)
+        if cluster.timeline.has_fault(run.host, run.start_s, ready_s) and (
+            at_s <= cluster.reported_s(run, ready_s)
+        ):
+            yield Cause(Kind.START_TIMEOUT, at_s)
+        if any(self._may_fail_start(other, run) for other in cluster.members(slot.application)):
+            yield Cause(Kind.STARTING_FAILURE, at_s)
+
+    def _may_fail_start(self, slot: Slot, stopped: Run) -> bool:
+        """Return whether a slot may have stopped its application by failing to start."""
+        rule = slot.rule
+        if not rule.required or rule.starting_failure_strategy is not StartingFailureStrategy.STOP:
+            return False
+        at_s = stopped.stopping_s
+        runs = [run for run in slot.runs if run.start_s <= at_s]
+        if any(
+            slot.ready_s(run) == NEVER and stopped.start_s <= self._calm_after(run.end_s)
+            for run in runs
+        ):
+            return True
+        # It may also have failed without a run, because it is disabled or fits nowhere.
+        is_done = rule.wait_exit and any(stopped.start_s <= run.end_s <= at_s for run in runs)
+        return not (is_done or any(self._is_known_to_run(slot, run, at_s) for run in runs))
+
+    def _is_known_to_run(self, slot: Slot, run: Run, at_s: float) -> bool:
+        return self._cluster.reported_s(run, slot.ready_s(run)) <= at_s and (
+            run.is_alive(at_s) or run.ending is Ending.STOPPED_BY_AGENT
+        )
+
+
+def _for_slot(cause: Cause, slot: Slot) -> Cause:
+    """Return one slot's share of an application's restart.
+
+    A program with start sequence 0 is only restarted. It is neither started for the first time
+    nor repeated.
+    """
+    after = cause.after if slot.rule.start_sequence > 0 else cause.after & _UNFINISHED
+    return replace(cause, after=after)

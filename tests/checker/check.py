@@ -1,0 +1,37 @@
+"""Checks a history against the promises of the orchestration (docs/internals/checker.md).
+
+The checker is independent of what it checks. It imports nothing from `supvisors.core`, and it
+never sees the state of an agent, a log line or the text of a message.
+"""
+
+from __future__ import annotations
+
+from tests.checker.causes import Causes
+from tests.checker.commands import check_commands
+from tests.checker.convergence import check_convergence
+from tests.checker.history import History
+from tests.checker.ordering import check_rolling_restarts, check_start_order, check_stop_order
+from tests.checker.report import Report
+from tests.checker.safety import check_causes, check_one_copy, check_stops_hold
+from tests.checker.slots import Cluster
+
+
+def check(history: History, now_s: float) -> Report:
+    """Return the violations of a history that is complete up to `now_s`.
+
+    Call this after all faults have ended, apart from hosts that stay down, and again later for
+    as long as a violation is open.
+    """
+    cluster = Cluster(history, now_s)
+    causes = Causes(cluster)
+    report = Report()
+    check_causes(cluster, causes, report)
+    check_one_copy(cluster, report)
+    check_stops_hold(cluster, report)
+    check_start_order(cluster, causes, report)
+    check_stop_order(cluster, causes, report)
+    check_rolling_restarts(cluster, causes, report)
+    check_commands(cluster, report)
+    check_convergence(cluster, causes, report)
+    report.violations.sort(key=lambda violation: violation.at_s)
+    return report

@@ -1,0 +1,233 @@
+"""Checks that, once faults and commands cease, everything runs that should, and nothing changes."""
+
+from __future__ import annotations
+
+from supvisors.model import ConciliationStrategy, RunningFailureStrategy, StartingFailureStrategy
+from tests.checker.causes import ORDERED, Causes, Kind
+from tests.checker.commands import failed_hosts
+from tests.checker.desired import Write
+from tests.checker.failures import (
+    HOST_ENDINGS,
+    RESTARTING,
+    RESTARTS_MAX,
+    Failure,
+    cleared_s,
+    conciliations,
+    updates_s,
+)
+from tests.checker.history import NEVER, Action, Command, Ending, Origin, Result, Run
+from tests.checker.ordering import is_blocking
+from tests.checker.report import Exemption, Property, Report, Violation
+from tests.checker.slots import RESTART_ACTIONS, Cluster, Slot
+
+
+def check_convergence(cluster: Cluster, causes: Causes, report: Report) -> None:
+    """Check the state of the cluster at the end of the history."""
+    for slot in cluster.slots:
+        alive = slot.alive(cluster.now_s)
+        if not alive:
+            _check_is_rightly_down(cluster, causes, slot, report)
+        if len(alive) > 1 and _must_conciliate(cluster, alive[-1]):
+            detail = f"{slot} still runs on {', '.join(run.host for run in alive)}"
+            report.add(cluster.overdue(Property.ONE_COPY, "unresolved", detail))
+        for failure in causes.failures[slot]:
+            _check_application_strategy(cluster, causes, failure, report)
+    _check_nothing_changes(cluster, report)
+
+
+def _must_conciliate(cluster: Cluster, youngest: Run) -> bool:
+    return cluster.configuration.conciliation is not ConciliationStrategy.USER or any(
+        command.action is Action.CONCILIATE
+        and command.result is Result.SUCCEEDED
+        and cluster.reported_s(youngest, youngest.start_s) <= command.issued_s
+        and cluster.timeline.is_calm(command.issued_s, cluster.now_s)
+        for command in cluster.history.commands
+    )
+
+
+def _check_is_rightly_down(cluster: Cluster, causes: Causes, slot: Slot, report: Report) -> None:
+    now_s = cluster.now_s
+    request = slot.stopped.certainly_cleared(now_s)
+    if request is None or slot.disabled.possibly_set(now_s) or _is_held_up(cluster, causes, slot):
+        return
+    last = slot.last_ended(now_s)
+    avoid: set[str] = set()
+    if last is not None and (newer := _newer_request(cluster, slot, last)):
+        request = newer
+    elif last is not None:
+        # Of copies that ended at about the same time, any may have been the master's.
+        calm_after = cluster.timeline.calm_after
+        runs = [last, *(r for r in slot.duplicates(last) if calm_after(r.end_s) > last.end_s)]
+        if not all(_needs_replacement(cluster, causes, slot, run) for run in runs):
+            return
+        avoid = failed_hosts(slot) | _timed_out_hosts(causes, runs)
+    if not cluster.fitting_hosts(slot, now_s, avoid):
+        return
+    exemption = request.exemption
+    if last is not None and last.ending is Ending.UNFINISHED_UPDATE:
+        exemption = Exemption.UNFINISHED_UPDATE
+    report.add(_left_down(cluster, causes, slot, last, request), exemption)
+
+
+def _left_down(
+    cluster: Cluster, causes: Causes, slot: Slot, last: Run | None, request: Write
+) -> Violation:
+    detail = f"{slot} is down, although it is wanted by {request} and fits on a host"
+    if last is None or last.ending is None:
+        return cluster.overdue(Property.CONVERGENCE, "never-started", detail)
+    detail += f"; its last run: {last.ending.name.lower()} on {last.host} at {last.end_s:.2f} s"
+    if last.ending is Ending.COMPLETED:
+        return cluster.overdue(Property.JOB_ONCE, "not-run", detail)
+    sources = [cause.source for cause in causes.of_stop.get(last, [])]
+    if any(
+        isinstance(s, Command) and s.action in (*RESTART_ACTIONS, Action.DRAIN) for s in sources
+    ):
+        return cluster.overdue(Property.COMMANDS, "left-down", detail)
+    if last.ending in HOST_ENDINGS:
+        return cluster.overdue(Property.CONVERGENCE, "not-failed-over", detail)
+    if last.ending in (Ending.UPDATED, Ending.UNFINISHED_UPDATE):
+        return cluster.overdue(Property.CONVERGENCE, "down-after-update", detail)
+    return cluster.overdue(Property.CONVERGENCE, "not-restarted", detail)
+
+
+def _newer_request(cluster: Cluster, slot: Slot, last: Run) -> Write | None:
+    """Return a successful request that came when the end of the last run was known."""
+    known_s = cluster.timeline.calm_after(last.end_s)
+    for write in slot.stopped.clearing_writes(cluster.now_s):
+        command = write.source
+        if isinstance(command, Command) and command.issued_s >= known_s:
+            # Starting an application that is in service does not repeat its jobs.
+            is_done = last.ending is Ending.COMPLETED
+            if not (is_done and command.action is Action.START_APPLICATION):
+                return write
+    return None
+
+
+def _needs_replacement(cluster: Cluster, causes: Causes, slot: Slot, run: Run) -> bool:
+    """Return whether the way in which a run ended obliges the cluster to start another."""
+    is_restarting = slot.rule.running_failure_strategy in RESTARTING
+    is_rolling = any(command.action is Action.ROLLING_RESTART for command in slot.commands)
+    match run.ending:
+        case Ending.COMPLETED:
+            return False
+        case Ending.CRASHED if slot.rule.wait_exit:
+            return False
+        case Ending.CRASHED:
+            is_retried = is_restarting and not _may_be_given_up(cluster, slot)
+            return is_retried or _is_updated_in_place(cluster, run)
+        case Ending.START_FAILED:
+            return not (slot.rule.wait_exit or is_rolling or _may_be_given_up(cluster, slot))
+        case Ending.POWER_LOST | Ending.SHUT_DOWN:
+            is_back = cluster.timeline.next_boot(run.host, run.end_s) < NEVER
+            must_move = is_restarting or slot.ready_s(run) == NEVER
+            return is_back or (run.ending is Ending.POWER_LOST and must_move)
+        case Ending.STOPPED_BY_AGENT:
+            final = {ConciliationStrategy.STOP, ConciliationStrategy.RUNNING_FAILURE}
+            is_stuck = is_rolling and run.host not in cluster.fitting_hosts(slot, cluster.now_s)
+            return not (is_stuck or final & conciliations(cluster, slot, run))
+    return True
+
+
+def _is_updated_in_place(cluster: Cluster, run: Run) -> bool:
+    reboot_s = cluster.timeline.next_boot(run.host, run.end_s)
+    return any(run.end_s <= at_s < reboot_s for at_s in updates_s(cluster, run))
+
+
+def _timed_out_hosts(causes: Causes, runs: list[Run]) -> set[str]:
+    stops = ((run, cause) for run in runs for cause in causes.of_stop.get(run, []))
+    return {run.host for run, cause in stops if cause.kind is Kind.START_TIMEOUT}
+
+
+def _may_be_given_up(cluster: Cluster, slot: Slot) -> bool:
+    """Return whether a slot has failed often enough to have reached the restart limit."""
+    is_shared = slot.rule.running_failure_strategy is RunningFailureStrategy.RESTART_APPLICATION
+    slots = [s for s in cluster.members(slot.application) if is_shared or s.program == slot.program]
+    endings = [run.ending for each in slots for run in each.runs]
+    return endings.count(Ending.CRASHED) + endings.count(Ending.START_FAILED) > RESTARTS_MAX
+
+
+def _is_held_up(cluster: Cluster, causes: Causes, slot: Slot) -> bool:
+    """Return whether a failure of another program may keep a slot down."""
+    starts_s = [write.issued_s for write in slot.stopped.clearing_writes(cluster.now_s)]
+    for failure in causes.application_failures(slot, RunningFailureStrategy.STOP_APPLICATION):
+        run = failure.run
+        is_back = failure.is_loss and cluster.timeline.next_boot(run.host, run.end_s) < NEVER
+        is_back = is_back and run.ending in HOST_ENDINGS and _can_start(cluster, failure.slot)
+        if not is_back and max(starts_s) < cluster.timeline.calm_after(failure.at_s):
+            return True
+    last = slot.last_ended(cluster.now_s)
+    kinds = {cause.kind for cause in causes.current(slot, cluster.now_s)}
+    is_first_start = last is None or slot.ready_s(last) == NEVER
+    is_first_start = is_first_start or bool(kinds & {*ORDERED, Kind.ORDERED_FAILOVER})
+    for other in cluster.members(slot.application):
+        if other is slot or not is_blocking(other) or _is_satisfied(cluster, causes, other):
+            continue
+        if other.rule.starting_failure_strategy is StartingFailureStrategy.STOP:
+            return True
+        if is_first_start and other in cluster.earlier(slot):
+            return True
+    return False
+
+
+def _can_start(cluster: Cluster, slot: Slot) -> bool:
+    now_s = cluster.now_s
+    is_forbidden = slot.stopped.possibly_set(now_s) or slot.disabled.possibly_set(now_s)
+    return not is_forbidden and bool(cluster.fitting_hosts(slot, now_s))
+
+
+def _is_satisfied(cluster: Cluster, causes: Causes, slot: Slot) -> bool:
+    """Return whether a required slot certainly blocks nothing at the end of the history."""
+    if slot.alive(cluster.now_s):
+        return True
+    last = slot.last_ended(cluster.now_s)
+    if last is None or last.ending is not Ending.COMPLETED:
+        return False
+    return _can_start(cluster, slot) or not causes.unused(slot, cluster.now_s)
+
+
+def _check_application_strategy(
+    cluster: Cluster, causes: Causes, failure: Failure, report: Report
+) -> None:
+    """Check that STOP_APPLICATION and RESTART_APPLICATION have stopped the other programs."""
+    slot = failure.slot
+    run = failure.run
+    if failure.strategy is RunningFailureStrategy.STOP_APPLICATION:
+        is_due = cleared_s(cluster, failure) == NEVER
+    else:
+        is_due = failure.strategy is RunningFailureStrategy.RESTART_APPLICATION
+        is_due = is_due and not _may_be_given_up(cluster, slot)
+    has_failed = run.ending is (Ending.POWER_LOST if failure.is_loss else Ending.CRASHED)
+    if (
+        not (is_due and has_failed and slot.rule.single and run.origin is Origin.AGENT)
+        or (failure.is_loss and cluster.timeline.next_boot(run.host, run.end_s) < NEVER)
+        or slot.duplicates(run)
+        or cluster.reported_s(run, slot.ready_s(run)) > run.end_s
+        or (not failure.is_loss and cluster.down_before_report_s(run, run.end_s) < NEVER)
+        or not _is_left_alone(cluster, slot, run.start_s)
+    ):
+        return
+    for other in cluster.members(slot.application):
+        for survivor in other.alive(cluster.now_s):
+            if survivor.start_s < run.end_s and _is_left_alone(cluster, other, run.start_s):
+                detail = f"{failure.strategy} of {run} has not stopped {survivor}"
+                report.add(cluster.overdue(Property.CONVERGENCE, "strategy-ignored", detail))
+
+
+def _is_left_alone(cluster: Cluster, slot: Slot, since_s: float) -> bool:
+    """Return whether no operator has touched a slot since a time."""
+    writes = slot.stopped.sets + slot.stopped.clears
+    return (
+        all(write.applied_s < since_s + cluster.deadlines.message_s for write in writes)
+        and not slot.stopped.possibly_set(since_s, NEVER)
+        and not slot.disabled.possibly_set(since_s, NEVER)
+    )
+
+
+def _check_nothing_changes(cluster: Cluster, report: Report) -> None:
+    for run in cluster.history.runs:
+        times_s = [run.start_s] if run.origin is Origin.AGENT else []
+        times_s += [run.stopping_s] if run.ending is Ending.STOPPED_BY_AGENT else []
+        for at_s in times_s:
+            if at_s > cluster.quiet_since_s(at_s) + cluster.deadlines.settle_s:
+                detail = f"{run} was started or stopped after the cluster had to be settled"
+                report.add(Violation(Property.CONVERGENCE, "unsettled", at_s, detail))

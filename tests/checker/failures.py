@@ -1,0 +1,137 @@
+"""Finds the events to which a failure strategy applies, and those that restart an application."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from dataclasses import dataclass
+from typing import Final
+
+from supvisors.model import ConciliationStrategy, RunningFailureStrategy
+from tests.checker.history import NEVER, Action, Ending, FaultKind, Run
+from tests.checker.report import Exemption
+from tests.checker.slots import Cluster, Slot
+
+#: A crashing program is restarted this many times within the window (docs/applications.md).
+RESTARTS_MAX: Final = 5
+RESTART_WINDOW_S: Final = 600.0
+RESTARTING: Final = (
+    RunningFailureStrategy.RESTART_PROCESS,
+    RunningFailureStrategy.RESTART_APPLICATION,
+)
+HOST_ENDINGS: Final = (Ending.POWER_LOST, Ending.SHUT_DOWN)
+
+
+@dataclass(frozen=True)
+class Failure:
+    """An event after which the master may apply the running failure strategy of a slot.
+
+    Attributes:
+        is_loss: the host failed, and not the program.
+        exemption: set if the run had really ended in another way, which the master did not know.
+    """
+
+    slot: Slot
+    run: Run
+    at_s: float
+    is_loss: bool
+    exemption: Exemption | None = None
+
+    @property
+    def strategy(self) -> RunningFailureStrategy:
+        return self.slot.rule.running_failure_strategy
+
+
+def failures_of(cluster: Cluster, slot: Slot) -> Iterator[Failure]:
+    """Yield the crashes and losses of a slot."""
+    for run in slot.runs:
+        if run.ending is Ending.CRASHED:
+            yield Failure(slot, run, run.end_s, is_loss=False)
+        if run.ending is Ending.STOPPED_BY_AGENT and ConciliationStrategy.RUNNING_FAILURE in (
+            conciliations(cluster, slot, run)
+        ):
+            yield Failure(slot, run, run.stopping_s, is_loss=False)
+        lost_s = _lost_s(cluster, run)
+        if lost_s < NEVER:
+            had_ended = run.end_s < lost_s and run.ending not in HOST_ENDINGS
+            yield Failure(slot, run, lost_s, True, Exemption.UNREPORTED_END if had_ended else None)
+
+
+def _lost_s(cluster: Cluster, run: Run) -> float:
+    """Return from when the master may consider a run lost with its host, or `NEVER`."""
+    timeline = cluster.timeline
+    times_s = [loss.at_s for loss in cluster.history.losses if loss.host == run.host]
+    times_s += [fault.start_s for fault in timeline.faults(FaultKind.ORPHANED, run.host)]
+    times_s += [
+        each.end_s
+        for each in cluster.history.installations
+        if (each.host, each.program, each.ending) == (run.host, run.program, Ending.POWER_LOST)
+    ]
+    if timeline.is_partitioned(run.host, run.start_s):
+        times_s.append(run.start_s)  # a command that was delayed beyond the declaration
+    reported_s = cluster.reported_s(run, run.end_s)
+    return min((at_s for at_s in times_s if run.start_s <= at_s <= reported_s), default=NEVER)
+
+
+def conciliations(cluster: Cluster, slot: Slot, run: Run) -> set[ConciliationStrategy]:
+    """Return the strategies by which the master may have stopped a run as a duplicate."""
+    at_s = run.stopping_s
+    calm_after = cluster.timeline.calm_after
+    duplicates = [o for o in slot.duplicates(run) if o.start_s <= at_s <= calm_after(o.end_s)]
+    if not duplicates:
+        return set()
+    strategies = {
+        command.strategy
+        for command in cluster.history.commands
+        if command.action is Action.CONCILIATE
+        and command.strategy is not None
+        and command.issued_s <= at_s
+        and run.start_s <= calm_after(command.issued_s)
+    }
+    return (strategies | {cluster.configuration.conciliation}) - {ConciliationStrategy.USER}
+
+
+def cleared_s(cluster: Cluster, failure: Failure) -> float:
+    """Return from when a STOP_APPLICATION failure may no longer keep its application stopped."""
+    run = failure.run
+    times_s = [other.start_s for other in failure.slot.runs if other.start_s > run.start_s]
+    times_s += [
+        write.issued_s
+        for write in failure.slot.stopped.clears
+        if write.applied_s > run.start_s and write.source is not run
+    ]
+    times_s += updates_s(cluster, run)
+    if failure.is_loss:
+        is_down = run.ending in HOST_ENDINGS
+        times_s.append(cluster.timeline.next_boot(run.host, run.end_s) if is_down else failure.at_s)
+    return max(failure.at_s, min(times_s, default=NEVER))
+
+
+def updates_s(cluster: Cluster, run: Run) -> list[float]:
+    """Return when an update or a reload replaced a run's program on its host, after its start."""
+    return [
+        each.end_s
+        for each in cluster.history.installations
+        if (each.host, each.program, each.ending) == (run.host, run.program, Ending.UPDATED)
+        and each.end_s >= run.start_s
+    ]
+
+
+def idle_s(cluster: Cluster, application: str, start_s: float, end_s: float) -> float:
+    """Return the first time in a period at which an application may seem to have no process.
+
+    Processes on partitioned or drained hosts do not count. The result is `NEVER` if there is no
+    such time.
+    """
+    timeline = cluster.timeline
+    runs = [run for slot in cluster.members(application) for run in slot.runs]
+    moments_s = [start_s, *(run.end_s for run in runs), *(x.at_s for x in cluster.history.losses)]
+    for at_s in sorted(at_s for at_s in moments_s if start_s <= at_s <= min(end_s, cluster.now_s)):
+        if all(
+            timeline.is_partitioned(run.host, at_s)
+            or cluster.drained[run.host].possibly_set(at_s)
+            or cluster.is_unknown(run, at_s)
+            for run in runs
+            if run.is_alive(at_s)
+        ):
+            return at_s
+    return NEVER

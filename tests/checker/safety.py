@@ -1,0 +1,129 @@
+"""The properties that a single start or stop can violate."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+
+from tests.checker.causes import Causes
+from tests.checker.history import NEVER, Action, Ending, Origin, Run
+from tests.checker.report import Exemption, Property, Report, Violation
+from tests.checker.slots import Cluster, Slot
+
+
+def agent_starts(cluster: Cluster) -> Iterator[tuple[Slot, Run]]:
+    """Yield every run of a managed program that an agent started."""
+    for slot in cluster.slots:
+        yield from ((slot, run) for run in slot.runs if run.origin is Origin.AGENT)
+
+
+def partition(cluster: Cluster, at_s: float, *hosts: str) -> Exemption | None:
+    """Return the exemption for a partition if one of some hosts is wrongly considered dead."""
+    is_partitioned = any(cluster.timeline.is_partitioned(host, at_s) for host in hosts)
+    return Exemption.PARTITION if is_partitioned else None
+
+
+def check_causes(cluster: Cluster, causes: Causes, report: Report) -> None:
+    """Check that each start and stop has a cause, so that a job runs once for each request."""
+    for slot, run in agent_starts(cluster):
+        found = causes.of_start[run]
+        exemption = partition(cluster, run.start_s, run.host)
+        if run in causes.over_limit:
+            detail = f"{run} was restarted beyond the restart limit"
+            report.add(Violation(Property.CAUSE, "restart-limit", run.start_s, detail), exemption)
+        if all(cause.exemption for cause in found):
+            report.add(_uncaused_start(slot, run), found[0].exemption if found else exemption)
+    for run, found in causes.of_stop.items():
+        if not found:
+            detail = f"{run} was stopped without a cause"
+            violation = Violation(Property.CAUSE, "stop", run.stopping_s, detail)
+            report.add(violation, partition(cluster, run.stopping_s, run.host))
+    _check_other_programs(cluster, report)
+
+
+def _uncaused_start(slot: Slot, run: Run) -> Violation:
+    previous = slot.last_ended(run.start_s)
+    if previous is None or previous.ending is None:
+        return Violation(Property.CAUSE, "start", run.start_s, f"{run} has no cause")
+    detail = f"{run} has no cause; the previous run {previous.ending.name.lower()}"
+    detail += f" on {previous.host} at {previous.end_s:.2f} s"
+    if previous.ending is Ending.COMPLETED:
+        return Violation(Property.JOB_ONCE, "repeated", run.start_s, detail)
+    return Violation(Property.CAUSE, "start", run.start_s, detail)
+
+
+def _check_other_programs(cluster: Cluster, report: Report) -> None:
+    """Check that agents touch an unmanaged program, or a forbidden host, only on request."""
+    allowed = {(slot.program, host) for slot in cluster.slots for host in slot.hosts}
+    for run in cluster.history.runs:
+        if (run.program, run.host) in allowed:
+            continue
+        is_managed = run.program in cluster.configuration.programs
+        times_s = [run.start_s] if run.origin is Origin.AGENT else []
+        if run.ending is Ending.STOPPED_BY_AGENT and not is_managed:
+            times_s.append(run.stopping_s)
+        for at_s in times_s:
+            if not any(
+                run.program in command.targets
+                and (command.action is Action.START_HERE or not is_managed)
+                and command.issued_s <= at_s
+                and at_s <= max(command.answered_s, cluster.timeline.calm_after(command.issued_s))
+                for command in cluster.history.commands
+            ):
+                detail = f"no rule and no command allows an agent to start or stop {run}"
+                report.add(Violation(Property.CAUSE, "outside-rules", at_s, detail))
+
+
+def check_one_copy(cluster: Cluster, report: Report) -> None:
+    """Check that no start adds a second copy."""
+    for slot in cluster.slots:
+        for index, run in enumerate(slot.runs):
+            for first in slot.runs[:index]:
+                if first.is_alive(run.start_s):
+                    detail = f"{run} is a second copy of {first}"
+                    violation = Violation(Property.ONE_COPY, "duplicate", run.start_s, detail)
+                    report.add(violation, _duplicate_exemption(cluster, slot, first, run))
+
+
+def _duplicate_exemption(cluster: Cluster, slot: Slot, first: Run, run: Run) -> Exemption | None:
+    # The master's command may have been on its way when the operator started the first copy.
+    known_s = cluster.reported_s(first, first.start_s) + cluster.deadlines.message_s
+    if cluster.is_manual(slot, run) or (cluster.is_manual(slot, first) and run.start_s < known_s):
+        return Exemption.MANUAL_START
+    return partition(cluster, run.start_s, first.host, run.host)
+
+
+def check_stops_hold(cluster: Cluster, report: Report) -> None:
+    """Check that a stopped or disabled program does not start, and that a stop is completed."""
+    for slot in cluster.slots:
+        for run in slot.runs:
+            _check_start_is_allowed(cluster, slot, run, report)
+            _check_stop_is_completed(cluster, slot, run, report)
+
+
+def _check_start_is_allowed(cluster: Cluster, slot: Slot, run: Run, report: Report) -> None:
+    for kind, switch in (("started", slot.stopped), ("disabled", slot.disabled)):
+        write = switch.certainly_set(run.start_s)
+        if write is None:
+            continue
+        timeline = cluster.timeline
+        if run.start_s < write.acknowledged_s + cluster.deadlines.message_s:
+            continue  # the start was already on its way
+        is_received = run.start_s > timeline.delivered(write.acknowledged_s, write.host, run.host)
+        violation = Violation(Property.STOP_HOLDS, kind, run.start_s, f"{run} came after {write}")
+        report.add(violation, write.exemption or (None if is_received else Exemption.PARTITION))
+
+
+def _check_stop_is_completed(cluster: Cluster, slot: Slot, run: Run, report: Report) -> None:
+    for stop in slot.stopped.sets:
+        since_s = max(stop.acknowledged_s, run.start_s)
+        due_s = cluster.timeline.calm_after(since_s, run.host, lasting_s=cluster.deadlines.stop_s)
+        at_s = min(due_s, cluster.now_s)
+        if since_s == NEVER or not run.is_alive(at_s):
+            continue
+        write = slot.stopped.certainly_set(at_s)
+        if write is not None and write.source is stop.source:
+            detail = f"{run} still runs after {write}"
+            is_open = due_s > cluster.now_s
+            violation = Violation(Property.STOP_HOLDS, "still-running", at_s, detail, is_open)
+            report.add(violation, write.exemption)
+            return

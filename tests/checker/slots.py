@@ -1,0 +1,287 @@
+"""Arranges a history by slot: a single-instance program, or one replica of an `each` program."""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Iterator
+from dataclasses import dataclass, field, replace
+from typing import Final
+
+from supvisors.model import AddressMarker, ProcessRule, own_index
+from tests.checker.desired import RULE, Switch, Write
+from tests.checker.history import (
+    NEVER,
+    Action,
+    Command,
+    Ending,
+    FaultKind,
+    History,
+    Origin,
+    Run,
+    application_of,
+)
+from tests.checker.report import Exemption, Property, Violation
+from tests.checker.timeline import Timeline
+
+LOADING_MAX: Final = 100
+APPLICATION_ACTIONS: Final = (
+    Action.START_APPLICATION,
+    Action.STOP_APPLICATION,
+    Action.RESTART_APPLICATION,
+)
+RESTART_ACTIONS: Final = (Action.RESTART, Action.ROLLING_RESTART, Action.RESTART_APPLICATION)
+
+
+@dataclass(eq=False, kw_only=True)
+class Slot:
+    """The runs of a slot and the commands that apply to it.
+
+    Attributes:
+        hosts: where its rule allows it to run.
+        is_automatic: the rules start it without a command.
+    """
+
+    program: str
+    rule: ProcessRule
+    hosts: tuple[str, ...]
+    is_automatic: bool
+    runs: list[Run]
+    stopped: Switch
+    disabled: Switch
+    commands: list[Command] = field(default_factory=list)
+
+    @property
+    def application(self) -> str:
+        return application_of(self.program)
+
+    def alive(self, at_s: float) -> list[Run]:
+        """Return the runs that are alive at a time."""
+        return [run for run in self.runs if run.is_alive(at_s)]
+
+    def last_ended(self, at_s: float) -> Run | None:
+        """Return the run that ended last, up to a time."""
+        ended = (run for run in self.runs if run.end_s <= at_s)
+        return max(ended, key=lambda run: run.end_s, default=None)
+
+    def ready_s(self, run: Run) -> float:
+        """Return when the start of a run succeeded; an init job must complete for that."""
+        if run.ending is Ending.COMPLETED:
+            return run.end_s if self.rule.wait_exit else min(run.running_s, run.end_s)
+        return NEVER if self.rule.wait_exit else run.running_s
+
+    def duplicates(self, run: Run) -> list[Run]:
+        """Return the other runs that were alive at some time during a run."""
+        return [
+            other
+            for other in self.runs
+            if other is not run and other.start_s < run.end_s and run.start_s < other.end_s
+        ]
+
+    def __str__(self) -> str:
+        return self.program if self.rule.single else f"{self.program} on {self.hosts[0]}"
+
+
+class Cluster:
+    """A history up to `now_s`, with the lookups that the properties share.
+
+    Attributes:
+        slots: of all managed programs.
+        drained: by host.
+    """
+
+    def __init__(self, history: History, now_s: float) -> None:
+        self.history = history
+        self.now_s = now_s
+        self.configuration = history.configuration
+        self.deadlines = history.configuration.deadlines
+        self.timeline = Timeline(history)
+        self.drained = {host: self._drain_switch(host) for host in self.configuration.hosts}
+        self.slots = list(self._slots())
+        for slot in self.slots:
+            self._add_writes(slot)
+
+    def members(self, application: str) -> list[Slot]:
+        """Return the slots of an application."""
+        return [slot for slot in self.slots if slot.application == application]
+
+    def earlier(self, slot: Slot) -> list[Slot]:
+        """Return the slots of the same application that have a lower start sequence."""
+        return [
+            other
+            for other in self.members(slot.application)
+            if 0 < other.rule.start_sequence < slot.rule.start_sequence
+        ]
+
+    def reported_s(self, run: Run, event_s: float) -> float:
+        """Return by when the master knows of an event of a run."""
+        return self.timeline.calm_after(event_s, run.host)
+
+    def down_before_report_s(self, run: Run, event_s: float) -> float:
+        """Return when a run's host went down before it had to report an event, or `NEVER`."""
+        reported_s = self.reported_s(run, event_s)
+        starts_s = (f.start_s for f in self.timeline.faults(FaultKind.HOST_DOWN, run.host))
+        return min((at_s for at_s in starts_s if event_s <= at_s < reported_s), default=NEVER)
+
+    def is_manual(self, slot: Slot, run: Run) -> bool:
+        """Return whether a run was started on its host without the master."""
+        return run.origin is not Origin.AGENT or any(
+            command.action is Action.START_HERE
+            and command.host == run.host
+            and command.issued_s <= run.start_s <= self.timeline.calm_after(command.issued_s)
+            for command in slot.commands
+        )
+
+    def is_unknown(self, run: Run, at_s: float) -> bool:
+        """Return whether the master may not know yet of a run that it did not start."""
+        return run.origin is not Origin.AGENT and at_s < self.reported_s(run, run.start_s)
+
+    def quiet_since_s(self, at_s: float) -> float:
+        """Return the time of the last fault, command or unprompted exit up to `at_s`."""
+        times_s = [command.issued_s for command in self.history.commands]
+        for fault in self.history.faults:
+            is_over = fault.end_s < NEVER or fault.kind is not FaultKind.HOST_DOWN
+            if fault.start_s <= at_s:
+                times_s.append(min(fault.end_s, at_s) if is_over else fault.start_s)
+        for each in self.history.installations:
+            times_s += [each.start_s, each.end_s]
+        for run in (run for slot in self.slots for run in slot.runs):
+            if run.origin is not Origin.AGENT:
+                times_s.append(run.start_s)
+            if run.ending not in (Ending.STOPPED_BY_AGENT, Ending.START_FAILED):
+                times_s.append(run.end_s)
+        return max((each_s for each_s in times_s if each_s <= at_s), default=0.0)
+
+    def overdue(self, property_: Property, kind: str, detail: str) -> Violation:
+        """Return a violation for work that is undone at the end of the history."""
+        is_open = self.now_s < self.quiet_since_s(self.now_s) + self.deadlines.settle_s
+        return Violation(property_, kind, self.now_s, detail, is_open)
+
+    def fitting_hosts(self, slot: Slot, at_s: float, avoid: Collection[str] = ()) -> list[str]:
+        """Return the hosts on which a slot can certainly be started at a time."""
+        installed = {
+            each.host
+            for each in self.history.installations
+            if each.program == slot.program and each.start_s <= at_s < each.end_s
+        }
+        return [
+            host
+            for host in slot.hosts
+            if host in installed
+            and host not in avoid
+            and not self.drained[host].possibly_set(at_s)
+            and self._loading(host, at_s, slot) + slot.rule.expected_loading <= LOADING_MAX
+        ]
+
+    def _loading(self, host: str, at_s: float, without: Slot) -> int:
+        others = (slot for slot in self.slots if slot is not without)
+        runs = ((slot, run) for slot in others for run in slot.alive(at_s))
+        return sum(slot.rule.expected_loading for slot, run in runs if run.host == host)
+
+    def _slots(self) -> Iterator[Slot]:
+        for program, rule in self.configuration.programs.items():
+            application = self.configuration.applications[application_of(program)]
+            runs = [run for run in self.history.runs if run.program == program]
+            allowed = _allowed_hosts(program, rule, self.configuration.hosts)
+            for hosts in [allowed] if rule.single else [(host,) for host in allowed]:
+                yield Slot(
+                    program=program,
+                    rule=rule,
+                    hosts=hosts,
+                    is_automatic=rule.start_sequence > 0 and application.start_sequence > 0,
+                    runs=[run for run in runs if rule.single or run.host in hosts],
+                    stopped=Switch(self.timeline),
+                    disabled=Switch(self.timeline),
+                )
+
+    def _drain_switch(self, host: str) -> Switch:
+        switch = Switch(self.timeline)
+        for command in self.history.commands:
+            if command.targets == (host,) and command.action in (Action.DRAIN, Action.UNDRAIN):
+                writes = switch.sets if command.action is Action.DRAIN else switch.clears
+                writes.append(Write.of(command, self.timeline))
+        return switch
+
+    def _add_writes(self, slot: Slot) -> None:
+        if slot.is_automatic:
+            slot.stopped.clears.append(RULE)
+        for command in self.history.commands:
+            if _applies(command, slot):
+                slot.commands.append(command)
+                self._add_command(slot, command)
+        for run in slot.runs:
+            if run.origin is Origin.SUPERVISORCTL:
+                slot.stopped.clears.append(self._local_write(run, run.start_s, run.start_s))
+            if run.ending is Ending.STOPPED_BY_SUPERVISORCTL:
+                write = self._local_write(run, run.stopping_s, run.end_s)
+                # Stopping one of two copies need not stop the other.
+                others = [o for o in slot.duplicates(run) if self._is_current(o, run.stopping_s)]
+                slot.stopped.sets.append(write.uncertain() if others else write)
+
+    def _is_current(self, run: Run, at_s: float) -> bool:
+        return self.timeline.calm_after(run.end_s) > at_s
+
+    def _add_command(self, slot: Slot, command: Command) -> None:
+        write = Write.of(command, self.timeline)
+        has_sequence = slot.rule.start_sequence > 0
+        match command.action:
+            case Action.STOP | Action.STOP_APPLICATION:
+                slot.stopped.sets.append(
+                    write.uncertain() if self._is_fenced(slot, write) else write
+                )
+            case Action.START:
+                slot.stopped.clears.append(write)
+            case Action.START_APPLICATION if has_sequence:
+                slot.stopped.clears.append(write)
+            case Action.RESTART | Action.RESTART_APPLICATION:
+                # A restart need not start a stopped replica, or a stopped sequence 0 program.
+                is_named = command.action is Action.RESTART
+                is_certain = slot.rule.single and (is_named or has_sequence)
+                slot.stopped.clears.append(write if is_certain else write.uncertain())
+            case Action.START_HERE:
+                slot.stopped.clears.append(write.uncertain())
+            case Action.DISABLE:
+                slot.disabled.sets.append(write)
+            case Action.ENABLE:
+                slot.disabled.clears.append(write)
+                slot.stopped.clears.append(write.uncertain())  # it also lifts an operator's stop
+            case Action.END_CLUSTER if not slot.is_automatic:
+                slot.stopped.sets.append(write.uncertain())
+
+    def _is_fenced(self, slot: Slot, write: Write) -> bool:
+        """Return whether a stop may apply only to the replicas that its fenced host reaches."""
+        return not slot.rule.single and any(
+            fault.start_s <= write.issued_s <= fault.end_s
+            for fault in self.timeline.faults(FaultKind.FENCED, write.host)
+        )
+
+    def _local_write(self, run: Run, start_s: float, end_s: float) -> Write:
+        write = Write(run, run.host, start_s, end_s + self.deadlines.message_s, end_s)
+        down_s = self.down_before_report_s(run, end_s)
+        is_lost = down_s < NEVER and (
+            self.timeline.next_boot(run.host, down_s) == NEVER or self._lost_power(run.host, down_s)
+        )
+        return replace(write, exemption=Exemption.UNREPORTED_END) if is_lost else write
+
+    def _lost_power(self, host: str, at_s: float) -> bool:
+        return any(
+            each.host == host and each.end_s == at_s and each.ending is Ending.POWER_LOST
+            for each in self.history.installations
+        )
+
+
+def _applies(command: Command, slot: Slot) -> bool:
+    if command.action is Action.END_CLUSTER:
+        return True
+    if command.action in APPLICATION_ACTIONS:
+        return slot.application in command.targets
+    if command.action is Action.START_HERE and not slot.rule.single:
+        return slot.program in command.targets and command.host in slot.hosts
+    return slot.program in command.targets
+
+
+def _allowed_hosts(program: str, rule: ProcessRule, hosts: tuple[str, ...]) -> tuple[str, ...]:
+    if rule.addresses is AddressMarker.ALL:
+        return hosts
+    if rule.addresses is AddressMarker.OWN_INDEX:
+        index = own_index(program)
+        return () if index is None else hosts[index : index + 1]
+    return tuple(host for host in hosts if host in rule.addresses)
