@@ -20,7 +20,7 @@ PARALLEL := $(BIN)/pytest --numprocesses $(shell expr 2 \* $(CORES) + 1) \
 TEST := $(BIN)/python -m tests.runner
 
 .DEFAULT_GOAL := help
-.PHONY: help demo check form types fast setup test test-python test-java test-cpp test-interop test-browser test-netns test-tools coverage lint-workflows page screenshots live live-long events-long soak fuzz chaos sim bench thousand lock lock-java fmt dist fuzz-java fuzz-cpp changelog-draft changelog clean
+.PHONY: help demo check form types fast setup test test-python test-java test-cpp test-interop test-browser test-netns test-tools coverage lint-workflows page screenshots live live-long scenarios events-long soak fuzz chaos sim bench thousand lock lock-java fmt dist fuzz-java fuzz-cpp changelog-draft changelog clean
 
 help:  ## list the targets
 	@awk -F ':.*## ' '/^[a-z-]+:.*## / { printf "  make %-16s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
@@ -107,7 +107,10 @@ live: $(DEV)  ## run only tests/live, with plain pytest output: ARGS="-k reload"
 live-long: $(DEV)  ## run the multi-host tests with longer and more frequent faults
 	@sh $(SETUP) net
 	SUPVISORS_LIVE_LONG=1 $(BIN)/pytest tests/live tests/docs/test_operations.py \
-		-k "cluster or netns or hub or fleet or playbook" $(ARGS)
+		-k "cluster or netns or hub or fleet or playbook or orchestration" $(ARGS)
+
+scenarios: $(DEV) setup-net  ## run all fault scenarios of the orchestration, including the slow ones
+	SUPVISORS_LIVE_LONG=1 $(BIN)/pytest --numprocesses $(CORES) tests/live/orchestration $(ARGS)
 
 events-long: $(DEV)  ## send 200,000 events to slow clients, with 100 restarts and kills
 	SUPVISORS_EVENTS_LONG=1 $(BIN)/pytest tests/publisher/test_events.py tests/journal/test_killed.py $(ARGS)
