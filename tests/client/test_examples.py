@@ -92,6 +92,7 @@ def test_follow_cluster_goes_on_where_it_was(
 
 
 @pytest.mark.slow
+@pytest.mark.needs("cpp")
 def test_cpp_as_its_own_first_lines_say(publisher: Publisher, tmp_path: Path) -> None:
     source = EXAMPLES / "cpp" / "plain_sub.cpp"
     build = re.search(r"^// Build: (.+)$", source.read_text(), re.M)

@@ -43,7 +43,15 @@ def listening(site: Site, command: list[str]) -> Iterator[Program]:
         publisher.close()
 
 
-@pytest.mark.parametrize("form", ["plain_sub.py", "event_interface.py", "print_events.py", "cpp"])
+@pytest.mark.parametrize(
+    "form",
+    [
+        "plain_sub.py",
+        "event_interface.py",
+        "print_events.py",
+        pytest.param("cpp", marks=pytest.mark.needs("cpp")),
+    ],
+)
 def test_it_hears_the_life_of_a_program(site: Site, tmp_path: Path, form: str) -> None:
     if form == "cpp":
         command = [cpp_client(tmp_path)]
