@@ -100,7 +100,7 @@ def test_the_oldest_go_while_the_file_is_too_large(database: Database) -> None:
         pass
     assert database.first() > 1000
     assert database.page(0, 9999, 9999)[2] == 2000
-    with sqlite3.connect(database.path) as other:
+    with closing(sqlite3.connect(database.path)) as other, other:
         other.execute("PRAGMA wal_checkpoint(TRUNCATE)")
     other.close()
     assert os.stat(database.path).st_size <= 1_100_000
@@ -114,7 +114,7 @@ def test_a_file_that_is_no_database_is_damaged(tmp_path: Path) -> None:
 
 def test_a_database_of_another_format_is_damaged(tmp_path: Path) -> None:
     Database(str(tmp_path)).close()
-    with sqlite3.connect(tmp_path / NAME) as other:
+    with closing(sqlite3.connect(tmp_path / NAME)) as other, other:
         other.execute("UPDATE about SET format = 99")
     other.close()
     with pytest.raises(CorruptJournalError, match="of another format"):

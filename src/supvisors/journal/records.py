@@ -94,7 +94,7 @@ class JournalReader:
     def __init__(self, directory: str) -> None:
         self.path = os.path.join(directory, NAME)
         self._db = sqlite3.connect(
-            self.path, LOCK_TIMEOUT_S, isolation_level=None, check_same_thread=False
+            self.path, timeout=LOCK_TIMEOUT_S, isolation_level=None, check_same_thread=False
         )
         try:
             with as_corruption():
