@@ -204,8 +204,8 @@ class OrphanKeeper:
             self._kill_late(entry)
         elif info is None or info.state is not ProcessState.RUNNING:
             self._tell(name, ProcessState.RUNNING, entry.pid)
-        # without a pidfd it is looked at every second
-        with contextlib.suppress(OSError):
+        # Some kernels and Python builds have no pidfd. The process is then polled every second.
+        with contextlib.suppress(OSError, AttributeError):
             self._fds[name] = fd = os.pidfd_open(entry.pid)
             self._loop.add_reader(fd, self._look)
 

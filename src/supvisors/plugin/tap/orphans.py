@@ -183,8 +183,9 @@ class Takeover:
     def _watch_end(self, entry: RollEntry, ended: Callable[[], None]) -> None:
         try:
             end = _End(self._guard, self._socket_map, entry.pid, ended)
-        except OSError:
-            return  # it has ended, or this kernel has none: the next tick looks
+        except (OSError, AttributeError):
+            # The process has exited, or this kernel or Python build has no pidfd.
+            return  # the next tick polls the process
         self._socket_map[end.fd] = end
 
     def _on_tick(self, _event: Any) -> None:
