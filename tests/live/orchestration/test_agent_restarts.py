@@ -113,18 +113,21 @@ def test_unreported_repair_is_not_repeated_by_next_master(scenario: Scenario) ->
     target = scenario.wait_running("shop:db")
     master = scenario.wait_master()
     assert master != target
+    survivors = hosts.others(target, master)
+    for name in (target, master):
+        # supervisord restarts a killed agent, but the new one exits if its rules are invalid.
+        (hosts.sites[name].directory / "rules.xml").write_text("invalid")
     gate = hosts.sites[target].directory / "shop:db.hold-spawn"
     gate.touch()
     scenario.crash("shop:db")
     scenario.wait(gate.with_suffix(".spawning").exists, f"{target} receives the start command")
+    scenario.wait_shown("shop:db", "EXITED", *survivors)
 
     for name in (target, master):
-        # supervisord restarts a killed agent, but the new one exits if its rules are invalid.
-        (hosts.sites[name].directory / "rules.xml").write_text("invalid")
         hosts.signal_agent(name, signal.SIGKILL)
     gate.unlink()
     scenario.wait_recorded("started", "shop:db", 2)
-    scenario.wait_master(*hosts.others(target, master))
+    scenario.wait_master(*survivors)
 
     # A new master may wait a minute for a host that has received a start command.
     scenario.check_never(lambda: len(scenario.running_on("shop:db")) > 1, "shop:db runs once", 75)

@@ -77,6 +77,7 @@ def test_stop_drain_and_restart_survive_power_cut_of_all_hosts(scenario: Scenari
     scenario.wait_running("office:mail")
     hosts.kill_host("gamma")
     scenario.wait_silent("gamma")
+    scenario.wait_running("shop:db")
     scenario.wait_running("office:mail")
     alpha = scenario.supvisors("alpha")
     alpha.stop_process("office:mail", True)
