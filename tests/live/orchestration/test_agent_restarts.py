@@ -64,6 +64,7 @@ def test_no_second_copy_starts_while_an_agent_is_down(scenario: Scenario) -> Non
     assert scenario.running_on("shop:db") == [host]
 
 
+@pytest.mark.long("live-long")
 def test_manually_started_program_survives_update_while_agents_are_down(scenario: Scenario) -> None:
     scenario.start(Program("lab:probe", "gamma", start_sequence=0))
     scenario.supervisor("gamma").startProcess("lab:probe")
@@ -96,6 +97,7 @@ def test_restart_limit_survives_change_of_master(scenario: Scenario) -> None:
     assert scenario.starts("shop:web") == allowed_starts
 
     master = scenario.wait_master()
+    assert master != "gamma"
     scenario.stop_agents(master)
     scenario.wait_master(*scenario.hosts.others(master))
 

@@ -1,6 +1,8 @@
-"""Hosts lose power in the middle of a start or a restart."""
+"""Hosts lose power while programs are running, starting or restarting."""
 
 from __future__ import annotations
+
+import pytest
 
 from tests.live.orchestration.scenario import Program, Scenario
 
@@ -109,3 +111,21 @@ def test_stop_drain_and_restart_survive_power_cut_of_all_hosts(scenario: Scenari
         "office:mail stays stopped, and shop:db stays on gamma",
         TAKEOVER_S,
     )
+
+
+@pytest.mark.long("live-long")
+def test_failover_of_whole_application_runs_its_init_job_first(scenario: Scenario) -> None:
+    scenario.start(
+        Program("shop:mount", "gamma,beta", kind="init job"),
+        Program("shop:db", "gamma,beta", start_sequence=2),
+    )
+    assert scenario.wait_running("shop:db") == "gamma"
+    scenario.hold("shop:mount")
+
+    scenario.hosts.kill_host("gamma")
+    scenario.wait_silent("gamma")
+
+    scenario.check_never(lambda: scenario.starts("shop:db") > 1, "shop:db waits for the init job")
+    assert scenario.wait_running("shop:mount") == "beta"
+    scenario.release("shop:mount")
+    assert scenario.wait_running("shop:db") == "beta"

@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import pytest
+
 from tests.live.orchestration.scenario import Program, Scenario
 
 
@@ -23,6 +25,7 @@ def test_job_is_not_repeated_after_reboot(scenario: Scenario) -> None:
     scenario.check_never(lambda: scenario.starts("pay:salaries") > 1, "the job does not run again")
 
 
+@pytest.mark.long("live-long")
 def test_init_job_is_not_repeated_after_reboot_and_agent_restarts(scenario: Scenario) -> None:
     scenario.start(
         Program("shop:migrate", "gamma", kind="init job"),
