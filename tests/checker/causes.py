@@ -113,11 +113,14 @@ class Causes:
     def current(self, slot: Slot, at_s: float) -> list[Cause]:
         """Return the causes of a slot that have not expired at a time, whether used or not."""
         previous = slot.last_ended(at_s)
+        ending = previous.ending if previous else None
+        if any(run.start_s < at_s for run in slot.alive(at_s)):
+            ending = Ending.POWER_LOST  # a live run is replaced only if its host seems dead
         return [
             cause
             for cause in self._all[slot]
             if cause.at_s <= at_s
-            and (previous.ending if previous else None) in cause.after
+            and ending in cause.after
             and not self._has_expired(cause, slot, at_s)
         ]
 
@@ -143,7 +146,7 @@ class Causes:
             causes = self.unused(slot, at_s)
             self.of_start[run] = causes
             self._use(slot, run, causes)
-            if causes and all(cause.is_retry for cause in self.current(slot, at_s)):
+            if causes and all(cause.is_retry for cause in causes):
                 retries_s = [each_s for each_s in retries_s if at_s - each_s < RESTART_WINDOW_S]
                 retries_s.append(at_s)
                 if len(retries_s) > RESTARTS_MAX:
@@ -259,34 +262,31 @@ class Causes:
     def _failovers(self, application: str) -> Iterator[Cause]:
         """Yield a cause for each event that may leave an application without a live process."""
         cluster = self._cluster
-        for start_s, end_s, after, exemption in self._interruptions(application):
-            at_s = idle_s(cluster, application, start_s, self._calm_after(end_s))
-            if at_s < NEVER:
-                cause = Cause(Kind.ORDERED_FAILOVER, at_s, self._calm_after(end_s))
-                yield replace(cause, restarts=True, after=after, exemption=exemption)
-
-    def _interruptions(
-        self, application: str
-    ) -> Iterator[tuple[float, float, frozenset[Ending | None], Exemption | None]]:
-        cluster = self._cluster
         members = cluster.members(application)
-        not_failed = _ANY - {Ending.CRASHED}
-        for slot in members:
-            for failure in self.failures[slot]:
-                if failure.is_loss:
-                    back_s = self._back_s(failure.run, failure.at_s)
-                    yield failure.at_s, back_s, not_failed, failure.exemption
-            for run in slot.runs:
-                if run.ending is Ending.SHUT_DOWN:
-                    yield run.end_s, self._back_s(run, run.end_s), not_failed, None
-                for drain in cluster.drained[run.host].possibly_set(run.stopping_s):
-                    if run.ending is Ending.STOPPED_BY_AGENT:
-                        yield max(drain.issued_s, run.start_s), run.end_s, not_failed, None
         is_automatic = any(slot.is_automatic for slot in members)
-        for at_s in self._updates_s(members, is_automatic=is_automatic):
-            yield at_s, at_s, _ANY, None
-        for at_s in self._cold_starts_s() if is_automatic else ():
-            yield at_s, at_s, _ANY, None
+        times_s = self._updates_s(members, is_automatic=is_automatic)
+        times_s += self._cold_starts_s() if is_automatic else []
+        events = [self._cause(Kind.ORDERED_FAILOVER, at_s, None) for at_s in times_s]
+        # These repeat init jobs, but they leave failed and lost CONTINUE programs down.
+        after = frozenset({Ending.COMPLETED, Ending.STOPPED_BY_AGENT})
+        events += [replace(event, after=after) for slot in members for event in self._moves(slot)]
+        for event in events:
+            at_s = idle_s(cluster, application, event.at_s, event.known_s)
+            if at_s < NEVER:
+                yield replace(event, at_s=at_s, restarts=True)
+
+    def _moves(self, slot: Slot) -> Iterator[Cause]:
+        """Yield an event for each run that must start again because of its host."""
+        lost = {failure.run for failure in self.failures[slot] if failure.is_loss}
+        latest_first = sorted(self._replacements(slot), key=lambda cause: -cause.at_s)
+        for (run, _), cause in {(c.source, c.exemption): c for c in latest_first}.items():
+            if isinstance(run, Run) and (run in lost or run.ending is Ending.SHUT_DOWN):
+                known_s = self._calm_after(max(cause.at_s, self._back_s(run, cause.at_s)))
+                yield Cause(Kind.ORDERED_FAILOVER, cause.at_s, known_s, exemption=cause.exemption)
+        for run in (run for run in slot.runs if run.ending is Ending.STOPPED_BY_AGENT):
+            for drain in self._cluster.drained[run.host].possibly_set(run.stopping_s):
+                at_s = max(drain.issued_s, run.start_s)
+                yield Cause(Kind.ORDERED_FAILOVER, at_s, self._calm_after(run.end_s))
 
     def _back_s(self, run: Run, at_s: float) -> float:
         boot_s = self._cluster.timeline.next_boot(run.host, run.end_s)

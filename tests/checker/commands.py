@@ -62,7 +62,7 @@ def _unfinished_slot(
     if command.action is Action.START and slot.rule.single:
         # Any run whose end may not have been reported can have satisfied the start.
         runs = [run for run in slot.runs if cluster.reported_s(run, run.end_s) > command.issued_s]
-        if not any(slot.ready_s(run) <= at_s for run in runs):
+        if not any(slot.started_s(run) <= at_s for run in runs):
             yield None, f"{slot} had not started"
     if command.action not in (Action.STOP, Action.STOP_APPLICATION, *RESTART_ACTIONS):
         return
@@ -91,7 +91,8 @@ def _known_runs(cluster: Cluster, slot: Slot, command: Command) -> list[Run]:
 
 
 def _has_restarted(slot: Slot, command: Command, at_s: float) -> bool:
-    return any(run.start_s >= command.issued_s and slot.ready_s(run) <= at_s for run in slot.runs)
+    done_s = slot.ready_s if command.action is Action.RESTART_APPLICATION else slot.started_s
+    return any(run.start_s >= command.issued_s and done_s(run) <= at_s for run in slot.runs)
 
 
 def _is_uncontested(cluster: Cluster, slot: Slot, command: Command, until_s: float) -> bool:

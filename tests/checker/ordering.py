@@ -209,7 +209,7 @@ def _is_down(cluster: Cluster, slot: Slot, stopped: Run, at_s: float) -> bool:
     since_s = stopped.stopping_s
     return (
         since_s <= at_s
-        and not any(run.start_s > since_s and slot.ready_s(run) <= at_s for run in slot.runs)
+        and not any(run.start_s > since_s and slot.started_s(run) <= at_s for run in slot.runs)
         and not slot.stopped.possibly_set(since_s, at_s)
         and not slot.disabled.possibly_set(since_s, at_s)
         and stopped.host in cluster.fitting_hosts(slot, at_s)

@@ -68,6 +68,10 @@ class Slot:
             return run.end_s if self.rule.wait_exit else min(run.running_s, run.end_s)
         return NEVER if self.rule.wait_exit else run.running_s
 
+    def started_s(self, run: Run) -> float:
+        """Return when a start by name succeeded, which does not wait for an init job to finish."""
+        return min(run.running_s, self.ready_s(run))
+
     def duplicates(self, run: Run) -> list[Run]:
         """Return the other runs that were alive at some time during a run."""
         return [

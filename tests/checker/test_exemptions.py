@@ -1,0 +1,120 @@
+"""Each exemption applies within its reason, is counted, and excuses nothing else."""
+
+from __future__ import annotations
+
+from typing import Final
+
+import pytest
+
+from tests.checker.builder import Builder, rule
+from tests.checker.history import Action, Ending, FaultKind, Origin
+from tests.checker.report import Exemption
+
+DB: Final = "shop:db"
+STOPPED: Final = Ending.STOPPED_BY_AGENT
+
+
+def test_manual_start_may_add_a_copy_but_the_master_may_not_add_to_it() -> None:
+    history = Builder({DB: rule()})
+    history.run(DB, "alpha", 1)
+    history.run(DB, "beta", 50, origin=Origin.SUPERVISORCTL)
+    assert history.exemptions() == {Exemption.MANUAL_START}
+    history = Builder({DB: rule(0)})
+    history.run(DB, "beta", 50, origin=Origin.SUPERVISORCTL)
+    history.command(Action.START, 60, DB)
+    history.run(DB, "alpha", 60.1)
+    assert history.violations() == {"one-copy/duplicate"}
+
+
+def replaced(kind: FaultKind, *, is_declared: bool, start_s: float = 106) -> Builder:
+    history = Builder({DB: rule()})
+    history.run(DB, "alpha", 1)
+    history.fault(kind, "alpha", 100, 120)
+    if is_declared:
+        history.declare_lost("alpha", 105)
+    history.run(DB, "beta", start_s)
+    return history
+
+
+def test_partitioned_host_that_was_declared_lost_may_be_replaced() -> None:
+    assert replaced(FaultKind.UNREACHABLE, is_declared=True).exemptions() == {Exemption.PARTITION}
+
+
+@pytest.mark.parametrize(
+    "history",
+    [
+        pytest.param(replaced(FaultKind.UNREACHABLE, is_declared=False), id="not declared lost"),
+        pytest.param(replaced(FaultKind.AGENT_DOWN, is_declared=True), id="reachable"),
+        pytest.param(replaced(FaultKind.UNREACHABLE, is_declared=True, start_s=200), id="back"),
+    ],
+)
+def test_no_other_live_host_may_be_replaced(history: Builder) -> None:
+    assert "one-copy/duplicate" in history.violations()
+
+
+@pytest.mark.parametrize(("end_s", "is_in_time"), [(150, True), (300, False)])
+def test_host_that_missed_a_stop_must_stop_soon_after_it_returns(
+    end_s: float, is_in_time: bool
+) -> None:
+    history = Builder({DB: rule()})
+    history.fault(FaultKind.UNREACHABLE, "beta", 100, 120)
+    history.command(Action.STOP, 110, DB, until_s=111)
+    history.run(DB, "beta", 1, end_s, STOPPED)
+    if is_in_time:
+        assert history.exemptions() == {Exemption.PARTITION}
+    else:
+        assert "stop-holds/still-running" in history.violations()
+
+
+@pytest.mark.parametrize(
+    ("skew_s", "is_partitioned", "is_excused"),
+    [(60, True, True), (1, True, False), (60, False, False)],
+)
+def test_clocks_decide_only_between_commands_that_were_out_of_contact(
+    skew_s: float, is_partitioned: bool, is_excused: bool
+) -> None:
+    history = Builder({DB: rule(0)})
+    history.history.clock_offsets += [(0.0, 0.0), (0.0, skew_s)]
+    if is_partitioned:
+        history.fault(FaultKind.UNREACHABLE, "beta", 100, 120)
+    history.command(Action.START, 105, DB)
+    history.run(DB, "alpha", 105.1)
+    history.command(Action.STOP, 110, DB, host="beta")
+    if is_excused:
+        assert history.exemptions() == {Exemption.CLOCK_ORDER}
+    else:
+        assert history.violations() == {"stop-holds/still-running"}
+
+
+@pytest.mark.parametrize(("lost_s", "is_excused"), [(10.5, True), (20, False)])
+def test_job_runs_again_only_if_its_completion_was_not_reported(
+    lost_s: float, is_excused: bool
+) -> None:
+    history = Builder({DB: rule(wait_exit=True)})
+    history.run(DB, "alpha", 1, 10, Ending.COMPLETED)
+    history.take_down("alpha", lost_s)
+    history.run(DB, "beta", 30, 40, Ending.COMPLETED)
+    if is_excused:
+        assert history.exemptions() == {Exemption.UNREPORTED_END}
+    else:
+        assert history.violations() == {"job-once/repeated"}
+
+
+@pytest.mark.parametrize(("lost_s", "is_excused"), [(2.5, True), (20, False)])
+def test_continue_program_moves_only_if_its_start_was_not_reported(
+    lost_s: float, is_excused: bool
+) -> None:
+    history = Builder({DB: rule(1, "CONTINUE")})
+    history.run(DB, "alpha", 1, lost_s, Ending.POWER_LOST)
+    history.take_down("alpha", lost_s)
+    history.run(DB, "beta", 30)
+    if is_excused:
+        assert history.exemptions() == {Exemption.UNREPORTED_START}
+    else:
+        assert history.violations() == {"cause/start"}
+
+
+def test_program_may_stay_down_after_an_update_that_did_not_finish() -> None:
+    history = Builder({DB: rule()})
+    history.run(DB, "alpha", 1, 50, Ending.UNFINISHED_UPDATE)
+    assert history.exemptions() == {Exemption.UNFINISHED_UPDATE}

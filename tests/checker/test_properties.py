@@ -1,0 +1,339 @@
+"""Each check rejects a wrong history, and accepts the similar history that is right."""
+
+from __future__ import annotations
+
+from typing import Final
+
+import pytest
+
+from supvisors.model import ConciliationStrategy
+from tests.checker.builder import Builder, rule
+from tests.checker.check import check
+from tests.checker.history import Action, Ending, FaultKind, Origin, Result
+
+DB: Final = "shop:db"
+WEB: Final = "shop:web"
+JOB: Final = "shop:migrate"
+STOPPED: Final = Ending.STOPPED_BY_AGENT
+INIT_JOB: Final = rule(1, "CONTINUE", required=True, wait_exit=True)
+
+
+def shop() -> Builder:
+    """Return a history with an init job and a server, in which the job has completed."""
+    history = Builder({JOB: INIT_JOB, DB: rule(2)})
+    history.run(JOB, "alpha", 1, 5, Ending.COMPLETED)
+    return history
+
+
+# --- cause ------------------------------------------------------------------------------------
+
+
+def test_sequence_0_starts_only_on_request() -> None:
+    history = Builder({DB: rule(0)})
+    history.run(DB, "alpha", 50)
+    assert history.violations() == {"cause/start"}
+    history.command(Action.START, 49.9, DB)
+    assert history.violations() == set()
+
+
+@pytest.mark.parametrize(
+    ("strategy", "violations"), [("RESTART_PROCESS", set()), ("CONTINUE", {"cause/start"})]
+)
+def test_crash_is_a_cause_only_with_a_restart_strategy(strategy: str, violations: set[str]) -> None:
+    history = Builder({DB: rule(1, strategy)})
+    history.run(DB, "alpha", 1, 50, Ending.CRASHED)
+    history.run(DB, "beta", 51)
+    assert history.violations() == violations
+
+
+@pytest.mark.parametrize(("host", "start_s", "violations"), [("alpha", 201, 0), ("beta", 110, 1)])
+def test_continue_program_waits_for_its_host(host: str, start_s: float, violations: int) -> None:
+    history = Builder({DB: rule(1, "CONTINUE")})
+    history.run(DB, "alpha", 1, 100, Ending.POWER_LOST)
+    history.take_down("alpha", 100, 200)
+    history.run(DB, host, start_s)
+    assert len(history.violations()) == violations
+
+
+@pytest.mark.parametrize(("restarts", "violations"), [(5, set()), (6, {"cause/restart-limit"})])
+def test_crashing_program_is_restarted_five_times(restarts: int, violations: set[str]) -> None:
+    history = Builder({DB: rule()})
+    for number in range(restarts + 1):
+        history.run(DB, "alpha", 10 * number + 1, 10 * number + 10, Ending.CRASHED)
+    assert history.violations() == violations
+
+
+def test_old_restart_command_does_not_excuse_a_second_restart() -> None:
+    history = Builder({DB: rule()})
+    history.command(Action.RESTART, 50, DB)
+    history.run(DB, "alpha", 1, 51.5, STOPPED)
+    history.run(DB, "alpha", 52, 100, STOPPED)
+    history.run(DB, "alpha", 101)
+    assert history.violations() == {"cause/stop"}
+
+
+def test_agent_leaves_unmanaged_programs_and_forbidden_hosts_alone() -> None:
+    history = Builder({DB: rule(addresses=("alpha",))})
+    history.run(DB, "alpha", 1)
+    history.run("yard:gate", "alpha", 1, 51.5, STOPPED, Origin.AUTOSTART)
+    assert history.violations() == {"cause/outside-rules"}
+    history.command(Action.STOP, 50, "yard:gate")
+    assert history.violations() == set()
+    history.run(DB, "beta", 60)
+    assert "cause/outside-rules" in history.violations()
+
+
+# --- one copy ---------------------------------------------------------------------------------
+
+
+@pytest.mark.parametrize(
+    ("strategy", "violations"), [("USER", set()), ("SENICIDE", {"one-copy/unresolved"})]
+)
+def test_conflict_lasts_only_if_an_operator_must_decide(
+    strategy: str, violations: set[str]
+) -> None:
+    history = Builder({DB: rule()}, conciliation=ConciliationStrategy[strategy])
+    history.run(DB, "alpha", 1)
+    history.run(DB, "beta", 50, origin=Origin.SUPERVISORCTL)
+    assert history.violations() == violations
+
+
+def test_replicas_are_no_duplicates_and_each_host_needs_one() -> None:
+    history = Builder({DB: rule(single=False)})
+    history.run(DB, "alpha", 1)
+    history.run(DB, "beta", 1)
+    assert history.violations() == {"convergence/never-started"}
+    history.run(DB, "gamma", 1)
+    assert history.violations() == set()
+
+
+# --- stop holds -------------------------------------------------------------------------------
+
+
+def test_stop_holds_until_a_later_start() -> None:
+    history = Builder({DB: rule()})
+    history.command(Action.STOP, 50, DB)
+    history.run(DB, "alpha", 1, 51.5, STOPPED)
+    assert history.violations() == set()
+    history.run(DB, "beta", 100)
+    assert history.violations() == {"stop-holds/started", "stop-holds/still-running"}
+    history.command(Action.START, 99.9, DB)
+    assert history.violations() == set()
+
+
+def test_failed_stop_may_or_may_not_take_effect() -> None:
+    for end_s in (51.5, float("inf")):
+        history = Builder({DB: rule()})
+        history.command(Action.STOP, 50, DB, result=Result.FAILED)
+        history.run(DB, "alpha", 1, end_s, STOPPED if end_s < 60 else None)
+        assert history.violations() == set()
+
+
+def test_disabled_program_keeps_running_but_is_not_started() -> None:
+    history = Builder({DB: rule()})
+    history.command(Action.DISABLE, 50, DB)
+    history.run(DB, "alpha", 1, 100, Ending.CRASHED)
+    assert history.violations() == set()
+    history.run(DB, "alpha", 101)
+    assert history.violations() == {"stop-holds/disabled"}
+
+
+# --- jobs -------------------------------------------------------------------------------------
+
+
+@pytest.mark.parametrize(
+    ("runs", "violations"), [(1, {"job-once/not-run"}), (2, set()), (3, {"job-once/repeated"})]
+)
+def test_job_runs_once_for_each_request(runs: int, violations: set[str]) -> None:
+    history = Builder({JOB: rule(0)})
+    history.command(Action.START, 50, JOB)
+    history.command(Action.START, 100, JOB)
+    for number in range(1, runs + 1):
+        history.run(JOB, "alpha", 50 * number + 0.1, 50 * number + 5, Ending.COMPLETED)
+    assert history.violations() == violations
+
+
+def test_starting_a_running_application_does_not_repeat_its_init_job() -> None:
+    history = shop()
+    history.run(DB, "beta", 6)
+    history.command(Action.START_APPLICATION, 50, "shop")
+    history.run(JOB, "alpha", 50.1, 55, Ending.COMPLETED)
+    assert history.violations() == {"job-once/repeated"}
+
+
+def test_failover_of_a_whole_application_runs_its_init_job_once() -> None:
+    history = shop()
+    history.run(DB, "alpha", 6, 100, Ending.POWER_LOST)
+    history.take_down("alpha", 100)
+    history.run(DB, "beta", 120)
+    assert history.violations() == {"job-once/skipped-in-failover"}
+    history.run(JOB, "beta", 106, 110, Ending.COMPLETED)
+    assert history.violations() == set()
+    history.run(JOB, "beta", 112, 116, Ending.COMPLETED)
+    assert history.violations() == {"job-once/repeated"}
+
+
+# --- order ------------------------------------------------------------------------------------
+
+
+@pytest.mark.parametrize(("start_s", "violations"), [(3, {"order/start"}), (6, set())])
+def test_program_waits_for_the_init_job(start_s: float, violations: set[str]) -> None:
+    history = shop()
+    history.run(DB, "beta", start_s)
+    assert history.violations() == violations
+
+
+def test_failed_required_program_blocks_later_ones() -> None:
+    history = Builder({JOB: INIT_JOB, DB: rule(2)})
+    history.run(JOB, "alpha", 1, 5, Ending.CRASHED)
+    assert history.violations() == set()
+    history.run(DB, "beta", 6)
+    assert history.violations() == {"order/start"}
+
+
+def test_restart_of_an_application_repeats_the_init_job_first() -> None:
+    history = shop()
+    history.command(Action.RESTART_APPLICATION, 50, "shop")
+    history.run(DB, "beta", 6, 51.5, STOPPED)
+    history.run(DB, "beta", 60)
+    assert history.violations() == {"order/start", "job-once/not-run"}
+    history.run(JOB, "alpha", 52, 58, Ending.COMPLETED)
+    assert history.violations() == set()
+
+
+@pytest.mark.parametrize(("end_s", "violations"), [(51.5, {"order/stop"}), (53, set())])
+def test_application_stops_in_reverse_order(end_s: float, violations: set[str]) -> None:
+    history = Builder({DB: rule(1), WEB: rule(2)})
+    history.command(Action.STOP_APPLICATION, 50, "shop")
+    history.run(DB, "alpha", 1, end_s, STOPPED)
+    history.run(WEB, "alpha", 3, 51.5, STOPPED)
+    assert history.violations() == violations
+
+
+@pytest.mark.parametrize(("end_s", "violations"), [(53, {"order/rolling"}), (55, set())])
+def test_rolling_restart_waits_until_the_previous_copy_runs(
+    end_s: float, violations: set[str]
+) -> None:
+    history = Builder({DB: rule(), WEB: rule()})
+    history.command(Action.ROLLING_RESTART, 50, DB, WEB)
+    history.run(DB, "alpha", 1, 51.5, STOPPED)
+    history.run(DB, "alpha", 52)
+    history.run(WEB, "alpha", 1, end_s, STOPPED)
+    history.run(WEB, "alpha", 56)
+    assert history.violations() == violations
+
+
+# --- commands ---------------------------------------------------------------------------------
+
+
+@pytest.mark.parametrize(
+    ("result", "until_s", "violations"),
+    [
+        (Result.SUCCEEDED, 60, set()),
+        (Result.SUCCEEDED, 52.5, {"commands/false-success"}),
+        (Result.FAILED, 60, {"commands/false-failure"}),
+        (Result.DISCONNECTED, 60, set()),
+        (Result.PENDING, 60, {"commands/unanswered"}),
+    ],
+)
+def test_result_of_a_restart_is_true(result: Result, until_s: float, violations: set[str]) -> None:
+    history = Builder({DB: rule()})
+    history.command(Action.RESTART, 50, DB, result=result, until_s=until_s)
+    history.run(DB, "alpha", 1, 51.5, STOPPED)
+    history.run(DB, "alpha", 52)
+    assert history.violations() == violations
+
+
+@pytest.mark.parametrize(
+    ("is_stopped", "violation"),
+    [(False, "commands/restart-unfinished"), (True, "commands/left-down")],
+)
+def test_accepted_restart_finishes(is_stopped: bool, violation: str) -> None:
+    history = Builder({DB: rule()})
+    history.command(Action.RESTART, 50, DB)
+    if is_stopped:
+        history.run(DB, "alpha", 1, 51.5, STOPPED)
+    else:
+        history.run(DB, "alpha", 1)
+    assert history.violations() == {violation}
+
+
+@pytest.mark.parametrize(
+    ("hosts", "violations"),
+    [(("alpha", "beta"), {"commands/drain-unfinished"}), (("alpha",), set())],
+)
+def test_drain_moves_what_fits_elsewhere(hosts: tuple[str, ...], violations: set[str]) -> None:
+    history = Builder({DB: rule(addresses=hosts)})
+    history.command(Action.DRAIN, 50, "alpha")
+    history.run(DB, "alpha", 1)
+    assert history.violations() == violations
+
+
+def test_nothing_is_placed_on_a_drained_host() -> None:
+    history = Builder({DB: rule()})
+    history.command(Action.DRAIN, 50, "beta")
+    history.command(Action.UNDRAIN, 200, "beta")
+    history.run(DB, "alpha", 1, 100, Ending.CRASHED)
+    history.run(DB, "beta", 101)
+    assert history.violations() == {"commands/drain-ignored"}
+
+
+# --- convergence ------------------------------------------------------------------------------
+
+
+@pytest.mark.parametrize(
+    ("strategy", "back_s", "violations"),
+    [
+        ("RESTART_PROCESS", float("inf"), {"convergence/not-failed-over"}),
+        ("CONTINUE", float("inf"), set()),
+        ("CONTINUE", 200, {"convergence/not-failed-over"}),
+    ],
+)
+def test_program_of_a_lost_host_runs_again(
+    strategy: str, back_s: float, violations: set[str]
+) -> None:
+    history = Builder({DB: rule(1, strategy)})
+    history.run(DB, "alpha", 1, 100, Ending.POWER_LOST)
+    history.take_down("alpha", 100, back_s)
+    assert history.violations() == violations
+
+
+@pytest.mark.parametrize(
+    ("loading", "violations"), [(40, {"convergence/never-started"}), (41, set())]
+)
+def test_program_must_run_only_where_it_has_room(loading: int, violations: set[str]) -> None:
+    alpha = ("alpha",)
+    history = Builder(
+        {
+            DB: rule(addresses=alpha, expected_loading=60),
+            WEB: rule(addresses=alpha, expected_loading=loading),
+        }
+    )
+    history.run(DB, "alpha", 1)
+    assert history.violations() == violations
+
+
+@pytest.mark.parametrize("strategy", ["STOP_APPLICATION", "RESTART_APPLICATION"])
+def test_application_strategy_stops_the_other_programs(strategy: str) -> None:
+    history = Builder({DB: rule(1, strategy), WEB: rule()})
+    history.run(DB, "alpha", 1, 50, Ending.CRASHED)
+    history.run(WEB, "alpha", 1)
+    assert "convergence/strategy-ignored" in history.violations()
+
+
+def test_program_starts_again_after_an_update() -> None:
+    history = Builder({DB: rule(1, "CONTINUE")})
+    history.run(DB, "alpha", 1, 50, Ending.UPDATED)
+    history.reinstall("alpha", 50, 50, Ending.UPDATED)
+    assert history.violations() == {"convergence/down-after-update"}
+
+
+def test_missing_work_is_open_until_the_deadline_and_late_work_is_a_violation() -> None:
+    history = Builder({DB: rule()})
+    history.fault(FaultKind.AGENT_DOWN, "alpha", 0, 100)
+    settle_s = history.history.configuration.deadlines.settle_s
+    for now_s, is_open in ((99 + settle_s, True), (101 + settle_s, False)):
+        (violation,) = check(history.history, now_s).violations
+        assert violation.is_open is is_open
+    history.run(DB, "alpha", 101 + settle_s)
+    assert history.violations() == {"convergence/unsettled"}
