@@ -68,13 +68,14 @@ class Tap:
             "commands": asyncio.Queue(),
         }
         self._server: asyncio.Server | None = None
-        self._transports: list[asyncio.BaseTransport] = []
+        # Newer Pythons close a connection when its writer is garbage collected.
+        self._writers: list[asyncio.StreamWriter] = []
 
     async def open(self) -> None:
         self._server = await asyncio.start_unix_server(self._accept, self.path)
 
     async def _accept(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
-        self._transports.append(writer.transport)
+        self._writers.append(writer)
         with contextlib.suppress(ValueError, ConnectionError):  # cut before it said anything
             opening = json.loads(await reader.readline())
             self.opened[opening["open"]].put_nowait(Connection(opening, reader, writer))
@@ -100,8 +101,8 @@ class Tap:
 
     async def end(self) -> None:
         self.close()
-        for transport in self._transports:
-            transport.abort()  # type: ignore[attr-defined]
+        for writer in self._writers:
+            writer.transport.abort()
         await asyncio.sleep(0.001)  # the loop tells the ends of its connections
 
 

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import json
 import os
+import pwd
 import socket
 from collections.abc import Iterator
 from pathlib import Path
@@ -53,7 +54,9 @@ def test_included_files_and_expansions_are_followed(tmp_path: Path, free_port: i
         "conf.d/supvisors.conf",
     )
     write(tmp_path, "[program:web]\ncommand = %(here)s/web\n", "more.conf")
-    done = run("check", conf, MORE="more.conf", PORT=str(free_port), WHO="root")
+    done = run(
+        "check", conf, MORE="more.conf", PORT=str(free_port), WHO=pwd.getpwuid(os.getuid()).pw_name
+    )
     assert done.returncode == 0, done.stdout
     assert f"events on 127.0.0.1:{free_port}, 1 program (applications: web)" in done.stdout
 
@@ -170,12 +173,12 @@ FINDINGS = {
         ":9: [supvisors] address_list = 'elsewhere': no entry is this host, which is neither "
         "named 'alpha', as its supervisord is,",
     ),
-    f"{BASE}[supvisors]\naddress_list = alpha, <beta>192.0.2.2\nstate_dir = /no/such\n"
+    f"{BASE}[supvisors]\naddress_list = alpha, <beta>192.0.2.2\nstate_dir = /tmp/no/such\n"
     "directors = beta\n": (
         "fault",
-        ":10: [supvisors] state_dir = '/no/such': there is no key in /no/such/keys/self, and "
-        "agents need keys where they leave loopback, as for alpha:65001, <beta>192.0.2.2:65001. "
-        "Run 'supvisors keys init'.",
+        ":10: [supvisors] state_dir = '/tmp/no/such': there is no key in /tmp/no/such/keys/self, "
+        "and agents need keys where they leave loopback, as for alpha:65001, "
+        "<beta>192.0.2.2:65001. Run 'supvisors keys init'.",
     ),
     f"{BASE}event_port = 65002\n": (
         "warning",

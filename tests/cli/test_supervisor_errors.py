@@ -14,6 +14,14 @@ from tests.cli.harness import write
 D = "[supervisord]\n"
 P = f"{D}[program:a]\ncommand = sleep\n"
 
+
+def format_error(text: str) -> str:
+    """Return Python's message for an invalid format string, which differs between versions."""
+    with pytest.raises(ValueError, match=r"%|format") as raised:
+        text % {}
+    return str(raised.value)
+
+
 #: configuration -> what the line says behind the name of the file, its end left out
 COMPLAINTS = {
     f"{D}minfds = many\n": ":2: [supervisord] minfds = 'many': invalid literal for int() with "
@@ -35,7 +43,7 @@ COMPLAINTS = {
     f"{D}logfile = %(foo)s\n": ":2: [supervisord] logfile = '%(foo)s': Format string '%(foo)s' "
     "for 'supervisord.logfile' contains names ('foo') which cannot be expanded. Write names",
     f"{D}logfile = 50%\n": ":2: [supervisord] logfile = '50%': Format string '50%' for "
-    "'supervisord.logfile' is badly formatted: incomplete format. Write %%",
+    f"'supervisord.logfile' is badly formatted: {format_error('50%')}. Write %%",
     "[x]\na = 1\n": ": .ini file does not include supervisord section. Add a line: [supervisord].",
     "": ": .ini file does not include supervisord section. Add a line: [supervisord].",
     "a = 1\n[x]\n": ":1: the line 'a = 1' stands before the first section. Put a line",
