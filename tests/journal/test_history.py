@@ -58,6 +58,13 @@ def test_a_note_reads_as_a_happening(of_the_core: LogEntry, line: tuple[str, str
     assert told(history) == [line]
 
 
+def test_a_declared_loss_has_its_own_kind() -> None:
+    history = SystemHistory(None)
+    history.take(note("an agent was started again", address="a"))
+    history.take(note("host lost", address="b", ran="shop:db"))
+    assert [(each.kind, each.who) for each in history.since(0)] == [("address", "a"), ("loss", "b")]
+
+
 def test_it_outlives_the_agent(tmp_path: Path) -> None:
     desk = Desk(tmp_path)
     history = SystemHistory(desk.journal)

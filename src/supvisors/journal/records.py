@@ -40,7 +40,7 @@ class HistoryEntry(NamedTuple):
 
     Attributes:
         t_ms: when, in POSIX ms.
-        kind: `address`, `master`, `supvisors`, `plan`, `conflict` or `operator`.
+        kind: `address`, `loss`, `master`, `supvisors`, `plan`, `conflict` or `operator`.
         who: to whom, '' for the system.
     """
 

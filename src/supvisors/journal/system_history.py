@@ -39,7 +39,7 @@ class _Words:
 _ADDRESS_WHY: Final = "{because}"
 TEXTS: Final[Mapping[str, _Words]] = {
     "address state changed": _Words("address", "{address}", "{from} → {to}", _ADDRESS_WHY),
-    "host lost": _Words("address", "{address}", "is lost: {ran} ran there"),
+    "host lost": _Words("loss", "{address}", "is lost: {ran} ran there"),
     "an agent was started again": _Words("address", "{address}", "its agent was started again"),
     "supervisord is leaving": _Words("address", "{address}", "its supervisord begins a {mode}"),
     "supervisord has reloaded": _Words("address", "{address}", "its supervisord has reloaded"),
