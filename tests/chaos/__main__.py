@@ -1,62 +1,115 @@
-"""Let storms pass over real hosts: `python -m tests.chaos --seconds 600 --seed 7`.
-
-Holds: the words of the command line.
-Must not touch: a storm.
-"""
+"""Run storms against real hosts: `python -m tests.chaos --seconds 600 --seed 7`."""
 
 from __future__ import annotations
 
 import argparse
+import itertools
 import shutil
 import signal
 import sys
 import tempfile
 import time
+from collections import Counter
+from collections.abc import Iterator, Sequence
 from pathlib import Path
 
+from tests.chaos.checks import Check
+from tests.chaos.commands import Verb
 from tests.chaos.faults import Kind
-from tests.chaos.hosts import Engine
-from tests.chaos.orders import Verb
-from tests.chaos.promises import Promise
-from tests.chaos.storm import Chosen, run
+from tests.chaos.storm import STABLE_S, Runner, Storm, Verdict, running_cluster
+from tests.chaos.testbed import Engine, Layout
+from tests.chaos.workload import DEADLINES
+from tests.checker.report import Exemption, Property
+from tests.live.netkeys import NAMES
 
 
 def main() -> int:
-    """Run what the arguments say; return 1 when a promise was broken."""
-    parser = argparse.ArgumentParser(prog="python -m tests.chaos", description="Storms over hosts.")
-    parser.add_argument("--seconds", type=float, default=600, help="no storm begins after them")
-    parser.add_argument("--seed", type=int, default=1)
-    parser.add_argument("--storm", type=int, help="only this one of the seed")
-    parser.add_argument("--promises", default=",".join(Promise), help="that are judged")
-    parser.add_argument("--faults", default=",".join(Kind), help="that may happen")
-    parser.add_argument("--orders", default=",".join(Verb), help="that operators may give, or ''")
-    parser.add_argument("--hostile", action="store_true", help="one member does what it likes")
-    parser.add_argument("--engine", type=Engine, choices=list(Engine), default=Engine.MESH)
-    words = parser.parse_args()
-    if words.hostile and words.engine is not Engine.MESH:
-        parser.error("the hostile member speaks to a mesh alone: leave out --hostile or --engine")
-    chosen = Chosen(
-        [Promise(word) for word in words.promises.split(",")],
-        [Kind(word) for word in words.faults.split(",")],
-        [Verb(word) for word in words.orders.split(",") if word],
-        words.storm,
-        words.hostile,
-        words.engine,
-    )
-    signal.signal(signal.SIGTERM, signal.default_int_handler)  # hosts and namespaces are removed
+    """Run storms until the time is up, and return 1 if a check failed."""
+    args = _parse_arguments()
+    layout = Layout(NAMES[: args.hosts], args.engine, args.hostile)
+    signal.signal(signal.SIGTERM, signal.default_int_handler)  # so that the hosts are removed
+    until_s = time.monotonic() + args.seconds
+    numbers = itertools.count() if args.storm is None else itertools.repeat(args.storm)
+    storms = (Storm.generate(args.seed, n, layout, args.faults, args.commands) for n in numbers)
+    print(DEADLINES, flush=True)
+    verdicts: list[Verdict] = []
+    while not verdicts or time.monotonic() < until_s:
+        verdicts.append(_run_cluster(layout, storms, until_s))
+    print(_summary(verdicts))
+    return int(any(verdict.failures for verdict in verdicts))
+
+
+def _run_cluster(layout: Layout, storms: Iterator[Storm], until_s: float) -> Verdict:
+    """Run storms against a new cluster until a check fails or the time is up."""
     directory = Path(tempfile.mkdtemp(prefix="supvisors-chaos-"))
-    until_s = time.monotonic() + words.seconds
-    found = 0
-
-    def is_over(count: int) -> bool:
-        return count > 0 and time.monotonic() > until_s
-
-    for report in run(directory, words.seed, is_over, chosen):
-        print(report, flush=True)
-        found += len(report.findings)
-    if not found:
+    with running_cluster(directory, layout) as runner:
+        verdict = runner.prepare()
+        while not verdict.failures:
+            verdict = _run_storm(runner, next(storms))
+            if time.monotonic() > until_s:
+                break
+        if not verdict.failures:
+            print("waiting to see that the cluster stays unchanged", flush=True)
+            verdict = runner.settle(not_before_s=verdict.now_s + DEADLINES.settle_s + 5 * STABLE_S)
+        if verdict.failures:
+            runner.save(verdict)
+    for failure in verdict.failures:
+        print(f"  FAILED {failure}")
+    if verdict.failures:
+        print(f"  logs and history: {directory}", flush=True)
+    else:
         shutil.rmtree(directory)
-    return min(found, 1)
+    return verdict
+
+
+def _run_storm(runner: Runner, storm: Storm) -> Verdict:
+    print(f"seed {storm.seed}, storm {storm.number}, at {time.monotonic():.2f} s")
+    print("\n".join(f"  {fault}" for fault in storm.faults), flush=True)
+    transcript = runner.testbed.operators.transcript
+    transcript.clear()
+    verdict = runner.run(storm)
+    print("\n".join(f"  {line}" for line in transcript))
+    memory_mb = max((usage.memory_mb for usage in runner.usages), default=0)
+    disk_mb = max((usage.disk_mb for usage in runner.usages), default=0)
+    print(
+        f"  each agent used at most {memory_mb} MB of memory and {disk_mb} MB on disk", flush=True
+    )
+    return verdict
+
+
+def _summary(verdicts: Sequence[Verdict]) -> str:
+    violations = Counter(v.property for each in verdicts for v in each.report.violations)
+    findings = Counter(finding.check for each in verdicts for finding in each.findings)
+    exemptions = sum((each.report.exemptions for each in verdicts), Counter[Exemption]())
+    return "\n".join(
+        [
+            "violations by property:",
+            *(f"  {name:<20}{violations[name]}" for name in Property),
+            "failures of other checks:",
+            *(f"  {name:<20}{findings[name]}" for name in Check),
+            "exemptions used:",
+            *(f"  {name:<20}{exemptions[name]}" for name in Exemption),
+        ]
+    )
+
+
+def _parse_arguments() -> argparse.Namespace:
+    parser = argparse.ArgumentParser(prog="python -m tests.chaos", description=__doc__)
+    add = parser.add_argument
+    add("--seconds", type=float, default=600, help="start no storm after this time")
+    add("--seed", type=int, default=1)
+    add("--storm", type=int, help="repeat only this storm of the seed")
+    add("--hosts", type=int, choices=range(1, len(NAMES) + 1), default=len(NAMES))
+    add("--engine", type=Engine, choices=list(Engine), default=Engine.MESH)
+    add("--hostile", action="store_true", help="add a member that sends arbitrary messages")
+    add("--faults", type=Kind, nargs="*", choices=list(Kind), default=list(Kind))
+    add("--commands", type=Verb, nargs="*", choices=list(Verb), default=list(Verb))
+    args = parser.parse_args()
+    if args.hostile and args.engine is not Engine.MESH:
+        parser.error("the hostile member supports only the mesh: omit --hostile or --engine")
+    if args.engine is not Engine.MESH and args.hosts < 4:
+        parser.error(f"--engine {args.engine} needs three directors and a member: raise --hosts")
+    return args
 
 
 if __name__ == "__main__":

@@ -1,8 +1,4 @@
-"""What a storm does to the hosts, and when: all of it from one seed.
-
-Holds: `Kind`, `Fault`, `storm`, `server_storm`.
-Must not touch: a host.
-"""
+"""Chooses the faults of a storm from a seed. `hosts.py` injects them."""
 
 from __future__ import annotations
 
@@ -12,94 +8,115 @@ from dataclasses import dataclass
 from enum import StrEnum
 from typing import Final
 
-#: Within this time the faults of a storm begin, and so long each lasts at the most, in s.
-BEGINS_S: Final = 8.0
-LASTS_S: Final = (0.5, 15.0)
-FAULTS: Final = (2, 5)
+#: All faults of a storm begin within this time.
+WINDOW_S: Final = 8.0
+DURATION_S: Final = (0.5, 15.0)
+#: The number of hosts that a storm affects.
+AFFECTED_HOSTS: Final = (2, 5)
+#: The probability that an affected host gets a second fault before the first one has ended.
+SECOND_FAULT: Final = 0.25
+CLOCK_OFFSETS_S: Final = (-300, -40, -3, 3, 40, 300)
 
 
 class Kind(StrEnum):
     """What happens to a host."""
 
-    POWER_CUT = "power-cut"  # every process of it is killed at once
+    POWER_CUT = "power-cut"  # all its processes are killed at once
+    REBOOT = "reboot"  # supervisord shuts down in order, and is started again
     FROZEN = "frozen"
     UNPLUGGED = "unplugged"
-    DEAF = "deaf"  # nothing comes in
-    MUTE = "mute"  # nothing goes out
-    APART = "apart"  # from one peer
-    LOSSY = "lossy"  # some of its packets are lost, in both directions
-    LATE = "late"  # each of its packets takes another time, so that some overtake others
-    SUPERVISORD_KILLED = "supervisord-killed"  # alone: its programs run on
-    RELOADED = "reloaded"
+    NO_INBOUND = "no-inbound"
+    NO_OUTBOUND = "no-outbound"
+    LINK_DOWN = "link-down"  # to one peer
+    PACKET_LOSS = "packet-loss"
+    JITTER = "jitter"  # packets are delayed and reordered
+    SUPERVISORD_KILLED = "supervisord-killed"  # its programs and its agent continue
+    RELOAD = "reload"
     AGENT_STOPPED = "agent-stopped"
-    AGENT_KILLED = "agent-killed"  # again and again
-    AGENT_REFUSED = "agent-refused"  # for a mistake in its options
-    CRASHED = "crashed"  # every program of it
-    UPDATED = "updated"  # its programs get another option, and `supervisorctl update` follows
-    REMOVED = "removed"  # it has none of the programs for a time
-    RULES_CHANGED = "rules-changed"  # its rules file is another one than that of the others
+    AGENT_KILLED = "agent-killed"  # repeatedly
+    AGENT_MISCONFIGURED = "agent-misconfigured"
+    ALL_AGENTS_RESTARTED = "all-agents-restarted"  # on every host, at the same time
+    PROGRAMS_KILLED = "programs-killed"
+    STARTS_FAIL = "starts-fail"  # programs exit as soon as they are started
+    UPDATE = "update"  # `supervisorctl update` replaces every group
+    GROUPS_REMOVED = "groups-removed"
+    RULES_CHANGED = "rules-changed"  # its rules file differs from that of the other hosts
+    CLOCK_STEP = "clock-step"  # its wall clock stays wrong until the next storm
 
 
-#: In these a host is out of reach while it runs on: what is started elsewhere is a second copy.
-AWAY: Final = frozenset({Kind.FROZEN, Kind.UNPLUGGED, Kind.DEAF, Kind.MUTE})
-#: In these a supervisord is told of its programs anew, and begins again what that has ended.
-RENEWS: Final = frozenset({Kind.RELOADED, Kind.UPDATED, Kind.REMOVED})
-#: In these nobody hears at once what supervisord is told there by its own commands.
-TACIT: Final = AWAY | {Kind.AGENT_STOPPED, Kind.AGENT_KILLED, Kind.AGENT_REFUSED}
-#: These happen to servers too.
-OF_SERVERS: Final = AWAY | {Kind.POWER_CUT, Kind.APART, Kind.LOSSY, Kind.LATE}
+NETWORK_KINDS: Final = frozenset(
+    {
+        Kind.UNPLUGGED,
+        Kind.NO_INBOUND,
+        Kind.NO_OUTBOUND,
+        Kind.LINK_DOWN,
+        Kind.PACKET_LOSS,
+        Kind.JITTER,
+    }
+)
+SERVER_KINDS: Final = NETWORK_KINDS | {Kind.POWER_CUT, Kind.FROZEN}
 
 
 @dataclass(frozen=True)
-class Fault:
-    """One of them.
+class PlannedFault:
+    """A fault of one host or NATS server.
 
     Attributes:
-        at_s: since the storm began.
-        lasts_s: until it is mended.
-        peer: from which it is apart.
+        at_s: since the start of the storm.
+        peer: the other end of LINK_DOWN.
+        ahead_s: the offset that CLOCK_STEP sets.
     """
 
     at_s: float
-    lasts_s: float
+    duration_s: float
     kind: Kind
     host: str
     peer: str = ""
+    ahead_s: int = 0
 
     def __str__(self) -> str:
-        peer = f" from {self.peer}" if self.peer else ""
-        return f"{self.at_s:5.2f} s: {self.host} {self.kind}{peer} for {self.lasts_s:.2f} s"
+        detail = f"for {self.duration_s:.2f} s"
+        if self.kind is Kind.CLOCK_STEP:
+            detail = f"to {self.ahead_s:+} s"
+        peer = f" to {self.peer}" if self.peer else ""
+        return f"+{self.at_s:.2f} s: {self.host} {self.kind}{peer} {detail}"
 
 
-def storm(
-    seed: int, number: int, hosts: Sequence[str], kinds: Sequence[Kind] = tuple(Kind)
-) -> tuple[Fault, ...]:
-    """Return the faults of a storm in their order, one at most for each host."""
-    chance = random.Random(f"{seed}/{number}")
+def host_faults(
+    seed: int, storm: int, hosts: Sequence[str], kinds: Sequence[Kind] = tuple(Kind)
+) -> list[PlannedFault]:
+    """Return the faults of the hosts in a storm, ordered by time."""
+    rng = random.Random(f"{seed}/{storm}")
+    possible = [kind for kind in kinds if len(hosts) > 1 or kind not in NETWORK_KINDS]
+    if not possible:
+        return []
     faults = []
-    for host in chance.sample(list(hosts), chance.randint(*FAULTS)):
-        kind = chance.choice(list(kinds))
-        at_s, lasts_s = chance.uniform(0, BEGINS_S), chance.uniform(*LASTS_S)
-        peer = chance.choice([name for name in hosts if name != host])
-        faults.append(Fault(at_s, lasts_s, kind, host, peer if kind is Kind.APART else ""))
-    return tuple(sorted(faults, key=lambda fault: fault.at_s))
+    for host in rng.sample(list(hosts), min(rng.randint(*AFFECTED_HOSTS), len(hosts))):
+        first = _fault(rng, rng.uniform(0, WINDOW_S), rng.choice(possible), host, hosts)
+        faults.append(first)
+        if rng.random() < SECOND_FAULT or len(hosts) == 1:
+            at_s = rng.uniform(first.at_s, min(first.at_s + first.duration_s, WINDOW_S))
+            faults.append(_fault(rng, at_s, rng.choice(possible), host, hosts))
+    return sorted(faults, key=lambda fault: fault.at_s)
 
 
-def server_storm(
-    seed: int, number: int, servers: Sequence[str], peers: Sequence[str], kinds: Sequence[Kind]
-) -> tuple[Fault, ...]:
-    """Return what happens meanwhile to the servers of a hub: to none, to one, or even to all.
-
-    Args:
-        peers: the hosts from which a server may be apart, as it may from another server.
-    """
-    chance = random.Random(f"{seed}/{number}/servers")
-    possible = [kind for kind in kinds if kind in OF_SERVERS]
-    weights = [3 if kind in (Kind.POWER_CUT, Kind.FROZEN) else 1 for kind in possible]
+def server_faults(
+    seed: int, storm: int, servers: Sequence[str], hosts: Sequence[str], kinds: Sequence[Kind]
+) -> list[PlannedFault]:
+    """Return the faults of the NATS servers in a storm: at most one for each server."""
+    rng = random.Random(f"{seed}/{storm}/servers")
+    possible = [kind for kind in kinds if kind in SERVER_KINDS]
+    weights = [1 if kind in NETWORK_KINDS else 3 for kind in possible]
     faults = []
-    for server in chance.sample(list(servers), chance.choice((0, 1, 1, 2, 3)) if possible else 0):
-        (kind,) = chance.choices(possible, weights)
-        at_s, lasts_s = chance.uniform(0, BEGINS_S), chance.uniform(*LASTS_S)
-        peer = chance.choice([name for name in (*servers, *peers) if name != server])
-        faults.append(Fault(at_s, lasts_s, kind, server, peer if kind is Kind.APART else ""))
-    return tuple(faults)
+    for server in rng.sample(list(servers), rng.choice((0, 1, 1, 2, 3)) if possible else 0):
+        (kind,) = rng.choices(possible, weights)
+        faults.append(_fault(rng, rng.uniform(0, WINDOW_S), kind, server, (*servers, *hosts)))
+    return faults
+
+
+def _fault(
+    rng: random.Random, at_s: float, kind: Kind, host: str, names: Sequence[str]
+) -> PlannedFault:
+    peer = rng.choice([name for name in names if name != host]) if kind is Kind.LINK_DOWN else ""
+    ahead_s = rng.choice(CLOCK_OFFSETS_S) if kind is Kind.CLOCK_STEP else 0
+    return PlannedFault(at_s, rng.uniform(*DURATION_S), kind, host, peer, ahead_s)

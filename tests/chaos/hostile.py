@@ -1,12 +1,10 @@
-"""A member that does what it likes: one host more, with a valid key and no supervisord.
+"""A hostile member: an additional host with a valid key and no supervisord.
 
-    python -m tests.chaos.hostile STATE_DIR SEED NAME=HOST NAME=HOST …
+    python -m tests.chaos.hostile STATE_DIR SEED NAME=HOST NAME=HOST ...
 
-Holds: `Hostile`; the first NAME is its own.
-Must not touch: the other hosts but through the bus, as any agent.
-
-It beats like a good member, so that the others hear it. Meanwhile it says anything: whole valid
-envelopes of any value, claims of mastership, orders, what others have said, and lies about them.
+The first NAME is its own. It sends valid heartbeats, so that the other hosts accept it. In between
+it sends well-formed envelopes with arbitrary values, claims to be the master, issues commands,
+replays the messages of other hosts, and forges reports about them. It uses only the bus.
 """
 
 from __future__ import annotations
@@ -50,56 +48,56 @@ from supvisors.core.messages import Call, Fence, Heartbeat, Intent, Request, Ver
 from supvisors.keys import KeyStore
 from supvisors.model import ProcessState, SupvisorsState
 from supvisors.system.log import Log
-from tests.chaos.hosts import EVERYWHERE, HELD, LOADERS, PROGRAMS
+from tests.chaos.workload import APPLICATIONS, PROGRAMS, STOPPED_PROGRAM
 from tests.contract.anything import EXTREMES, Anything
 from tests.live.netns import INTERNAL_PORT
 
-BEAT_S: Final = 0.5
-#: From envelope to envelope, and from one way to do harm to the next.
+HEARTBEAT_S: Final = 0.5
+#: The time between two attacks, and between two changes of the kind of attack.
 PAUSE_S: Final = 0.01
-MOOD_S: Final = 3.0
-#: What it has others' programs started with: `diary.py` tells of it.
-WORDS: Final = "hostile"
-#: A cause as long as a record may be.
+ATTACK_S: Final = 3.0
+#: The extra argument of its start requests. `program.py` logs it if one is accepted.
+ARGUMENT: Final = "hostile"
+#: Long enough to fill a record.
 LONG: Final = "x" * 60_000
-_NAMES: Final = (*PROGRAMS, *LOADERS, EVERYWHERE, "shop", "desk", "data", WORDS, "line\nend")
+_NAMES: Final = (*PROGRAMS, *APPLICATIONS, ARGUMENT, "line\nend")
 
 
-class Liar(Codec):
-    """Encodes something else than what it is given.
+class ForgingCodec(Codec):
+    """A codec that replaces the envelopes that it encodes.
 
     Attributes:
-        twist: says what.
+        forge: returns the replacement.
     """
 
     def __init__(self) -> None:
         super().__init__()
-        self.twist: Callable[[Any], Any] = lambda envelope: envelope
+        self.forge: Callable[[Any], Any] = lambda envelope: envelope
 
     def encode(self, envelope: Envelope) -> bytes:
         try:
-            return super().encode(self.twist(envelope))
+            return super().encode(self.forge(envelope))
         except (msgspec.MsgspecError, ValueError, TypeError, OverflowError):
-            return super().encode(envelope)  # what no JSON can hold cannot be said
+            return super().encode(envelope)  # the forgery cannot be encoded as JSON
 
 
 class Hostile:
-    """See the card. Made inside the running loop.
+    """The hostile member. Requires a running event loop.
 
     Args:
-        names: of all members, its own first.
+        places: the endpoints of all members, its own first.
     """
 
     def __init__(self, state_dir: str, seed: int, places: Sequence[Endpoint]) -> None:
-        self._chance = random.Random(seed)
+        self._random = random.Random(seed)
         self._own, *peers = places
         self._names = [place.name for place in places]
         self._boot = f"hostile-{time.time_ns()}"
-        self._codec = Liar()
+        self._codec = ForgingCodec()
         self._words = [*self._names, self._boot, *_NAMES]
-        self._any = Anything(self._chance, self._words, EXTREMES, lambda part: part)
-        self._heard: deque[BusFact] = deque(maxlen=300)
-        self._beats: dict[str, HeartbeatReceived] = {}
+        self._any = Anything(self._random, self._words, EXTREMES, lambda part: part)
+        self._received: deque[BusFact] = deque(maxlen=300)
+        self._heartbeats: dict[str, HeartbeatReceived] = {}
         self._number = self._seq = 0
         context, log = zmq.Context[Any](), Log()
         log.set_level("error")
@@ -107,50 +105,52 @@ class Hostile:
         self._mesh = ZmqTransport(
             LocalEnd(context, self._own, security),
             peers,
-            LocalAgent(self._boot, self._list_of, self._take),
+            LocalAgent(self._boot, self._snapshot_of, self._receive),
             log,
             codec=self._codec,
         )
 
-    async def live(self) -> None:
-        """Beat well all the time, and do harm in another way every few seconds."""
-        ways = (self._say_anything, self._claim, self._repeat, self._lie, self._flood)
+    async def run(self) -> None:
+        """Send valid heartbeats, and choose another attack every few seconds."""
+        attacks = (self._send_anything, self._claim, self._replay, self._forge_reports, self._flood)
         turn = 0.0
-        way = self._repeat
+        attack = self._replay
         while True:
             now = time.monotonic()
-            if now > turn + MOOD_S:
-                turn, way = now, self._chance.choice(ways)
-            self._well()
-            until = now + BEAT_S
+            if now > turn + ATTACK_S:
+                turn, attack = now, self._random.choice(attacks)
+            self._send_heartbeat()
+            until = now + HEARTBEAT_S
             while time.monotonic() < until:
-                way()
-                self._codec.twist = lambda envelope: envelope
+                attack()
+                self._codec.forge = lambda envelope: envelope
                 await asyncio.sleep(PAUSE_S)
 
-    # --- as a good member ------------------------------------------------------------------
+    # --- valid behaviour -------------------------------------------------------------------
 
-    def _take(self, fact: BusFact) -> None:
-        self._heard.append(fact)
+    def _receive(self, fact: BusFact) -> None:
+        self._received.append(fact)
         if isinstance(fact, HeartbeatReceived):
-            before = self._beats.get(fact.address)
-            self._beats[fact.address] = fact
+            before = self._heartbeats.get(fact.address)
+            self._heartbeats[fact.address] = fact
             if before is None or before.incarnation != fact.incarnation:
                 self._words.append(fact.incarnation)
                 self._mesh.fetch(fact.address, fact.incarnation, whole=False)
         elif isinstance(fact, StreamGap):
             self._mesh.fetch(fact.address, fact.incarnation, whole=False)
 
-    def _list_of(self, address: str, _had: object = None) -> PeerSnapshot | None:
+    def _snapshot_of(self, address: str, _had: object = None) -> PeerSnapshot | None:
         if address == self._own.name:
             return PeerSnapshot("tap", self._seq, ())
-        known = [f for f in self._heard if isinstance(f, SnapshotReceived) and f.address == address]
+        known = [
+            f for f in self._received if isinstance(f, SnapshotReceived) and f.address == address
+        ]
         return known[-1].peer_list if known else None
 
-    def _beat(self) -> Heartbeat:
-        """Return a beat that agrees with the others."""
+    def _heartbeat(self) -> Heartbeat:
+        """Return a heartbeat that agrees with those of the other hosts."""
         self._number += 1
-        beats = [ticked.beat for ticked in self._beats.values()]
+        beats = [ticked.beat for ticked in self._heartbeats.values()]
         model = beats[-1] if beats else Heartbeat(0, SupvisorsState.INITIALIZATION)
         others = tuple(self._names[1:])
         return Heartbeat(
@@ -164,114 +164,114 @@ class Hostile:
             follows=model.vote is not None,
         )
 
-    def _well(self) -> None:
-        self._mesh.tick(self._beat())
+    def _send_heartbeat(self) -> None:
+        self._mesh.tick(self._heartbeat())
 
-    # --- as a bad one ----------------------------------------------------------------------
+    # --- attacks ---------------------------------------------------------------------------
 
-    def _say(self, envelope: Any) -> None:
-        """Say this to everybody, and ask it of one."""
-        self._codec.twist = lambda _: envelope
+    def _send(self, envelope: Any) -> None:
+        """Broadcast an envelope, and send it to one host as a request."""
+        self._codec.forge = lambda _: envelope
         self._mesh.tick(Heartbeat(0, SupvisorsState.OPERATION))
-        self._ask(envelope)
+        self._request(envelope)
 
-    def _ask(self, envelope: Any) -> None:
-        self._codec.twist = lambda _: envelope
+    def _request(self, envelope: Any) -> None:
+        self._codec.forge = lambda _: envelope
         self._mesh.fetch(self._peer(), "", whole=True)
 
     def _peer(self) -> str:
-        return self._chance.choice(self._names[1:])
+        return self._random.choice(self._names[1:])
 
-    def _say_anything(self) -> None:
-        kind = self._chance.choice(get_args(Envelope))
-        self._say(self._any.of(kind))
+    def _send_anything(self) -> None:
+        kind = self._random.choice(get_args(Envelope))
+        self._send(self._any.of(kind))
 
     def _claim(self) -> None:
-        """Claim to lead, and order what only a master or an operator may."""
-        heard = [ticked.beat.vote for ticked in self._beats.values()]
+        """Claim to be the master, and send commands that only a master or an operator may."""
+        heard = [ticked.beat.vote for ticked in self._heartbeats.values()]
         epoch = max((vote.epoch for vote in heard if vote is not None), default=0) + 1
         vote = Vote(epoch, self._own.name, self._boot)
         states = (SupvisorsState.SHUTTING_DOWN, SupvisorsState.RESTARTING, SupvisorsState.OPERATION)
-        state = self._chance.choice(states)
+        state = self._random.choice(states)
         fences = (Fence(self._peer(), epoch, fenced=True, by=self._own.name),)
         beat = replace(
-            self._beat(), state=state, leads=True, vote=vote, obeyed=epoch, follows=False
+            self._heartbeat(), state=state, leads=True, vote=vote, obeyed=epoch, follows=False
         )
-        self._mesh.tick(replace(beat, fences=fences if self._chance.random() < 0.5 else ()))
+        self._mesh.tick(replace(beat, fences=fences if self._random.random() < 0.5 else ()))
         peer = self._peer()
-        ticked = self._beats.get(peer)
+        ticked = self._heartbeats.get(peer)
         if ticked is None:
             return
         verbs: tuple[Verb, ...] = ("start", "start", "stop", "restart", "shutdown", "request")
-        verb = self._chance.choice(verbs)
-        name = self._chance.choice((HELD, *PROGRAMS))
+        verb = self._random.choice(verbs)
+        name = self._random.choice((STOPPED_PROGRAM, *PROGRAMS))
         request = Request("shutdown") if verb == "request" else None
-        argument = WORDS if verb == "start" else ""
+        argument = ARGUMENT if verb == "start" else ""
         identity = f"{self._own.name}-{self._number}"
-        leader = self._chance.choice((vote, ticked.beat.vote, None))
+        leader = self._random.choice((vote, ticked.beat.vote, None))
         call = Call(
             identity, verb, name, argument, leader, ticked.incarnation, ticked.beat.number, 9
         )
         self._mesh.call(peer, replace(call, request=request, cause="an operator"))
 
-    def _repeat(self) -> None:
-        """Say again what another one said, as its own word or as that one's."""
-        if not self._heard:
+    def _replay(self) -> None:
+        """Replay a message of another host, under that host's incarnation or its own."""
+        if not self._received:
             return
-        match self._chance.choice(self._heard):
+        match self._random.choice(self._received):
             case HeartbeatReceived(incarnation=boot, beat=Heartbeat() as beat, remote_ms=sent_ms):
                 boots = (boot, self._boot)
-                self._say(HeartbeatEnvelope(self._chance.choice(boots), self._seq, sent_ms, beat))
+                self._send(HeartbeatEnvelope(self._random.choice(boots), self._seq, sent_ms, beat))
             case StreamRecordReceived(incarnation=boot, record=record):
-                self._say(RecordEnvelope(boot, self._seq + 1, record))
+                self._send(RecordEnvelope(boot, self._seq + 1, record))
             case CallReceived(call=call):
-                self._ask(CallEnvelope(call))
+                self._request(CallEnvelope(call))
 
-    def _lie(self) -> None:
-        """Tell of processes and wishes, its own and those of others.
+    def _forge_reports(self) -> None:
+        """Send forged process events and intents, about itself and about other hosts.
 
-        It does not say that a program of the site runs on its own host: that would be believed,
-        since only an agent can know what runs there.
+        It does not claim to run a managed program itself. The other hosts would have to accept
+        that, because only an agent can know what runs on its host.
         """
-        group, _, name = self._chance.choice((HELD, *PROGRAMS)).partition(":")
-        address = self._chance.choice((self._own.name, self._peer()))
-        state = self._chance.choice((ProcessState.RUNNING, ProcessState.STOPPED))
+        group, _, name = self._random.choice((STOPPED_PROGRAM, *PROGRAMS)).partition(":")
+        address = self._random.choice((self._own.name, self._peer()))
+        state = self._random.choice((ProcessState.RUNNING, ProcessState.STOPPED))
         self._seq += 1
         now_ns = time.time_ns()
-        told = ProcessChanged(
-            *(self._own.name, "tap", self._seq, now_ns, WORDS, name, state),
+        change = ProcessChanged(
+            *(self._own.name, "tap", self._seq, now_ns, ARGUMENT, name, state),
             pid=7,
             cause="an operator",
             number=self._seq,
         )
-        wish = Intent("process", f"{group}:{name}", "disabled", now_ns, address, "an operator")
-        lies = (told, replace(told, address=self._peer(), group=group), wish)
-        lie = self._chance.choice(lies)
-        self._codec.twist = lambda envelope: (
-            replace(envelope, record=lie) if isinstance(envelope, RecordEnvelope) else envelope
+        intent = Intent("process", f"{group}:{name}", "disabled", now_ns, address, "an operator")
+        forgeries = (change, replace(change, address=self._peer(), group=group), intent)
+        forgery = self._random.choice(forgeries)
+        self._codec.forge = lambda envelope: (
+            replace(envelope, record=forgery) if isinstance(envelope, RecordEnvelope) else envelope
         )
-        self._mesh.record(told)
+        self._mesh.record(change)
 
     def _flood(self) -> None:
-        """Say as much as fits, and ask for every list."""
-        self._lie()
+        """Send the largest possible records, and request full process snapshots."""
+        self._forge_reports()
         for _ in range(3):
             self._mesh.fetch(self._peer(), "", whole=True)
-        if self._chance.random() < 0.3:
+        if self._random.random() < 0.3:
             self._seq += 1
-            told = ProcessChanged(
+            change = ProcessChanged(
                 *(self._own.name, "tap", self._seq, time.time_ns(), "g", "n", ProcessState.EXITED),
                 cause=LONG[: ASK_BYTES_MAX - 2000],
                 number=self._seq,
             )
-            self._mesh.record(told)
+            self._mesh.record(change)
 
 
 async def main(state_dir: str, seed: str, *words: str) -> None:
-    """Do harm until somebody ends the process."""
+    """Attack the cluster until the process is killed."""
     pairs = [word.partition("=") for word in words]
     places = [Endpoint(name, host, INTERNAL_PORT) for name, _, host in pairs]
-    await Hostile(state_dir, int(seed), places).live()
+    await Hostile(state_dir, int(seed), places).run()
 
 
 if __name__ == "__main__":

@@ -1,8 +1,4 @@
-"""Two operators, who ask real hosts and note what they are answered.
-
-Holds: `Operators`.
-Must not touch: what an order means (`wishes.py`).
-"""
+"""Issues commands at real hosts, and records them with their results."""
 
 from __future__ import annotations
 
@@ -12,143 +8,144 @@ from collections.abc import Mapping, Sequence
 from dataclasses import replace
 from http.client import HTTPException
 from typing import Any, Final
-from xmlrpc.client import Fault
+from xml.parsers.expat import ExpatError
+from xmlrpc.client import Fault, ProtocolError
 
-from tests.chaos.evidence import Asked, Outcome
-from tests.chaos.orders import Order, Verb
-from tests.chaos.watch import Watch
+from supervisor.xmlrpc import getFaultDescription
+
+from tests.chaos.commands import PlannedCommand, Verb
+from tests.chaos.processes import ProcessMonitor
+from tests.chaos.workload import programs_of
+from tests.checker.history import Action, Command, Result, application_of
 from tests.live.harness import Site
 
-#: By these a host says that all is as it was asked for.
-_SO_ALREADY: Final = (
-    "is disabled already",
-    "is drained already",
-)
-#: A plan of the master comes first: who is not in a hurry waits for its end, and so long.
-UNDER_WAY: Final = "a conflicting request is under way"
-PATIENCE_S: Final = 30.0
-PAUSE_S: Final = 0.2
-#: True as far as is known there: a drain or a stop may not have been heard yet.
-NOTHING_TO_LIFT: Final = "nothing to lift"
-#: By these it says that nothing is changed.
-_REFUSALS: Final = (
-    NOTHING_TO_LIFT,
-    "no master",
-    "no quorum",
-    "is disabled:",
-    UNDER_WAY,
-    "two masters have just met",
-    "which others hear and the master does not",
-)
-#: A drained host keeps what every host has.
-NOT_EMPTY: Final = "is drained, and not empty; "
-OWN_COPY: Final = "each address has its own copy"
-#: These are Supervisor's own.
-_HERE: Final = {Verb.START_HERE: "startProcess", Verb.STOP_HERE: "stopProcess"}
+#: What a call raises if supervisord is not running, or exits before its response is complete.
+CONNECTION_ERRORS: Final = (OSError, HTTPException, ProtocolError, ExpatError, ValueError)
+
+#: The other commands start and stop nothing, or are recorded by supervisord.
+_ACTIONS: Final = {
+    Verb.START_PROCESS: Action.START,
+    Verb.START_ARGS: Action.START_HERE,
+    Verb.STOP_PROCESS: Action.STOP,
+    Verb.RESTART_PROCESS: Action.RESTART,
+    Verb.ROLLING_RESTART: Action.ROLLING_RESTART,
+    Verb.START_APPLICATION: Action.START_APPLICATION,
+    Verb.STOP_APPLICATION: Action.STOP_APPLICATION,
+    Verb.RESTART_APPLICATION: Action.RESTART_APPLICATION,
+    Verb.DISABLE: Action.DISABLE,
+    Verb.ENABLE: Action.ENABLE,
+    Verb.DRAIN: Action.DRAIN,
+    Verb.UNDRAIN: Action.UNDRAIN,
+}
 
 
 class Operators:
-    """They work side by side, each at one thing at a time, and wait for its end.
+    """Operators who work in parallel. Each waits for a result before issuing the next command.
 
-    Args:
-        sites: by host.
-        watch: what they see of the programs.
+    Attributes:
+        transcript: a line for each finished command, for people to read.
     """
 
-    def __init__(self, sites: Mapping[str, Site], watch: Watch) -> None:
+    def __init__(self, sites: Mapping[str, Site], monitor: ProcessMonitor) -> None:
         self._sites = sites
-        self._watch = watch
-        self._asked: list[Asked] = []
+        self._monitor = monitor
+        self._commands: list[Command] = []
+        self._threads: list[threading.Thread] = []
         self._lock = threading.Lock()
+        self.transcript: list[str] = []
 
-    def asked(self) -> list[Asked]:
-        """Return what was asked up to now; what is not answered yet ends never."""
+    def commands(self) -> list[Command]:
+        """Return a copy of the commands so far."""
         with self._lock:
-            return list(self._asked)
+            return [replace(command) for command in self._commands]
 
-    def play(self, orders: Sequence[Order]) -> None:
-        """Let them ask for all of it, and wait for no answer."""
-        began_s = time.monotonic()
-        for operator in sorted({order.operator for order in orders}):
-            own = [order for order in orders if order.operator == operator]
-            threading.Thread(target=self._work, args=(began_s, own)).start()
+    @property
+    def is_busy(self) -> bool:
+        return any(thread.is_alive() for thread in self._threads)
 
-    def _work(self, began_s: float, orders: Sequence[Order]) -> None:
-        for order in orders:
-            threading.Event().wait(began_s + order.at_s - time.monotonic())
-            self.ask(order)
+    def begin(self, planned: Sequence[PlannedCommand]) -> None:
+        """Issue each command at its time from now on, in the background."""
+        start_s = time.monotonic()
+        for operator in {each.operator for each in planned}:
+            own = [each for each in planned if each.operator == operator]
+            self._threads.append(threading.Thread(target=self._work, args=(start_s, own)))
+            self._threads[-1].start()
 
-    def ask(self, order: Order, *, is_calm: bool = False) -> Asked:
-        """Ask for one thing and wait for its answer.
+    def _work(self, start_s: float, planned: Sequence[PlannedCommand]) -> None:
+        for each in planned:
+            threading.Event().wait(start_s + each.at_s - time.monotonic())
+            self._issue(self._located(each))
 
-        Args:
-            is_calm: nothing else happens meanwhile.
-        """
-        if order.verb is Verb.STOP_HERE:
-            order = replace(order, host=self._host_of(order.subject) or order.host)
-        asked = Asked(order.host, order.verb, order.subject, time.monotonic(), is_calm=is_calm)
+    def _located(self, planned: PlannedCommand) -> PlannedCommand:
+        if planned.verb is not Verb.SUPERVISORCTL_STOP:
+            return planned
+        hosts = [each.host for each in self._monitor.alive() if each.program == planned.target]
+        return replace(planned, host=hosts[0]) if hosts and planned.host not in hosts else planned
+
+    def _issue(self, planned: PlannedCommand) -> None:
+        issued_s = time.monotonic()
+        command = self._record(planned)
+        result, detail = _call(self._sites[planned.host], planned)
         with self._lock:
-            number = len(self._asked)
-            self._asked.append(asked)
-        outcome, words = _call(self._sites[order.host], order)
-        until_s = time.monotonic() + PATIENCE_S
-        while is_calm and UNDER_WAY in words and time.monotonic() < until_s:  # as he was told to
-            threading.Event().wait(PAUSE_S)
-            outcome, words = _call(self._sites[order.host], order)
-        if is_calm and NOTHING_TO_LIFT in words:
-            outcome = Outcome.DONE
-        asked = replace(asked, answered_s=time.monotonic(), outcome=outcome, words=words)
+            if command is not None and result is None:
+                self._commands.remove(command)
+            elif command is not None and result is not None:
+                command.result = result
+                command.answered_s = time.monotonic()
+            self.transcript.append(
+                f"{issued_s:.2f} to {time.monotonic():.2f} s: {planned.verb} {planned.target} "
+                f"at {planned.host}: {detail}"
+            )
+
+    def _record(self, planned: PlannedCommand) -> Command | None:
+        if planned.verb not in _ACTIONS:
+            return None
+        is_group = planned.target.endswith(":*")
         with self._lock:
-            self._asked[number] = asked
-        return asked
+            command = Command(
+                action=_ACTIONS[planned.verb],
+                host=planned.host,
+                issued_s=time.monotonic(),
+                targets=programs_of(application_of(planned.target))
+                if is_group
+                else (planned.target,),
+                waits=True,
+                at_a_time=planned.at_a_time,
+            )
+            self._commands.append(command)
+        return command
 
-    def _host_of(self, program: str) -> str:
-        """Return where a program runs, '' for nowhere."""
-        now_s, lives = time.monotonic(), self._watch.lives()
-        found = [life.host for life in lives if life.program == program and life.runs_at(now_s)]
-        return found[0] if found else ""
 
-
-def _call(site: Site, order: Order) -> tuple[Outcome, str]:
-    """Return how an order ended, and what its operator was told."""
+def _call(site: Site, planned: PlannedCommand) -> tuple[Result | None, str]:
+    """Return the result, which is None if the command was never sent, and a text for people."""
     try:
-        _method(site, order)
+        _invoke(site.rpc(), planned)
     except Fault as fault:
-        return _meaning(order, fault.faultString), fault.faultString
-    except (ConnectionRefusedError, FileNotFoundError) as error:  # there is no supervisord
-        return Outcome.NOTHING, str(error)
-    except (OSError, HTTPException, ValueError) as error:  # it ended before it answered
-        return Outcome.FAILED, repr(error)
-    return Outcome.DONE, ""
+        return Result.FAILED, f"{getFaultDescription(fault.faultCode)} ({fault.faultString})"
+    except (ConnectionRefusedError, FileNotFoundError):
+        return None, "not sent, because supervisord is not running"
+    except CONNECTION_ERRORS as error:
+        return Result.DISCONNECTED, f"disconnected ({error!r})"
+    return Result.SUCCEEDED, "succeeded"
 
 
-def _meaning(order: Order, fault: str) -> Outcome:
-    if order.verb in (Verb.STOP, Verb.STOP_HERE) and fault.startswith("NOT_RUNNING"):
-        return Outcome.NOTHING  # it may run elsewhere, and what was said before holds
-    if order.verb in (Verb.START, Verb.START_HERE) and fault.startswith("ALREADY_STARTED"):
-        return Outcome.NOTHING  # as far as was known there: a stop may not have been heard yet
-    if order.verb is Verb.DRAIN and NOT_EMPTY in fault:
-        left = fault.partition(NOT_EMPTY)[2].split("; ")
-        return Outcome.DONE if all(OWN_COPY in words for words in left) else Outcome.FAILED
-    if fault.startswith("ABNORMAL_TERMINATION"):  # some of it was done
-        return Outcome.FAILED
-    if any(words in fault for words in _REFUSALS):
-        return Outcome.NOTHING
-    return Outcome.DONE if any(words in fault for words in _SO_ALREADY) else Outcome.FAILED
-
-
-def _method(site: Site, order: Order) -> Any:
-    supvisors, subject = site.rpc().supvisors, order.subject
-    if order.verb in _HERE:
-        return getattr(site.rpc().supervisor, _HERE[order.verb])(subject)
-    if order.verb in (Verb.DISABLE, Verb.ENABLE, Verb.UNDRAIN):
-        return getattr(supvisors, order.verb)(subject)
-    if order.verb is Verb.RELOAD_RULES:
-        return supvisors.reload_rules()
-    if order.verb is Verb.DRAIN:
-        return supvisors.drain(subject, True)
-    is_process = ":" in subject
-    method = getattr(supvisors, f"{order.verb}_{'process' if is_process else 'application'}")
-    if order.verb is Verb.STOP:
-        return method(subject, True)
-    return method("", subject, *([""] if is_process else []), True)
+def _invoke(rpc: Any, planned: PlannedCommand) -> None:
+    method = getattr(rpc.supvisors, planned.verb)
+    match planned.verb:
+        case Verb.SUPERVISORCTL_START:
+            rpc.supervisor.startProcess(planned.target)
+        case Verb.SUPERVISORCTL_STOP:
+            rpc.supervisor.stopProcess(planned.target)
+        case Verb.RELOAD_RULES:
+            method()
+        case Verb.ROLLING_RESTART:
+            method(planned.target, planned.at_a_time)
+        case (
+            Verb.START_PROCESS
+            | Verb.RESTART_PROCESS
+            | Verb.START_APPLICATION
+            | Verb.RESTART_APPLICATION
+        ):
+            method("", planned.target)  # with the starting strategy of the rules
+        case _:
+            method(planned.target)

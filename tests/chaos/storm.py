@@ -1,324 +1,266 @@
-"""Storms over real hosts, each with quiet and a check behind it.
+"""Runs storms against a testbed, and checks the cluster after each one.
 
-Holds: `run`, which lets some pass and returns what was found.
-Must not touch: what is judged (`promises.py`).
+A storm has three phases: faults with concurrent commands; commands in the calm period after the
+cluster has recovered; and commands that restore the initial state.
 """
 
 from __future__ import annotations
 
-import itertools
+import pickle
 import signal
-import threading
 import time
-from collections.abc import Callable, Collection, Iterator, Sequence
+from collections.abc import Iterator, Sequence
 from concurrent.futures import ThreadPoolExecutor
-from contextlib import ExitStack
+from contextlib import ExitStack, contextmanager, suppress
 from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Any, Final
 
-from tests.chaos import faults
-from tests.chaos.clients import Listener
-from tests.chaos.evidence import Asked, Cost, Evidence
-from tests.chaos.faults import Fault, Kind
-from tests.chaos.hosts import (
-    AWRY,
-    EVERYWHERE,
-    GUEST,
-    HELD,
-    LOADERS,
-    PROGRAMS,
-    Engine,
-    Hosts,
-    chaos_hosts,
-)
-from tests.chaos.operators import Operators
-from tests.chaos.orders import OPERATORS, RULES, Order, Verb, orders, reloading
-from tests.chaos.promises import AGENT, Promise, broken
-from tests.chaos.sound import cost_of
-from tests.chaos.wishes import is_on
+from tests.chaos.checks import Blackout, Check, Finding, Observation, findings
+from tests.chaos.clients import Client
+from tests.chaos.commands import UNDO, PlannedCommand, Verb, calm_commands, storm_commands
+from tests.chaos.faults import Kind, PlannedFault, host_faults, server_faults
+from tests.chaos.health import ErrorLogs, Usage, usage_of
+from tests.chaos.host import UNAVAILABLE
+from tests.chaos.testbed import HOSTILE, Engine, Layout, Testbed, testbed_in_namespaces
+from tests.chaos.workload import APPLICATIONS, DEADLINES, STOPPED_PROGRAM
+from tests.checker.check import check
+from tests.checker.history import NEVER, FaultKind, History
+from tests.checker.report import Report
+from tests.live.cluster import pause
 from tests.live.harness import wait_for
 from tests.live.nethub import SERVERS
-from tests.live.netkeys import NAMES, make_keys
 
-#: After a storm everything has to be right so soon, in s; the machine may be busy.
-QUIET_S: Final = 90.0
-#: And to stay right for so long.
-STAYS_S: Final = 2.0
-LOOK_S: Final = 0.7
-#: A lease that is older has missed a renewal.
-LEASE_AGE_MS: Final = 3500
-
-
-@dataclass(frozen=True)
-class Chosen:
-    """What may happen, and what is judged: all of it, unless said.
-
-    Attributes:
-        only: the number of the storm that comes again and again, instead of all in turn.
-        is_hostile: one member more does what it likes.
-    """
-
-    promises: Collection[Promise] = tuple(Promise)
-    kinds: Sequence[Kind] = tuple(Kind)
-    verbs: Sequence[Verb] = tuple(Verb)
-    only: int | None = None
-    is_hostile: bool = False
-    engine: Engine = Engine.MESH
+#: The cluster has settled when nothing has been left to wait for during this time.
+STABLE_S: Final = 2.0
+POLL_S: Final = 0.7
 
 
 @dataclass(frozen=True)
 class Storm:
-    """What happens to the hosts, and what is asked of them meanwhile."""
+    """The faults and commands of one storm."""
 
     seed: int
     number: int
-    faults: Sequence[Fault]
-    orders: Sequence[Order]
+    faults: Sequence[PlannedFault]
+    commands: Sequence[PlannedCommand]
+    calm_commands: Sequence[PlannedCommand]
 
     @classmethod
-    def of(cls, seed: int, number: int, chosen: Chosen) -> Storm:
-        """Return a storm of a seed."""
-        asked = orders(seed, number, NAMES, tuple(PROGRAMS), chosen.verbs)
-        if Verb.RESTART in chosen.verbs:
-            groups = [loader.partition(":")[0] for loader in LOADERS]
-            asked = (*asked, *(reloading(seed, number, NAMES, group) for group in groups))
-        struck = faults.storm(seed, number, NAMES, chosen.kinds)
-        if chosen.engine is Engine.NATS:  # first, for a client comes late at the host of the last
-            struck = (*faults.server_storm(seed, number, SERVERS, NAMES, chosen.kinds), *struck)
-        return cls(seed, number, struck, asked)
-
-    def __str__(self) -> str:
-        return f"seed {self.seed}, storm {self.number}"
-
-
-@dataclass
-class Report:
-    """What a storm showed: all that happened, with times, and what is against a promise.
-
-    Attributes:
-        asked: what operators asked for, and were answered.
-    """
-
-    storm: Storm
-    began_s: float
-    findings: list[str]
-    asked: Sequence[Asked] = ()
-    quiet_after_s: float = 0.0
-    costs: Sequence[Cost] = ()
-    evidence: Path | None = None
-
-    def __str__(self) -> str:
-        lines = [f"{self.storm}, begun at {self.began_s:.2f}"]
-        lines += [f"  {each}" for each in (*self.storm.faults, *self.asked)]
-        lines += [f"  right {self.quiet_after_s:.1f} s after it"] if not self.findings else []
-        if self.costs:
-            memory_mb = max(cost.memory_mb for cost in self.costs)
-            disk_mb = max(cost.disk_mb for cost in self.costs)
-            lines += [f"  agents took {memory_mb} MB of memory and {disk_mb} MB on disk at most"]
-        lines += [f"  FOUND {finding}" for finding in self.findings]
-        lines += [f"  logs: {self.evidence}"] if self.evidence else []
-        return "\n".join(lines)
-
-
-@dataclass
-class Nemesis:
-    """The hosts, their clients and their operators."""
-
-    hosts: Hosts
-    promises: Collection[Promise]
-    operators: Operators
-    listeners: list[Listener] = field(default_factory=list)
-    costs: Sequence[Cost] = ()
-    _late: Iterator[int] = field(default_factory=itertools.count)
-
-    def begin(self) -> None:
-        """Let clients listen on every host, and everything start."""
-        for host in NAMES:
-            self.listen(f"at-{host}", host)
-        wait_for(lambda: all(each.has_joined() for each in self.listeners), "clients join")
-        findings, _ = self.settle()
-        assert not findings, findings
-        self.put_right(NAMES[0])
-
-    def hush(self) -> None:
-        """End all clients, however that goes."""
-        with ExitStack() as stack:
-            for listener in self.listeners:
-                stack.callback(listener.kill)
-
-    def judge(self, storm: Storm) -> Report:
-        """Let a storm pass; wait for quiet, and say what is against a promise then."""
-        report = Report(storm, time.monotonic(), [])
-        with self.hosts.disturbed(storm.seed + storm.number):
-            self.pass_over(storm)
-            self.costs = list(filter(None, map(cost_of, self.hosts.cluster.sites.values())))
-        report.costs = self.costs
-        report.findings, report.quiet_after_s = self.settle()
-        report.asked = [a for a in self.operators.asked() if a.asked_s >= report.began_s]
-        if not report.findings:
-            self.put_right(NAMES[storm.number % len(NAMES)])
-            report.findings, _ = self.settle(is_right=True)
-        if report.findings:
-            self.hosts.note_sockets()
-            report.evidence = self.hosts.cluster.directory
-        return report
-
-    def put_right(self, host: str) -> None:
-        """Have an operator see to it that every program runs but one, as before each storm.
-
-        Args:
-            host: that is asked.
-        """
-
-        def ask(verb: Verb, subject: str) -> None:
-            self.operators.ask(Order(0.0, OPERATORS[0], host, verb, subject), is_calm=True)
-
-        asked = self.operators.asked()
-        for name in (name for name in NAMES if is_on(asked, Verb.DRAIN, name)):
-            ask(Verb.UNDRAIN, name)
-        for name in (name for name in PROGRAMS if is_on(asked, Verb.DISABLE, name)):
-            ask(Verb.ENABLE, name)
-        ask(Verb.RELOAD_RULES, RULES)
-        for group in dict.fromkeys(name.partition(":")[0] for name in PROGRAMS):
-            ask(Verb.RESTART, group)
-        ask(Verb.STOP, HELD)
-
-    def listen(self, name: str, host: str) -> Listener:
-        """Start a client of a host's agent, which need not be there."""
-        listener = Listener(name, self.hosts.cluster.net, host, self.hosts.cluster.directory)
-        listener.start()
-        self.listeners.append(listener)
-        return listener
-
-    def evidence(self, *, is_right: bool) -> Evidence:
-        """Return all that is known now; supervisords that do not answer show nothing.
-
-        Args:
-            is_right: operators have put everything right.
-        """
-        at_s = time.monotonic()
-        states: dict[str, set[str]] = {}
-        warnings: dict[str, list[str]] = {}
-        is_hub_whole = self.hosts.is_hub_whole()
-        for name, site in self.hosts.cluster.sites.items():
-            try:
-                states[name] = {n for n, state in site.states().items() if state == "RUNNING"}
-                status: Any = site.rpc().supvisors.get_status()
-                warnings[name] = [each for each in status["warnings"] if GUEST not in each]
-                listed = status["addresses"]
-                running = {a["address_name"] for a in listed if a["statename"] == "RUNNING"}
-                # the guest is killed after each storm: until that is noticed, orders wait for it
-                if running != set(NAMES) or any(map(_is_about_a_line, warnings[name])):
-                    states[name].discard(AGENT)
-                if status["plans"]:  # its operator may have given up waiting
-                    states[name].discard(AGENT)
-                # a server that is back makes the others elect, and no write is taken meanwhile
-                lease = status.get("cluster", {}).get("lease", {})
-                if not is_hub_whole or lease.get("age_ms", 0) > LEASE_AGE_MS:
-                    states[name].discard(AGENT)
-            except AWRY:
-                states[name] = states.get(name, {"(no answer)"}) - {AGENT}
-        return Evidence(
-            at_s,
-            self.hosts.watch.lives(),
-            list(self.hosts.away),
-            list(self.hosts.tacit),
-            list(self.hosts.deaths),
-            PROGRAMS,
-            (EVERYWHERE,),
-            LOADERS,
-            list(self.hosts.renewed),
-            [*self.operators.asked(), *self.hosts.half_done],
-            states,
-            warnings if is_right else None,
-            self.hosts.logs.errors(),
-            self.costs,
-            [listener.ear() for listener in self.listeners],
+    def generate(
+        cls, seed: int, number: int, layout: Layout, kinds: Sequence[Kind], verbs: Sequence[Verb]
+    ) -> Storm:
+        faults = host_faults(seed, number, layout.hosts, kinds)
+        if layout.engine is Engine.NATS:
+            faults += server_faults(seed, number, SERVERS, layout.hosts, kinds)
+        return cls(
+            seed,
+            number,
+            faults,
+            storm_commands(seed, number, layout.hosts, verbs),
+            calm_commands(seed, number, layout.hosts, verbs),
         )
 
-    def pass_over(self, storm: Storm) -> None:
-        """Let a storm pass: every fault at its time, and mended, and every order given.
 
-        Meanwhile one client is slow, one is killed and comes back, and one comes late.
-        """
-        began_s = time.monotonic()
-        slow, resumed, *_ = self.listeners
-        slow.send(signal.SIGSTOP)
-        resumed.kill()
+@dataclass
+class Verdict:
+    """The result of all checks, for the whole life of a cluster so far."""
 
-        def play(fault: Fault) -> None:
-            _sleep_until(began_s + fault.at_s)
-            self.hosts.do(fault)
+    history: History
+    now_s: float
+    report: Report
+    findings: list[Finding]
 
-        self.operators.play(storm.orders)
-        with ThreadPoolExecutor(len(storm.faults)) as pool:
-            playing = pool.map(play, storm.faults)
-            late = self.listen(f"late-{next(self._late)}", storm.faults[-1].host)
-            list(playing)
-        _sleep_until(began_s + max((order.at_s for order in storm.orders), default=0.0))
-        slow.send(signal.SIGCONT)
-        resumed.start()
-        steady, old = self.listeners[2 : len(NAMES)], self.listeners[len(NAMES) : -1]
-        for listener in old:  # who came late the last time
-            listener.kill()
-        self.listeners = [*steady, slow, resumed, late]
+    @property
+    def failures(self) -> list[str]:
+        return [*map(str, self.report.violations), *map(str, self.findings)]
 
-    def settle(self, *, is_right: bool = False) -> tuple[list[str], float]:
-        """Wait until all promises hold, and go on to; return what does not in the end.
-
-        Args:
-            is_right: operators have put everything right.
-        """
-        began_s = time.monotonic()
-        right_s = 0.0
-        while True:
-            findings = broken(self.evidence(is_right=is_right), self.promises)
-            now_s = time.monotonic()
-            if findings:
-                right_s = 0.0
-            elif not right_s:
-                right_s = now_s
-            elif now_s - right_s > STAYS_S:
-                return [], right_s - began_s
-            if now_s - began_s > QUIET_S:
-                return findings, now_s - began_s
-            _sleep_until(now_s + LOOK_S)
+    @property
+    def is_pending(self) -> bool:
+        """Whether waiting could still change the result for the better."""
+        permanent = (Check.ARGUMENTS, Check.INTERNAL_ERRORS, Check.RESOURCES)
+        return any(violation.is_open for violation in self.report.violations) or any(
+            finding.check not in permanent for finding in self.findings
+        )
 
 
-def run(
-    directory: Path, seed: int, is_over: Callable[[int], bool], chosen: Chosen = Chosen()
-) -> Iterator[Report]:
-    """Let storms pass over five hosts; after one that showed something, over new ones.
+@dataclass
+class Runner:
+    """Runs storms against one cluster while event clients follow it.
 
-    Args:
-        directory: for all that they write.
-        is_over: told how many storms have passed.
+    Attributes:
+        usages: what the agents used at the end of the last storm's faults.
     """
-    keys = directory / "keys"
-    keys.mkdir()
-    make_keys(keys, (*NAMES, GUEST) if chosen.is_hostile else NAMES)
-    number = 0
-    while not is_over(number):
-        place = directory / f"site-{number}"
-        place.mkdir()
-        made = chaos_hosts(place, keys, chosen.engine, is_hostile=chosen.is_hostile)
-        with made as hosts, ExitStack() as stack:
-            nemesis = Nemesis(hosts, chosen.promises, Operators(hosts.cluster.sites, hosts.watch))
-            stack.callback(nemesis.hush)
-            nemesis.begin()
-            report = None
-            while not (is_over(number) or (report and report.findings)):
-                which = number if chosen.only is None else chosen.only
-                report = nemesis.judge(Storm.of(seed, which, chosen))
-                number += 1
-                yield report
+
+    testbed: Testbed
+    usages: Sequence[Usage] = ()
+    _clients: list[Client] = field(default_factory=list)
+    _late_client: Client | None = None
+
+    def __post_init__(self) -> None:
+        hosts = self.testbed.hosts
+        self._logs = ErrorLogs({name: host.site.directory for name, host in hosts.items()})
+
+    def prepare(self) -> Verdict:
+        """Start the clients, wait for the programs, and stop the one that has to stay stopped."""
+        hosts = self.testbed.layout.hosts
+        for number in range(max(len(hosts), 3)):
+            host = hosts[number % len(hosts)]
+            self._clients.append(self._start_client(f"client{number}-{host}", host))
+        wait_for(lambda: all(each.has_joined() for each in self._clients), "the clients join")
+        verdict = self.settle()
+        if verdict.failures:
+            return verdict
+        self.issue([PlannedCommand(Verb.STOP_PROCESS, hosts[0], STOPPED_PROGRAM)])
+        return self.check()
+
+    def run(self, storm: Storm) -> Verdict:
+        """Run the phases of a storm, up to the first one that ends with a failure."""
+        with self.testbed.hostile_member(storm.seed + storm.number):
+            self._inject(storm)
+            sites = [host.site for host in self.testbed.hosts.values()]
+            self.usages = list(filter(None, map(usage_of, sites)))
+        verdict = self.settle(not_before_s=time.monotonic() + DEADLINES.recovery_s)
+        if not verdict.failures:
+            self.issue(storm.calm_commands)
+            verdict = self.settle()
+        if not verdict.failures:
+            self._restore(storm)
+            verdict = self.settle(expects_no_warnings=True)
+        return verdict
+
+    def issue(self, commands: Sequence[PlannedCommand]) -> None:
+        """Issue commands and wait for their results. The checker reports a missing result."""
+        self.testbed.operators.begin(commands)
+        until_s = time.monotonic() + DEADLINES.settle_s
+        while self.testbed.operators.is_busy and time.monotonic() < until_s:
+            pause(0.05)
+
+    def settle(self, *, not_before_s: float = 0.0, expects_no_warnings: bool = False) -> Verdict:
+        """Wait until nothing is pending, or until the cluster has used up its time."""
+        pause(not_before_s - STABLE_S - time.monotonic())
+        pending_s = time.monotonic()
+        give_up_s = pending_s + DEADLINES.settle_s + DEADLINES.recovery_s
+        while True:
+            verdict = self.check(expects_no_warnings=expects_no_warnings)
+            if verdict.is_pending or self.testbed.operators.is_busy:
+                pending_s = verdict.now_s
+            if verdict.now_s > min(pending_s + STABLE_S, give_up_s):
+                return verdict
+            pause(POLL_S)
+
+    def check(self, *, expects_no_warnings: bool = False) -> Verdict:
+        """Run the checker and all other checks once."""
+        statuses = {name: self._status(name) for name in self.testbed.hosts}
+        history = self.testbed.history()
+        now_s = time.monotonic()
+        warnings = {
+            name: [warning for warning in status["warnings"] if HOSTILE not in warning]
+            for name, status in statuses.items()
+            if status and expects_no_warnings
+        }
+        seen = Observation(
+            processes=self.testbed.monitor.processes(),
+            supervised=[(run.host, run.program) for run in history.runs if run.end_s == NEVER],
+            statuses=statuses,
+            warnings=warnings,
+            clients=[client.log() for client in self._all_clients()],
+            blackouts=self._blackouts(history),
+            errors=self._logs.errors(),
+            usages=self.usages,
+        )
+        found = findings(seen)
+        if not self.testbed.is_network_whole():
+            found.append(Finding(Check.MEMBERSHIP, "the NATS servers have not recovered"))
+        return Verdict(history, now_s, check(history, now_s), found)
+
+    def save(self, verdict: Verdict) -> None:
+        """Save the arguments of `check` and the state of the sockets next to the logs."""
+        data = pickle.dumps((verdict.history, verdict.now_s))
+        (self.testbed.directory / "history.pickle").write_bytes(data)
+        self.testbed.save_sockets()
+
+    def close(self) -> None:
+        with ExitStack() as stack:
+            for client in self._all_clients():
+                stack.callback(client.kill)
+
+    def _inject(self, storm: Storm) -> None:
+        """Run the first phase. One client is suspended, one is killed, and one joins late."""
+        start_s = time.monotonic()
+        suspended, killed, *_ = self._clients
+        suspended.send(signal.SIGSTOP)
+        killed.kill()
+        if self._late_client is not None:
+            self._late_client.kill()
+
+        def inject(fault: PlannedFault) -> None:
+            pause(start_s + fault.at_s - time.monotonic())
+            self.testbed.inject(fault)
+
+        affected = [fault.host for fault in storm.faults if fault.host in self.testbed.hosts]
+        self.testbed.operators.begin(storm.commands)
+        with ThreadPoolExecutor(len(storm.faults) or 1) as pool:
+            injected = pool.map(inject, storm.faults)
+            host = (affected or self.testbed.layout.hosts)[-1]
+            self._late_client = self._start_client(f"late-{start_s:.0f}-{host}", host)
+            list(injected)
+        suspended.send(signal.SIGCONT)
+        killed.start()
+
+    def _restore(self, storm: Storm) -> None:
+        """Correct the clocks, and have every program with a start sequence run, except one."""
+        for each in self.testbed.hosts.values():
+            each.clock.set(0)
+        hosts = self.testbed.layout.hosts
+        host = hosts[storm.number % len(hosts)]
+        given = (*storm.commands, *storm.calm_commands)
+        undo = [PlannedCommand(UNDO[c.verb], host, c.target) for c in given if c.verb in UNDO]
+        self.issue([*dict.fromkeys(undo), PlannedCommand(Verb.RELOAD_RULES, host)])
+        if undo:  # programs may start now, and a restart is rejected until they have
+            self.settle()
+        self.issue(
+            [
+                PlannedCommand(Verb.RESTART_APPLICATION, host, application, operator=operator)
+                for operator, application in enumerate(APPLICATIONS)
+            ]
+        )
+        self.issue([PlannedCommand(Verb.STOP_PROCESS, host, STOPPED_PROGRAM)])
+
+    def _blackouts(self, history: History) -> list[Blackout]:
+        """Return each death of a supervisord, together with the agent outage that preceded it."""
+        blackouts = []
+        for name, host in self.testbed.hosts.items():
+            outages = [
+                fault
+                for fault in history.faults
+                if fault.kind is FaultKind.AGENT_DOWN and name in fault.hosts
+            ]
+            for at_s in host.deaths_s:
+                starts_s = [each.start_s for each in outages if each.start_s <= at_s <= each.end_s]
+                blackouts.append(Blackout(name, min([at_s, *starts_s]), at_s))
+        return blackouts
+
+    def _status(self, name: str) -> Any:
+        with suppress(*UNAVAILABLE):
+            return self.testbed.hosts[name].site.rpc().supvisors.get_status()
+        return None
+
+    def _start_client(self, name: str, host: str) -> Client:
+        client = Client(name, self.testbed.net, host, self.testbed.directory)
+        client.start()
+        return client
+
+    def _all_clients(self) -> list[Client]:
+        return [*self._clients, *filter(None, [self._late_client])]
 
 
-def _is_about_a_line(warning: str) -> bool:
-    """Tell whether two hosts do not hear each other yet: TCP takes seconds after a long cut."""
-    return warning.startswith("no master") or "look at the network" in warning
-
-
-def _sleep_until(at_s: float) -> None:
-    threading.Event().wait(max(0.0, at_s - time.monotonic()))
+@contextmanager
+def running_cluster(directory: Path, layout: Layout) -> Iterator[Runner]:
+    """Boot a cluster in network namespaces, and remove it afterwards."""
+    with testbed_in_namespaces(directory, layout) as testbed:
+        runner = Runner(testbed)
+        try:
+            yield runner
+        finally:
+            runner.close()

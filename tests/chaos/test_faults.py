@@ -1,26 +1,40 @@
-"""A seed says all of a storm."""
+"""The faults of a storm follow from its seed."""
 
 from __future__ import annotations
 
-from tests.chaos.faults import AWAY, Kind, storm
+from tests.chaos.faults import NETWORK_KINDS, Kind, host_faults
 
 HOSTS = ("alpha", "beta", "gamma", "delta", "epsilon")
 
 
-def test_a_seed_gives_the_same_storm_again_and_others_differ() -> None:
-    assert storm(1, 2, HOSTS) == storm(1, 2, HOSTS)
-    assert len({storm(seed, number, HOSTS) for seed in range(9) for number in range(9)}) == 81
+def test_each_seed_and_storm_has_its_own_reproducible_faults() -> None:
+    assert host_faults(1, 2, HOSTS) == host_faults(1, 2, HOSTS)
+    storms = {tuple(host_faults(seed, n, HOSTS)) for seed in range(9) for n in range(9)}
+    assert len(storms) == 81
 
 
-def test_every_fault_comes_and_none_hits_a_host_twice_at_a_time() -> None:
-    storms = [storm(seed, 0, HOSTS) for seed in range(200)]
-    assert {fault.kind for faults in storms for fault in faults} == set(Kind)
-    for faults in storms:
-        assert len({fault.host for fault in faults}) == len(faults)
-        assert all((fault.peer != "") == (fault.kind is Kind.APART) for fault in faults)
-        assert all(fault.peer != fault.host for fault in faults)
+def test_every_kind_of_fault_is_generated() -> None:
+    faults = [fault for seed in range(200) for fault in host_faults(seed, 0, HOSTS)]
+    assert {fault.kind for fault in faults} == set(Kind)
+    assert all((fault.peer != "") == (fault.kind is Kind.LINK_DOWN) for fault in faults)
+    assert all(fault.peer != fault.host for fault in faults)
+    assert min(f.ahead_s for f in faults) <= -60 < 60 <= max(f.ahead_s for f in faults)
 
 
-def test_only_the_chosen_ones_come() -> None:
-    kinds = {fault.kind for n in range(50) for fault in storm(1, n, HOSTS, sorted(AWAY))}
-    assert kinds == AWAY
+def test_a_second_fault_of_a_host_overlaps_the_first() -> None:
+    storms = [host_faults(seed, 0, HOSTS) for seed in range(50)]
+    by_host = [[f for f in faults if f.host == host] for faults in storms for host in HOSTS]
+    pairs = [faults for faults in by_host if len(faults) > 1]
+    assert pairs
+    assert all(second.at_s <= first.at_s + first.duration_s for first, second in pairs)
+
+
+def test_a_single_host_gets_every_fault_except_network_faults() -> None:
+    kinds = {fault.kind for seed in range(200) for fault in host_faults(seed, 0, HOSTS[:1])}
+    assert kinds == set(Kind) - NETWORK_KINDS
+
+
+def test_only_the_selected_kinds_of_fault_are_generated() -> None:
+    selected = [Kind.REBOOT, Kind.FROZEN]
+    assert {f.kind for n in range(50) for f in host_faults(1, n, HOSTS, selected)} == set(selected)
+    assert host_faults(1, 0, HOSTS, []) == []

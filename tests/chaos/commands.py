@@ -1,0 +1,118 @@
+"""Chooses the commands of operators from a seed. `operators.py` issues them."""
+
+from __future__ import annotations
+
+import random
+from collections.abc import Sequence
+from dataclasses import dataclass
+from enum import StrEnum
+from typing import Final
+
+from tests.chaos.workload import APPLICATIONS, PROGRAMS
+
+#: During a storm, each operator issues this many commands within this time.
+COMMANDS: Final = (2, 5)
+WINDOW_S: Final = 12.0
+OPERATORS: Final = 2
+#: The number of commands that are issued one by one in the calm period after a storm.
+CALM_COMMANDS: Final = 4
+
+
+class Verb(StrEnum):
+    """The kinds of command. Most are named after their XML-RPC method."""
+
+    START_PROCESS = "start_process"
+    START_ARGS = "start_args"
+    STOP_PROCESS = "stop_process"
+    RESTART_PROCESS = "restart_process"
+    ROLLING_RESTART = "rolling_restart"
+    START_APPLICATION = "start_application"
+    STOP_APPLICATION = "stop_application"
+    RESTART_APPLICATION = "restart_application"
+    DISABLE = "disable"
+    ENABLE = "enable"
+    DRAIN = "drain"
+    UNDRAIN = "undrain"
+    RELOAD_RULES = "reload_rules"
+    SUPERVISORCTL_START = "supervisorctl_start"
+    SUPERVISORCTL_STOP = "supervisorctl_stop"
+
+
+#: The command that undoes another one.
+UNDO: Final = {Verb.DISABLE: Verb.ENABLE, Verb.DRAIN: Verb.UNDRAIN}
+_WEIGHTS: Final = {
+    Verb.START_PROCESS: 3,
+    Verb.STOP_PROCESS: 2,
+    Verb.RESTART_APPLICATION: 2,
+    Verb.ROLLING_RESTART: 2,
+    Verb.DRAIN: 2,
+}
+
+
+@dataclass(frozen=True)
+class PlannedCommand:
+    """A command that waits for its result.
+
+    Attributes:
+        host: where it is issued. SUPERVISORCTL_STOP prefers a host that runs the program.
+        target: a namespec, `application:*`, an application or a host.
+        at_s: since the start of the storm; later if the operator's previous command is not done.
+        at_a_time: the limit of a rolling restart.
+    """
+
+    verb: Verb
+    host: str
+    target: str = ""
+    at_s: float = 0.0
+    operator: int = 0
+    at_a_time: int = 1
+
+
+def storm_commands(
+    seed: int, storm: int, hosts: Sequence[str], verbs: Sequence[Verb] = tuple(Verb)
+) -> list[PlannedCommand]:
+    """Return the commands that are issued during the faults of a storm, ordered by time."""
+    rng = random.Random(f"{seed}/{storm}/commands")
+    slots = [
+        (rng.uniform(0, WINDOW_S), operator)
+        for operator in range(OPERATORS)
+        for _ in range(rng.randint(*COMMANDS))
+    ]
+    return _choose(rng, sorted(slots), hosts, verbs)
+
+
+def calm_commands(
+    seed: int, storm: int, hosts: Sequence[str], verbs: Sequence[Verb] = tuple(Verb)
+) -> list[PlannedCommand]:
+    """Return the commands that are issued after the cluster has recovered from a storm."""
+    return _choose(random.Random(f"{seed}/{storm}/calm"), [(0.0, 0)] * CALM_COMMANDS, hosts, verbs)
+
+
+def _choose(
+    rng: random.Random,
+    slots: Sequence[tuple[float, int]],
+    hosts: Sequence[str],
+    verbs: Sequence[Verb],
+) -> list[PlannedCommand]:
+    commands: list[PlannedCommand] = []
+    for at_s, operator in slots if verbs else ():
+        (verb,) = rng.choices(verbs, [_WEIGHTS.get(verb, 1) for verb in verbs])
+        to_undo = [each.target for each in commands if UNDO.get(each.verb) is verb]
+        target = rng.choice(to_undo or _targets(verb, hosts))
+        host = rng.choice(hosts)
+        commands.append(PlannedCommand(verb, host, target, at_s, operator, rng.randint(1, 2)))
+    return commands
+
+
+def _targets(verb: Verb, hosts: Sequence[str]) -> Sequence[str]:
+    match verb:
+        case Verb.DRAIN | Verb.UNDRAIN:
+            return hosts
+        case Verb.START_APPLICATION | Verb.STOP_APPLICATION | Verb.RESTART_APPLICATION:
+            return APPLICATIONS
+        case Verb.ROLLING_RESTART:
+            return ("web:*", "web:proxy")
+        case Verb.RELOAD_RULES:
+            return ("",)
+        case _:
+            return tuple(PROGRAMS)

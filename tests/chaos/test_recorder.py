@@ -1,0 +1,155 @@
+"""A real supervisord on loopback produces the history that the checker needs."""
+
+from __future__ import annotations
+
+import signal
+import time
+from collections.abc import Iterator
+from dataclasses import replace
+from pathlib import Path
+
+import pytest
+
+from tests.chaos.commands import PlannedCommand, Verb
+from tests.chaos.host import send
+from tests.chaos.processes import ProcessMonitor
+from tests.chaos.testbed import OPTIONS, Layout, Testbed
+from tests.chaos.workload import DEADLINES
+from tests.checker.check import check
+from tests.checker.history import NEVER, Ending, FaultKind, Origin, Result, Run
+from tests.checker.report import Property
+from tests.live.cluster import cluster, now, pause
+from tests.live.harness import wait_for
+
+pytestmark = pytest.mark.slow
+
+#: A service and a job that only a command starts.
+SERVICE = "batch:console"
+JOB = "batch:export"
+#: The programs that the rules start first and last.
+FIRST = "batch:idle"
+LAST = "web:proxy"
+
+
+@pytest.fixture
+def testbed(tmp_path: Path) -> Iterator[Testbed]:
+    layout = Layout(("alpha",))
+    with (
+        ProcessMonitor({"alpha": tmp_path / "alpha"}) as monitor,
+        cluster(tmp_path, names=layout.hosts, options=OPTIONS, programs="") as hosts,
+    ):
+        made = Testbed(hosts, layout, monitor)
+        try:
+            made.boot()
+            yield made
+        finally:
+            hosts.kill_host("alpha")
+
+
+def wait_for_run(testbed: Testbed, program: str, count: int, *, is_over: bool = False) -> Run:
+    """Wait until the run with this number has reached RUNNING or has ended, and return it."""
+
+    def find() -> Run | None:
+        runs = [run for run in testbed.history().runs if run.program == program][count - 1 :]
+        return next((r for r in runs[:1] if (r.end_s if is_over else r.running_s) < NEVER), None)
+
+    run = wait_for(find, lambda: f"run {count} of {program}: {testbed.history()}", every_s=0.1)
+    assert run is not None
+    return run
+
+
+def issue(testbed: Testbed, verb: Verb, target: str) -> None:
+    testbed.operators.begin([PlannedCommand(verb, "alpha", target)])
+    wait_for(lambda: not testbed.operators.is_busy, f"{verb} returns")
+
+
+def kill(testbed: Testbed, program: str) -> None:
+    def pids() -> list[int]:
+        return [each.pid for each in testbed.monitor.alive() if each.program == program]
+
+    send(wait_for(pids, f"{program} has a process"), signal.SIGKILL)
+
+
+def test_the_checker_rejects_an_agent_start_of_a_stopped_program(testbed: Testbed) -> None:
+    def violations() -> set[tuple[Property, str]]:
+        history = testbed.history()
+        deadlines = replace(DEADLINES, recovery_s=0.0)  # a single host has nothing to recover
+        history.configuration = replace(history.configuration, deadlines=deadlines)
+        return {(each.property, each.kind) for each in check(history, now()).violations}
+
+    wait_for_run(testbed, LAST, 1)
+    issue(testbed, Verb.STOP_PROCESS, FIRST)
+    assert [command.result for command in testbed.history().commands] == [Result.SUCCEEDED]
+    pause(DEADLINES.message_s)
+    assert violations() == set()
+
+    # The history lacks this command, so the agent appears to start the program by itself.
+    testbed.hosts["alpha"].site.rpc().supvisors.start_process("", FIRST)
+    assert (Property.STOP_HOLDS, "started") in violations()
+
+
+def test_runs_have_their_true_origin_and_ending(testbed: Testbed) -> None:
+    host = testbed.hosts["alpha"]
+
+    def last(program: str, count: int) -> tuple[Origin, Ending | None]:
+        run = wait_for_run(testbed, program, count, is_over=True)
+        return run.origin, run.ending
+
+    wait_for_run(testbed, LAST, 1)
+    issue(testbed, Verb.SUPERVISORCTL_START, SERVICE)
+    issue(testbed, Verb.STOP_PROCESS, SERVICE)
+    assert last(SERVICE, 1) == (Origin.SUPERVISORCTL, Ending.STOPPED_BY_AGENT)
+    issue(testbed, Verb.START_PROCESS, SERVICE)
+    issue(testbed, Verb.SUPERVISORCTL_STOP, SERVICE)
+    assert last(SERVICE, 2) == (Origin.AGENT, Ending.STOPPED_BY_SUPERVISORCTL)
+    assert last("batch:report", 1) == (Origin.AGENT, Ending.COMPLETED)
+
+    kill(testbed, "billing:mailer")
+    assert last("billing:mailer", 1) == (Origin.AGENT, Ending.CRASHED)
+    kill(testbed, "web:proxy")
+    wait_for(
+        lambda: sum(each.program == "web:proxy" for each in testbed.monitor.processes()) == 2,
+        "supervisord restarts the program",
+    )
+    assert wait_for_run(testbed, "web:proxy", 1).ending is None, "autorestart continues a run"
+
+    host.update()
+    assert last(FIRST, 1) == (Origin.AGENT, Ending.UPDATED)
+    for count, inject, ending in [
+        (2, host.reload, Ending.UPDATED),
+        (3, lambda: host.reboot(0), Ending.SHUT_DOWN),
+        (4, lambda: host.cut_power(0), Ending.POWER_LOST),
+    ]:
+        wait_for_run(testbed, FIRST, count)
+        inject()
+        assert last(FIRST, count) == (Origin.AGENT, ending)
+
+
+def test_runs_continue_while_supervisord_is_dead(testbed: Testbed) -> None:
+    host = testbed.hosts["alpha"]
+    wait_for_run(testbed, "billing:ledger", 1)
+    issue(testbed, Verb.SUPERVISORCTL_START, JOB)
+    wait_for(lambda: any(each.program == JOB for each in testbed.monitor.processes()), JOB)
+    host.kill_supervisord(3.0)
+
+    assert wait_for_run(testbed, JOB, 1, is_over=True).ending is Ending.COMPLETED
+    assert wait_for_run(testbed, "billing:mailer", 1).ending is None
+    assert FaultKind.ORPHANED in {fault.kind for fault in testbed.history().faults}
+    issue(testbed, Verb.SUPERVISORCTL_STOP, "billing:mailer")
+    adopted = wait_for_run(testbed, "billing:mailer", 1, is_over=True)
+    assert adopted.ending is Ending.STOPPED_BY_SUPERVISORCTL
+
+
+def test_a_clock_step_reaches_supervisord_and_the_agent(testbed: Testbed) -> None:
+    host = testbed.hosts["alpha"]
+    for ahead_s in (300, -300):
+        host.clock.set(ahead_s)
+        before_s = now()
+        earliest_s = time.time() + ahead_s
+        issue(testbed, Verb.RELOAD_RULES, "")
+        assert int(earliest_s) <= host.site.info(JOB)["now"] <= time.time() + ahead_s
+        entries = host.site.rpc().supvisors.get_history(3600)
+        dates_s = [entry["date_ms"] / 1000 for entry in entries]
+        agent_s = max(dates_s) if ahead_s > 0 else min(dates_s)
+        assert int(earliest_s) <= agent_s <= time.time() + ahead_s
+        assert before_s - 0.1 <= host.clock.to_monotonic_s(agent_s, before_s - 1) <= now() + 0.1

@@ -1,0 +1,324 @@
+"""A cluster of real hosts: injects faults into it, and collects its history for the checker."""
+
+from __future__ import annotations
+
+import os
+import signal
+import subprocess
+import sys
+import threading
+import time
+from collections.abc import Callable, Iterator, Sequence
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import ExitStack, contextmanager, suppress
+from dataclasses import dataclass, replace
+from enum import StrEnum
+from pathlib import Path
+from typing import Final
+
+from supvisors.cli.demo.servers import NatsServers
+from tests.chaos import recorder
+from tests.chaos.faults import NETWORK_KINDS, Kind, PlannedFault
+from tests.chaos.host import ROOT, UNAVAILABLE, Host, freeze, send
+from tests.chaos.operators import Operators
+from tests.chaos.processes import ProcessMonitor
+from tests.chaos.runs import add_runs
+from tests.chaos.workload import CONCILIATION, configuration
+from tests.checker.history import Fault, FaultKind, History, HostLoss
+from tests.live.cluster import Cluster, pause
+from tests.live.nethub import SERVERS, are_routed, net_servers
+from tests.live.netkeys import NAMES, make_keys
+from tests.live.netns import INTERNAL_PORT, Net, net_cluster
+
+#: The name of the member that `hostile.py` plays.
+HOSTILE: Final = "mallory"
+OPTIONS: Final = f"""\
+conciliation_strategy = {CONCILIATION.name}
+starting_strategy = LESS_LOADED
+rules_file = %(here)s/rules.xml
+logfile = %(here)s/agent.log
+"""
+PACKET_LOSS: Final = 0.15
+JITTER_S: Final = 0.3
+#: A NATS lease that is older has missed a renewal.
+_LEASE_AGE_MS: Final = 3500
+_PRIORITY_BOOST: Final = 10
+
+
+class Engine(StrEnum):
+    """The topology. In a star and with NATS, three hosts are directors and the rest consoles."""
+
+    MESH = "mesh"
+    STAR = "star"
+    NATS = "nats"
+
+
+@dataclass(frozen=True)
+class Layout:
+    """The shape of a cluster.
+
+    Attributes:
+        is_hostile: an additional member has a valid key and sends arbitrary messages.
+    """
+
+    hosts: tuple[str, ...] = NAMES
+    engine: Engine = Engine.MESH
+    is_hostile: bool = False
+
+    @property
+    def directors(self) -> tuple[str, ...]:
+        if self.engine is Engine.MESH:
+            return self.hosts if self.is_hostile else ()
+        return self.hosts[:3]
+
+    @property
+    def options(self) -> str:
+        """The lines of `[supvisors]`, except those that `net_servers` adds."""
+        directors = f"directors = {', '.join(self.directors)}\n"
+        consoles = f"consoles = {', '.join(self.hosts[3:])}\n"
+        if self.is_hostile:
+            quorum = len(self.hosts) // 2 + 1
+            return f"{OPTIONS}{directors}quorum = {quorum}\nsynchro_timeout = 5\n"
+        if self.engine is Engine.STAR:
+            return f"{OPTIONS}{directors}{consoles}cluster = star\n"
+        return OPTIONS + consoles if self.engine is Engine.NATS else OPTIONS
+
+
+class Testbed:
+    """The hosts of a cluster, their network, their operators and their NATS servers.
+
+    Args:
+        net: None for hosts on loopback, which cannot have network faults.
+    """
+
+    __test__ = False
+
+    def __init__(
+        self,
+        cluster: Cluster,
+        layout: Layout,
+        monitor: ProcessMonitor,
+        net: Net | None = None,
+        servers: NatsServers | None = None,
+    ) -> None:
+        self.layout = layout
+        self.directory = cluster.directory
+        self.hosts = {name: Host(cluster, name) for name in layout.hosts}
+        self.monitor = monitor
+        self.operators = Operators(cluster.sites, monitor)
+        self._net = net
+        self._servers = servers
+        self._configuration = configuration(layout.hosts, layout.directors)
+        self._lock = threading.Lock()
+        self._faults: list[Fault] = []
+        self._broken_links: dict[PlannedFault, set[tuple[str, str]]] = {}
+        self._losses: list[HostLoss] = []
+        self._seen_losses: set[tuple[str, str, int]] = set()
+        self._losses_read_s = dict.fromkeys(self._configuration.voters, time.monotonic())
+
+    @property
+    def net(self) -> Net:
+        assert self._net is not None, "hosts on loopback have no network of their own"
+        return self._net
+
+    def boot(self) -> None:
+        self._on_all_hosts(Host.boot)
+
+    # --- observation -----------------------------------------------------------------------
+
+    def history(self) -> History:
+        """Return everything that has happened so far. No host may be frozen during the call."""
+        for name in self._losses_read_s:
+            with suppress(*UNAVAILABLE):
+                self._read_losses(self.hosts[name])
+        hosts = self.hosts.values()
+        faults = [*self._faults, *(fault for host in hosts for fault in host.faults())]
+        history = History(
+            self._configuration,
+            commands=self.operators.commands(),
+            faults=sorted(map(replace, faults), key=lambda fault: fault.start_s),
+            clock_offsets=sorted(setting for host in hosts for setting in host.clock.settings),
+            losses=sorted(self._losses, key=lambda loss: loss.at_s),
+        )
+        processes = self.monitor.processes()
+        for host in hosts:
+            add_runs(history, host.name, recorder.read(host.site.directory), processes)
+        return history
+
+    def _read_losses(self, host: Host) -> None:
+        """Add the losses in a director's history. A follower's copy covers for a dead master."""
+        since_s = self._losses_read_s[host.name]
+        now_s = time.monotonic()
+        window_s = int(now_s - since_s + host.clock.range_s) + 10
+        for entry in host.site.rpc().supvisors.get_history(window_s):
+            key = (host.name, entry["who"], entry["date_ms"])
+            if entry["kind"] == "loss" and key not in self._seen_losses:
+                self._seen_losses.add(key)
+                at_s = host.clock.to_monotonic_s(entry["date_ms"] / 1000, since_s)
+                if entry["who"] in self.hosts:
+                    self._losses.append(HostLoss(entry["who"], at_s))
+        self._losses_read_s[host.name] = now_s
+
+    def is_network_whole(self) -> bool:
+        """Return whether the NATS servers, if any, are connected and renew the lease."""
+        if self._servers is None:
+            return True
+        with suppress(*UNAVAILABLE):
+            status = self.hosts[self.layout.directors[0]].site.rpc().supvisors.get_status()
+            age_ms = status["cluster"].get("lease", {}).get("age_ms", 0)
+            return age_ms <= _LEASE_AGE_MS and are_routed(self._servers)
+        return False
+
+    def save_sockets(self) -> None:
+        """Save each host's TCP connections and their queues, which the logs do not show."""
+        for name, host in self.hosts.items():
+            command = ("ip", "netns", "exec", self.net.space(name), "ss", "-tanpo")
+            with (host.site.directory / "sockets").open("wb") as file:
+                subprocess.run(command, stdout=file, check=False)
+
+    # --- faults ----------------------------------------------------------------------------
+
+    def inject(self, fault: PlannedFault) -> None:
+        """Inject a fault, and return when it is over."""
+        if fault.kind in NETWORK_KINDS:
+            self._break_links(fault)
+        elif fault.host in SERVERS:
+            self._break_server(fault)
+        else:
+            self._break_host(self.hosts[fault.host], fault)
+
+    @contextmanager
+    def hostile_member(self, seed: int) -> Iterator[None]:
+        """Run the hostile member, if the layout has one."""
+        if not self.layout.is_hostile:
+            yield
+            return
+        inside = ("nice", f"-n{_PRIORITY_BOOST}", "ip", "netns", "exec", self.net.space(HOSTILE))
+        state_dir = str(self.directory / "keys" / HOSTILE / "state")
+        members = [f"{name}={self.net.ip(name)}" for name in (HOSTILE, *self.hosts)]
+        command = [*inside, sys.executable, "-m", "tests.chaos.hostile", state_dir, str(seed)]
+        with subprocess.Popen([*command, *members], cwd=ROOT) as process:
+            try:
+                yield
+                assert process.poll() is None, "the hostile member exited by itself"
+            finally:
+                process.kill()
+
+    def _break_host(self, host: Host, fault: PlannedFault) -> None:
+        def kill_programs(_: float) -> None:
+            pids = [each.pid for each in self.monitor.alive() if each.host == host.name]
+            send(pids, signal.SIGKILL)
+
+        def restart_all_agents(_: float) -> None:
+            self._on_all_hosts(lambda each: each.stop_agent(0))
+
+        injectors: dict[Kind, Callable[[float], None]] = {
+            Kind.POWER_CUT: host.cut_power,
+            Kind.REBOOT: host.reboot,
+            Kind.FROZEN: host.freeze,
+            Kind.SUPERVISORD_KILLED: host.kill_supervisord,
+            Kind.RELOAD: lambda _: host.reload(),
+            Kind.AGENT_STOPPED: host.stop_agent,
+            Kind.AGENT_KILLED: host.kill_agent,
+            Kind.AGENT_MISCONFIGURED: host.misconfigure_agent,
+            Kind.ALL_AGENTS_RESTARTED: restart_all_agents,
+            Kind.PROGRAMS_KILLED: kill_programs,
+            Kind.STARTS_FAIL: host.fail_starts,
+            Kind.UPDATE: lambda _: host.update(),
+            Kind.GROUPS_REMOVED: host.remove_groups,
+            Kind.RULES_CHANGED: host.change_rules,
+            Kind.CLOCK_STEP: lambda _: host.clock.set(fault.ahead_s),
+        }
+        injectors[fault.kind](fault.duration_s)
+
+    def _break_server(self, fault: PlannedFault) -> None:
+        assert self._servers is not None
+        index = SERVERS.index(fault.host)
+        with self._unreachable(self.layout.hosts):  # any host may be connected to this server
+            if fault.kind is Kind.FROZEN:
+                freeze([self._servers.processes[index].pid], fault.duration_s)
+            else:
+                self._servers.kill(index)
+                pause(fault.duration_s)
+                self._servers.start(index)
+
+    def _break_links(self, fault: PlannedFault) -> None:
+        peers = [fault.peer] if fault.peer else [n for n in self.net.names if n != fault.host]
+        links = set()
+        if fault.kind is not Kind.NO_INBOUND:
+            links |= {(fault.host, peer) for peer in peers}
+        if fault.kind is not Kind.NO_OUTBOUND:
+            links |= {(peer, fault.host) for peer in peers}
+        ends = [name for name in (fault.host, fault.peer) if name]
+        with self._unreachable(self.layout.hosts if fault.host in SERVERS else ends):
+            self._set_links(fault, links)
+            pause(fault.duration_s)
+            self._set_links(fault, set())
+
+    def _set_links(self, fault: PlannedFault, links: set[tuple[str, str]]) -> None:
+        def affected_by(*kinds: Kind) -> set[tuple[str, str]]:
+            broken = self._broken_links.items()
+            return {link for each, links in broken if each.kind in kinds for link in links}
+
+        with self._lock:
+            self._broken_links[fault] = links
+            self.net.losses = dict.fromkeys(affected_by(Kind.PACKET_LOSS), PACKET_LOSS)
+            self.net.jitters_s = dict.fromkeys(affected_by(Kind.JITTER), JITTER_S)
+            self.net.cut = affected_by(*NETWORK_KINDS - {Kind.PACKET_LOSS, Kind.JITTER})
+
+    @contextmanager
+    def _unreachable(self, hosts: Sequence[str]) -> Iterator[None]:
+        fault = Fault(FaultKind.UNREACHABLE, tuple(hosts), time.monotonic())
+        self._faults.append(fault)
+        yield
+        fault.end_s = time.monotonic()
+
+    def _on_all_hosts(self, action: Callable[[Host], None]) -> None:
+        with ThreadPoolExecutor(len(self.hosts)) as pool:
+            list(pool.map(action, self.hosts.values()))
+
+
+@contextmanager
+def _raised_priority() -> Iterator[None]:
+    """Give new threads and processes precedence over other tests.
+
+    A host that gets no processor time has a fault that the history does not contain.
+    """
+    niceness = os.getpriority(os.PRIO_PROCESS, 0)
+    with suppress(PermissionError):
+        os.setpriority(os.PRIO_PROCESS, 0, niceness - _PRIORITY_BOOST)
+    try:
+        yield
+    finally:
+        os.setpriority(os.PRIO_PROCESS, 0, niceness)
+
+
+@contextmanager
+def testbed_in_namespaces(directory: Path, layout: Layout) -> Iterator[Testbed]:
+    """Boot a cluster in which each host has its own network namespace, and remove it afterwards."""
+    members = (*layout.hosts, HOSTILE) if layout.is_hostile else layout.hosts
+    guests = SERVERS if layout.engine is Engine.NATS else members[len(layout.hosts) :]
+    keys = directory / "keys"
+    keys.mkdir()
+    make_keys(keys, members)
+    with ExitStack() as stack:
+        stack.enter_context(_raised_priority())
+        monitor = stack.enter_context(ProcessMonitor({n: directory / n for n in layout.hosts}))
+        cluster = stack.enter_context(
+            net_cluster(
+                directory, keys, layout.hosts, guests=guests, options=layout.options, programs=""
+            )
+        )
+        servers = None
+        if layout.engine is Engine.NATS:
+            servers = stack.enter_context(net_servers(cluster, layout.directors))
+        if layout.is_hostile:
+            cluster.places[HOSTILE] = f"{cluster.net.ip(HOSTILE)}:{INTERNAL_PORT}"
+            for name in layout.hosts:
+                cluster.write(name, members)
+        testbed = Testbed(cluster, layout, monitor, cluster.net, servers)
+        try:
+            testbed.boot()
+            yield testbed
+        finally:  # after a violation, an orderly shutdown may hang or leave processes behind
+            cluster.kill_host(*layout.hosts)
