@@ -13,7 +13,7 @@ from tests.live.managed import wait_copies
 from tests.page.browser import VIEWS, Tab
 from tests.page.shop import RULES, Shop
 
-pytestmark = pytest.mark.needs("chromium")
+pytestmark = pytest.mark.needs("chromium", "npm")
 
 SERVICES = ("shop:db", "shop:web_9", "shop:web_10")
 
@@ -148,7 +148,6 @@ def test_a_host_is_drained_as_what_if_said(tab: Tab, shop: Shop) -> None:
     expect(tab.row("beta")).to_contain_text(re.compile(r"CPU\d+ %Memory\d+ %Network\d"))
 
 
-@pytest.mark.needs("npm")
 def test_a_conflict_is_conciliated_as_the_dialog_says(tab: Tab, shop: Shop) -> None:
     tab.go("conflicts")
     expect(tab.button("Keep oldest")).to_be_disabled()

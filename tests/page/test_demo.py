@@ -20,7 +20,7 @@ from tests.live.harness import TIMEOUT_S, wait_for
 from tests.page.browser import VIEWS, Tab, profile
 from tests.web.harness import succeed
 
-pytestmark = pytest.mark.needs("chromium")
+pytestmark = pytest.mark.needs("chromium", "npm")
 
 DETAILS = {
     "why": "process:office:printer",
@@ -115,7 +115,6 @@ def test_four_questions_are_answered_from_the_screen(
 
 @pytest.mark.parametrize("look", ["light", "dark"])
 @pytest.mark.parametrize("width_px", [1280, 360])
-@pytest.mark.needs("npm")
 def test_every_view_passes_axe_and_fits(
     browser: Browser, demo: RunningDemo, width_px: int, look: str
 ) -> None:

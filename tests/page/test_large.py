@@ -19,7 +19,7 @@ from tests.page.browser import Tab, profile
 from tests.page.large import change, fill, tick
 from tests.web.synthetic import SyntheticAgent, synthetic
 
-pytestmark = pytest.mark.needs("chromium")
+pytestmark = pytest.mark.needs("chromium", "npm")
 
 FATAL, RUNNING, STOPPED = ProcessState.FATAL, ProcessState.RUNNING, ProcessState.STOPPED
 
@@ -86,7 +86,6 @@ def test_nothing_moves_under_the_pointer_and_an_act_keeps_its_name(
     assert "namespec=app0:p30" in "".join(log.read_text() for log in agent.directory.glob("door.*"))
 
 
-@pytest.mark.needs("npm")
 def test_the_overview_of_300_hosts_holds_still(
     context: BrowserContext, agent: SyntheticAgent
 ) -> None:

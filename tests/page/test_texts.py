@@ -14,7 +14,7 @@ from tests.page.browser import VIEWS, Tab
 from tests.ports import internal_port
 from tests.web.harness import Host, hosted
 
-pytestmark = pytest.mark.needs("chromium")
+pytestmark = pytest.mark.needs("chromium", "npm")
 
 #: Each name, and how it is shown.
 NAMES = {
@@ -52,7 +52,6 @@ def tail(context: BrowserContext, host: Host) -> tuple[Tab, Locator]:
     return tab, tab.page.get_by_role("log")
 
 
-@pytest.mark.needs("npm")
 def test_names_are_text_and_can_be_acted_upon(context: BrowserContext, host: Host) -> None:
     tab = Tab(context, host.alice, "processes")
     for name, shown in NAMES.items():
@@ -69,7 +68,6 @@ def test_names_are_text_and_can_be_acted_upon(context: BrowserContext, host: Hos
         assert not tab.page.locator("body script, body img").count()
 
 
-@pytest.mark.needs("npm")
 def test_output_is_text_and_is_cut_with_a_note(context: BrowserContext, host: Host) -> None:
     tab, log = tail(context, host)
     expect(log).to_have_text("its stdout on alpha is empty")
@@ -128,7 +126,6 @@ def test_a_rotated_and_a_deleted_log_are_said(context: BrowserContext, host: Hos
     expect(log).to_contain_text("output may be missingthird")
 
 
-@pytest.mark.needs("npm")
 def test_without_a_token_nothing_is_shown(context: BrowserContext, host: Host) -> None:
     tab = Tab(context, f"{host.anonymous.url}/#/processes?find=echo")
     expect(tab.main).to_contain_text("This door shows nothing without a token")

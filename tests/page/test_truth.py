@@ -18,7 +18,7 @@ from tests.live.netns import net_cluster
 from tests.page.browser import Tab
 from tests.page.shop import OPTIONS, PROGRAMS, RULES, Shop, cable
 
-pytestmark = pytest.mark.needs("chromium")
+pytestmark = pytest.mark.needs("chromium", "npm")
 
 
 def expect_stale(tab: Tab, words: str) -> None:
@@ -38,7 +38,6 @@ def test_fourteen_tabs_are_live_at_once(context: BrowserContext, shop: Shop) -> 
         expect(tab.row("tool:idle")).to_contain_text("RUNNINGbeta")
 
 
-@pytest.mark.needs("npm")
 def test_the_rows_of_a_silent_host_are_only_the_last_known(
     context: BrowserContext, shop: Shop
 ) -> None:
@@ -55,7 +54,6 @@ def test_the_rows_of_a_silent_host_are_only_the_last_known(
     expect(tab.row("shop:db")).to_contain_text("● RUNNINGbeta")
 
 
-@pytest.mark.needs("npm")
 def test_a_host_is_killed_and_comes_back(context: BrowserContext, shop: Shop) -> None:
     tab = Tab(context, shop.admin, "overview?show=process:shop:db")
     pinned = Tab(context, shop.admin, "overview?show=process:shop:db&on=beta")
@@ -117,7 +115,6 @@ def test_the_door_dies_under_an_order_which_is_not_repeated(
     assert run("history", "-c", shop.conf).stdout.count("asks for restart_application") == 1
 
 
-@pytest.mark.needs("npm")
 def test_the_cable_to_the_browser_is_pulled(context: BrowserContext, shop: Shop) -> None:
     with cable(shop.door.port) as (port, is_plugged):
         door = replace(shop.admin, port=port)
