@@ -16,7 +16,7 @@ from supervisor.supervisorctl import DefaultControllerPlugin
 from supvisors.cli.command_table import command_of
 from supvisors.model import AddressState, SupvisorsState
 from tests.docs.test_many_hosts import run
-from tests.live.cluster import LONG, QUICK, Cluster
+from tests.live.cluster import QUICK, Cluster
 from tests.live.harness import serving, wait_for
 from tests.live.hub import on_hub, servers
 from tests.live.managed import copies, managed, pid_of, programs, wait_copies
@@ -77,7 +77,8 @@ def test_the_playbook_puts_programs_in_force(tmp_path: Path) -> None:
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("engine", ["mesh", "hub"] if LONG else ["mesh"])
+@pytest.mark.parametrize("engine", ["mesh", "hub"])
+@pytest.mark.long("live-long")
 def test_a_site_is_upgraded_host_by_host_and_its_program_moves(tmp_path: Path, engine: str) -> None:
     with ExitStack() as stack:
         options = QUICK

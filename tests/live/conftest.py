@@ -22,6 +22,17 @@ def site(tmp_path: Path) -> Iterator[Site]:
     assert not left
 
 
+@pytest.fixture(scope="module")
+def module_site(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Site]:
+    """Like `site`, but shared by the tests of a module, which must leave it unchanged."""
+    site = Site(tmp_path_factory.mktemp("site"))
+    try:
+        yield site
+    finally:
+        left = site.clean()
+    assert not left
+
+
 @pytest.fixture
 def probe(site: Site) -> Probe:
     """Puts a stand-in for the agent into the site, from before its start."""

@@ -14,11 +14,11 @@ import time
 from pathlib import Path
 from typing import Any
 
+import pytest
+
 from supvisors.model import ProcessState
 from tests.live.harness import Heard, Site, alive, wait_for
 from tests.live.probe import recorded
-
-BURST = 300
 
 
 def inputs(trace: Path) -> list[dict[str, Any]]:
@@ -35,7 +35,10 @@ def numbers(trace: Path) -> list[int]:
     ]
 
 
-def test_killed_five_times_in_a_burst_of_300_processes(site: Site, heard: Heard) -> None:
+@pytest.mark.parametrize("count", [30, pytest.param(300, marks=pytest.mark.long("live-long"))])
+def test_no_event_is_lost_when_the_agent_is_killed_in_a_burst(
+    site: Site, heard: Heard, count: int
+) -> None:
     trace = site.directory / "trace"
     site.environment["SUPVISORS_TRACE"] = str(trace)
     site.write(
@@ -43,7 +46,7 @@ def test_killed_five_times_in_a_burst_of_300_processes(site: Site, heard: Heard)
         [program:burst]
         command = sleep 1000
         process_name = %(process_num)d
-        numprocs = {BURST}
+        numprocs = {count}
         autostart = false
         startsecs = 0
         stdout_logfile = NONE
@@ -55,12 +58,14 @@ def test_killed_five_times_in_a_burst_of_300_processes(site: Site, heard: Heard)
     burst.start()
     try:
         for kills in range(1, 6):
-            wait_for(functools.partial(_has_lived, trace, kills), "a life with records")
+            wait_for(
+                functools.partial(_has_lived, trace, kills), "a life with records", every_s=0.05
+            )
             os.kill(wait_for(site.agent_pid, site.log), signal.SIGKILL)
     finally:
         burst.finish()
     site.wait_ready()
-    wait_for(lambda: len(_stops(trace)) >= BURST * burst.rounds, site.log)
+    wait_for(lambda: len(_stops(trace)) >= count * burst.rounds, site.log)
 
     told_numbers = numbers(trace)
     assert told_numbers == list(range(1, max(told_numbers) + 1)), "each once, in order"
@@ -70,13 +75,13 @@ def test_killed_five_times_in_a_burst_of_300_processes(site: Site, heard: Heard)
         for entry in inputs(trace)
         if entry["input"] == "ProcessChanged" and entry["group"] == "burst"
     ]
-    for number in range(BURST):
+    for number in range(count):
         states = [state for name, state in told if name == str(number)]
         assert states == [10, 20, 40, 0] * burst.rounds, f"burst:{number}"
 
 
 class Burst(threading.Thread):
-    """Starts 300 processes and stops them, until it is told to finish its round."""
+    """Starts the processes and stops them, until it is told to finish its round."""
 
     def __init__(self, site: Site) -> None:
         super().__init__()

@@ -68,7 +68,7 @@ def once_serving(site: Site) -> None:
     ("written", "is_running_soon"),
     [
         ("", True),
-        (f"{OWN}    startsecs = 0\n", True),
+        pytest.param(f"{OWN}    startsecs = 0\n", True, marks=pytest.mark.long("live-long")),
         (f"{OWN}    startsecs = 30\n    startretries = 0\n", False),
     ],
 )

@@ -44,6 +44,7 @@ def memory_kb(hosts: Cluster, name: str) -> int:
     return int(line.split()[1])
 
 
+@pytest.mark.long("live-long")
 def test_a_flood_of_one_peer_harms_nobody_else(tmp_path: Path) -> None:
     options = "synchro_timeout = 2"
     with cluster(tmp_path, options=options) as hosts:

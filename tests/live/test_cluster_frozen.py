@@ -39,6 +39,7 @@ def test_a_frozen_host_is_lost_and_comes_back_by_itself(tmp_path: Path) -> None:
             assert not hosts.lost_since(frozen, name), "it did not run, and so judges nobody"
 
 
+@pytest.mark.long("live-long")
 def test_a_freeze_that_is_shorter_than_the_limit_is_nobodys_death(tmp_path: Path) -> None:
     with cluster(tmp_path) as hosts:
         hosts.start()
@@ -54,6 +55,7 @@ def test_a_freeze_that_is_shorter_than_the_limit_is_nobodys_death(tmp_path: Path
         hosts.wait_true()
 
 
+@pytest.mark.long("live-long")
 def test_a_frozen_supervisord_has_an_agent_that_lives(tmp_path: Path) -> None:
     with cluster(tmp_path, options=QUICK) as hosts:
         hosts.start()

@@ -36,7 +36,9 @@ def _end(hosts: Cluster, name: str, how: Callable[[Cluster, str], None]) -> None
     assert shown["addresses"] == dict.fromkeys(hosts.names, "RUNNING")
 
 
-@pytest.mark.parametrize("name", ["beta", "alpha"])
+@pytest.mark.parametrize(
+    "name", [pytest.param("beta", marks=pytest.mark.long("live-long")), "alpha"]
+)
 def test_an_agent_that_ends_alone_is_no_loss_of_its_host(tmp_path: Path, name: str) -> None:
     # it is back within the usual limit, but not on a machine that others keep busy
     with cluster(tmp_path, options="" if LONG else "inactivity_ticks = 20") as hosts:
@@ -55,7 +57,9 @@ def test_an_agent_that_ends_alone_is_no_loss_of_its_host(tmp_path: Path, name: s
             assert [body["state"] for body in events] in ([20], []), "its programs went on"
 
 
-@pytest.mark.parametrize("name", ["gamma", "alpha"])
+@pytest.mark.parametrize(
+    "name", [pytest.param("gamma", marks=pytest.mark.long("live-long")), "alpha"]
+)
 def test_a_supervisord_that_is_shut_down_is_silent_at_once(tmp_path: Path, name: str) -> None:
     with cluster(tmp_path) as hosts:
         hosts.start()

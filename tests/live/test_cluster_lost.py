@@ -2,8 +2,6 @@
 
 from __future__ import annotations
 
-import os
-import signal
 from pathlib import Path
 from typing import Any
 from xmlrpc.client import Fault
@@ -32,7 +30,10 @@ def kill(hosts: Cluster, name: str) -> float:
     return killed
 
 
-@pytest.mark.parametrize(("name", "master"), [("beta", "alpha"), ("alpha", "beta")])
+@pytest.mark.parametrize(
+    ("name", "master"),
+    [pytest.param("beta", "alpha", marks=pytest.mark.long("live-long")), ("alpha", "beta")],
+)
 def test_a_host_is_killed_and_comes_back(tmp_path: Path, name: str, master: str) -> None:
     with cluster(tmp_path) as hosts:
         hosts.start()
@@ -56,7 +57,9 @@ def test_a_host_is_killed_and_comes_back(tmp_path: Path, name: str, master: str)
         assert shown["addresses"] == dict.fromkeys(hosts.names, "RUNNING")
 
 
-@pytest.mark.parametrize("name", ["beta", "alpha"])
+@pytest.mark.parametrize(
+    "name", ["beta", pytest.param("alpha", marks=pytest.mark.long("live-long"))]
+)
 def test_a_lost_host_is_fenced_until_it_is_unfenced(tmp_path: Path, name: str) -> None:
     with cluster(tmp_path, options=f"{QUICK}\nauto_fence = true") as hosts:
         hosts.start()
@@ -87,13 +90,3 @@ def _isolated(hosts: Cluster, name: str) -> list[str]:
     except (OSError, Fault):  # it is not there yet
         return []
     return [other for other, state in states.items() if state == "ISOLATED"]
-
-
-def test_a_program_that_dies_with_its_host_alone_is_told_at_its_return(tmp_path: Path) -> None:
-    with cluster(tmp_path, options=QUICK) as hosts:
-        hosts.start()
-        camera = hosts.sites["gamma"].wait_state("station:camera", "RUNNING")["pid"]
-        os.kill(camera, signal.SIGKILL)
-        for witness in hosts.names:
-            hosts.heard[witness].wait("event", name="camera", address="gamma", state=100)
-        hosts.wait_true()

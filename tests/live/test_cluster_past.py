@@ -85,7 +85,11 @@ def assert_complete(hosts: Cluster, witness: str, name: str, count: int = RESTAR
         assert numbers == list(range(numbers[0], numbers[0] + len(numbers)))
 
 
-@pytest.mark.parametrize("is_killed", [False, True], ids=["stopped", "killed"])
+@pytest.mark.parametrize(
+    "is_killed",
+    [pytest.param(False, marks=pytest.mark.long("live-long")), True],
+    ids=["stopped", "killed"],
+)
 def test_an_agent_that_was_away_tells_what_happened_elsewhere(
     hosts: Cluster, is_killed: bool
 ) -> None:

@@ -88,8 +88,17 @@ def killed(site: Site) -> Iterator[str]:
         thread.join()
 
 
-@pytest.mark.parametrize("name", ["alpha", "beta"])  # alpha is the master
-@pytest.mark.parametrize("down", [stopped, refused, killed])
+@pytest.mark.parametrize(
+    ("down", "name"),
+    [
+        (stopped, "alpha"),  # alpha is the master
+        pytest.param(refused, "alpha", marks=pytest.mark.long("live-long")),
+        pytest.param(killed, "alpha", marks=pytest.mark.long("live-long")),
+        pytest.param(stopped, "beta", marks=pytest.mark.long("live-long")),
+        (refused, "beta"),
+        (killed, "beta"),
+    ],
+)
 def test_nothing_moves_while_an_agent_is_down(
     tmp_path: Path, down: Callable[[Site], AbstractContextManager[str]], name: str
 ) -> None:
@@ -120,7 +129,9 @@ def test_nothing_moves_while_an_agent_is_down(
         assert pid_of(hosts, DATABASE, name) == pid
 
 
-@pytest.mark.parametrize("is_agent_down", [False, True])
+@pytest.mark.parametrize(
+    "is_agent_down", [pytest.param(False, marks=pytest.mark.long("live-long")), True]
+)
 def test_a_supervisord_that_dies_is_told_of_at_once(tmp_path: Path, is_agent_down: bool) -> None:
     with managed(tmp_path, rules(["gamma", "beta", "alpha"]), "", written=written()) as hosts:
         hosts.start()

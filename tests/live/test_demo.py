@@ -175,6 +175,7 @@ def test_a_cluster_has_servers_and_a_member_and_nothing_is_left_of_it(
     demo.check_nothing_left()
 
 
+@pytest.mark.long("live-long")
 def test_the_hosts_are_given_ports_of_their_own(tmp_path: Path, demos: list[Demo]) -> None:
     demo = Demo(tmp_path, "--addresses", "5")
     demos.append(demo)
@@ -206,7 +207,9 @@ def test_it_ends_on_a_signal(tmp_path: Path, demos: list[Demo], number: signal.S
     assert "Traceback" not in demo.text()
 
 
-@pytest.mark.parametrize("ending", [signal.SIGINT, signal.SIGKILL])
+@pytest.mark.parametrize(
+    "ending", [signal.SIGINT, pytest.param(signal.SIGKILL, marks=pytest.mark.long("live-long"))]
+)
 def test_nothing_is_left_when_it_ends_while_a_host_is_frozen(
     tmp_path: Path, demos: list[Demo], ending: signal.Signals
 ) -> None:
@@ -241,6 +244,7 @@ def test_nothing_is_left_when_nobody_reads_on(tmp_path: Path, demos: list[Demo])
     demo.check_nothing_left()
 
 
+@pytest.mark.long("live-long")
 def test_nothing_is_left_when_its_time_is_over_in_the_middle(
     tmp_path: Path, demos: list[Demo]
 ) -> None:

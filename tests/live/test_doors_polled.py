@@ -38,6 +38,7 @@ autorestart = true
 """
 
 
+@pytest.mark.long("live-long")
 def test_pollers_do_not_delay_events(site: Site, heard: Heard) -> None:
     site.write(PROGRAMS)
     site.start()

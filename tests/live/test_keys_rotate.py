@@ -45,7 +45,9 @@ class Operator:
         return str(self._hosts.sites[name].conf)
 
 
-@pytest.mark.parametrize("auto_fence", ["false", "true"])
+@pytest.mark.parametrize(
+    "auto_fence", [pytest.param("false", marks=pytest.mark.long("live-long")), "true"]
+)
 def test_keys_change_and_no_host_is_lost(
     tmp_path: Path, auto_fence: str, capsys: pytest.CaptureFixture[str]
 ) -> None:

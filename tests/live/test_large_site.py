@@ -12,7 +12,9 @@ from tests.live.large_site import Shape, launched
 from tests.live.members import PROCESSES
 
 
-@pytest.mark.parametrize("is_star", [False, True], ids=["hub", "star"])
+@pytest.mark.parametrize(
+    "is_star", [False, pytest.param(True, marks=pytest.mark.long("live-long"))], ids=["hub", "star"]
+)
 def test_all_members_come_up_and_each_event_arrives_once(tmp_path: Path, is_star: bool) -> None:
     with launched(tmp_path / "site", Shape(23, is_star)) as site:
         site.wait_all(site.is_up, TIMEOUT_S)
@@ -24,6 +26,7 @@ def test_all_members_come_up_and_each_event_arrives_once(tmp_path: Path, is_star
         assert site.errors() == []
 
 
+@pytest.mark.long("live-long")
 def test_rules_start_more_processes_than_orders_may_be_under_way(tmp_path: Path) -> None:
     with launched(tmp_path / "site", Shape(23, is_managed=True)) as site:
         assert len(site.members) * PROCESSES > 2 * CALLS_MAX

@@ -159,6 +159,7 @@ def test_the_masters_own_supervisord(watched: Watched) -> None:
     hosts.wait_address("beta", "SILENT", "gamma")
 
 
+@pytest.mark.long("live-long")
 def test_an_agent_that_is_killed_after_its_supervisord(watched: Watched) -> None:
     """What nobody looks after is lost: its host is judged, and takes it over when it is back."""
     hosts = watched.hosts

@@ -52,16 +52,21 @@ def test_why_it_does_not_start(site: Site) -> None:
     check_one_line(done, 1, "the agent of this host does not start", "event_port = 'sixty'")
 
 
+@pytest.fixture(scope="module")
+def shared(module_site: Site) -> Site:
+    module_site.write()
+    module_site.start()
+    return module_site
+
+
 @pytest.mark.parametrize(
     ("method", "params"),
     [("stop_process", (AGENT,)), ("restart_process", ("", AGENT)), ("rolling_restart", (AGENT,))],
 )
 def test_no_agent_is_asked_to_end_itself(
-    site: Site, method: str, params: tuple[object, ...]
+    shared: Site, method: str, params: tuple[object, ...]
 ) -> None:
     """It would take those of all hosts with it."""
-    site.write()
-    site.start()
     with pytest.raises(Fault, match="no agent can tell of its own end"):
-        getattr(site.rpc().supvisors, method)(*params)
-    site.wait_state(AGENT, "RUNNING")  # it answers before its startsecs are over
+        getattr(shared.rpc().supvisors, method)(*params)
+    shared.wait_state(AGENT, "RUNNING")  # it answers before its startsecs are over

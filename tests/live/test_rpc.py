@@ -16,7 +16,18 @@ from tests.live.harness import Site, wait_for
 
 @pytest.fixture
 def serving(site: Site) -> Site:
-    """A host with one program that runs and one that is stopped."""
+    """A running host for a test that stops, kills or freezes the agent."""
+    return _serve(site)
+
+
+@pytest.fixture(scope="module")
+def shared(module_site: Site) -> Site:
+    """A running host for all tests that change nothing."""
+    return _serve(module_site)
+
+
+def _serve(site: Site) -> Site:
+    """Start a host with one program that runs and one that is stopped."""
     site.write(
         """
         [group:station]
@@ -39,9 +50,9 @@ def _process(site: Site, namespec: str) -> dict[str, Any]:
     return found
 
 
-def test_every_command(serving: Site) -> None:
-    wait_for(lambda: _process(serving, "supvisors")["statename"] == "RUNNING", "the last change")
-    rpc = serving.rpc().supvisors
+def test_every_command(shared: Site) -> None:
+    wait_for(lambda: _process(shared, "supvisors")["statename"] == "RUNNING", "the last change")
+    rpc = shared.rpc().supvisors
     assert rpc.get_api_version() == API_VERSION
     assert rpc.get_supvisors_state() == {"statecode": 2, "statename": "OPERATION"}
     assert rpc.get_master_address() == "alpha"
@@ -97,16 +108,16 @@ def test_every_command(serving: Site) -> None:
         (("no_such_method",), "UNKNOWN_METHOD", ""),
     ],
 )
-def test_refusals(serving: Site, call: tuple[Any, ...], fault: str, words: str) -> None:
+def test_refusals(shared: Site, call: tuple[Any, ...], fault: str, words: str) -> None:
     method, *params = call
     with pytest.raises(Fault) as error:
-        getattr(serving.rpc().supvisors, method)(*params)
+        getattr(shared.rpc().supvisors, method)(*params)
     assert fault in error.value.faultString
     assert words in error.value.faultString
 
 
-def test_supervisor_knows_the_methods(serving: Site) -> None:
-    system = serving.rpc().system
+def test_supervisor_knows_the_methods(shared: Site) -> None:
+    system = shared.rpc().system
     listed = {name for name in system.listMethods() if name.startswith("supvisors.")}
     assert listed == {f"supvisors.{name}" for name in COMMANDS}
     for name in listed:
@@ -155,11 +166,11 @@ def test_a_hanging_agent_faults_and_does_not_hold_others(serving: Site) -> None:
         thread.join()
 
 
-def test_many_at_once(serving: Site) -> None:
+def test_many_at_once(shared: Site) -> None:
     answers: list[int] = []
 
     def ask() -> None:
-        rpc = serving.rpc().supvisors
+        rpc = shared.rpc().supvisors
         for _ in range(20):
             answers.append(len(rpc.get_all_process_info()))
 

@@ -23,6 +23,17 @@ PROGRAM = "[program:camera]\ncommand = sleep 1000\nstartsecs = 0\n"
 
 @pytest.fixture
 def serving(site: Site) -> Site:
+    """A running host for a test that stops, kills or freezes the agent."""
+    return _serve(site)
+
+
+@pytest.fixture(scope="module")
+def shared(module_site: Site) -> Site:
+    """A running host for all tests that change nothing."""
+    return _serve(module_site)
+
+
+def _serve(site: Site) -> Site:
     site.write(PROGRAM)
     site.start()
     for name in ("camera", "supvisors"):  # nothing changes any more
@@ -35,8 +46,8 @@ def _runs(site: Site, name: str) -> bool:
     return bool(process["statename"] == "RUNNING")
 
 
-def test_a_status_for_programs_is_what_the_agent_says(serving: Site) -> None:
-    done = run("status", "--json", "-c", serving.conf)
+def test_a_status_for_programs_is_what_the_agent_says(shared: Site) -> None:
+    done = run("status", "--json", "-c", shared.conf)
     assert (done.returncode, done.stderr) == (0, "")
     status = json.loads(done.stdout)
     assert list(status) == [
@@ -59,13 +70,13 @@ def test_a_status_for_programs_is_what_the_agent_says(serving: Site) -> None:
     ]
     for key in ("remote_time", "local_time"):
         assert isinstance(status["addresses"][0][key], int), "a date in ms is an integer"
-    assert status["applications"] == serving.rpc().supvisors.get_all_applications_info()
-    assert status["processes"] == serving.rpc().supvisors.get_all_process_info()
+    assert status["applications"] == shared.rpc().supvisors.get_all_applications_info()
+    assert status["processes"] == shared.rpc().supvisors.get_all_process_info()
     assert status["warnings"] == []
 
 
-def test_a_status_for_people(serving: Site) -> None:
-    done = run("status", "-c", serving.conf)
+def test_a_status_for_people(shared: Site) -> None:
+    done = run("status", "-c", shared.conf)
     assert (done.returncode, done.stderr) == (0, "")
     lines = [" ".join(line.split()) for line in done.stdout.splitlines()]
     assert lines[0] == "Supvisors OPERATION master alpha"
@@ -76,8 +87,8 @@ def test_a_status_for_people(serving: Site) -> None:
     assert "camera:camera RUNNING alpha" in lines
 
 
-def test_without_a_file_it_asks_where_supervisorctl_would(serving: Site) -> None:
-    done = run("status", cwd=serving.directory)
+def test_without_a_file_it_asks_where_supervisorctl_would(shared: Site) -> None:
+    done = run("status", cwd=shared.directory)
     assert done.stdout.startswith("Supvisors  OPERATION  master alpha\n"), done.stderr
 
 
@@ -89,8 +100,8 @@ def test_without_a_file_it_asks_where_supervisorctl_would(serving: Site) -> None
         (["fence", "nobody"], ["no address is named 'nobody'", "known: alpha"]),
     ],
 )
-def test_a_refusal_is_the_agents_words(serving: Site, command: list[str], words: list[str]) -> None:
-    done = run(*command, "-c", serving.conf)
+def test_a_refusal_is_the_agents_words(shared: Site, command: list[str], words: list[str]) -> None:
+    done = run(*command, "-c", shared.conf)
     check_one_line(done, 1, *words)
     assert "BAD_NAME" not in done.stderr, "the name of a fault is for programs"
 
@@ -154,11 +165,11 @@ def test_a_password_is_used_and_a_wrong_one_is_told(guarded: Site) -> None:
     wait_for(lambda: run("status", "-c", guarded.conf).returncode == 0, guarded.log)
 
 
-def test_a_reader_that_leaves_is_no_error(serving: Site) -> None:
+def test_a_reader_that_leaves_is_no_error(shared: Site) -> None:
     read_end, write_end = os.pipe()
     os.close(read_end)
     try:
-        process = start("status", "--json", "-c", serving.conf, stdout=write_end)
+        process = start("status", "--json", "-c", shared.conf, stdout=write_end)
     finally:
         os.close(write_end)
     _, stderr = process.communicate(timeout=120)
