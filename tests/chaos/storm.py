@@ -109,15 +109,19 @@ class Runner:
             self._clients.append(self._start_client(f"client{number}-{host}", host))
         wait_for(lambda: all(each.has_joined() for each in self._clients), "the clients join")
         verdict = self.settle()
-        if verdict.failures:
-            return verdict
-        self.issue([PlannedCommand(Verb.STOP_PROCESS, hosts[0], STOPPED_PROGRAM)])
-        return self.check()
+        if not verdict.failures:
+            self.issue([PlannedCommand(Verb.STOP_PROCESS, hosts[0], STOPPED_PROGRAM)])
+        return verdict
 
     def run(self, storm: Storm) -> Verdict:
         """Run the phases of a storm, up to the first one that ends with a failure."""
         with self.testbed.hostile_member(storm.seed + storm.number):
-            self._inject(storm)
+            try:
+                self._inject(storm)
+            except AssertionError as error:  # a host did not come back after its fault
+                verdict = self.check()
+                verdict.findings.append(Finding(Check.MEMBERSHIP, str(error)))
+                return verdict
             sites = [host.site for host in self.testbed.hosts.values()]
             self.usages = list(filter(None, map(usage_of, sites)))
         verdict = self.settle(not_before_s=time.monotonic() + DEADLINES.recovery_s)

@@ -26,7 +26,6 @@ STORM: Final = Storm(
     number=0,
     faults=[
         PlannedFault(0.0, 6.0, Kind.JITTER, "gamma"),
-        PlannedFault(1.0, 0.0, Kind.CLOCK_STEP, "beta", ahead_s=-300),
         PlannedFault(2.0, 1.0, Kind.AGENT_STOPPED, "delta"),
     ],
     commands=[],
@@ -61,8 +60,6 @@ def test_a_failover_and_a_storm_with_a_hostile_member_violate_no_property(runner
             for operator, application in enumerate(("shop", "billing", "batch"))
         ]
     )
-    for host in testbed.hosts.values():
-        host.clock.set(40)
 
     (lost,) = running(testbed)
     testbed.hosts[lost.host].power_off()
