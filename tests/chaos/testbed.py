@@ -26,6 +26,7 @@ from tests.chaos.runs import add_runs
 from tests.chaos.workload import CONCILIATION, configuration
 from tests.checker.history import Fault, FaultKind, History, HostLoss
 from tests.live.cluster import Cluster, pause
+from tests.live.harness import wait_for
 from tests.live.nethub import SERVERS, are_routed, net_servers
 from tests.live.netkeys import NAMES, make_keys
 from tests.live.netns import INTERNAL_PORT, Net, net_cluster
@@ -193,16 +194,21 @@ class Testbed:
         if not self.layout.is_hostile:
             yield
             return
-        inside = ("nice", f"-n{_PRIORITY_BOOST}", "ip", "netns", "exec", self.net.space(HOSTILE))
+        inside = ("ip", "netns", "exec", self.net.space(HOSTILE))
         state_dir = str(self.directory / "keys" / HOSTILE / "state")
         members = [f"{name}={self.net.ip(name)}" for name in (HOSTILE, *self.hosts)]
         command = [*inside, sys.executable, "-m", "tests.chaos.hostile", state_dir, str(seed)]
         with subprocess.Popen([*command, *members], cwd=ROOT) as process:
             try:
+                wait_for(self._sees_hostile_member, "the hostile member joins", every_s=0.2)
                 yield
                 assert process.poll() is None, "the hostile member exited by itself"
             finally:
                 process.kill()
+
+    def _sees_hostile_member(self) -> bool:
+        supvisors = self.hosts[self.layout.hosts[0]].site.rpc().supvisors
+        return supvisors.get_address_info(HOSTILE)["statename"] in ("CHECKING", "RUNNING")
 
     def _break_host(self, host: Host, fault: PlannedFault) -> None:
         def kill_programs(_: float) -> None:
