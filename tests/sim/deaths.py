@@ -1,7 +1,7 @@
 """When an agent may say that a host is gone.
 
 Holds: `Deaths`, which knows what each agent heard of each other one, and when.
-Must not touch: the run, but for ending it with `Broken`.
+Must not touch: the run, but for ending it with `InvariantError`.
 
 Source: semantics, section 3. A false death is the worst that Supvisors can tell, so that each
 SILENT and each isolation must have its reason in what that very agent was told.
@@ -17,9 +17,9 @@ from supvisors.core.inputs import HeartbeatReceived, Input, SetFence, Started, W
 from supvisors.core.messages import Absence, Fence, Heartbeat
 from supvisors.model import AddressState
 from tests.core.beats import long_form
-from tests.sim.broken import Broken
 from tests.sim.faults import Plan
 from tests.sim.host import Agent
+from tests.sim.invariant import InvariantError
 from tests.sim.scheduler import Scheduler
 
 S = AddressState
@@ -127,7 +127,7 @@ class Deaths:
             why = self._why_not(agent, address, said, was, now)
             if why:
                 what = f"{agent.host.address} published {address} {was.name} → {now.name}, but"
-                raise Broken("no false death", f"{what} {why}")
+                raise InvariantError("no false death", f"{what} {why}")
         said.was_s = self._scheduler.now_s
 
     def _why_not(

@@ -1,10 +1,8 @@
-"""What goes wrong in a simulation, planned from its seed before it begins.
+"""Generates the faults of a simulation from its seed.
 
-Holds: `Plan` and `Fault`; `plan`, the dice; which faults a gentle seed may have.
-Must not touch: how a fault is brought about (`world.py`).
-
-A *gentle* seed has only faults that no rule lets look like a death: whatever it does, nobody
-may ever publish an address as SILENT or isolated. A *wild* seed may have all.
+There are three styles. A *storm* has many overlapping faults of every kind. A *gentle* plan has
+only faults that must not make a host look dead. A plan of *incidents* has a few short bursts of
+related faults with calm periods between them, in which the checker excuses nothing.
 """
 
 from __future__ import annotations
@@ -20,7 +18,10 @@ from supvisors.model import Topology
 NAMES: Final = ("alpha", "beta", "gamma", "delta", "omega")
 SERVERS: Final = ("n1", "n2", "n3")
 FIRST_FAULT_S: Final = 8.0
-HOUR_S: Final = 3600.0
+#: The checker considers a cluster calm a little sooner than this after a boot or a fault.
+CALM_S: Final = 30.0
+#: The sizes of a clock step, in either direction.
+CLOCK_STEPS_S: Final = (3.0, 20.0, 300.0, 3600.0)
 
 
 @dataclass(frozen=True)
@@ -55,6 +56,7 @@ class Plan:
         absent: an address that is down at the end, '' for none.
         hushed: a gentle seed in which hosts may be SILENT, and nothing may be moved for that.
         directors: none for every address.
+        has_incidents: programs crash and change only by planned faults, and commands are rare.
     """
 
     gentle: bool
@@ -67,11 +69,7 @@ class Plan:
     hushed: bool = False
     topology: Topology = Topology.MESH
     directors: tuple[str, ...] = ()
-
-    @property
-    def hinders(self) -> bool:
-        """Whether agents may be kept from hearing each other for long while they live."""
-        return any(fault.kind in _HINDERS for fault in self.faults)
+    has_incidents: bool = False
 
     @property
     def fences(self) -> bool:
@@ -79,10 +77,14 @@ class Plan:
         return self.limits.auto_fence or any(fault.kind == "fence" for fault in self.faults)
 
 
-_HINDERS: Final = frozenset(
-    {"cut", "cut one way", "cut off", "partition", "loss", "slow", "fence"}
-    | {"freeze host", "freeze agent", "freeze supervisord"}
-    | {"hub down", "kill server", "lone server", "split", "new leader", "late bucket", "new bucket"}
+#: The faults that may hide the hosts that they name.
+HIDES_HOSTS: Final = frozenset(
+    {"cut", "cut one way", "freeze host", "freeze agent", "freeze supervisord"}
+)
+#: The faults that may hide any host from any other.
+HIDES_ALL: Final = frozenset(
+    {"cut off", "partition", "loss", "slow", "split"}
+    | {"hub down", "kill server", "lone server", "new leader", "late bucket", "new bucket"}
 )
 
 Dice = Callable[[Random, tuple[str, ...], float], Fault]
@@ -115,7 +117,12 @@ def _net(kind: str, *values: float) -> Dice:
 
 
 def _clock(rng: Random, names: tuple[str, ...], at_s: float) -> Fault:
-    return Fault(at_s, "clock", (rng.choice(names),), 0.0, rng.choice([-HOUR_S, HOUR_S]))
+    step_s = rng.choice([-1, 1]) * rng.choice(CLOCK_STEPS_S)
+    return Fault(at_s, "clock", (rng.choice(names),), 0.0, step_s)
+
+
+def _all_agents(rng: Random, names: tuple[str, ...], at_s: float) -> Fault:
+    return Fault(at_s, "restart all agents", (), rng.uniform(0.2, 6.0))
 
 
 _SLOW: Final = _net("slow", 0.05, 0.2)
@@ -150,12 +157,72 @@ _WILD: Final = (
     _one("lose power", 1.0, 25.0),
     _one("kill supervisord", 1.0, 25.0),
     _one("shut down", 3.0, 25.0),
+    _one("reboot", 0.5, 10.0),
+    _all_agents,
 )
 _OPERATOR: Final = (_two("fence", 0.0, 0.0), _two("unfence", 0.0, 0.0))
 
 
-def plan(rng: Random) -> Plan:
-    """Throw the dice for all that a seed decides beforehand."""
+_ON_ONE_HOST: Final = (
+    _one("reboot", 0.5, 10.0),
+    _one("reboot", 0.5, 10.0),
+    _one("lose power", 1.0, 15.0),
+    _one("lose supervisord", 0.5, 12.0),
+    _one("restart agent", 0.5, 20.0),
+    _one("kill agent", 0.5, 12.0),
+    _one("freeze supervisord", 1.0, 12.0),
+    _one("cut off", 3.0, 20.0),
+    _one("cut off", 3.0, 20.0),
+    _one("crash", 0.0, 0.0),
+    _one("crash", 0.0, 0.0),
+    _one("update", 0.0, 0.0),
+    _one("stop manually", 0.0, 0.0),
+    _one("start manually", 0.0, 0.0),
+    _LIFE,
+    _clock,
+    _all_agents,
+    _all_agents,
+)
+_COMMAND: Final = _one("command", 0.0, 0.0)
+
+
+def in_mesh(rng: Random) -> Plan:
+    """Return a plan for a mesh of one to five hosts."""
+    if rng.random() < 0.45:
+        return rng.choice([storm] * 6 + [orphans, maintenance, successive_losses])(rng)
+    names = NAMES[: rng.choice([1, 1, 2, 3, 3, 3, 3, 4, 5])]
+    return _incidents(rng, _lists(rng, names), ())
+
+
+def _incidents(rng: Random, lists: dict[str, tuple[str, ...]], extra: tuple[Dice, ...]) -> Plan:
+    """Return a plan with one or two bursts, in which most faults hit the same host."""
+    names = tuple(lists)
+    faults = []
+    if rng.random() < 0.3:  # clocks that are wrong from the start
+        faults += [_clock(rng, (name,), 0.0) for name in names]
+    end_s = 0.0
+    for _ in range(rng.choice([1, 1, 2])):
+        at_s = end_s + CALM_S + rng.uniform(0.0, 5.0)
+        if not end_s and rng.random() < 0.2:  # while the applications start
+            at_s = rng.uniform(2.0, 12.0)
+        # Under the default starting strategy, the first host runs most programs and is the master.
+        host = rng.choice([names[0], *names])
+        burst = [_COMMAND(rng, names, at_s + rng.random()) for _ in range(rng.randrange(3))]
+        for _ in range(rng.choice([1, 2, 2, 3])):
+            at_s += rng.uniform(0.0, 5.0)
+            hosts = (host,) if rng.random() < 0.8 else names
+            burst.append(rng.choice([*_ON_ONE_HOST, *extra, _COMMAND])(rng, hosts, at_s))
+        end_s = max(fault.at_s + fault.for_s for fault in burst)
+        faults += burst
+    absent = rng.choice(names) if len(names) > 2 and rng.random() < 0.25 else ""
+    heal_s = end_s + (CALM_S if absent and rng.random() < 0.5 else 1.0)
+    starts_s = {name: rng.uniform(0.0, 1.0) for name in names}
+    ordered = tuple(sorted(faults, key=lambda fault: fault.at_s))
+    return Plan(False, lists, starts_s, PeerLimits(), ordered, heal_s, absent, has_incidents=True)
+
+
+def storm(rng: Random) -> Plan:
+    """Return a storm or a gentle plan for a mesh of two to five hosts."""
     names = NAMES[: rng.choice([2, 3, 3, 3, 4, 5])]
     gentle = rng.random() < 0.3
     auto_fence = rng.random() < 0.35
@@ -179,7 +246,7 @@ def plan(rng: Random) -> Plan:
 
 def orphans(rng: Random) -> Plan:
     """Throw the dice for a gentle seed in which nothing but supervisords die, each alone."""
-    usual = plan(rng)
+    usual = storm(rng)
     names = tuple(usual.lists)
     one = _one("lose supervisord", 0.1, 12.0)
     times = sorted(rng.uniform(FIRST_FAULT_S, usual.heal_s) for _ in range(6))
@@ -206,12 +273,34 @@ def maintenance(rng: Random) -> Plan:
     return replace(usual, faults=tuple(faults), hushed=True)
 
 
+def successive_losses(rng: Random) -> Plan:
+    """Return a plan in which agents and hosts are lost one after another, most often the master."""
+    names = NAMES[: rng.choice([3, 4, 5])]
+    kinds = (
+        "lose power",
+        "lose power",
+        "kill supervisord",
+        "shut down",
+        "kill agent",
+        "restart agent",
+    )
+    faults = []
+    at_s = rng.uniform(3.0, 12.0)
+    while at_s < 60.0:
+        host = names[0] if rng.random() < 0.5 else rng.choice(names)
+        faults.append(Fault(at_s, rng.choice(kinds), (host,), rng.uniform(0.5, 20.0)))
+        at_s += faults[-1].for_s + rng.uniform(1.0, 8.0)
+    starts_s = {name: rng.uniform(0.0, 1.0) for name in names}
+    return Plan(False, dict.fromkeys(names, names), starts_s, PeerLimits(), tuple(faults), 60.0)
+
+
 def unplugged(rng: Random) -> Plan:
-    """Throw the dice for a seed in which the last of some hosts is unplugged for some seconds."""
+    """Return a plan in which the last host is disconnected for a few seconds."""
     names = NAMES[: rng.choice([3, 4, 5])]
     fault = Fault(rng.uniform(20.0, 25.0), "cut off", names[-1:], rng.uniform(1.0, 15.0))
     starts_s = {name: rng.uniform(0.0, 1.0) for name in names}
-    return Plan(False, dict.fromkeys(names, names), starts_s, PeerLimits(), (fault,), 45.0)
+    lists = dict.fromkeys(names, names)
+    return Plan(False, lists, starts_s, PeerLimits(), (fault,), 45.0, has_incidents=True)
 
 
 def _server(kind: str, low_s: float, high_s: float) -> Dice:
@@ -252,6 +341,8 @@ _WILD_HOSTS: Final = (
     _one("lose power", 1.0, 25.0),
     _one("kill supervisord", 1.0, 25.0),
     _one("shut down", 3.0, 25.0),
+    _one("reboot", 0.5, 10.0),
+    _all_agents,
     _net("restart directors", 0.0),
 )
 _WILD_HUB: Final = (*_WILD_HOSTS, *_GENTLE_HUB, _split, _split, _server("lone server", 3.0, 30.0))
@@ -273,16 +364,19 @@ def _with_members(
 ) -> Plan:
     names = NAMES[: rng.choice([4, 4, 5])]
     directors = tuple(rng.sample(names, 3))
+    lists = {
+        name: tuple(each for each in names if name in directors or each in (name, *directors))
+        for name in names
+    }
+    if rng.random() < 0.5:
+        extra = (_hub_down, _server("kill server", 0.5, 20.0)) if topology is Topology.HUB else ()
+        return replace(_incidents(rng, lists, extra), topology=topology, directors=directors)
     gentle, limits = rng.random() < 0.3, PeerLimits(auto_fence=rng.random() < 0.35)
     heal_s = rng.uniform(35.0, 70.0)
     times = sorted(rng.uniform(FIRST_FAULT_S, heal_s) for _ in range(rng.randrange(1, 9)))
     faults = [rng.choice(calm if gentle else wild)(rng, names, at_s) for at_s in times]
     if gentle and topology is Topology.STAR:
         faults = _apart(faults, FIRST_FAULT_S)
-    lists = {
-        name: tuple(each for each in names if name in directors or each in (name, *directors))
-        for name in names
-    }
     starts_s = {name: rng.uniform(0.0, 1.0) for name in names}
     absent = rng.choice(names) if not gentle and rng.random() < 0.15 else ""
     usual = Plan(gentle, lists, starts_s, limits, tuple(faults), heal_s, absent)

@@ -18,9 +18,8 @@ from typing import Final, Literal, Protocol
 from supvisors.bus import Interest, LocalAgent
 from supvisors.bus.memory import MemoryTransport
 from supvisors.core import ClusterView, Core, CoreOptions
-from supvisors.core.cluster.intents import HELD
+from supvisors.core.cluster.intents import copy_name
 from supvisors.core.cluster.membership import PeerLimits
-from supvisors.core.cluster.peer_rpc import TIMEOUT_S
 from supvisors.core.inputs import (
     AgentLeaving,
     BusFact,
@@ -69,10 +68,12 @@ from supvisors.core.outputs import (
 )
 from supvisors.journal.recall import EventRing
 from supvisors.model import ProcessInfo, Topology
-from tests.sim.broken import Broken
+from tests.checker.history import Configuration, Ending, FaultKind, History
+from tests.sim.invariant import InvariantError
+from tests.sim.recorder import HostRecorder
 from tests.sim.scheduler import Action, Scheduler
 from tests.sim.site import PLAIN, Site
-from tests.sim.supervisord import Supervisord
+from tests.sim.supervisord import Hold, Supervisord
 
 WALL_BEGIN_S: Final = 1_700_000_000.0
 #: The plugin's watchdog replaces an agent that did not beat for three TICK_5.
@@ -115,10 +116,6 @@ class Listener(Protocol):
     def before(self, agent: Agent, input_: Input) -> None: ...
 
     def after(self, agent: Agent, input_: Input, outputs: list[Output]) -> None: ...
-
-    def did(self, host: Host, order: RunLocal, fault: str) -> None: ...
-
-    def told(self, host: Host, record: TapRecord) -> None: ...
 
 
 @dataclass
@@ -418,7 +415,7 @@ class Agent:
         self._last_wake_s = now_s
         if self._wakes > WAKES_MAX:
             what = f"{self.host.address} wants to be woken at {self.core.deadline()} for ever"
-            raise Broken("a wake is not wanted again at once", what)
+            raise InvariantError("a wake is not wanted again at once", what)
 
     def later(self, delay_s: float, action: Action) -> None:
         """Perform an action of its own after a delay by its clock, if it lives then."""
@@ -473,6 +470,8 @@ class Agent:
         """End: with `leave` before it politely, else as `kill -9` does."""
         if self.alive:
             self.alive = False
+            if self.host.agent in (self, None):
+                self.host.recorder.agent_down()
             self.bus.close()
 
 
@@ -494,8 +493,16 @@ class Host:
     """
 
     def __init__(
-        self, setting: Setting, scheduler: Scheduler, rng: Random, net: Net, listener: Listener
+        self,
+        setting: Setting,
+        scheduler: Scheduler,
+        rng: Random,
+        net: Net,
+        listener: Listener,
+        history: History | None = None,
     ) -> None:
+        history = history or History(Configuration(hosts=(), programs={}, applications={}))
+        self.recorder = HostRecorder(history, setting.address, scheduler)
         self.setting, self.scheduler, self.rng = setting, scheduler, rng
         self.address = setting.address
         self._net, self._listener = net, listener
@@ -553,6 +560,7 @@ class Host:
         if self.supervisord is not None or self.abandoned:
             return
         self.has_power = True
+        self.recorder.booted()
         if self.secret:
             self.secret = self._identity()
         life: list[Supervisord] = []
@@ -566,15 +574,16 @@ class Host:
 
         life.append(
             Supervisord(
-                self.address,
-                self._identity(),
-                self.setting.site,
-                self._is_held,
-                self.rng,
-                schedule,
-                lambda: self.wall_ns,
-                self._told,
-                known,
+                address=self.address,
+                boot=self._identity(),
+                site=self.setting.site,
+                hold=self._hold,
+                recorder=self.recorder,
+                rng=self.rng,
+                schedule=schedule,
+                wall_ns=lambda: self.wall_ns,
+                tell=self._told,
+                known=known,
             )
         )
         self.supervisord = life[0]
@@ -591,6 +600,7 @@ class Host:
         if agent is None or not agent.connected:
             self.kill_supervisord()
             return
+        self.recorder.begin(FaultKind.ORPHANED)
         supervisord.die()
         agent.pause.arrival(lambda: agent.turn(SupervisordDied()))
         self._end_if_idle(supervisord)
@@ -601,10 +611,12 @@ class Host:
         if self.supervisord is supervisord and supervisord.idle and agent is not None:
             agent.pause.arrival(lambda: agent.leave(with_supervisord=True))
             self.agent = self.supervisord = None
+            self.recorder.exited(Ending.POWER_LOST)
 
     def kill_supervisord(self, orphan_s: float = 0.0) -> None:
         """End supervisord at once; its orphaned agent ends when it notices."""
         self.supervisord = None
+        self.recorder.exited(Ending.POWER_LOST)
         agent = self.agent
         if agent is not None:
             self.scheduler.schedule(orphan_s, agent.end)
@@ -624,6 +636,7 @@ class Host:
         """
         supervisord = self.supervisord
         if supervisord is not None and not supervisord.leaving and not supervisord.is_dead:
+            self.recorder.agent_down()
             supervisord.leave(mode)
             self._stop_rest(supervisord, mode, spare_agent)
 
@@ -642,28 +655,38 @@ class Host:
             self.agent = None
         if mode == "shutdown":
             self.supervisord = None
+            self.recorder.exited(Ending.SHUT_DOWN)
             return
         supervisord.reset()
         if self.agent is None:
             delay_s = self.rng.uniform(*AGENT_START_S)
             self.scheduler.schedule(delay_s, self.start_agent)
+        else:
+            self.recorder.end(FaultKind.AGENT_DOWN)
 
-    def _is_held(self, namespec: str) -> bool:
-        return any(i.name == namespec and i.wanted in HELD for i in self.intents)
+    def _hold(self, namespec: str) -> Hold:
+        """Return what the plugin finds in the saved intents (`plugin/tap/autostart_hold.py`)."""
+        names = (namespec, copy_name(namespec, self.address))
+        wanted = {intent.wanted for intent in self.intents if intent.name in names}
+        if "disabled" in wanted:
+            return "disabled"
+        return "stopped" if "stopped" in wanted else ""
+
+    def when_awake(self, action: Callable[[Supervisord], None]) -> None:
+        """Call a function with the supervisord, if there is one, as soon as it is not frozen."""
+        self._pause.timer(lambda: action(self.supervisord) if self.supervisord else None)
 
     def perform(self, agent: Agent, order: RunLocal) -> None:
         """Have supervisord do what the agent asks, as soon as it hears of it, or the agent."""
         if order.verb in ("read_rules", "apply_rules"):
             agent.later(self.rng.uniform(0.0, LINK_S), lambda: agent.rule(order))
             return
-        life, asked_s = self.supervisord, self.scheduler.now_s
+        life = self.supervisord
 
         def act() -> None:
             if life is None or self.supervisord is not life:
                 return
             fault = self._do(life, order)
-            if self.scheduler.now_s - asked_s <= TIMEOUT_S:  # else it was frozen meanwhile
-                self._listener.did(self, order, fault)
             done = LocalResult(order.call_id, fault, fault and "so says supervisord")
             delay_s = self.rng.uniform(0.0, LINK_S)
             self.scheduler.schedule(delay_s, lambda: agent.pause.arrival(lambda: agent.turn(done)))
@@ -679,20 +702,25 @@ class Host:
             case "restart":
                 self.stop_supervisord("reload", spare_agent=False)
             case "shutdown":
-                self.stop_supervisord("shutdown", spare_agent=False)
-                self.scheduler.schedule(self.rng.uniform(4.0, 15.0), lambda: self._come_back(life))
+                self.reboot(self.rng.uniform(4.0, 15.0))
         return ""
 
-    def _come_back(self, life: Supervisord) -> None:
-        """Be started by somebody, once the supervisord that was told to end has ended."""
-        if self.supervisord is life:
-            self.scheduler.schedule(1.0, lambda: self._come_back(life))
-        else:
-            self.start_supervisord()
+    def reboot(self, downtime_s: float) -> None:
+        """Shut supervisord down in order, and start it again some time after it has exited."""
+        supervisord = self.supervisord
+
+        def wait_for_exit() -> None:
+            if supervisord and self.supervisord is supervisord and supervisord.leaving:
+                self.scheduler.schedule(0.2, wait_for_exit)
+            else:
+                self.scheduler.schedule(downtime_s, self.start_supervisord)
+
+        if supervisord is not None:
+            self.stop_supervisord("shutdown", spare_agent=False)
+            wait_for_exit()
 
     def _told(self, record: TapRecord) -> None:
         self.truth.append(record)
-        self._listener.told(self, record)
         if self.supervisord is not None:
             self.known_keys.update(self.supervisord.tap.known)
         if self.agent is not None and self.agent.connected:
@@ -724,6 +752,8 @@ class Host:
         for input_ in (loaded, *records):
             self._tell(agent, input_)
         agent.connected = True
+        if not self.supervisord.leaving:
+            self.recorder.end(FaultKind.AGENT_DOWN)
 
     def kill_agent(self) -> None:
         """End the agent at once; nobody starts it yet."""
@@ -735,6 +765,7 @@ class Host:
         """End the agent as SIGTERM asks; nobody starts it yet."""
         agent = self.agent
         if agent is not None:
+            self.recorder.agent_down()
             agent.pause.arrival(agent.leave)
             self.agent = None
 

@@ -1,7 +1,7 @@
 """Which process events clients of each host were told, over all its agents, by their numbers.
 
 Holds: `Numbers`.
-Must not touch: the run, but for ending it with `Broken`.
+Must not touch: the run, but for ending it with `InvariantError`.
 
 Who follows a host from agent to agent is told the events of one life of a supervisord in the order
 of their numbers. One that is left out was said to be missing, and then its own host does not have
@@ -14,10 +14,10 @@ from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, field
 
 from supvisors.core.inputs import ProcessChanged
-from supvisors.core.outputs import EventGap, Output, Publish
+from supvisors.core.outputs import EventGap, FetchStream, Output, Publish
 from supvisors.model import ProcessEvent
-from tests.sim.broken import Broken
 from tests.sim.host import Agent, Host
+from tests.sim.invariant import InvariantError
 
 Source = tuple[str, str]
 
@@ -47,6 +47,7 @@ class Numbers:
         self._told: dict[str, Told] = {}
         self._truth: dict[tuple[str, str, int], ProcessChanged] = {}
         self._read: dict[str, int] = {}
+        self._is_relayed: dict[tuple[str, str], bool] = {}
 
     def after(self, agent: Agent, outputs: Iterable[Output]) -> None:
         """Judge what was told in a turn."""
@@ -55,11 +56,13 @@ class Numbers:
             match output:
                 case Publish(body=ProcessEvent() as body, source=source) if source is not None:
                     self._event(here, source, body)
+                case FetchStream(address=address, via=via):
+                    self._is_relayed[agent.boot, address] = via is not None
                 case EventGap(address, boot, first, last):
                     self._step(here, (address, boot), first)
                     told = self._of(here)
                     told.last[address, boot] = last
-                    if _is_relayed(agent, address):
+                    if self._is_relayed.get((agent.boot, address)):
                         told.unasked |= {(address, boot, n) for n in range(first, last + 1)}
 
     def _event(self, here: str, source: tuple[str, str, int], body: ProcessEvent) -> None:
@@ -72,7 +75,9 @@ class Numbers:
         told.events[source] = None
         truth = self._record(source)
         if (truth.group, truth.name, truth.state) != (body.group, body.name, body.state):
-            raise Broken("an event is what its number says", f"{here} told {source} as {body}")
+            raise InvariantError(
+                "an event is what its number says", f"{here} told {source} as {body}"
+            )
 
     def _step(self, here: str, source: Source, number: int) -> None:
         told, (address, boot) = self._of(here), source
@@ -80,7 +85,7 @@ class Numbers:
         last = told.last.get(source, first[1] - 1 if first[0] == boot else 0)
         if number != last + 1:
             what = f"{here} told {number} of {source} after {last}"
-            raise Broken("numbers have no holes", what)
+            raise InvariantError("numbers have no holes", what)
 
     def _of(self, here: str) -> Told:
         return self._told.setdefault(here, Told())
@@ -93,7 +98,7 @@ class Numbers:
                 self._truth[record.address, record.boot, record.number] = record
         self._read[source[0]] = len(truth)
         if source not in self._truth:
-            raise Broken("an event is what its number says", f"nobody did {source}")
+            raise InvariantError("an event is what its number says", f"nobody did {source}")
         return self._truth[source]
 
     def missing(self, absent: str) -> list[str]:
@@ -109,8 +114,3 @@ class Numbers:
                 if lacks and here != absent:
                     found.append(f"{here} was not told {len(lacks)} events: {lacks[:3]} …")
         return found
-
-
-def _is_relayed(agent: Agent, address: str) -> bool:
-    lines = agent.core.view().warnings
-    return any(line.startswith(f"{address} ") and "passes it on" in line for line in lines)

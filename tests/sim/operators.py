@@ -1,261 +1,281 @@
-"""Operators of a simulated site: what they order, where, and whether they are answered.
-
-Holds: `Operators`, the dice for their orders and the book of the responses.
-Must not touch: what comes of an order.
-"""
+"""Simulated operators, who call the public API of an agent and record the results."""
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Callable, Mapping
 from dataclasses import dataclass
+from functools import partial
 from random import Random
 from typing import Final
 
-from supvisors.core.inputs import (
-    DirectCommand,
-    MasterRequest,
-    RemoteQuery,
-    RequestId,
-    RulesRead,
-    SetIntent,
-)
-from supvisors.core.messages import Request, RequestVerb, Wanted
+from supvisors import commands
+from supvisors.bus.memory import DeliveryRule
+from supvisors.core.inputs import RequestId
 from supvisors.core.outputs import CompleteRequest
 from supvisors.model import ConciliationStrategy, StartingStrategy
-from tests.sim.broken import Broken
+from tests.checker.history import Action, Command, History, Result
 from tests.sim.host import Agent, Host
+from tests.sim.invariant import InvariantError
 from tests.sim.scheduler import Scheduler
 from tests.sim.site import Site
 
-Ordered = DirectCommand | MasterRequest | SetIntent | RemoteQuery
-
-_STRATEGIES: Final = ("", "", *(strategy.value for strategy in StartingStrategy))
-#: How likely an operator who starts something does it at two hosts at once.
-TWICE: Final = 0.3
-#: How often one has everything restarted or shut down, of a thousand orders.
-ENDS_OF_1000: Final = 12
+_WEIGHTS: Final = {
+    Action.START: 16,
+    Action.START_HERE: 4,
+    Action.STOP: 14,
+    Action.RESTART: 6,
+    Action.ROLLING_RESTART: 10,
+    Action.ENABLE: 5,
+    Action.DISABLE: 3,
+    Action.START_APPLICATION: 7,
+    Action.STOP_APPLICATION: 5,
+    Action.RESTART_APPLICATION: 10,
+    Action.DRAIN: 6,
+    Action.UNDRAIN: 6,
+    Action.CONCILIATE: 4,
+    Action.END_CLUSTER: 1,
+}
+_STRATEGIES: Final = ("", "", *StartingStrategy)
+#: The probability that a start or restart is issued at two hosts at once.
+TWICE: Final = 0.2
+#: The probability that an operator reloads the unchanged rules instead, which must do nothing.
+RELOAD: Final = 0.04
+#: A member asks its director for a lost response at this interval (`agent/member.py`).
+RETRY_S: Final = 2.0
 
 
 @dataclass
-class Asked:
-    """An order.
+class _Call:
+    """A call that an agent is executing.
 
     Attributes:
-        names: namespecs of the processes that it is about.
-        response: None while there is none.
+        command: None for a call that starts and stops nothing.
+        caller: the agent that the operator called; a member relays the call to `executor`.
     """
 
-    order: Ordered
-    agent: Agent
-    at_s: float
-    names: tuple[str, ...]
-    response: CompleteRequest | None = None
-
-    @property
-    def starts(self) -> bool:
-        """Whether it may start something."""
-        match self.order:
-            case DirectCommand(verb=verb):
-                return verb == "start"
-            case MasterRequest(wanted=wanted):
-                return wanted.verb not in ("stop_application", "restart", "shutdown")
-            case SetIntent():
-                return True
-        return False
-
-    @property
-    def stops(self) -> bool:
-        """Whether it says that something shall not run."""
-        match self.order:
-            case DirectCommand(verb=verb):
-                return verb == "stop"
-            case MasterRequest(wanted=wanted):
-                return wanted.verb == "stop_application"
-            case SetIntent(wanted=wanted):
-                return wanted == "disabled"
-        return False
+    command: Command | None
+    caller: Agent
+    executor: Agent
+    is_answered: bool = False
 
 
 class Operators:
-    """Everybody who orders something at some agent.
+    """Issues commands, at directors and at members.
+
+    A command that the API rejects before the core sees it has no effect, and is not recorded.
 
     Args:
-        gentle: nobody may seem dead in this seed, so that nothing is shut down.
-
-    Attributes:
-        book: what was ordered, by the number of the request.
+        network: returns the delays of a message between two hosts, none if it is lost.
+        may_end_cluster: whether `cluster restart` and `cluster shutdown` are issued too.
     """
 
     def __init__(
         self,
+        *,
         rng: Random,
         scheduler: Scheduler,
         hosts: Mapping[str, Host],
         site: Site,
-        *,
-        gentle: bool,
+        history: History,
+        network: DeliveryRule,
+        may_end_cluster: bool,
     ) -> None:
-        self._rng, self._scheduler, self._hosts = rng, scheduler, hosts
-        self._site, self._gentle = site, gentle
-        self.book: dict[RequestId, Asked] = {}
+        self._rng = rng
+        self._scheduler = scheduler
+        self._hosts = hosts
+        self._site = site
+        self._history = history
+        self._network = network
+        self._weights = _WEIGHTS | ({} if may_end_cluster else {Action.END_CLUSTER: 0})
+        self._calls: dict[RequestId, _Call] = {}
 
-    # --- what they order -------------------------------------------------------------------
-
-    def act(self) -> None:
-        """Let one of them order something somewhere."""
-        agent = self._some_agent()
-        if agent is None:
+    def issue_random(self, host: str | None = None) -> None:
+        """Issue a random command at a host, by default at a random one."""
+        host = host or self._rng.choice(list(self._hosts))
+        if self._rng.random() < RELOAD:
+            self.reload_rules(host)
             return
-        draw = self._rng.random()
-        if draw < ENDS_OF_1000 / 1000 and not self._gentle:
-            self.ask_master(agent, Request(self._rng.choice(["restart", "shutdown"])))
-            return
-        acts = (
-            (30, self._start_or_stop),
-            (20, self._start_process),
-            (15, self._applications),
-            (8, self._rolling),
-            (8, self._drain),
-            (8, self._wish),
-            (6, self._conciliate),
-            (5, self._ask),
+        (action,) = self._rng.choices(list(self._weights), list(self._weights.values()))
+        issue = partial(
+            self.issue,
+            action=action,
+            target=self._random_target(action),
+            waits=self._rng.random() < 0.6,
+            at_a_time=self._rng.choice([1, 1, 2]),
+            strategy=self._rng.choice([*ConciliationStrategy]),
         )
-        weights = [weight for weight, _ in acts]
-        (act,) = self._rng.choices([act for _, act in acts], weights)
-        act(agent)
+        issue(host)
+        if action in (Action.START, Action.RESTART) and self._rng.random() < TWICE:
+            issue(self._rng.choice(list(self._hosts)))
 
-    def conciliate(self) -> None:
-        """Have all conflicts resolved that wait for an operator."""
-        agent = self._some_agent()
-        if agent is not None:
-            self.ask_master(agent, Request("conciliate", strategy="SENICIDE"))
+    def issue(
+        self,
+        host: str,
+        action: Action,
+        target: str = "",
+        *,
+        waits: bool = True,
+        at_a_time: int = 1,
+        strategy: ConciliationStrategy = ConciliationStrategy.SENICIDE,
+    ) -> None:
+        """Issue a command at a host, unless its agent is unavailable.
 
-    def _start_or_stop(self, agent: Agent) -> None:
-        name = self._some_process(agent)
-        if name is not None:
-            if self._rng.random() < 0.8:
-                self._order(
-                    agent, DirectCommand(self._next, "stop", (name,), wait=self._coin()), name
-                )
-            elif _knows(agent, name):
-                self._order(
-                    agent, DirectCommand(self._next, "start", (name,), wait=self._coin()), name
-                )
+        Args:
+            target: a namespec, `application:*`, an application or a host, as the action needs.
+            strategy: for CONCILIATE.
+        """
+        group, _, name = target.partition(":")
+        names = (
+            [f"{group}:{each}" for each in self._site.groups[group]] if name == "*" else [target]
+        )
+        command = Command(
+            action=action,
+            host=host,
+            issued_s=self._scheduler.now_s,
+            targets=tuple(filter(None, names)),
+            waits=waits and action not in (Action.CONCILIATE, Action.END_CLUSTER),
+            at_a_time=at_a_time,
+            strategy=strategy if action is Action.CONCILIATE else None,
+        )
+        self._send(host, command, *self._method(command, target))
 
-    def _start_process(self, agent: Agent) -> None:
-        name = self._some_process(agent, managed=True)
-        if name is None:
-            return
-        verb: RequestVerb = "start_process" if self._rng.random() < 0.8 else "restart_process"
-        request = Request(verb, (name,), self._rng.choice(_STRATEGIES))
-        self.ask_master(agent, request)
-        other = self._some_agent()
-        twice = other is not None and other is not agent and self._rng.random() < TWICE
-        if twice and other is not None and name in _names(other):
-            self.ask_master(other, request)
+    def reload_rules(self, host: str) -> None:
+        """Reload the rules of all hosts."""
+        self._send(host, None, "reload_rules")
 
-    def _applications(self, agent: Agent) -> None:
-        groups = [
-            a.application_name
-            for a in agent.view.applications
-            if self._site.rules.is_managed(a.application_name)
-        ]
-        verbs: list[RequestVerb] = ["start_application", "stop_application", "restart_application"]
-        if groups:
-            request = Request(self._rng.choice(verbs), (self._rng.choice(groups),))
-            self.ask_master(agent, request)
-
-    def _rolling(self, agent: Agent) -> None:
-        names = [name for name in _names(agent) if self._site.is_single(name)]
-        if names:
-            some = self._rng.sample(names, self._rng.randrange(1, min(4, len(names)) + 1))
-            count = self._rng.choice([1, 2])
-            self.ask_master(agent, Request("rolling_restart", tuple(some), at_a_time=count))
-
-    def _drain(self, agent: Agent) -> None:
-        address = self._rng.choice(list(self._hosts))
-        if self._rng.random() < 0.4:
-            self.ask_master(agent, Request("drain", (address,)))
-        else:
-            self._order(agent, SetIntent(self._next, "address", (address,), "auto"))
-
-    def _wish(self, agent: Agent) -> None:
-        name = self._some_process(agent, managed=True)
-        wanted: Wanted = "disabled" if self._rng.random() < 0.3 else "auto"
-        if name is not None:
-            self._order(agent, SetIntent(self._next, "process", (name,), wanted), name)
-
-    def _conciliate(self, agent: Agent) -> None:
-        strategy = self._rng.choice([*ConciliationStrategy]).value
-        self.ask_master(agent, Request("conciliate", strategy=strategy))
-
-    def _ask(self, agent: Agent) -> None:
-        if self._rng.random() < 0.5:
-            delay = RulesRead(self._site.rules, "")  # the same rules: nothing may change
-            agent.pause.arrival(lambda: agent.turn(delay))
-        else:
-            self._order(agent, MasterRequest(self._next, Request("reload_rules"), wait=False))
-
-    # --- the book --------------------------------------------------------------------------
-
-    def ask_master(self, agent: Agent, request: Request) -> None:
-        """Order something of the master, at an agent."""
-        names = request.names
-        if request.verb.endswith("application"):
-            names = tuple(n for n in self._site.ranks if n.startswith(f"{request.names[0]}:"))
-        self._order(agent, MasterRequest(self._next, request, wait=self._coin()), *names)
-
-    def responded(self, agent: Agent, response: CompleteRequest) -> Asked:
-        """Take note of a response; return what it is about.
+    def responded(self, agent: Agent, response: CompleteRequest) -> None:
+        """Pass the response of a core on to the operator.
 
         Raises:
-            Broken: nobody asked for it, or it is the second one.
+            InvariantError: the response belongs to no call, or it is the second one.
         """
-        asked = self.book.get(response.request)
-        if asked is None or asked.agent is not agent or asked.response is not None:
-            what = f"{agent.host.address} responded {response} to {asked}"
-            raise Broken("every order gets one response", what)
-        asked.response = response
-        return asked
+        call = self._calls.get(response.request)
+        if call is None or call.executor is not agent or call.is_answered:
+            detail = f"{agent.host.address} responded {response} to {call}"
+            raise InvariantError("every request gets one response", detail)
+        call.is_answered = True
+        self._reply(call, Result.FAILED if response.fault else Result.SUCCEEDED)
 
-    def unanswered(self) -> list[Asked]:
-        """Return the orders whose operators still wait."""
+    def notice_disconnections(self) -> None:
+        """End the calls of agents that have exited."""
+        for call in self._calls.values():
+            if not (call.caller.alive and call.executor.alive):
+                self._finish(call, Result.DISCONNECTED)
+
+    def unanswered(self) -> list[RequestId]:
+        """Return the requests that a live core has not responded to."""
         return [
-            asked
-            for asked in self.book.values()
-            if asked.response is None and asked.agent.host.agent is asked.agent
+            n for n, call in self._calls.items() if call.executor.alive and not call.is_answered
         ]
 
-    def _order(self, agent: Agent, order: Ordered, *names: str) -> None:
-        self.book[order.request] = Asked(order, agent, self._scheduler.now_s, names)
-        agent.pause.arrival(lambda: agent.turn(order))
+    def is_executing_directly(self, agent: Agent, namespec: str) -> bool:
+        """Return whether an agent may start or stop a program for an operator, without a master."""
+        group = namespec.partition(":")[0]
+        return any(
+            call.executor is agent
+            and call.command is not None
+            and call.command.action in (Action.START_HERE, Action.STOP, Action.STOP_APPLICATION)
+            and not {namespec, group}.isdisjoint(call.command.targets)
+            and call.command.answered_s >= self._scheduler.now_s
+            for call in self._calls.values()
+        )
 
-    # --- small dice ------------------------------------------------------------------------
+    def _random_target(self, action: Action) -> str:
+        match action:
+            case Action.CONCILIATE | Action.END_CLUSTER:
+                return ""
+            case Action.DRAIN | Action.UNDRAIN:
+                return self._rng.choice(list(self._hosts))
+            case Action.START_APPLICATION | Action.STOP_APPLICATION | Action.RESTART_APPLICATION:
+                return self._rng.choice(list(self._site.application_rules))
+            case Action.ROLLING_RESTART:
+                return self._rng.choice(["office:*", "office:*", "office:clock", "shop:*", "lab:*"])
+            case Action.START | Action.START_HERE | Action.STOP if self._rng.random() < 0.1:
+                return "yard:gate"
+            case Action.START if self._rng.random() < 0.4:
+                return self._rng.choice(["batch:report", "lab:probe"])
+        return self._rng.choice(list(self._site.process_rules))
 
-    @property
-    def _next(self) -> int:
-        return len(self.book) + 1
+    def _method(self, command: Command, target: str) -> tuple[str, *tuple[object, ...]]:
+        """Return the name and the parameters of the API method for a command."""
+        strategy = str(self._rng.choice(_STRATEGIES))
+        waits = command.waits
+        methods: dict[Action, tuple[str, *tuple[object, ...]]] = {
+            Action.START: ("start_process", strategy, target, "", waits),
+            Action.START_HERE: ("start_args", target, "", waits),
+            Action.STOP: ("stop_process", target, waits),
+            Action.RESTART: ("restart_process", strategy, target, "", waits),
+            Action.ROLLING_RESTART: ("rolling_restart", target, command.at_a_time, waits),
+            Action.ENABLE: ("enable", target),
+            Action.DISABLE: ("disable", target),
+            Action.START_APPLICATION: ("start_application", strategy, target, waits),
+            Action.STOP_APPLICATION: ("stop_application", target, waits),
+            Action.RESTART_APPLICATION: ("restart_application", strategy, target, waits),
+            Action.DRAIN: ("drain", target, waits),
+            Action.UNDRAIN: ("undrain", target),
+            Action.CONCILIATE: ("conciliate", str(command.strategy)),
+            Action.END_CLUSTER: (self._rng.choice(["restart", "shutdown"]),),
+        }
+        return methods[command.action]
 
-    def _coin(self) -> bool:
-        return self._rng.random() < 0.5
+    def _send(self, host: str, command: Command | None, method: str, *params: object) -> None:
+        caller = self._hosts[host].agent
+        if caller is None or not caller.connected or caller.host.frozen:
+            return
+        if not caller.host.setting.is_member or method == "start_args":
+            self._execute(_Call(command, caller, caller), method, params)
+            return
+        directors = [self._hosts[each.name].agent for each in caller.core.directors()]
+        director = self._rng.choice(directors) if directors else None
+        if director is not None:
+            call = _Call(command, caller, director)
+            self._transmit(caller, director, partial(self._execute, call, method, params))
 
-    def _some_agent(self) -> Agent | None:
-        agents = [h.agent for h in self._hosts.values() if h.agent is not None]
-        awake = [agent for agent in agents if agent.connected and not agent.pause.frozen]
-        awake = [agent for agent in awake if not agent.host.setting.is_member]  # those only relay
-        return self._rng.choice(awake) if awake else None
+    def _transmit(self, sender: Agent, receiver: Agent, deliver: Callable[[], None]) -> None:
+        def arrive() -> None:
+            if receiver.alive and not receiver.pause.frozen:
+                deliver()
 
-    def _some_process(self, agent: Agent, *, managed: bool = False) -> str | None:
-        names = [n for n in _names(agent) if not managed or n in self._site.ranks]
-        return self._rng.choice(names) if names else None
+        for delay_s in self._network(sender.host.address, receiver.host.address)[:1]:
+            self._scheduler.schedule(delay_s, arrive)
+
+    def _execute(self, call: _Call, method: str, params: tuple[object, ...]) -> None:
+        try:
+            deferred = commands.perform(_context(call.executor), method, params)
+        except commands.CommandRejectedError:
+            return
+        assert isinstance(deferred, commands.Deferred), f"{method} is answered by the core"
+        request = len(self._calls) + 1
+        self._calls[request] = call
+        if call.command is not None:
+            self._history.commands.append(call.command)
+            self._history.commands.sort(key=lambda command: command.issued_s)
+        call.executor.turn(deferred.order(request))
+
+    def _reply(self, call: _Call, result: Result) -> None:
+        if call.caller is call.executor:
+            self._finish(call, result)
+        elif call.command is not None and call.command.result is Result.PENDING:
+            self._transmit(call.executor, call.caller, partial(self._finish, call, result))
+            self._scheduler.schedule(RETRY_S, partial(self._reply, call, result))
+
+    def _finish(self, call: _Call, result: Result) -> None:
+        if call.command is not None and call.command.result is Result.PENDING:
+            call.command.result = result
+            call.command.answered_s = self._scheduler.now_s
 
 
-def _names(agent: Agent) -> list[str]:
-    """Return what an operator may name at an agent: what it knows."""
-    return [f"{p.application_name}:{p.process_name}" for p in agent.view.processes]
-
-
-def _knows(agent: Agent, name: str) -> bool:
-    """Tell whether the supervisord of an agent has a program, as its agent knows."""
-    local = agent.host.address
-    return any(i.address == local and i.info.namespec == name for i in agent.view.infos)
+def _context(agent: Agent) -> commands.CommandContext:
+    setting = agent.host.setting
+    policy = setting.site.policy
+    return commands.CommandContext(
+        make_view=lambda: agent.view,
+        addresses=agent.core.addresses(),
+        infos=agent.core.infos,
+        why=agent.core.why,
+        rules=setting.site.rules,
+        history=lambda _since_ms: (),
+        strategies=commands.Strategies(
+            setting.limits.auto_fence, policy.starting, policy.conciliation
+        ),
+    )

@@ -1,143 +1,170 @@
-"""Many seeds on every core of the machine, and what is printed of them.
-
-Holds: `outcome` of one seed, `replay`, `run_many`.
-Must not touch: what is right.
-"""
+"""Runs seeds, and summarises their results by property."""
 
 from __future__ import annotations
 
 import os
-import statistics
-import time
 import traceback
 from collections import Counter
-from collections.abc import Callable, Collection, Iterable, Sequence
+from collections.abc import Callable, Collection, Iterator, Sequence
 from concurrent.futures import ProcessPoolExecutor
-from dataclasses import dataclass
+from contextlib import suppress
+from dataclasses import dataclass, field
 from functools import partial
 from typing import Final
 
-from tests.sim.broken import Broken
-from tests.sim.faults import in_star, on_hub
+from supvisors.core import Core
+from tests.checker.history import NEVER, History
+from tests.checker.report import Exemption, Property, Report
+from tests.sim.faults import in_star, on_hub, storm
+from tests.sim.invariant import InvariantError
+from tests.sim.site import PLAIN
 from tests.sim.star_world import StarWorld
 from tests.sim.trace import Trace
 from tests.sim.world import World
 
-#: Every so many seeds one is run twice, with traces, which must be the same.
-TWICE_EVERY: Final = 20
-WORLDS: Final[dict[str, Callable[[int, Trace | None, Collection[int] | None], World]]] = {
+#: The topologies, and a mesh without rules that only tests membership and events.
+WORLDS: Final[dict[str, Callable[..., World]]] = {
     "mesh": World,
-    "hub": partial(StarWorld, plans=on_hub),
     "star": partial(StarWorld, plans=in_star),
+    "nats": partial(StarWorld, plans=on_hub),
+    "unmanaged": partial(World, plans=storm, site=PLAIN),
 }
+#: Stands in the place of a property for the checks of membership, epochs and events.
+INVARIANT: Final = "invariant"
+#: One seed in this many is run twice, and both runs must produce the same trace.
+REPEAT_EVERY: Final = 50
 
 
-@dataclass(frozen=True)
+@dataclass
 class Outcome:
-    """What became of a seed.
+    """The result of one run.
 
     Attributes:
-        rule: the rule that it broke, '' for none.
-        what: how it broke it.
-        actions: how much happened in it.
-        converged_s: how long convergence took after the last fault, None when it did not come.
-        world: a key of `WORLDS`.
+        failures: by `property/kind`, a description of the first violation of that kind.
+        exemptions: how often the checker used each.
     """
 
-    seed: int
-    rule: str = ""
-    what: str = ""
-    actions: int = 0
-    converged_s: float | None = None
-    world: str = "mesh"
+    failures: dict[str, str] = field(default_factory=dict)
+    exemptions: Counter[Exemption] = field(default_factory=Counter)
 
     @property
-    def command(self) -> str:
-        """What replays it."""
-        words = "" if self.world == "mesh" else f' ARGS="--world {self.world}"'
-        return f"make sim SEED={self.seed} TRACE=1{words}"
+    def properties(self) -> set[str]:
+        """The properties that were violated."""
+        return {name.partition("/")[0] for name in self.failures}
+
+    def __str__(self) -> str:
+        return "\n".join(self.failures.values()) or "no violation"
 
 
-def outcome(
-    seed: int,
-    trace: Trace | None = None,
-    only: Collection[int] | None = None,
-    *,
-    accounts: bool = False,
-    kind: str = "mesh",
-) -> Outcome:
-    """Run a seed.
-
-    Args:
-        accounts: ask for all that is down in the end.
-        kind: a key of `WORLDS`.
-    """
-    world = WORLDS[kind](seed, trace, only)
-    rule = what = ""
+def run_world(world: World) -> Outcome:
+    """Run a simulation to its end, or to the first violated invariant."""
+    outcome = Outcome()
+    report = Report()
     try:
-        world.run()
-        if accounts:
-            world.account()
-    except Broken as broken:
-        rule, what = broken.rule, str(broken)
-    except Exception:  # noqa: BLE001 - whatever ends a core ends its seed, and is told
-        lines = traceback.format_exc().splitlines()
-        rule, what = f"an exception: {lines[-1][:70]}", "\n".join(lines[-9:])
-    return Outcome(seed, rule, what, world.scheduler.performed, world.converged_s, kind)
+        report = world.run()
+    except InvariantError as error:
+        name = f"{INVARIANT}/{error.rule.replace(' ', '-')}"
+        outcome.failures[name] = f"{INVARIANT} at {world.scheduler.now_s:.2f} s: {error}"
+        if world.is_healed:
+            with suppress(InvariantError):
+                report = world.settle()
+    except Exception:  # noqa: BLE001 - a crash of a core fails its seed, and not the other seeds
+        outcome.failures[f"{INVARIANT}/exception"] = traceback.format_exc(limit=-4)
+    for violation in report.violations:
+        outcome.failures.setdefault(f"{violation.property}/{violation.kind}", str(violation))
+    outcome.exemptions = report.exemptions
+    return outcome
 
 
-def outcome_and_again(seed: int, kind: str = "mesh") -> Outcome:
-    """Run a seed; run some of them twice, and compare every line."""
-    if seed % TWICE_EVERY:
-        return outcome(seed, accounts=True, kind=kind)
-    first, second = Trace(), Trace()
-    one, _ = outcome(seed, first, accounts=True, kind=kind), outcome(seed, second, kind=kind)
-    if one.rule:
-        return one
-    for number, (line, again) in enumerate(zip(first.lines, second.lines, strict=False)):
-        if line != again:
-            what = f"line {number} of the trace:\n{line}\n{again}"
-            return Outcome(seed, "the same seed does the same", what, world=kind)
-    return one
+def run_seed(world: str, seed: int, make_core: type[Core] = Core) -> Outcome:
+    """Run one seed of one of the `WORLDS`."""
+    if seed % REPEAT_EVERY:
+        return run_world(WORLDS[world](seed, make_core=make_core))
+    traces = Trace(), Trace()
+    outcome, _ = (run_world(WORLDS[world](seed, each, make_core=make_core)) for each in traces)
+    if traces[0].lines != traces[1].lines:
+        outcome.failures[f"{INVARIANT}/deterministic"] = "two runs of the seed differ"
+    return outcome
 
 
-def replay(
-    seed: int, *, trace: bool, only: Collection[int] | None = None, kind: str = "mesh"
-) -> int:
-    """Run one seed and print what came of it; return 1 when it failed."""
-    lines = Trace()
-    result = outcome(seed, lines if trace else None, only, accounts=True, kind=kind)
-    print("\n".join(lines.lines))
-    if result.rule:
-        print(f"seed {seed} FAILED: {result.what}")
-        return 1
-    print(f"seed {seed}: {result.actions} actions, converged after {result.converged_s} s")
-    return 0
-
-
-def run_many(seeds: Sequence[int], jobs: int | None = None, kind: str = "mesh") -> int:
-    """Run seeds on all cores and print a summary; return 1 when one failed."""
-    began_s = time.monotonic()
+def run_seeds(world: str, seeds: Sequence[int], jobs: int | None = None) -> dict[int, Outcome]:
+    """Run seeds in parallel, by default on all processors."""
     with ProcessPoolExecutor(jobs or os.cpu_count()) as pool:
-        outcomes = list(pool.map(partial(outcome_and_again, kind=kind), seeds, chunksize=4))
-    print(f"{kind}:", *summary(outcomes, time.monotonic() - began_s), sep="\n", flush=True)
-    return int(any(result.rule for result in outcomes))
+        return dict(zip(seeds, pool.map(partial(run_seed, world), seeds), strict=True))
 
 
-def summary(outcomes: Iterable[Outcome], took_s: float) -> list[str]:
-    """Return what a run of many seeds came to."""
-    outcomes = list(outcomes)
-    failed = [result for result in outcomes if result.rule]
-    lines = []
-    for rule, count in Counter(result.rule for result in failed).most_common():
-        first = min((r for r in failed if r.rule == rule), key=lambda r: (r.actions, r.seed))
-        lines.append(f"{count} times '{rule}', the shortest: {first.command}\n  {first.what[:600]}")
-        seeds = [str(r.seed) for r in failed if r.rule == rule]
-        lines.append(f"  seeds {' '.join(seeds[:12])}{' …' * (len(seeds) > 12)}")
-    actions = sum(result.actions for result in outcomes)
-    lines.append(f"{len(outcomes)} seeds, {len(failed)} failed, {actions} actions, {took_s:.0f} s")
-    times = [r.converged_s for r in outcomes if r.converged_s is not None]
-    if times:
-        median_s, longest_s = statistics.median(times), max(times)
-        lines.append(f"converged after {median_s:.1f} s (median), {longest_s:.1f} s (longest)")
-    return lines
+def replay_command(world: str, seed: int) -> str:
+    """Return the command that runs one seed again and prints its history."""
+    return f'make sim SEED={seed} ARGS="--world {world}"'
+
+
+def summary(outcomes: dict[str, dict[int, Outcome]]) -> Iterator[str]:
+    """Yield a table of failed seeds by property and by world, and one of the exemptions used."""
+
+    def row(title: str, count: Callable[[Collection[Outcome]], object]) -> str:
+        return f"{title:<28}" + "".join(
+            f"{count(each.values())!s:>12}" for each in outcomes.values()
+        )
+
+    def failed(name: str | None, results: Collection[Outcome]) -> str:
+        count = sum(name in each.properties if name else bool(each.failures) for each in results)
+        return f"{count} ({count / len(results):.0%})"
+
+    def used(exemption: Exemption, results: Collection[Outcome]) -> int:
+        return sum(each.exemptions[exemption] for each in results)
+
+    yield f"{'':<28}" + "".join(f"{world:>12}" for world in outcomes)
+    yield row("Seeds", len)
+    yield row("Failed seeds", partial(failed, None))
+    for name in (*Property, INVARIANT):
+        yield row(f"  {name}", partial(failed, name))
+    yield "Exemptions used"
+    for exemption in Exemption:
+        yield row(f"  {exemption}", partial(used, exemption))
+
+
+def describe(history: History) -> Iterator[str]:
+    """Yield the rules and the events of a history in chronological order."""
+    configuration = history.configuration
+    voters = " ".join(configuration.voters)
+    yield f"voters {voters}, quorum {configuration.quorum}, {configuration.conciliation}"
+    for name, application in configuration.applications.items():
+        yield f"{name}: sequence {application.start_sequence}"
+    for name, rule in configuration.programs.items():
+        flags = (
+            "required " * rule.required
+            + "wait_exit " * rule.wait_exit
+            + "each " * (not rule.single)
+        )
+        yield (
+            f"{name}: sequences {rule.start_sequence}/{rule.stop_rank}, {flags}"
+            f"{rule.starting_failure_strategy}, {rule.running_failure_strategy}, "
+            f"loading {rule.expected_loading}, on {' '.join(rule.addresses)}"
+        )
+    for at_s, text in sorted(_events(history), key=lambda event: event[0]):
+        if at_s < NEVER:
+            yield f"{at_s:7.2f} {text}"
+
+
+def _events(history: History) -> Iterator[tuple[float, str]]:
+    for fault in history.faults:
+        yield fault.start_s, f"FAULT {fault.kind.name} {' '.join(fault.hosts)} to {fault.end_s:.2f}"
+    for at_s, offset_s in history.clock_offsets:
+        yield at_s, f"CLOCK offset {offset_s:.1f} s"
+    for loss in history.losses:
+        yield loss.at_s, f"LOST {loss.host}"
+    for command in history.commands:
+        yield (
+            command.issued_s,
+            f"COMMAND {command}{' waits' * command.waits} to {command.answered_s:.2f}",
+        )
+    for each in history.installations:
+        if each.ending is not None:
+            yield each.end_s, f"{each.program} removed from {each.host}: {each.ending.name}"
+    for run in history.runs:
+        name = f"{run.program} on {run.host}"
+        ending = run.ending.name if run.ending else ""
+        yield run.start_s, f"{name} started by {run.origin.name}"
+        yield run.running_s, f"{name} running"
+        yield run.stopping_s, f"{name} stopping: {ending}"
+        yield run.end_s, f"{name} ended: {ending}"

@@ -1,20 +1,15 @@
-"""What a simulated site is made of: its programs, its rules, and how lively it is.
-
-Holds: `Program`, `Site`; `PLAIN`, a site without rules; `ruled`, the dice for one with rules.
-Must not touch: what happens at it.
-
-A managed program is not autostarted, but for one that every address has: that is its rules' way.
-"""
+"""The programs and rules of a simulated cluster, and a generator for random ones."""
 
 from __future__ import annotations
 
 from collections.abc import Mapping
 from dataclasses import dataclass, field
+from functools import cached_property
 from random import Random
 from typing import Final, Literal
 
 from supvisors.core import Policy
-from supvisors.core.rulebook import NO_RULES, RuleBook
+from supvisors.core.rulebook import RuleBook
 from supvisors.model import (
     AddressMarker,
     ApplicationRule,
@@ -27,164 +22,199 @@ from supvisors.model import (
 from tests.core.fixed_rules import FixedRules
 
 Key = tuple[str, str]
-Autorestart = Literal["never", "unexpected", "always", "dice"]
-
-#: Groups and the names in them; each host knows some of the groups.
-GROUPS: Final = {"shop": ("web", "db"), "office": ("desk", "mail", "clock"), "yard": ("gate",)}
-_RULED_GROUPS: Final = {
-    "shop": ("load", "db", "web"),
-    "office": ("desk", "mail", "clock"),
-    "lab": ("bench", "probe"),
-    "yard": ("gate",),
-}
+Autorestart = Literal["never", "unexpected", "always", "random"]
 
 
 @dataclass(frozen=True)
 class Program:
-    """How a program behaves and is configured, on every host.
+    """How a program is configured and behaves, on every host.
 
     Attributes:
-        autostart: how likely supervisord starts it by itself.
-        autorestart: as Supervisor's option; `dice` throws them at each end.
-        fails: how likely a start fails.
-        exits: it ends by itself when it has done its work.
-        well: how likely such an end is a good one.
-        lasts_s: how long that takes, at least and at most.
+        autostart: the probability that supervisord starts it.
+        autorestart: Supervisor's option; `random` decides again at each crash.
+        start_failures: the probability that one attempt to start it fails.
+        exits: it exits by itself, after a time in the range `runtime_s`.
+        success: the probability that such an exit is an expected one.
+        stop_time_s: the range of the time that it takes to stop.
     """
 
-    autostart: float = 0.7
-    autorestart: Autorestart = "dice"
-    fails: float = 0.2
+    autostart: float = 0.0
+    autorestart: Autorestart = "never"
+    start_failures: float = 0.0
     exits: bool = False
-    well: float = 0.9
-    lasts_s: tuple[float, float] = (0.3, 4.0)
+    success: float = 1.0
+    runtime_s: tuple[float, float] = (0.3, 4.0)
+    stop_time_s: tuple[float, float] = (0.01, 1.5)
 
 
-_USUAL: Final = Program()
+_UNMANAGED: Final = Program(autostart=0.7, autorestart="random", start_failures=0.2)
 
 
-@dataclass(frozen=True)
+@dataclass(frozen=True, kw_only=True)
 class Site:
-    """A site.
+    """The configuration of a cluster, and how much happens to its programs.
+
+    The three probabilities of events apply each time that the simulation picks a host, which it
+    does every 0.4 s until the faults end.
 
     Attributes:
-        knows: how likely a host has a group.
-        rules, ranks: what its operators declare; the rules of processes by namespec.
-        crashes: how likely a managed program ends whenever something happens to one.
-        outside: how likely somebody starts or stops a managed program at its supervisord.
-        is_quiet: nothing happens to programs and groups but what agents order.
-        operators_s: mean time between two orders of operators, 0 for no operators.
+        programs: every program, managed or not.
+        process_rules: by namespec.
+        has_group: the probability that a host's configuration contains a group.
+        crashes: the probability that a managed program exits.
+        manual_actions: the probability that `supervisorctl` starts or stops a managed program.
+        updates: the probability that `supervisorctl` adds, removes or updates a group.
+        command_interval_s: the mean time between two commands; 0 for no random commands.
     """
 
-    groups: Mapping[str, tuple[str, ...]]
-    programs: Mapping[Key, Program] = field(default_factory=dict)
-    knows: float = 0.7
-    rules: RuleBook = NO_RULES
-    ranks: Mapping[str, ProcessRule] = field(default_factory=dict)
+    programs: Mapping[Key, Program]
+    process_rules: Mapping[str, ProcessRule] = field(default_factory=dict)
+    application_rules: Mapping[str, ApplicationRule] = field(default_factory=dict)
     policy: Policy = field(default_factory=Policy)
-    quorum: int | None = 1
+    quorum: int | None = None
+    has_group: float = 1.0
     crashes: float = 0.0
-    outside: float = 0.0
-    operators_s: float = 0.0
-    is_quiet: bool = False
+    manual_actions: float = 0.0
+    updates: float = 0.0
+    command_interval_s: float = 0.0
+
+    @cached_property
+    def rules(self) -> RuleBook:
+        return FixedRules(self.process_rules, self.application_rules)
+
+    @cached_property
+    def groups(self) -> Mapping[str, tuple[str, ...]]:
+        """The names of the programs in each group."""
+        groups = dict.fromkeys(group for group, _ in self.programs)
+        return {group: tuple(n for g, n in self.programs if g == group) for group in groups}
 
     @property
     def has_rules(self) -> bool:
-        """Whether anything is managed."""
-        return bool(self.ranks)
+        return bool(self.process_rules)
 
     def program(self, key: Key) -> Program:
         """Return how a program behaves."""
-        return self.programs.get(key, _USUAL)
+        return self.programs.get(key, _UNMANAGED)
 
     def is_single(self, namespec: str) -> bool:
-        """Tell whether two copies of a process are one too many."""
-        group, _, name = namespec.partition(":")
-        return self.rules.is_managed(group) and self.rules.process(group, name).single
+        """Return whether a second copy of a process is a conflict."""
+        return namespec in self.process_rules and self.process_rules[namespec].single
 
 
-PLAIN: Final = Site(GROUPS)
+_PLAIN_GROUPS: Final = {
+    "shop": ("web", "db"),
+    "office": ("desk", "mail", "clock"),
+    "yard": ("gate",),
+}
+#: A cluster without rules, whose programs and groups change all the time.
+PLAIN: Final = Site(
+    programs={
+        (group, name): _UNMANAGED for group, names in _PLAIN_GROUPS.items() for name in names
+    },
+    quorum=1,
+    has_group=0.7,
+    updates=0.1,
+)
 
 
-def ruled(rng: Random, names: tuple[str, ...]) -> Site:
-    """Throw the dice for a site with rules.
+def random_site(rng: Random, hosts: tuple[str, ...], *, is_busy: bool) -> Site:
+    """Return a cluster with random rules.
+
+    It has an application with an init job (`shop`), one with a replica on each host (`office`),
+    programs and applications with start sequence 0 (`lab`), a job that runs on request (`batch`),
+    and an unmanaged program (`yard`).
 
     Args:
-        names: its addresses.
+        is_busy: crashes, updates and commands come at random, and not only as planned faults.
     """
-    repair = [_R] if rng.random() < 0.4 else [*RunningFailureStrategy, _R]
-    ranks = {
-        "shop:load": _rule(rng, names, 1, repair, wait_exit=True),
-        "shop:db": _rule(rng, names, 2, repair),
-        "shop:web": _rule(rng, names, 3, repair),
-        "office:desk": _rule(rng, names, 1, repair),
-        "office:mail": _rule(rng, names, rng.choice([1, 2]), repair),
-        "office:clock": ProcessRule(single=False, start_sequence=2, running_failure_strategy=_R),
-        "lab:bench": _rule(rng, names, 1, repair),
-        "lab:probe": _rule(rng, names, 0, repair),
-    }
-    applications = {
-        "shop": ApplicationRule(start_sequence=1),
-        "office": ApplicationRule(
-            start_sequence=rng.choice([1, 2]),
-            starting_strategy=rng.choice([None, *StartingStrategy]),
-        ),
-        "lab": ApplicationRule(start_sequence=rng.choice([0, 3])),
-    }
+    strategies = [*RunningFailureStrategy, _RESTART] if rng.random() < 0.6 else [_RESTART]
+
+    def rule(sequence: int, *, wait_exit: bool = False) -> ProcessRule:
+        some = tuple(rng.sample(hosts, rng.randint(1, len(hosts))))
+        return ProcessRule(
+            required=sequence > 0 and rng.random() < 0.5,
+            start_sequence=sequence,
+            expected_loading=rng.choice([0, 5, 5, 20, 60]),
+            addresses=AddressMarker.ALL if rng.random() < 0.7 else some,
+            stop_sequence=rng.choice([None, None, None, 1, 2]),
+            wait_exit=wait_exit,
+            starting_failure_strategy=rng.choice([*StartingFailureStrategy]),
+            running_failure_strategy=rng.choice(strategies),
+        )
+
+    noise = 1.0 if is_busy else 0.0
     conciliation = rng.choice([*ConciliationStrategy, ConciliationStrategy.USER])
     return Site(
-        _RULED_GROUPS,
-        _programs(rng),
-        rng.choice([0.8, 1.0]),
-        FixedRules(ranks, applications),
-        ranks,
-        Policy(rng.choice([*StartingStrategy]), conciliation),
-        rng.choice([1, len(names) // 2 + 1]) if len(names) > 2 else 1,
-        rng.choice([0.0, 0.02, 0.1, 0.3]),
-        rng.choice([0.0, 0.0, 0.02, 0.1]),
-        rng.choice([0.0, 0.7, 3.0, 10.0]),
+        programs=_random_programs(rng, is_busy=is_busy),
+        process_rules={
+            "shop:load": rule(1, wait_exit=True),
+            "shop:db": rule(2),
+            "shop:web": rule(3),
+            "office:desk": rule(1),
+            "office:mail": rule(rng.choice([1, 2])),
+            "office:clock": ProcessRule(
+                single=False, start_sequence=2, running_failure_strategy=_RESTART
+            ),
+            "lab:bench": rule(1),
+            "lab:probe": rule(0),
+            "batch:report": rule(rng.choice([0, 1])),
+        },
+        application_rules={
+            "shop": ApplicationRule(start_sequence=1),
+            "office": ApplicationRule(
+                start_sequence=rng.choice([1, 2]),
+                starting_strategy=rng.choice([None, *StartingStrategy]),
+            ),
+            "lab": ApplicationRule(start_sequence=rng.choice([0, 3])),
+            "batch": ApplicationRule(start_sequence=rng.choice([0, 0, 2])),
+        },
+        policy=Policy(rng.choice([*StartingStrategy]), conciliation),
+        quorum=rng.choice([None, None, None, 1]),
+        has_group=rng.choice([0.8, 1.0, 1.0]),
+        crashes=noise * rng.choice([0.0, 0.02, 0.1, 0.3]),
+        manual_actions=noise * rng.choice([0.0, 0.0, 0.02, 0.1]),
+        updates=noise * rng.choice([0.0, 0.025]),
+        command_interval_s=rng.choice([0.0, 0.7, 3.0, 10.0] if is_busy else [0.0, 8.0, 20.0]),
     )
 
 
-_AUTORESTARTS: Final[tuple[Autorestart, ...]] = ("never", "unexpected", "always")
-_R: Final = RunningFailureStrategy.RESTART_PROCESS
+_RESTART: Final = RunningFailureStrategy.RESTART_PROCESS
+_AUTORESTARTS: Final[tuple[Autorestart, ...]] = ("never", "never", "unexpected", "always")
+_SERVICES: Final = (
+    ("shop", "db"),
+    ("shop", "web"),
+    ("office", "desk"),
+    ("office", "mail"),
+    ("lab", "bench"),
+    ("lab", "probe"),
+)
 
 
-def _rule(
-    rng: Random,
-    names: tuple[str, ...],
-    rank: int,
-    repair: list[RunningFailureStrategy],
-    *,
-    wait_exit: bool = False,
-) -> ProcessRule:
-    some = tuple(rng.sample(names, rng.randrange(1, len(names) + 1)))
-    return ProcessRule(
-        required=rank > 0 and rng.random() < 0.5,
-        start_sequence=rank,
-        expected_loading=rng.choice([0, 5, 20, 60]),
-        addresses=AddressMarker.ALL if rng.random() < 0.7 else some,
-        stop_sequence=rng.choice([None, None, 1, 2]),
-        wait_exit=wait_exit,
-        starting_failure_strategy=rng.choice([*StartingFailureStrategy]),
-        running_failure_strategy=rng.choice(repair),
+def _random_programs(rng: Random, *, is_busy: bool) -> dict[Key, Program]:
+    failures = [0.0, 0.05, 0.2] if is_busy else [0.0]
+    programs: dict[Key, Program] = {
+        key: Program(
+            autorestart=rng.choice(_AUTORESTARTS),
+            start_failures=rng.choice(failures),
+            stop_time_s=rng.choice([(0.01, 1.5), (0.01, 1.5), (2.0, 8.0)]),
+        )
+        for key in _SERVICES
+    }
+    for key in (("shop", "load"), ("batch", "report")):
+        programs[key] = Program(
+            start_failures=rng.choice(failures),
+            exits=True,
+            success=rng.choice([0.9, 1.0]),
+            runtime_s=rng.choice([(0.3, 4.0), (3.0, 15.0)]),
+        )
+    programs["office", "clock"] = Program(
+        autostart=rng.choice([0.0, 1.0]),
+        autorestart="unexpected",
+        start_failures=rng.choice(failures),
     )
-
-
-def _programs(rng: Random) -> dict[Key, Program]:
-    programs: dict[Key, Program] = {}
-    for group, names in _RULED_GROUPS.items():
-        for name in names:
-            autorestart = rng.choice(_AUTORESTARTS)
-            fails = rng.choice([0.0, 0.05, 0.2])
-            programs[group, name] = Program(0.0, autorestart, fails)
-    programs["shop", "load"] = Program(0.0, "never", 0.1, exits=True)
-    programs["office", "clock"] = Program(rng.choice([0.0, 1.0]), "unexpected", 0.1)
-    programs["yard", "gate"] = _USUAL
-    if rng.random() < 0.3:  # one that never comes up
-        key = rng.choice([("shop", "db"), ("office", "mail"), ("lab", "bench")])
-        programs[key] = Program(0.0, "unexpected", 1.0)
-    if rng.random() < 0.4:  # one that crashes again and again
-        key = rng.choice([("shop", "web"), ("office", "desk"), ("lab", "bench")])
-        programs[key] = Program(0.0, "never", 0.0, exits=True, well=0.0)
+    programs["yard", "gate"] = _UNMANAGED
+    if rng.random() < 0.2:
+        programs[rng.choice(_SERVICES)] = Program(start_failures=1.0)
+    if rng.random() < 0.25:
+        programs[rng.choice(_SERVICES)] = Program(exits=True, success=0.0)  # a crash loop
     return programs

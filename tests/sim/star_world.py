@@ -13,10 +13,10 @@ from typing import Final
 from supvisors.bus.memory import DeliveryRule
 from supvisors.core.cluster.lease import HOLD_S
 from supvisors.model import Topology
-from tests.sim.broken import Broken
 from tests.sim.faults import SERVERS, Fault
 from tests.sim.host import Setting
 from tests.sim.hub import LOOK_S, Hub
+from tests.sim.invariant import InvariantError
 from tests.sim.star_watch import StarWatch
 from tests.sim.watch import Watch
 from tests.sim.world import UNFENCE_SPREAD_S, World
@@ -40,13 +40,16 @@ class StarWorld(World):
     _relapse_ticks = 7.0  # a new master starts and stops copies, and a lack is shown seconds later
     _healed_s = 0.0
 
-    def _equip(self) -> tuple[Watch, DeliveryRule]:
+    def _make_network(self) -> DeliveryRule:
         self.hub = Hub(self._rng, self.scheduler, self.weather, self.hosts)
-        parts = self.plan, self.scheduler, self.weather, self.hosts, self.steering, self._trace
         if self.plan.topology is not Topology.HUB:
-            return StarWatch(*parts, None), self.weather.law
+            return self.weather.law
         self._every(LOOK_S, self.hub.look)
-        return StarWatch(*parts, self.hub), self.hub.law
+        return self.hub.law
+
+    def _make_watch(self) -> Watch:
+        hub = self.hub if self.plan.topology is Topology.HUB else None
+        return StarWatch(self.plan, self.scheduler, self.weather, self.hosts, self.operators, hub)
 
     def _placed(self, setting: Setting) -> Setting:
         return replace(
@@ -98,14 +101,6 @@ class StarWorld(World):
 
     # --- the end ---------------------------------------------------------------------------
 
-    def account(self) -> None:
-        """Ask as in a mesh, unless a date has jumped.
-
-        A new master tells by dates whether a run died while nobody led, which is common on a hub.
-        """
-        if all(fault.kind != "clock" for fault in self.plan.faults):
-            super().account()
-
     def _heal(self) -> None:
         self.hub.heal()
         super()._heal()
@@ -116,7 +111,7 @@ class StarWorld(World):
         starts_s = [host.agent.started_s for host in self.hosts.values() if host.agent is not None]
         is_late = self.scheduler.now_s > max([self._healed_s, *starts_s]) + MASTER_S
         if is_late and any(line.startswith("masters") for line in found):
-            raise Broken("all obey one master in time", "; ".join(found))
+            raise InvariantError("all obey one master in time", "; ".join(found))
         return found
 
     def _unfence(self) -> None:

@@ -28,11 +28,14 @@ from supvisors.model import (
     ProcessInfo,
     ProcessState,
 )
+from tests.checker.history import Ending, Origin
 from tests.core.taps import Tap
+from tests.sim.recorder import HostRecorder
 from tests.sim.scheduler import Action
 from tests.sim.site import Key, Site
 
 S = ProcessState
+Hold = Literal["", "stopped", "disabled"]
 
 #: Records that the ring keeps: few, so that an absent agent is outrun now and then.
 RING_LENGTH: Final = 40
@@ -47,12 +50,15 @@ class Running:
     Attributes:
         turn: rises with every change, so that what was due before is void.
         cause, restarts: as in `ProcessInfo`.
+        origin, stop: who started it last, and who stopped it last, for the checker.
     """
 
     turn: int = 0
     failures: int = 0
     cause: str = ""
     restarts: int = 0
+    origin: Origin = Origin.AUTOSTART
+    stop: Ending = Ending.STOPPED_BY_SUPERVISORCTL
 
 
 class Supervisord:
@@ -62,7 +68,8 @@ class Supervisord:
         address: whose it is.
         boot: identity of this life.
         site: what its programs are.
-        is_held: asked by namespec whether `autostart` is held back.
+        hold: returns by namespec whether the saved intents have a program stopped or disabled.
+        recorder: receives what really happens.
         rng: what decides how its programs fare.
         schedule: performs an action after a delay, unless this supervisord is gone by then.
         wall_ns: the clock of its host.
@@ -72,10 +79,12 @@ class Supervisord:
 
     def __init__(
         self,
+        *,
         address: str,
         boot: str,
         site: Site,
-        is_held: Callable[[str], bool],
+        hold: Callable[[str], Hold],
+        recorder: HostRecorder,
         rng: Random,
         schedule: Callable[[float, Action], None],
         wall_ns: Callable[[], int],
@@ -86,7 +95,9 @@ class Supervisord:
         self.leaving: Literal["shutdown", "reload"] | None = None
         self.is_dead = False
         self._rng, self._schedule = rng, schedule
-        self._site, self._is_held = site, is_held
+        self._site = site
+        self._hold = hold
+        self._recorder = recorder
         self._wall_ns, self._tell = wall_ns, tell
         self._programs: dict[Key, Running] = {}
         self._ring: deque[tuple[TapRecord, tuple[ProcessInfo, ...]]] = deque(maxlen=RING_LENGTH)
@@ -95,7 +106,7 @@ class Supervisord:
             self._know(known)
             return
         for group in sorted(site.groups):
-            if rng.random() < site.knows:
+            if rng.random() < site.has_group:
                 self._know(self._new_infos(group))
         for key in list(self._programs):
             if rng.random() < site.program(key).autostart:
@@ -134,13 +145,13 @@ class Supervisord:
         """Let something happen to some program or some group."""
         if self.leaving is not None or self.is_dead:
             return
-        draw = self._rng.random() * (4 if self._site.has_rules else 1)
-        if draw < 0.04:
+        draw = self._rng.random()
+        if draw < 0.4 * self._site.updates:
             self._add_group()
-        elif draw < 0.07:
+        elif draw < 0.7 * self._site.updates:
             self._remove_group()
-        elif draw < 0.1:
-            self._update_group()
+        elif draw < self._site.updates:
+            self.update(self._rng.choice(sorted(self._site.groups)))
         elif self._programs:
             key = self._rng.choice(sorted(self._programs))
             if self._site.rules.is_managed(key[0]):
@@ -151,21 +162,37 @@ class Supervisord:
     def _touch(self, key: Key) -> None:
         state = self.tap.known[key].state
         if state in (S.STOPPED, S.EXITED, S.FATAL):
-            self.start(key, BY_COMMAND)
+            self.start_manually(key)
         elif state is S.RUNNING:
             draw = self._rng.random()
             if draw < 0.4:
-                self.stop(key, BY_COMMAND)
+                self.stop_manually(key)
             else:
                 self._end(key, expected=draw < 0.6)
         elif state is S.STARTING:
-            self.stop(key, BY_COMMAND)
+            self.stop_manually(key)
+
+    def start_manually(self, key: Key) -> None:
+        """Execute `supervisorctl start`, which the plugin rejects for a disabled program."""
+        is_down = key in self._programs and not self.tap.known[key].again
+        if is_down and self._hold(":".join(key)) != "disabled":
+            self._start(key, BY_COMMAND, Origin.SUPERVISORCTL)
+
+    def stop_manually(self, key: Key) -> None:
+        """Execute `supervisorctl stop`."""
+        if key in self._programs and not self.leaving and not self.is_dead:
+            self._stop(key, BY_COMMAND, Ending.STOPPED_BY_SUPERVISORCTL)
+
+    def crash(self, key: Key) -> None:
+        """Let a running program exit with an unexpected code."""
+        if key in self._programs and self.tap.known[key].state is S.RUNNING:
+            self._end(key, expected=False)
 
     def _touch_managed(self, key: Key) -> None:
         draw, runs = self._rng.random(), self.tap.known[key].state is S.RUNNING
-        if draw < self._site.outside:
+        if draw < self._site.manual_actions:
             self._touch(key)
-        elif runs and draw < self._site.outside + self._site.crashes:
+        elif runs and draw < self._site.manual_actions + self._site.crashes:
             self._end(key, expected=self._rng.random() < 0.1)
 
     def do(self, verb: str, key: Key, cause: str) -> str:
@@ -181,21 +208,21 @@ class Supervisord:
         if verb == "stop":
             if not awake:
                 return "NOT_RUNNING"
-            self.stop(key, cause)
+            self._stop(key, cause, Ending.STOPPED_BY_AGENT)
             return ""
         if awake:
             return "ALREADY_STARTED"
         if state is S.STOPPING:
             return "FAILED"
-        self.start(key, cause)
+        self._start(key, cause, Origin.AGENT)
         return ""
 
     def _autostart(self, key: Key) -> None:
         stays = key in self._programs and self.tap.known[key].state is S.STOPPED
-        if stays and not self._is_held(":".join(key)):
-            self.start(key, BY_AUTOSTART)
+        if stays and not self._hold(":".join(key)):
+            self._start(key, BY_AUTOSTART, Origin.AUTOSTART)
 
-    def start(self, key: Key, cause: str) -> None:
+    def _start(self, key: Key, cause: str, origin: Origin) -> None:
         """Spawn a program that is not running; what becomes of it comes later."""
         program = self._programs.get(key)
         stopped = (S.STOPPED, S.EXITED, S.FATAL)
@@ -208,12 +235,13 @@ class Supervisord:
             return
         restarts = program.restarts + 1 if cause == BY_AUTORESTART else 0
         program.cause, program.restarts, program.failures = cause, restarts, 0
+        program.origin = origin
         self._spawn(key)
 
     def _spawn(self, key: Key) -> None:
         self._next_pid += 1
         self.change(key, S.STARTING, pid=self._next_pid)
-        if self._rng.random() >= self._site.program(key).fails:
+        if self._rng.random() >= self._site.program(key).start_failures:
             self._later(key, STARTSECS_S, lambda: self._runs(key))
         else:
             self._later(key, self._rng.uniform(0.05, 0.9), lambda: self._back_off(key))
@@ -221,10 +249,14 @@ class Supervisord:
     def _runs(self, key: Key) -> None:
         self._programs[key].failures = 0
         self.change(key, S.RUNNING, pid=self.tap.known[key].pid)
-        if self._site.program(key).exits:
-            well = self._rng.random() < self._site.program(key).well
-            lasts_s = self._rng.uniform(*self._site.program(key).lasts_s)
-            self._later(key, lasts_s, lambda: self._end(key, expected=well))
+        self._schedule_exit(key)
+
+    def _schedule_exit(self, key: Key) -> None:
+        program = self._site.program(key)
+        if program.exits:
+            expected = self._rng.random() < program.success
+            runtime_s = self._rng.uniform(*program.runtime_s)
+            self._later(key, runtime_s, lambda: self._end(key, expected=expected))
 
     def _back_off(self, key: Key) -> None:
         program = self._programs[key]
@@ -241,31 +273,36 @@ class Supervisord:
         facts = ExitFacts(code=0 if expected else 3)
         self.change(key, S.EXITED, expected=expected, exit_facts=facts, again=again)
         if again:
-            restart = partial(self.start, key, BY_AUTORESTART)
+            restart = partial(self._start, key, BY_AUTORESTART, self._programs[key].origin)
             self._later(key, self._rng.uniform(0.0, 0.3), restart)
 
     def _starts_again(self, key: Key, expected: bool) -> bool:
-        if self.is_dead:
+        if self.is_dead or self._hold(":".join(key)) == "disabled":
             return False
         match self._site.program(key).autorestart:
-            case "dice":
+            case "random":
                 return not expected and self._rng.random() < 0.5
             case "unexpected":
                 return not expected
             case autorestart:
                 return autorestart == "always"
 
-    def stop(self, key: Key, cause: str) -> None:
+    def _stop(self, key: Key, cause: str, ending: Ending) -> None:
         """Stop a program that is alive; it takes its time."""
         info = self.tap.known[key]
         if info.state not in (S.STARTING, S.RUNNING, S.BACKOFF):
             return
         self._programs[key].cause = cause
+        self._programs[key].stop = ending
         if info.state is S.BACKOFF:
             self.change(key, S.STOPPED)
         else:
             self.change(key, S.STOPPING, pid=info.pid)
-            self._later(key, self._rng.uniform(0.01, 1.5), lambda: self._stopped(key))
+            self._schedule_stopped(key)
+
+    def _schedule_stopped(self, key: Key) -> None:
+        delay_s = self._rng.uniform(*self._site.program(key).stop_time_s)
+        self._later(key, delay_s, partial(self._stopped, key))
 
     def _stopped(self, key: Key) -> None:
         self.change(key, S.STOPPED, exit_facts=ExitFacts(signal=15))
@@ -284,21 +321,26 @@ class Supervisord:
         groups = {group for group, _ in self._programs}
         idle = (S.STOPPED, S.EXITED, S.FATAL)
         for key, info in self.tap.known.items():
-            if info.state not in idle:
+            if info.state not in idle or info.again:
                 groups.discard(key[0])
         if groups:
             group, before = self._rng.choice(sorted(groups)), self._infos()
-            self._programs = {key: p for key, p in self._programs.items() if key[0] != group}
+            self._forget(group)
             self._append(self.tap.remove(group), before)
 
-    def _update_group(self) -> None:
-        """Stop a group to remove it and add it anew, as `supervisorctl update` does."""
-        group = self._rng.choice(sorted({group for group, _ in self._programs} or {""}))
-        for key in sorted(self._programs):
-            if key[0] == group:
-                self.stop(key, BY_COMMAND)
-        stopping = {k for k, i in self.tap.known.items() if i.state is S.STOPPING}
-        self._go_on_with_update(group, frozenset(key for key in stopping if key[0] == group))
+    def _forget(self, group: str, stopped: frozenset[Key] = frozenset()) -> None:
+        self._recorder.removed([key for key in self._programs if key[0] == group], stopped)
+        self._programs = {key: p for key, p in self._programs.items() if key[0] != group}
+
+    def update(self, group: str) -> None:
+        """Stop a group, remove it and add it again, as `supervisorctl update` does."""
+        if self.leaving is not None or self.is_dead:
+            return
+        awake = (S.STARTING, S.RUNNING, S.BACKOFF)
+        keys = [key for key, i in self.tap.known.items() if key[0] == group and i.state in awake]
+        for key in sorted(keys):
+            self._stop(key, BY_COMMAND, Ending.UNFINISHED_UPDATE)
+        self._go_on_with_update(group, frozenset(keys))
 
     def _go_on_with_update(self, group: str, stopped: frozenset[Key]) -> None:
         infos = [info for key, info in self.tap.known.items() if key[0] == group]
@@ -308,7 +350,7 @@ class Supervisord:
             self._schedule(0.05, partial(self._go_on_with_update, group, stopped))
         elif not any(info.state in (S.STARTING, S.RUNNING, S.BACKOFF) for info in infos):
             before, names = self._infos(), sorted(name for _, name in stopped)
-            self._programs = {key: p for key, p in self._programs.items() if key[0] != group}
+            self._forget(group, stopped)
             self._append(self.tap.remove(group, *names), before)
             before, added = self._infos(), self._new_infos(group)
             self._append(self.tap.add(group, added), before)
@@ -322,7 +364,10 @@ class Supervisord:
         self.leaving = mode
         self._append(self.tap.leaving(mode), self._infos())
         for key in sorted(self._programs):
-            self.stop(key, BY_RELOAD if mode == "reload" else BY_SHUTDOWN)
+            if mode == "reload":
+                self._stop(key, BY_RELOAD, Ending.UPDATED)
+            else:
+                self._stop(key, BY_SHUTDOWN, Ending.SHUT_DOWN)
 
     def die(self) -> None:
         """Die alone: what runs goes on, and its agent tells what does not."""
@@ -336,10 +381,12 @@ class Supervisord:
                 self.change(key, S.EXITED, expected=info.expected, exit_facts=info.exit)
 
     def finish(self) -> None:
-        """Go on with the stops of the supervisord before this one."""
+        """Take over the stops and the jobs of the previous supervisord."""
         for key, info in self.tap.known.items():
             if info.state is S.STOPPING:
-                self._later(key, self._rng.uniform(0.01, 1.5), partial(self._stopped, key))
+                self._schedule_stopped(key)
+            elif info.state is S.RUNNING:
+                self._schedule_exit(key)
 
     @property
     def idle(self) -> bool:
@@ -349,13 +396,15 @@ class Supervisord:
 
     def reset(self) -> None:
         """Begin anew after a reload, with groups that may be others."""
-        before, self._programs = self._infos(), {}
+        before = self._infos()
+        self._recorder.removed(self._programs)
         site = self._site
-        groups = [group for group in sorted(site.groups) if self._rng.random() < site.knows]
+        groups = [group for group in sorted(site.groups) if self._rng.random() < site.has_group]
         infos = [info for group in groups for info in self._new_infos(group)]
         self.leaving = None
-        self._append(self.tap.reset(infos), before)
         self._programs = {(info.group, info.name): Running() for info in infos}
+        self._recorder.installed(self._programs)
+        self._append(self.tap.reset(infos), before)
         for key in sorted(self._programs):
             if site.program(key).autostart:
                 self._later(key, self._rng.uniform(0.0, 1.0), partial(self._autostart, key))
@@ -369,6 +418,7 @@ class Supervisord:
         for info in infos:
             self._programs[info.group, info.name] = Running()
             self.tap.known[info.group, info.name] = info
+        self._recorder.installed(self._programs)
 
     def _later(self, key: Key, delay_s: float, action: Action) -> None:
         """Perform an action, unless something else happens to the program before."""
@@ -394,6 +444,14 @@ class Supervisord:
         """Let a program be in a state, and tell it."""
         before, program = self._infos(), self._programs[key]
         program.turn += 1
+        exited = Ending.COMPLETED if expected else Ending.CRASHED
+        endings = {
+            S.STOPPING: program.stop,
+            S.STOPPED: program.stop,
+            S.EXITED: None if again else exited,
+            S.FATAL: Ending.CRASHED,
+        }
+        self._recorder.changed(key, state, program.origin, endings.get(state))
         record = self.tap.change(
             *key,
             state,

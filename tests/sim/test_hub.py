@@ -1,6 +1,6 @@
 """Directors and members under faults of hosts, servers and bucket; bent cores that must be caught.
 
-`make sim SEEDS=1000 ARGS="--world hub"` runs many seeds.
+`make sim SEEDS=1000 ARGS="--world nats"` runs many seeds.
 """
 
 from __future__ import annotations
@@ -13,36 +13,30 @@ import pytest
 from supvisors.core import Core, PeerLimits
 from supvisors.core.inputs import HubLink, Input, SnapshotReceived, Wake
 from supvisors.core.outputs import Output
-from supvisors.model import Topology
-from tests.sim.broken import Broken
-from tests.sim.faults import NAMES, Fault, Plan, on_hub
-from tests.sim.runs import outcome
-from tests.sim.site import PLAIN
+from supvisors.model import ApplicationRule, ProcessRule, Topology
+from tests.checker.history import Action
+from tests.sim.faults import NAMES, Fault, Plan
+from tests.sim.invariant import InvariantError
+from tests.sim.site import Program, Site
 from tests.sim.star_world import StarWorld
 
 HOSTS: tuple[str, ...] = NAMES[:4]
 DIRECTORS = NAMES[:3]
-QUIET = replace(PLAIN, is_quiet=True)
+QUIET = Site(programs={("shop", "web"): Program(autostart=1.0)}, quorum=1)
 
 
 def scripted(
-    *faults: Fault, topology: Topology = Topology.HUB, make_core: type[Core] = Core
+    *faults: Fault,
+    topology: Topology = Topology.HUB,
+    make_core: type[Core] = Core,
+    site: Site = QUIET,
 ) -> StarWorld:
     """Return a quiet site with these faults; alpha leads, and delta is the member."""
     lists, starts_s = dict.fromkeys(HOSTS, HOSTS), dict.fromkeys(HOSTS, 0.0)
     heal_s = max(fault.at_s + fault.for_s for fault in faults) + 4.0
     plan = Plan(False, lists, starts_s, PeerLimits(), faults, heal_s)
     plan = replace(plan, topology=topology, directors=DIRECTORS)
-    return StarWorld(1, make_core=make_core, plans=lambda _rng: plan, site=QUIET)
-
-
-@pytest.mark.parametrize(
-    ("kind", "seed"),
-    [("hub", seed) for seed in (1, 8, 61, 145, 164)] + [("star", seed) for seed in (7, 53, 100)],
-)
-def test_a_few_seeds(kind: str, seed: int) -> None:
-    result = outcome(seed, accounts=True, kind=kind)
-    assert result.rule == "", f"{result.command}\n{result.what}"
+    return StarWorld(1, make_core=make_core, plans=lambda _rng: plan, site=site)
 
 
 @pytest.mark.parametrize("topology", Topology)
@@ -114,10 +108,23 @@ class Heedless(Core):
 )
 def test_a_bent_core_is_caught(bent: type[Core], fault: Fault, rule: str) -> None:
     scripted(fault).run()
-    with pytest.raises(Broken, match=rule):
+    with pytest.raises(InvariantError, match=rule):
         scripted(fault, make_core=bent).run()
 
 
 def test_a_member_that_holds_nothing_is_caught() -> None:
-    with pytest.raises(Broken, match=r"keeps \S+ as None"):
-        StarWorld(8, make_core=Heedless, plans=on_hub).run()
+    def run(make_core: type[Core]) -> None:
+        site = Site(
+            programs={("shop", "web"): Program()},
+            process_rules={"shop:web": ProcessRule(start_sequence=1)},
+            application_rules={"shop": ApplicationRule(1)},
+        )
+        world = scripted(Fault(10.0, "kill agent", ("delta",), 8.0), make_core=make_core, site=site)
+        world.scheduler.schedule(
+            12.0, lambda: world.operators.issue("alpha", Action.STOP, "shop:web")
+        )
+        world.run()
+
+    run(Core)
+    with pytest.raises(InvariantError, match=r"keeps \S+ as None"):
+        run(Heedless)

@@ -9,10 +9,11 @@ from typing import Final
 
 import pytest
 
-from supvisors.core.messages import Request
 from supvisors.model import AddressState
-from tests.sim.broken import Broken
+from tests.sim.faults import storm
 from tests.sim.host import BROKEN_FILE, Agent, Host
+from tests.sim.invariant import InvariantError
+from tests.sim.site import PLAIN
 from tests.sim.world import World
 
 FAST: Final = range(1, 9, 2)
@@ -41,7 +42,7 @@ class Rulers:
             self._rng.choice(hosts).rules_file = self._rng.choice([BROKEN_FILE, "another"])
         agents = [host.agent for host in hosts if host.agent is not None]
         if agents:
-            self._world.operators.ask_master(self._rng.choice(agents), Request("reload_rules"))
+            self._world.operators.reload_rules(self._rng.choice(agents).host.address)
         for host in hosts:
             if not self._world.plan.gentle and _leads(host.agent) and self._rng.random() < 0.5:
                 delay_s = self._rng.uniform(0.0, DEATH_S)
@@ -86,11 +87,11 @@ def broken(seeds: range) -> tuple[list[str], int, int]:
     """Return what was against the promise; how many reloads came in force, how many did not."""
     found, taken, read = [], set(), set()
     for seed in seeds:
-        world = World(seed)
+        world = World(seed, plans=storm, site=PLAIN)
         Rulers(world, seed)
         try:
             world.run()
-        except Broken as error:
+        except InvariantError as error:
             found.append(f"{seed}: {error}")
         found += [f"{seed}: {line}" for line in (*ahead(world), *behind(world))]
         for host in world.hosts.values():

@@ -12,14 +12,11 @@ from __future__ import annotations
 from collections import Counter
 from collections.abc import Mapping
 from dataclasses import replace
-from typing import Final
 
 from supvisors.core import ClusterView
 from supvisors.core.cluster.intents import HELD, copy_name
 from supvisors.core.messages import Vote
 from supvisors.model import (
-    BY_AUTOSTART,
-    BY_COMMAND,
     PRESENT_STATES,
     AddressState,
     ApplicationState,
@@ -36,8 +33,6 @@ from tests.sim.host import Agent, Host
 from tests.sim.operators import Operators
 from tests.sim.site import Site
 
-#: By no more than this do the clocks of two hosts differ, in ns.
-SKEW_NS: Final = 10_000_000_000
 #: Process statuses of an agent, whatever the order of its list.
 Statuses = dict[tuple[str, str], tuple[object, ...]]
 
@@ -55,10 +50,30 @@ def conflicts(hosts: Mapping[str, Host], site: Site) -> list[str]:
 
 def unfinished(hosts: Mapping[str, Host], operators: Operators) -> list[str]:
     """Return the plans that are shown, and the orders whose operators wait."""
-    found = [f"no response to {asked.order}" for asked in operators.unanswered()]
+    found = [f"no response to request {number}" for number in operators.unanswered()]
     for name, host in hosts.items():
         if host.agent is not None:
             found += [f"{name} shows {plan}" for plan in host.agent.view.plans]
+    return found
+
+
+def unexplained(hosts: Mapping[str, Host], site: Site) -> list[str]:
+    """Return the programs that the rules start, that are down, and that no warning names."""
+    agents = [host.agent for host in hosts.values() if host.agent is not None]
+    master = next((agent for agent in agents if agent.view.master == agent.host.address), None)
+    if master is None or not master.view.has_quorum:
+        return []
+    held = [intent.name for intent in master.view.intents if intent.wanted in HELD]
+    found = []
+    for name, rule in site.process_rules.items():
+        why = master.core.why(name)
+        if why is None or why.status.addresses or any(name in each for each in held):
+            continue
+        is_automatic = why.application_rule.start_sequence > 0 and rule.start_sequence > 0
+        is_done = why.status.state is ProcessState.EXITED and why.status.expected_exit
+        is_done = is_done or (rule.wait_exit and why.wanted is not None)
+        if is_automatic and not is_done and not any(name in w for w in master.view.warnings):
+            found.append(name)
     return found
 
 
@@ -83,7 +98,6 @@ def differences(hosts: Mapping[str, Host], absent: str, site: Site) -> list[str]
     views = {name: view for name, view in views.items() if not hosts[name].setting.is_member}
     found += [line for member in members for line in _of_member(member, views)]
     found += _of_conflicts(views, conflicts(hosts, site), site)
-    found += _of_stops(views, hosts)
     for name, view in views.items():
         found += _of_truth(name, agents[name], view, hosts, absent, site)
     found += _of_each_other(views)
@@ -131,32 +145,12 @@ def _of_conflicts(views: Mapping[str, ClusterView], truth: list[str], site: Site
     return found
 
 
-def _of_stops(views: Mapping[str, ClusterView], hosts: Mapping[str, Host]) -> list[str]:
-    """Return what runs since before an operator had it stopped, wherever it was then."""
-    (*_, view) = views.values()  # all know the same wishes, or differ in them
-    stops = {i.name: i for i in view.intents if i.kind == "process" and i.wanted == "stopped"}
-    return [
-        f"{info.namespec} runs on {name} since {info.event_ns}, after {stop}"
-        for name, host in hosts.items()
-        for info in _tap_of(host).known.values()
-        if info.state in _AWAKE
-        for stop in (stops.get(info.namespec), stops.get(copy_name(info.namespec, name)))
-        if stop is not None and stop.why != BY_COMMAND
-        # a stamp of a clock that was hours ahead does not say which came first
-        # nor does one of a clock that was set since
-        if (info.event_ns + SKEW_NS < stop.stamp < host.wall_ns and _keeps_time(hosts[stop.by]))
-        or info.cause == BY_AUTOSTART
-    ]
-
-
-def _keeps_time(host: Host) -> bool:
-    return abs(host.skew_s) * 1e9 < SKEW_NS
-
-
 def _of_masters(agents: Mapping[str, Agent], views: Mapping[str, ClusterView]) -> list[str]:
     masters = {name: view.master for name, view in views.items()}
     if len(set(masters.values())) != 1 or None in masters.values():
         return [f"masters {masters}"]
+    if len(agents) == 1:
+        return []  # a single host sends no heartbeats, and so no votes
     votes: dict[str, Vote | None] = {name: agent.vote for name, agent in agents.items()}
     boots = {name: agent.boot for name, agent in agents.items()}
     if len(set(votes.values())) != 1 or None in votes.values():
@@ -195,13 +189,13 @@ def _of_truth(
     drained = {intent.name for intent in view.intents if intent.wanted == "drained"}
     failing = {
         name: rule.required
-        for name, rule in site.ranks.items()
+        for name, rule in site.process_rules.items()
         if any(tap.address not in drained for tap in lacks(name, rule, taps))
     }
     loaded = {i.name for i in view.intents if i.wanted == "started" and _is_loader(i.name, site)}
     counted = [_counted(status, loaded) for status in statuses]
     truth = [
-        _failing(twin.application_status(group, counted, site.ranks), failing)
+        _failing(twin.application_status(group, counted, site.process_rules), failing)
         for group in applications
     ]
     if list(view.applications) != truth:
@@ -210,7 +204,7 @@ def _of_truth(
 
 
 def _is_loader(name: str, site: Site) -> bool:
-    return name in site.ranks and site.ranks[name].wait_exit
+    return name in site.process_rules and site.process_rules[name].wait_exit
 
 
 def _counted(status: ProcessStatus, loaded: set[str]) -> ProcessStatus:

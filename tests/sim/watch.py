@@ -2,7 +2,7 @@
 
 Holds: `Watch`: publications fold to the view, events come in order and once, an isolated address
 changes nothing, nobody is declared dead who need not be, masters and their epochs.
-Must not touch: the run, but for ending it with `Broken`.
+Must not touch: the run, but for ending it with `InvariantError`.
 
 *Settled*: two hosts have been settled for a time when for that time both had one living agent,
 neither was frozen or published the other as dead, and no message between them could be lost.
@@ -24,10 +24,9 @@ from supvisors.core.inputs import (
     SnapshotReceived,
     StreamGap,
     StreamRecordReceived,
-    TapRecord,
 )
 from supvisors.core.messages import Vote
-from supvisors.core.outputs import Output, Publish, RunLocal, SendHeartbeat
+from supvisors.core.outputs import Output, Publish, SendHeartbeat
 from supvisors.model import (
     PID_STATES,
     AddressState,
@@ -40,14 +39,12 @@ from supvisors.model import (
     SupvisorsStatus,
 )
 from tests.core.twin import Folded
-from tests.sim.broken import Broken
 from tests.sim.deaths import DEAD, SHUT_OUT, Deaths
 from tests.sim.faults import Plan
 from tests.sim.host import Agent, Host
+from tests.sim.invariant import InvariantError
 from tests.sim.numbers import Numbers
 from tests.sim.scheduler import Scheduler
-from tests.sim.steering import Steering
-from tests.sim.trace import Trace
 from tests.sim.weather import Weather
 
 #: How long hosts must be settled before two masters among them are one too many.
@@ -87,11 +84,9 @@ class Watch:
         scheduler: Scheduler,
         weather: Weather,
         hosts: Mapping[str, Host],
-        steering: Steering,
-        trace: Trace | None,
     ) -> None:
         self._plan, self._scheduler, self._weather = plan, scheduler, weather
-        self._hosts, self._steering, self._trace = hosts, steering, trace
+        self._hosts = hosts
         self._deaths = Deaths(plan, scheduler)
         self.numbers = Numbers(hosts)
         self._heard: dict[str, Heard] = {}
@@ -131,9 +126,6 @@ class Watch:
 
     def after(self, agent: Agent, input_: Input, outputs: list[Output]) -> None:
         """Judge what the core made of it."""
-        if self._trace is not None:
-            now_s, address = self._scheduler.now_s, agent.host.address
-            self._trace.turn(now_s, address, agent.boot, input_, outputs)
         heard = self._of(agent)
         bodies = [output.body for output in outputs if isinstance(output, Publish)]
         if heard.was in SHUT_OUT:
@@ -147,18 +139,6 @@ class Watch:
         if bodies or heard.turns % VIEW_EVERY == 0:
             self._folds_to_view(agent, heard)
         self.numbers.after(agent, outputs)
-        self._steering.after(agent, input_, outputs)
-
-    def did(self, host: Host, order: RunLocal, fault: str) -> None:
-        """Judge what a supervisord was asked for."""
-        if self._trace is not None:
-            what = f"{order.verb} {order.namespec} {fault or 'done'} ({order.cause})"
-            self._trace.happened(self._scheduler.now_s, f"{host.address} {what}")
-        self._steering.did(host, order, fault)
-
-    def told(self, host: Host, record: TapRecord) -> None:
-        """Judge what a supervisord tells."""
-        self._steering.told(host, record)
 
     def _isolated_changes_nothing(self, agent: Agent, input_: Input, bodies: list[Body]) -> None:
         address = getattr(input_, "address", "")
@@ -170,7 +150,7 @@ class Watch:
             changed = [b for b in changed if isinstance(b, ProcessEvent)]
         if changed:
             what = f"{agent.host.address} published {changed[0]} because of {input_}"
-            raise Broken("an isolated address changes nothing", what)
+            raise InvariantError("an isolated address changes nothing", what)
 
     def _told(self, agent: Agent, heard: Heard, body: Body) -> None:
         before = heard.folded.last(body)
@@ -178,7 +158,7 @@ class Watch:
             self._event_is_next(agent, heard, body)
             return
         if before == body and not _may_be_repeated(heard, body):
-            raise Broken("nothing is repeated", f"{agent.host.address} repeated {body}")
+            raise InvariantError("nothing is repeated", f"{agent.host.address} repeated {body}")
         heard.folded.fold(body)
         if isinstance(body, ProcessStatus) and not _has_members(heard, body.application_name):
             heard.gone.add(body.application_name)
@@ -197,7 +177,7 @@ class Watch:
             at += 1
         if at == len(truth):
             what = f"{agent.host.address} published {event} again, out of order or of its own"
-            raise Broken("events come in order and once", what)
+            raise InvariantError("events come in order and once", what)
         heard.next_event[event.address] = at + 1
 
     def _folds_to_view(self, agent: Agent, heard: Heard) -> None:
@@ -219,7 +199,7 @@ class Watch:
         for told, shown in pairs:
             if told != shown:
                 what = f"{agent.host.address} told {told}, shows {shown}"
-                raise Broken("publications fold to the view", what)
+                raise InvariantError("publications fold to the view", what)
 
     # --- masters ---------------------------------------------------------------------------
 
@@ -228,7 +208,7 @@ class Watch:
         vote, master = agent.vote, agent.view.master
         if master is not None and (vote is None or vote.address != master):
             what = f"{agent.host.address} obeys {master} and votes for {vote}"
-            raise Broken("an agent obeys only whom it votes for", what)
+            raise InvariantError("an agent obeys only whom it votes for", what)
         heard.obeys = vote if master is not None else None
         if heard.obeys is None:
             return
@@ -238,7 +218,7 @@ class Watch:
             self._left_s[before] = self._scheduler.now_s
         first = self.masters.setdefault(heard.obeys.epoch, heard.obeys)
         if self._plan.gentle and first != heard.obeys:
-            raise Broken("an epoch has one master", f"{first} and {heard.obeys}")
+            raise InvariantError("an epoch has one master", f"{first} and {heard.obeys}")
 
     def _epoch_does_not_fall(self, agent: Agent, heard: Heard, obeys: Vote) -> None:
         before = heard.obeyed
@@ -247,7 +227,7 @@ class Watch:
         same = (before.address, before.boot) == (obeys.address, obeys.boot)
         if obeys.epoch < before.epoch or (same and obeys.epoch == before.epoch):
             what = f"{agent.host.address} obeyed {before}, and now {obeys}"
-            raise Broken("epochs only rise", what)
+            raise InvariantError("epochs only rise", what)
 
     def sample(self) -> None:
         """Look at the whole, at regular times."""
@@ -261,7 +241,7 @@ class Watch:
             circle = {one, other, first.address, second.address}
             if all(self._is_settled(a, b) for a, b in permutations(sorted(circle), 2)):
                 what = f"{one} obeys {first}, {other} obeys {second}"
-                raise Broken("a settled view has one master", what)
+                raise InvariantError("a settled view has one master", what)
 
     def _is_followed_soon(self, first: Vote, second: Vote) -> bool:
         """Whether both are one master, which has just begun a new epoch.

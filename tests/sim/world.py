@@ -1,7 +1,7 @@
-"""A whole system in memory: hosts, network, faults, and who looks on, from one seed.
+"""Runs a whole cluster in memory, with real cores and the faults of one seed.
 
-Holds: `World`, one run of a seed: faults, healing, convergence.
-Must not touch: what is right (`watch.py`, `truth.py`).
+Two things check a run. `Watch` checks membership, epochs and events after every step of every
+agent. The checker in `tests/checker/` checks all starts and stops from the recorded history.
 """
 
 from __future__ import annotations
@@ -14,23 +14,31 @@ from typing import Final
 
 from supvisors.bus.memory import DeliveryRule, Network
 from supvisors.core import Core
-from supvisors.core.inputs import SetFence
+from supvisors.core.inputs import Input, SetFence
+from supvisors.core.messages import HostLost
 from supvisors.core.orchestration.copies import LACKS_S
-from supvisors.model import AddressState
-from tests.sim.broken import Broken
-from tests.sim.ending import left_down, undone, unsaid
-from tests.sim.faults import Fault, Plan, plan
+from supvisors.core.outputs import AppendRecord, CompleteRequest, Output, Publish
+from supvisors.model import AddressState, AddressStatus
+from tests.checker import history as recorded
+from tests.checker.check import check
+from tests.checker.report import Report
+from tests.sim.deaths import SHUT_OUT
+from tests.sim.faults import HIDES_ALL, HIDES_HOSTS, Fault, Plan, in_mesh
 from tests.sim.host import Agent, Host, Setting
+from tests.sim.invariant import InvariantError
 from tests.sim.operators import Operators
 from tests.sim.scheduler import Action, Scheduler
-from tests.sim.site import PLAIN, Site, ruled
-from tests.sim.steering import Steering
+from tests.sim.site import Key, Site, random_site
+from tests.sim.supervisord import Supervisord
 from tests.sim.trace import Trace
-from tests.sim.truth import conflicts, differences, unfinished
+from tests.sim.truth import conflicts, differences, unexplained, unfinished
 from tests.sim.watch import Watch
 from tests.sim.weather import Weather
 from tests.sim.witness import LOOK_S, Witnessing
 
+DEADLINES: Final = recorded.Deadlines(stop_s=20.0, settle_s=90.0)
+#: A run ends only when no managed program has started or ended for this long.
+UNCHANGED_S: Final = 15.0
 #: Within this time after the last fault (or the last `unfence`) all must tell the same.
 CONVERGENCE_S: Final = 30.0
 #: How much longer that may take when a host stays away: it is waited for first.
@@ -45,8 +53,6 @@ UNFENCE_SPREAD_S: Final = 3.0
 SAMPLE_S: Final = 0.25
 #: How far apart the directions of a network are back that was cut.
 SPREAD_S: Final = 0.5
-#: Every so many seeds one has rules and operators.
-RULED_EVERY: Final = 2
 LIFE_S: Final = 0.4
 
 
@@ -54,14 +60,15 @@ class World:
     """One run of a seed.
 
     Args:
-        trace: where every input and output is written, None for nowhere.
-        only: indexes of the planned faults that are brought about, None for all.
-        make_core: what decides.
-        plans: what plans the faults.
-        site: what runs there, None to let the seed decide.
+        trace: receives every input and output; None for no trace.
+        only: the indexes of the planned faults that are injected; None for all.
+        make_core: the class of the cores, which mutation tests replace.
+        plans: generates the faults.
+        site: the programs and rules; None for random ones.
 
     Attributes:
-        converged_s: how long convergence took after the last fault, None before it.
+        history: the input of the checker.
+        is_healed: the faults and the random commands have ended.
     """
 
     #: How long a fault may act after its end.
@@ -75,42 +82,62 @@ class World:
         trace: Trace | None = None,
         only: Collection[int] | None = None,
         make_core: type[Core] = Core,
-        plans: Callable[[Random], Plan] = plan,
+        plans: Callable[[Random], Plan] = in_mesh,
         site: Site | None = None,
     ) -> None:
         self._rng = Random(seed)
         self.plan: Plan = plans(self._rng)
-        dice = Random(f"site of {seed}")
-        is_plain = seed % RULED_EVERY and not self.plan.directors
-        self.site = PLAIN if is_plain else ruled(dice, tuple(self.plan.lists))
-        self.site = site or self.site
+        names = tuple(self.plan.lists)
+        is_busy = not self.plan.has_incidents
+        self.site = site or random_site(Random(f"site of {seed}"), names, is_busy=is_busy)
         if self.plan.hushed:  # nobody leads where too few agents are
             self.site = replace(self.site, quorum=None)
         self._only = only
+        self._trace = trace
         self.scheduler = Scheduler()
         self.weather = Weather(self._rng)
-        self._trace = trace
         self.hosts: dict[str, Host] = {}
+        self.history = recorded.History(self._configuration())
+        self.is_healed = False
+        self._fences: recorded.Fault | None = None
+        self._declared: set[HostLost] = set()
+        law = self._make_network()
         self.operators = Operators(
-            self._rng, self.scheduler, self.hosts, self.site, gentle=self.plan.gentle
+            rng=self._rng,
+            scheduler=self.scheduler,
+            hosts=self.hosts,
+            site=self.site,
+            history=self.history,
+            network=law,
+            may_end_cluster=not self.plan.gentle,
         )
-        self.steering = Steering(self.plan, self.scheduler, self.hosts, self.site, self.operators)
-        self.watch, law = self._equip()
+        self.watch = self._make_watch()
         network = Network(self.scheduler.schedule, law)
         network.wall_ms = lambda address: self.hosts[address].wall_ns // 1_000_000
         for name, addresses in self.plan.lists.items():
-            setting = Setting(name, addresses, self.plan.limits, self.site, make_core)
-            setting = self._placed(setting)
-            self.hosts[name] = Host(setting, self.scheduler, self._rng, network, self.watch)
+            setting = self._placed(Setting(name, addresses, self.plan.limits, self.site, make_core))
+            self.hosts[name] = Host(setting, self.scheduler, self._rng, network, self, self.history)
             self.hosts[name].secret = "secret"
+            self.history.clock_offsets.append((0.0, self.hosts[name].skew_s))
         self.witnesses = Witnessing(self._rng, self.scheduler, self.weather.is_cut, self.hosts)
-        self.converged_s: float | None = None
-        self._living = True
 
-    def _equip(self) -> tuple[Watch, DeliveryRule]:
-        """Return the judge of all turns, and the law of the network."""
-        parts = self.plan, self.scheduler, self.weather, self.hosts, self.steering, self._trace
-        return Watch(*parts), self.weather.law
+    def _configuration(self) -> recorded.Configuration:
+        return recorded.Configuration(
+            hosts=tuple(self.plan.lists),
+            programs=self.site.process_rules,
+            applications=self.site.application_rules,
+            directors=self.plan.directors,
+            quorum=self.site.quorum,
+            conciliation=self.site.policy.conciliation,
+            deadlines=DEADLINES,
+        )
+
+    def _make_network(self) -> DeliveryRule:
+        """Return the function that delays or drops each message."""
+        return self.weather.law
+
+    def _make_watch(self) -> Watch:
+        return Watch(self.plan, self.scheduler, self.weather, self.hosts)
 
     def _placed(self, setting: Setting) -> Setting:
         """Return the setting of a host with its place in this world."""
@@ -118,44 +145,87 @@ class World:
 
     # --- the run ---------------------------------------------------------------------------
 
-    def run(self) -> None:
-        """Run to the end.
+    def run(self) -> Report:
+        """Inject the faults, let the cluster settle, and return the checker's report.
 
         Raises:
-            Broken: something was told that may not be told.
-            AssertionError: the core broke a rule of its own.
+            InvariantError: membership, epochs or events went wrong, or the agents do not agree.
+            AssertionError: a core failed one of its own assertions.
         """
         self._say_plan()
         for name, start_s in self.plan.starts_s.items():
             self.scheduler.schedule(start_s, self.hosts[name].start_supervisord)
         for index, fault in enumerate(self.plan.faults):
             if self._only is None or index in self._only:
-                self.scheduler.schedule(fault.at_s, partial(self._begin, fault))
+                self.scheduler.schedule(fault.at_s, partial(self.inject, fault))
         self._every(SAMPLE_S, self.watch.sample)
+        self._every(SAMPLE_S, self.operators.notice_disconnections)
         self._every(LIFE_S, self._live)
         self._every(LOOK_S, self.witnesses.look)
-        if self.site.operators_s:
+        if self.site.command_interval_s:
             self.scheduler.schedule(self._pause_s, self._operate)
         self.scheduler.run(self.plan.heal_s)
         self._heal()
         self._converge()
-        self._nothing_is_forgotten()
-        if self._conflicts():
-            self.operators.conciliate()
+        report = self.settle()
+        if conflicts(self.hosts, self.site):
+            host = next(name for name in self.hosts if name != self.plan.absent)
+            self.operators.issue(host, recorded.Action.CONCILIATE)
             self._converge()
-            if self._conflicts():
-                raise Broken("an operator resolves conflicts", ", ".join(self._conflicts()))
+            report = self.settle()
+        if names := unexplained(self.hosts, self.site):
+            raise InvariantError("a warning names each program that is down", ", ".join(names))
+        return report
 
-    def account(self) -> None:
-        """Ask after a run why anything is down: `run` asks less, of any seed.
+    def settle(self) -> Report:
+        """Run until nothing changes and nothing is left to do, or the checker's time is up."""
+        limit_s = self.scheduler.now_s + 2 * DEADLINES.settle_s
+        while self.site.has_rules:
+            self.scheduler.run(max(self.scheduler.now_s, self._unchanged_until_s()))
+            is_late = self.scheduler.now_s >= limit_s
+            if self.scheduler.now_s < self._unchanged_until_s() and not is_late:
+                continue
+            report = check(self.history, self.scheduler.now_s)
+            if is_late or not any(violation.is_open for violation in report.violations):
+                return report
+            self.scheduler.run(self.scheduler.now_s + UNCHANGED_S)
+        return check(self.history, self.scheduler.now_s)
 
-        Raises:
-            Broken: something is left down, or no operator is told of it.
-        """
-        if left := left_down(self.hosts, self.site, self.steering):
-            raise Broken("what was interrupted runs again", "; ".join(left))
-        if left := unsaid(self.hosts, self.site):
-            raise Broken("what does not run has a reason", "; ".join(left))
+    def _unchanged_until_s(self) -> float:
+        """Return when the cluster will have been calm and unchanged for long enough."""
+        calm_s = DEADLINES.recovery_s + 2 * DEADLINES.message_s
+        times_s = [at_s + calm_s for f in self.history.faults for at_s in (f.start_s, f.end_s)]
+        for run in self.history.runs:
+            if run.program in self.site.process_rules:
+                times_s += [run.start_s + UNCHANGED_S, run.end_s + UNCHANGED_S]
+        return max(at_s for at_s in times_s if at_s < recorded.NEVER)
+
+    def before(self, agent: Agent, input_: Input) -> None:
+        """Observe an input before a core receives it."""
+        self.watch.before(agent, input_)
+
+    def after(self, agent: Agent, input_: Input, outputs: list[Output]) -> None:
+        """Observe the outputs of a core."""
+        now_s = self.scheduler.now_s
+        if self._trace is not None:
+            self._trace.turn(now_s, agent.host.address, agent.boot, input_, outputs)
+        self.watch.after(agent, input_, outputs)
+        for output in outputs:
+            match output:
+                case CompleteRequest():
+                    self.operators.responded(agent, output)
+                case AppendRecord(HostLost(left=False) as lost) if lost not in self._declared:
+                    self._declared.add(lost)
+                    self.history.losses.append(recorded.HostLoss(lost.address, now_s))
+                case Publish(AddressStatus(state=state)) if state in SHUT_OUT:
+                    self._note_fence()
+
+    def _note_fence(self) -> None:
+        """Record that hosts are fenced from now until the operator lifts all fences."""
+        if self._fences is None:
+            kind = recorded.FaultKind.FENCED
+            self._fences = recorded.Fault(kind, tuple(self.hosts), self.scheduler.now_s)
+            self.history.faults.append(self._fences)
 
     def _every(self, period_s: float, action: Action) -> None:
         def again() -> None:
@@ -166,27 +236,17 @@ class World:
 
     def _live(self) -> None:
         host = self._rng.choice(list(self.hosts.values()))
-        if self.site.is_quiet or not self._living:
-            return
-        if host.supervisord is not None and not host.frozen:
+        if not self.is_healed and host.supervisord is not None and not host.frozen:
             host.supervisord.live()
-
-    def _nothing_is_forgotten(self) -> None:
-        gentle, now_s = self.plan.gentle, self.scheduler.now_s
-        if left := undone(self.hosts, self.site, self.steering, gentle=gentle, now_s=now_s):
-            raise Broken("what is to run runs, and what is not does not", "; ".join(left))
 
     @property
     def _pause_s(self) -> float:
-        return self._rng.expovariate(1 / self.site.operators_s)
+        return self._rng.expovariate(1 / self.site.command_interval_s)
 
     def _operate(self) -> None:
-        if self._living:
-            self.operators.act()
+        if not self.is_healed:
+            self.operators.issue_random()
             self.scheduler.schedule(self._pause_s, self._operate)
-
-    def _conflicts(self) -> list[str]:
-        return conflicts(self.hosts, self.site)
 
     def _say_plan(self) -> None:
         if self._trace is not None:
@@ -202,9 +262,16 @@ class World:
 
     # --- faults ----------------------------------------------------------------------------
 
-    def _begin(self, fault: Fault) -> None:
+    def inject(self, fault: Fault) -> None:
+        """Inject a fault now. The hosts record their own downtimes for the checker."""
+        now_s = self.scheduler.now_s
         if self._trace is not None:
-            self._trace.happened(self.scheduler.now_s, f"FAULT {fault}")
+            self._trace.happened(now_s, f"FAULT {fault}")
+        if fault.kind in HIDES_ALL | HIDES_HOSTS:
+            hosts = tuple(self.hosts) if fault.kind in HIDES_ALL else fault.who
+            end_s = min(now_s + fault.for_s + 2 * SPREAD_S, self.plan.heal_s)
+            kind = recorded.FaultKind.UNREACHABLE
+            self.history.faults.append(recorded.Fault(kind, hosts, now_s, end_s))
         getattr(self, f"_fault_{fault.kind.replace(' ', '_')}")(fault)
 
     def _later(self, fault: Fault, action: Callable[[Host], None]) -> None:
@@ -247,7 +314,42 @@ class World:
         self.scheduler.schedule(fault.for_s, lambda: setattr(self.weather, "spread_s", 0.01))
 
     def _fault_clock(self, fault: Fault) -> None:
-        self.hosts[fault.who[0]].skew_s += fault.value
+        host = self.hosts[fault.who[0]]
+        host.skew_s += fault.value
+        self.history.clock_offsets.append((self.scheduler.now_s, host.skew_s))
+
+    def _fault_command(self, fault: Fault) -> None:
+        self.operators.issue_random(fault.who[0])
+
+    def _on_program(self, fault: Fault, act: Callable[[Supervisord, Key], None]) -> None:
+        """Act on the program that a fault names, or else on one that runs on its host."""
+        host, *names = fault.who
+        alive = [r for r in self.history.runs if r.host == host and r.end_s == recorded.NEVER]
+        managed = [run.program for run in alive if run.program in self.site.process_rules]
+        if fault.kind == "start manually" or not managed:
+            managed = list(self.site.process_rules)
+        group, _, name = self._rng.choice(names or managed).partition(":")
+        self.hosts[host].when_awake(lambda supervisord: act(supervisord, (group, name)))
+
+    def _fault_crash(self, fault: Fault) -> None:
+        self._on_program(fault, Supervisord.crash)
+
+    def _fault_start_manually(self, fault: Fault) -> None:
+        self._on_program(fault, Supervisord.start_manually)
+
+    def _fault_stop_manually(self, fault: Fault) -> None:
+        self._on_program(fault, Supervisord.stop_manually)
+
+    def _fault_update(self, fault: Fault) -> None:
+        self._on_program(fault, lambda supervisord, key: supervisord.update(key[0]))
+
+    def _fault_restart_all_agents(self, fault: Fault) -> None:
+        for name in self.hosts:
+            for_s = fault.for_s * self._rng.uniform(0.8, 1.0)
+            self._fault_restart_agent(replace(fault, who=(name,), for_s=for_s))
+
+    def _fault_reboot(self, fault: Fault) -> None:
+        self.hosts[fault.who[0]].reboot(fault.for_s)
 
     def _fault_freeze_host(self, fault: Fault) -> None:
         self.hosts[fault.who[0]].freeze()
@@ -307,7 +409,7 @@ class World:
         if self._trace is not None:
             self._trace.happened(self.scheduler.now_s, "HEALED")
         self.weather.clear()
-        self._living = False
+        self.is_healed = True
         for host in self.hosts.values():
             host.thaw_all()
             if host.address != self.plan.absent:
@@ -319,6 +421,9 @@ class World:
             self.scheduler.run(self.scheduler.now_s + UNFENCE_DELAY_S)
             self._unfence()
             self._unfence()  # who looks again may find a fence that came between the others
+            self._note_fence()  # a host that stays away may still be fenced, which hinders nobody
+            assert self._fences is not None
+            self._fences.end_s = self.scheduler.now_s
 
     def _revive(self, host: Host) -> None:
         """See to it that a host runs: start what is missing, once it has ended what it ends."""
@@ -365,14 +470,13 @@ class World:
         while faults := self._differences() or self._unfinished():
             if self.scheduler.now_s - healed_s > limit_s:
                 rule = "convergence" if self._differences() else "all that is begun ends"
-                raise Broken(rule, f"after {limit_s:.0f} s still: {'; '.join(faults)}")
+                raise InvariantError(rule, f"after {limit_s:.0f} s still: {'; '.join(faults)}")
             self.scheduler.run(self.scheduler.now_s + 0.5)
-        self.converged_s = self.scheduler.now_s - healed_s
         until_s = self.scheduler.now_s + STEADY_S
         while self.scheduler.now_s < until_s:
             self.scheduler.run(self.scheduler.now_s + 1.0)
             if faults := self._lasting_differences():
-                raise Broken("convergence", f"it did not last: {'; '.join(faults)}")
+                raise InvariantError("convergence", f"it did not last: {'; '.join(faults)}")
 
     def _unfinished(self) -> list[str]:
         numbers = self.watch.numbers

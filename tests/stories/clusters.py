@@ -18,8 +18,8 @@ from typing import Final
 
 from supvisors.bus.memory import Network
 from supvisors.core.cluster.membership import PeerLimits
-from supvisors.core.inputs import Input, SetFence, TapRecord
-from supvisors.core.outputs import LogEntry, Output, Publish, RunLocal
+from supvisors.core.inputs import Input, SetFence
+from supvisors.core.outputs import LogEntry, Output, Publish
 from supvisors.model import AddressStatus, ProcessInfo, ProcessState, SupvisorsStatus
 from tests.sim.host import Agent, Host, Setting
 from tests.sim.scheduler import Scheduler
@@ -173,12 +173,6 @@ class ClusterTeller:
 
     def before(self, agent: Agent, input_: Input) -> None:
         """Wait for what comes of it."""
-
-    def did(self, host: Host, order: RunLocal, fault: str) -> None:
-        """What comes of it is told by supervisord."""
-
-    def told(self, host: Host, record: TapRecord) -> None:
-        """What the agents make of it is written down."""
 
     def after(self, agent: Agent, input_: Input, outputs: list[Output]) -> None:
         """Write down what an agent says."""

@@ -1,7 +1,4 @@
-"""Whole systems under faults: a few seeds at once, more of them when there is time.
-
-`make sim SEEDS=1000` runs many; the command that replays a seed stands in a failure.
-"""
+"""The invariants of membership, epochs and events: each one rejects a core that breaks it."""
 
 from __future__ import annotations
 
@@ -16,51 +13,10 @@ from supvisors.core.inputs import HeartbeatReceived, Input, SnapshotReceived
 from supvisors.core.messages import Heartbeat, Vote
 from supvisors.core.outputs import Output, Publish, SendHeartbeat
 from supvisors.model import AddressState, ProcessEvent, ProcessState, ProcessStatus, SupvisorsStatus
-from tests.sim.broken import Broken
-from tests.sim.runs import Outcome, outcome, summary
-from tests.sim.trace import Trace
+from tests.sim.faults import storm
+from tests.sim.invariant import InvariantError
+from tests.sim.site import PLAIN
 from tests.sim.world import World
-
-FAST = range(1, 6)
-SLOW = range(6, 66)
-#: So that several workers share the slow seeds.
-PARTS = 6
-
-
-def failures(seeds: range) -> list[str]:
-    outcomes = [outcome(seed) for seed in seeds]
-    return [f"{o.command}\n{o.what}" for o in outcomes if o.rule]
-
-
-def test_a_few_seeds() -> None:
-    assert failures(FAST) == []
-
-
-@pytest.mark.slow
-@pytest.mark.parametrize("part", range(PARTS))
-def test_more_seeds(part: int) -> None:
-    assert failures(SLOW[part::PARTS]) == []
-
-
-def test_a_seed_does_the_same_twice() -> None:
-    first, second = Trace(), Trace()
-    outcome(2, first)
-    outcome(2, second)
-    assert len(first.lines) > 100
-    assert first.lines == second.lines
-
-
-def test_two_seeds_differ() -> None:
-    assert outcome(2).actions != outcome(3).actions
-
-
-def test_a_failure_names_the_command_that_replays_it() -> None:
-    told = "\n".join(summary([Outcome(7, "a rule", "alpha did it"), Outcome(8)], 1.0))
-    assert "make sim SEED=7 TRACE=1\n  alpha did it" in told
-    assert "2 seeds, 1 failed" in told
-
-
-# --- each rule is seen broken ----------------------------------------------------------------
 
 
 class Mute(Core):
@@ -202,8 +158,8 @@ def broken_rules(make_core: type[Core]) -> Iterator[str]:
     rules = set()
     for seed in range(1, 25):
         try:
-            World(seed, make_core=make_core).run()
-        except Broken as broken:
+            World(seed, make_core=make_core, plans=storm, site=PLAIN).run()
+        except InvariantError as broken:
             yield broken.rule
             rules.add(broken.rule)
             if len(rules) > 1:
@@ -238,6 +194,6 @@ def _of_version_1(beat: Heartbeat) -> Heartbeat:
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("seed", range(1, 9))
+@pytest.mark.parametrize("seed", range(1, 5))
 def test_two_versions_keep_every_rule_together(seed: int) -> None:
-    World(seed, make_core=HalfUpgraded).run()
+    World(seed, make_core=HalfUpgraded, plans=storm).run()

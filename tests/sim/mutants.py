@@ -1,0 +1,207 @@
+"""Cores that are broken on purpose, to show that the simulation notices each kind of defect.
+
+Where possible a mutant changes only the inputs, the outputs or the rules of the real core, so
+that it does not depend on how the orchestration is implemented.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from dataclasses import replace
+from operator import attrgetter
+from typing import Any
+
+from supvisors.core import ClusterView, Core
+from supvisors.core.inputs import (
+    DirectCommand,
+    Input,
+    LocalResult,
+    LocalTick,
+    MasterRequest,
+    PeerSnapshot,
+    ProcessChanged,
+)
+from supvisors.core.messages import HostSets, Intent, PlanStatus, Request
+from supvisors.core.outputs import (
+    AppendRecord,
+    CompleteRequest,
+    Output,
+    PersistIntents,
+    RunLocal,
+    SendCall,
+)
+from supvisors.core.rulebook import RuleBook
+from supvisors.model import ApplicationRule, ProcessRule, ProcessState, RunningFailureStrategy
+
+_CALL_ID = "mutant"
+
+
+def without(path: str, result: object = None) -> type[Core]:
+    """Return a core in which one internal method does nothing but return `result`."""
+
+    class Mutant(Core):
+        def __init__(self, *args: Any, **options: Any) -> None:
+            super().__init__(*args, **options)
+            owner, _, name = f"_orchestrator.{path}".rpartition(".")
+            part = attrgetter(owner)(self)
+            assert callable(getattr(part, name))
+            setattr(part, name, lambda *_args, **_options: result)
+
+    return Mutant
+
+
+def with_rules(change: Callable[[ProcessRule], ProcessRule]) -> type[Core]:
+    """Return a core that misreads the rule of every program."""
+
+    class ChangedRules:
+        def __init__(self, rules: RuleBook) -> None:
+            self._rules = rules
+
+        def is_managed(self, application: str) -> bool:
+            return self._rules.is_managed(application)
+
+        def application(self, name: str) -> ApplicationRule:
+            return self._rules.application(name)
+
+        def process(self, application: str, name: str) -> ProcessRule:
+            return change(self._rules.process(application, name))
+
+    class Mutant(Core):
+        def __init__(self, *args: Any, rules: RuleBook, **options: Any) -> None:
+            super().__init__(*args, rules=ChangedRules(rules), **options)
+
+    return Mutant
+
+
+def with_strategy(old: RunningFailureStrategy, new: RunningFailureStrategy) -> type[Core]:
+    """Return a core that applies one running failure strategy in the place of another."""
+    return with_rules(
+        lambda rule: (
+            replace(rule, running_failure_strategy=new)
+            if rule.running_failure_strategy is old
+            else rule
+        )
+    )
+
+
+def with_requests(change: Callable[[Request], Request]) -> type[Core]:
+    """Return a core that misreads the requests of operators."""
+
+    class Mutant(Core):
+        def handle(self, now: float, input_: Input) -> list[Output]:
+            if isinstance(input_, MasterRequest):
+                input_ = replace(input_, wanted=change(input_.wanted))
+            return super().handle(now, input_)
+
+    return Mutant
+
+
+class AddsCalls(Core):
+    """The base of mutants that add calls, whose results the real core must not receive."""
+
+    def handle(self, now: float, input_: Input) -> list[Output]:
+        if isinstance(input_, LocalResult) and input_.call_id == _CALL_ID:
+            return []
+        return super().handle(now, input_)
+
+
+def with_outputs(change: Callable[[Output], list[Output]]) -> type[Core]:
+    """Return a core each of whose outputs is replaced by a list of outputs."""
+
+    class Mutant(AddsCalls):
+        def handle(self, now: float, input_: Input) -> list[Output]:
+            return [new for old in super().handle(now, input_) for new in change(old)]
+
+    return Mutant
+
+
+def dropping(is_dropped: Callable[[Output], bool]) -> type[Core]:
+    """Return a core that omits some of its outputs."""
+    return with_outputs(lambda output: [] if is_dropped(output) else [output])
+
+
+def start_here_too(output: Output) -> list[Output]:
+    """Repeat on the master's own host each start that it sends to another host."""
+    if isinstance(output, SendCall) and output.call.verb == "start":
+        return [output, RunLocal(_CALL_ID, "start", output.call.namespec, "")]
+    return [output]
+
+
+def fail_every_response(output: Output) -> list[Output]:
+    """Report a failure whatever the result was."""
+    return [replace(output, fault="FAILED") if isinstance(output, CompleteRequest) else output]
+
+
+def is_response(output: Output) -> bool:
+    return isinstance(output, CompleteRequest)
+
+
+def is_saved_intent(output: Output) -> bool:
+    return isinstance(output, PersistIntents)
+
+
+def is_end_of_plan(output: Output) -> bool:
+    record = output.record if isinstance(output, AppendRecord) else None
+    return isinstance(record, PlanStatus) and record.over
+
+
+class RepeatsJobs(AddsCalls):
+    """Starts a program once more after it has completed for the first time."""
+
+    has_repeated = False
+
+    def handle(self, now: float, input_: Input) -> list[Output]:
+        outputs = super().handle(now, input_)
+        if (
+            isinstance(input_, ProcessChanged)
+            and input_.state is ProcessState.EXITED
+            and input_.expected
+            and not self.has_repeated
+        ):
+            self.has_repeated = True
+            outputs.append(RunLocal(_CALL_ID, "start", f"{input_.group}:{input_.name}", ""))
+        return outputs
+
+
+def stopping(namespec: str) -> type[Core]:
+    """Return a core that stops a program on its own host every 40 heartbeats."""
+
+    class Mutant(AddsCalls):
+        ticks = 0
+
+        def handle(self, now: float, input_: Input) -> list[Output]:
+            outputs = super().handle(now, input_)
+            if isinstance(input_, LocalTick):
+                self.ticks += 1
+                outputs += [RunLocal(_CALL_ID, "stop", namespec, "")] * (self.ticks % 40 == 0)
+            return outputs
+
+    return Mutant
+
+
+class AnswersEarly(Core):
+    """Reports success as soon as a command is accepted, although the operator wants to wait."""
+
+    def handle(self, now: float, input_: Input) -> list[Output]:
+        if isinstance(input_, MasterRequest | DirectCommand):
+            input_ = replace(input_, wait=False)
+        return super().handle(now, input_)
+
+
+class KeepsIntentsToItself(Core):
+    """Sends no intent to its peers."""
+
+    def handle(self, now: float, input_: Input) -> list[Output]:
+        outputs = super().handle(now, input_)
+        return [o for o in outputs if not isinstance(getattr(o, "record", None), Intent)]
+
+    def peer_list(self, address: str, had: HostSets | None = None) -> PeerSnapshot | None:
+        snapshot = super().peer_list(address, had)
+        return replace(snapshot, intents=()) if snapshot is not None else None
+
+
+class NeverWarns(Core):
+    """Shows no warnings."""
+
+    def view(self) -> ClusterView:
+        return replace(super().view(), warnings=())

@@ -1,0 +1,200 @@
+"""Scripted simulations of the faults that `tests/live/orchestration/` shows on real hosts.
+
+They prove that the checker recognises each kind of fault, which random seeds reach only by chance.
+In all of them alpha is the first master, and a program starts on the first host of its rule.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from dataclasses import dataclass, field, replace
+from functools import partial
+from typing import Final
+
+from supvisors.core import Core, PeerLimits
+from supvisors.model import ApplicationRule, ProcessRule, RunningFailureStrategy
+from tests.checker.history import Action, application_of
+from tests.sim.faults import NAMES, Fault, Plan
+from tests.sim.site import Program, Site
+from tests.sim.world import World
+
+
+@dataclass(frozen=True, kw_only=True)
+class Scenario:
+    """A cluster, and what happens to it.
+
+    Attributes:
+        programs: how the programs behave that are not plain services.
+        manual: the applications with start sequence 0.
+        commands: each with its time, its host and its target. They all wait for their result.
+    """
+
+    rules: Mapping[str, ProcessRule]
+    faults: tuple[Fault, ...]
+    programs: Mapping[str, Program] = field(default_factory=dict)
+    manual: tuple[str, ...] = ()
+    commands: tuple[tuple[float, str, Action, str], ...] = ()
+    hosts: int = 3
+
+    def world(self, make_core: type[Core] = Core) -> World:
+        """Return the simulation, ready to run."""
+        names = NAMES[: self.hosts]
+        heal_s = max(fault.at_s + fault.for_s for fault in self.faults) + 1.0
+        lists = dict.fromkeys(names, names)
+        plan = Plan(False, lists, dict.fromkeys(names, 0.0), PeerLimits(), self.faults, heal_s)
+        applications = dict.fromkeys(map(application_of, self.rules))
+        site = Site(
+            programs={
+                (application_of(name), name.partition(":")[2]): self.programs.get(name, Program())
+                for name in self.rules
+            },
+            process_rules=self.rules,
+            application_rules={a: ApplicationRule(int(a not in self.manual)) for a in applications},
+        )
+        world = World(1, make_core=make_core, plans=lambda _rng: plan, site=site)
+        for at_s, host, action, target in self.commands:
+            world.scheduler.schedule(at_s, partial(world.operators.issue, host, action, target))
+        return world
+
+
+def _service(*hosts: str, sequence: int = 1) -> ProcessRule:
+    return ProcessRule(
+        start_sequence=sequence,
+        addresses=hosts,
+        running_failure_strategy=RunningFailureStrategy.RESTART_PROCESS,
+    )
+
+
+def _pinned(*hosts: str) -> ProcessRule:
+    return ProcessRule(start_sequence=1, addresses=hosts)  # with CONTINUE, the default
+
+
+def _init_job(host: str) -> ProcessRule:
+    return replace(_pinned(host), required=True, wait_exit=True)
+
+
+_JOB: Final = Program(exits=True, runtime_s=(1.0, 1.0))
+_LONG_JOB: Final = Program(exits=True, runtime_s=(50.0, 50.0))
+_SLOW_TO_STOP: Final = Program(stop_time_s=(8.0, 8.0))
+
+SCENARIOS: Final = {
+    "second-copy-while-an-agent-is-down": Scenario(
+        rules={"shop:db": _pinned("gamma", "beta")},
+        faults=(
+            Fault(30.0, "restart agent", ("gamma",), 50.0),
+            Fault(32.0, "restart agent", ("alpha",), 1.0),
+            Fault(32.0, "restart agent", ("beta",), 1.0),
+        ),
+    ),
+    "unreported-repair-is-repeated": Scenario(
+        hosts=5,
+        rules={"shop:db": _service("delta", "omega")},
+        commands=((30.0, "alpha", Action.DRAIN, "delta"), (36.0, "alpha", Action.UNDRAIN, "delta")),
+        faults=(
+            Fault(40.0, "freeze supervisord", ("delta",), 2.5),
+            Fault(40.1, "crash", ("omega", "shop:db")),
+            Fault(42.0, "kill agent", ("delta",), 40.0),
+            Fault(42.0, "kill agent", ("alpha",), 40.0),
+        ),
+    ),
+    "job-is-repeated-after-a-reboot": Scenario(
+        rules={"pay:salaries": _pinned("gamma")},
+        programs={"pay:salaries": _JOB},
+        manual=("pay",),
+        commands=((30.0, "alpha", Action.START, "pay:salaries"),),
+        faults=(Fault(40.0, "reboot", ("gamma",), 3.0),),
+    ),
+    "init-job-is-repeated-after-agent-restarts": Scenario(
+        rules={"shop:migrate": _init_job("gamma"), "shop:web": _service("beta", sequence=2)},
+        programs={"shop:migrate": _JOB},
+        faults=(Fault(30.0, "reboot", ("gamma",), 3.0), Fault(45.0, "restart all agents", (), 1.0)),
+    ),
+    "init-job-is-overtaken-after-an-agent-restart": Scenario(
+        hosts=1,
+        rules={"shop:migrate": _init_job("alpha"), "shop:web": _service("alpha", sequence=2)},
+        programs={"shop:migrate": _LONG_JOB},
+        faults=(Fault(30.0, "restart all agents", (), 1.0),),
+    ),
+    "stop-is-forgotten-while-the-agent-is-down": Scenario(
+        rules={"shop:web": _service("gamma", "beta")},
+        faults=(
+            Fault(30.0, "restart agent", ("gamma",), 20.0),
+            Fault(31.0, "stop manually", ("gamma", "shop:web")),
+            Fault(35.0, "reboot", ("gamma",), 3.0),
+        ),
+    ),
+    "failover-undoes-a-stop-on-a-disconnected-host": Scenario(
+        rules={"shop:web": _service("gamma", "beta")},
+        faults=(
+            Fault(30.0, "cut off", ("gamma",), 15.0),
+            Fault(30.5, "stop manually", ("gamma", "shop:web")),
+        ),
+    ),
+    "autorestart-undoes-a-missed-stop": Scenario(
+        rules={"shop:web": _pinned("gamma")},
+        programs={"shop:web": Program(autorestart="always")},
+        commands=((42.0, "alpha", Action.STOP, "shop:web"),),
+        faults=(
+            Fault(30.0, "cut off", ("gamma",), 25.0),
+            Fault(50.0, "crash", ("gamma", "shop:web")),
+        ),
+    ),
+    "new-master-forgets-the-restart-limit": Scenario(
+        rules={"shop:web": _service("gamma")},
+        programs={"shop:web": replace(_JOB, success=0.0)},
+        faults=(Fault(50.0, "restart agent", ("alpha",), 30.0),),
+    ),
+    "restart-is-abandoned-when-all-agents-restart": Scenario(
+        rules={"shop:db": _service("beta"), "shop:web": _service("gamma", sequence=2)},
+        programs={"shop:db": _SLOW_TO_STOP},
+        commands=((30.0, "alpha", Action.RESTART_APPLICATION, "shop"),),
+        faults=(Fault(33.0, "restart all agents", (), 1.0),),
+    ),
+    "manually-started-program-stays-down-after-an-update": Scenario(
+        rules={"lab:probe": _service("gamma", sequence=0)},
+        faults=(
+            Fault(30.0, "start manually", ("gamma", "lab:probe")),
+            Fault(35.0, "restart all agents", (), 6.0),
+            Fault(36.0, "update", ("gamma", "lab:probe")),
+        ),
+    ),
+    "successful-restart-is-reported-as-failed": Scenario(
+        rules={"shop:web": _service("beta")},
+        programs={"shop:web": _SLOW_TO_STOP},
+        commands=((30.0, "gamma", Action.RESTART_APPLICATION, "shop"),),
+        faults=(Fault(32.0, "cut off", ("gamma",), 10.0),),
+    ),
+    "failover-skips-the-init-job": Scenario(
+        rules={
+            "shop:mount": replace(_init_job("gamma"), addresses=("gamma", "beta")),
+            "shop:db": _service("gamma", "beta", sequence=2),
+        },
+        programs={"shop:mount": _JOB},
+        faults=(Fault(40.0, "lose power", ("gamma",), 20.0),),
+    ),
+    "init-job-survives-the-loss-of-the-master": Scenario(
+        rules={"shop:migrate": _init_job("gamma"), "shop:web": _service("beta", sequence=2)},
+        programs={"shop:migrate": _LONG_JOB},
+        faults=(Fault(30.0, "lose power", ("alpha",), 40.0),),
+    ),
+    "rolling-restart-survives-the-loss-of-the-master": Scenario(
+        rules={f"shop:web_{number}": _service("gamma") for number in range(3)},
+        programs={"shop:web_1": _SLOW_TO_STOP},
+        commands=((30.0, "gamma", Action.ROLLING_RESTART, "shop:*"),),
+        faults=(Fault(34.0, "lose power", ("alpha",), 40.0),),
+    ),
+    "stop-and-drain-survive-a-power-cut-of-all-hosts": Scenario(
+        rules={"shop:db": _service(*NAMES[:3]), "office:mail": _service(*NAMES[:3])},
+        programs={"shop:db": _SLOW_TO_STOP},
+        commands=(
+            (42.0, "alpha", Action.STOP, "office:mail"),
+            (45.0, "alpha", Action.DRAIN, "beta"),
+            (48.0, "alpha", Action.RESTART_APPLICATION, "shop"),
+        ),
+        faults=(
+            Fault(30.0, "lose power", ("gamma",), 25.0),
+            Fault(50.0, "lose power", ("alpha",), 50.0),
+            Fault(50.0, "lose power", ("beta",), 5.0),
+        ),
+    ),
+}

@@ -1,0 +1,69 @@
+"""Random seeds and scripted scenarios fail exactly as `tests/expected_failures.toml` lists."""
+
+from __future__ import annotations
+
+from collections import Counter
+from pathlib import Path
+
+import pytest
+
+from tests.checker.report import Exemption
+from tests.sim import baseline
+from tests.sim.__main__ import main
+from tests.sim.runs import WORLDS, Outcome, run_seed, run_world, summary
+from tests.sim.scenarios import SCENARIOS
+from tests.sim.trace import Trace
+from tests.sim.world import World
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("seed", baseline.TEST_SEEDS)
+@pytest.mark.parametrize("world", WORLDS)
+def test_seed_fails_only_as_expected(world: str, seed: int) -> None:
+    differences = list(baseline.differences(world, {seed: run_seed(world, seed)}))
+    assert not differences, "\n".join(differences)
+
+
+@pytest.mark.parametrize("name", SCENARIOS)
+def test_scenario_fails_only_as_expected(name: str) -> None:
+    outcome = run_world(SCENARIOS[name].world())
+    assert outcome.failures.keys() == baseline.expected_of_scenarios().get(name, set()), outcome
+
+
+def test_every_listed_scenario_exists() -> None:
+    assert baseline.expected_of_scenarios().keys() <= SCENARIOS.keys()
+
+
+def test_same_seed_gives_the_same_trace_and_another_seed_does_not() -> None:
+    traces = Trace(), Trace(), Trace()
+    for seed, trace in zip((2, 2, 3), traces, strict=True):
+        run_world(World(seed, trace))
+    assert len(traces[0].lines) > 100
+    assert traces[0].lines == traces[1].lines != traces[2].lines
+
+
+def test_baseline_rejects_a_new_failure_and_a_fixed_one(tmp_path: Path) -> None:
+    file = tmp_path / "expected.toml"
+    file.write_text('[live]\ntest_one = "anchor"\n')
+    failing = Outcome({"order/start": "web did not wait"})
+    baseline.record({"mesh": {1: failing, 2: Outcome()}}, file)
+    assert file.read_text().startswith("[live]\ntest_one")
+    assert list(baseline.differences("mesh", {1: failing, 2: Outcome()}, file)) == []
+    fixed, new = baseline.differences("mesh", {1: Outcome(), 2: failing}, file)
+    assert "seed 1" in fixed
+    assert "order/start" in fixed
+    assert "make sim SEED=2" in new
+    assert "web did not wait" in new
+
+
+def test_summary_counts_failed_seeds_by_property_and_exemptions_by_world() -> None:
+    failing = Outcome({"order/start": "", "order/stop": ""}, Counter({Exemption.PARTITION: 3}))
+    lines = summary({"mesh": {1: failing, 2: Outcome()}, "star": {1: Outcome()}})
+    rows = {line.split()[0]: line.split()[1:] for line in lines}
+    assert rows["order"] == ["1", "(50%)", "0", "(0%)"]
+    assert rows["partition"] == ["3", "0"]
+
+
+def test_command_line_prints_the_summary(capsys: pytest.CaptureFixture[str]) -> None:
+    assert main(["--world", "mesh", "--seeds", "1", "--jobs", "1"]) == 0
+    assert Exemption.PARTITION in capsys.readouterr().out

@@ -1,0 +1,106 @@
+"""Kinds of fault that today's cluster must always survive, and the coverage of the generator."""
+
+from __future__ import annotations
+
+from dataclasses import replace
+from itertools import combinations
+from random import Random
+from typing import Final
+
+import pytest
+
+from supvisors.model import ApplicationRule, ProcessRule, RunningFailureStrategy
+from tests.checker.history import Ending
+from tests.sim import faults
+from tests.sim.baseline import TEST_SEEDS
+from tests.sim.runs import INVARIANT, WORLDS, run_world
+from tests.sim.site import Program, Site, random_site
+from tests.sim.world import World
+
+pytestmark = pytest.mark.slow
+
+SEEDS: Final = range(1, 5)
+_INIT_JOB: Final = ProcessRule(required=True, start_sequence=1, wait_exit=True)
+_SERVER: Final = ProcessRule(
+    required=True, start_sequence=2, running_failure_strategy=RunningFailureStrategy.RESTART_PROCESS
+)
+_SLOW_JOB: Final = Program(exits=True, runtime_s=(1.0, 25.0))
+INIT_JOBS: Final = Site(
+    programs={
+        ("shop", "load"): _SLOW_JOB,
+        ("shop", "db"): Program(),
+        ("depot", "fill"): _SLOW_JOB,
+        ("depot", "serve"): Program(),
+    },
+    process_rules={
+        "shop:load": _INIT_JOB,
+        "shop:db": _SERVER,
+        "depot:fill": _INIT_JOB,
+        "depot:serve": _SERVER,
+    },
+    application_rules={"shop": ApplicationRule(1), "depot": ApplicationRule(2)},
+)
+
+
+@pytest.mark.parametrize("seed", SEEDS)
+def test_no_duplicate_when_only_supervisords_die(seed: int) -> None:
+    outcome = run_world(World(seed, plans=faults.orphans))
+    assert outcome.properties.isdisjoint({INVARIANT, "one-copy"}), outcome
+
+
+@pytest.mark.parametrize("seed", SEEDS)
+def test_nothing_moves_when_only_agents_are_down(seed: int) -> None:
+    world = World(seed, plans=faults.maintenance)
+    outcome = run_world(world)
+    assert outcome.properties.isdisjoint({INVARIANT, "one-copy"}), outcome
+    assert world.history.losses == []
+
+
+@pytest.mark.parametrize("seed", SEEDS)
+def test_programs_wait_for_init_jobs_when_masters_and_hosts_are_lost(seed: int) -> None:
+    outcome = run_world(World(seed, plans=faults.successive_losses, site=INIT_JOBS))
+    # The known issue that a failover skips the init job has its own scenario.
+    assert outcome.failures.keys() <= {"job-once/skipped-in-failover"}, outcome
+
+
+@pytest.mark.parametrize("seed", SEEDS)
+def test_disconnected_host_takes_over_nothing(seed: int) -> None:
+    plan = faults.unplugged(Random(seed))
+    site = random_site(Random(seed), tuple(plan.lists), is_busy=False)
+    site = replace(site, quorum=None, command_interval_s=0.0)
+    world = World(seed, plans=lambda _rng: plan, site=site)
+    outcome = run_world(world)
+    assert INVARIANT not in outcome.properties, outcome
+    assert {loss.host for loss in world.history.losses} <= set(plan.faults[0].who)
+    assert len(world.watch.masters) == 1
+
+
+def test_seeds_of_the_test_suite_contain_every_required_workload() -> None:
+    worlds = [WORLDS[name](seed) for name in ("mesh", "star", "nats") for seed in TEST_SEEDS]
+    planned = [fault for world in worlds for fault in world.plan.faults]
+    steps_s = {fault.value for fault in planned if fault.kind == "clock"}
+    rules = [rule for world in worlds for rule in world.site.process_rules.values()]
+    assert all(world.site.has_rules for world in worlds)
+    assert any(len(world.hosts) == 1 for world in worlds)
+    assert {"restart all agents", "reboot"} <= {fault.kind for fault in planned}
+    assert {abs(step_s) for step_s in steps_s} == set(faults.CLOCK_STEPS_S)
+    assert min(steps_s) < 0 < max(steps_s)
+    assert {rule.running_failure_strategy for rule in rules} == set(RunningFailureStrategy)
+    assert any(rule.start_sequence == 0 for rule in rules)
+    assert any(
+        first.who == second.who != () and second.at_s < first.at_s + first.for_s
+        for world in worlds
+        for first, second in combinations(world.plan.faults, 2)
+    )
+
+
+def test_members_relay_commands_and_jobs_complete() -> None:
+    world = next(
+        world
+        for world in map(WORLDS["star"], TEST_SEEDS)
+        if 0 < world.site.command_interval_s < 1  # many commands
+    )
+    run_world(world)
+    history = world.history
+    assert any(command.host not in world.plan.directors for command in history.commands)
+    assert any(run.ending is Ending.COMPLETED for run in history.runs)
