@@ -152,7 +152,7 @@ chaos: $(DEV)  ## storms over five real hosts, and a check after each: SECONDS=6
 	@sh $(SETUP) net
 	$(BIN)/python -m tests.chaos --seconds $(or $(SECONDS),600) --seed $(or $(SEED),1) $(ARGS)
 
-sim: $(DEV)  ## simulated systems, one for each seed: SEEDS=1000, or one of them: SEED=7 TRACE=1
+sim: $(DEV)  ## simulate clusters and list failures by property: SEEDS=300, or one seed: SEED=7 TRACE=1
 	@$(BIN)/python -m tests.sim $(if $(SEED),--seed $(SEED) $(if $(TRACE),--trace),\
 	  --seeds $(or $(SEEDS),100)) $(ARGS)
 
