@@ -163,27 +163,36 @@ _WILD: Final = (
 _OPERATOR: Final = (_two("fence", 0.0, 0.0), _two("unfence", 0.0, 0.0))
 
 
-_ON_ONE_HOST: Final = (
-    _one("reboot", 0.5, 10.0),
-    _one("reboot", 0.5, 10.0),
-    _one("lose power", 1.0, 15.0),
-    _one("lose supervisord", 0.5, 12.0),
-    _one("restart agent", 0.5, 20.0),
-    _one("kill agent", 0.5, 12.0),
-    _one("freeze supervisord", 1.0, 12.0),
-    _one("cut off", 3.0, 20.0),
-    _one("cut off", 3.0, 20.0),
-    _one("crash", 0.0, 0.0),
-    _one("crash", 0.0, 0.0),
-    _one("update", 0.0, 0.0),
-    _one("stop manually", 0.0, 0.0),
-    _one("start manually", 0.0, 0.0),
-    _LIFE,
-    _clock,
+#: An incident is one of these outages ...
+_OUTAGES: Final = (
+    _one("reboot", 2.0, 10.0),
+    _one("lose power", 2.0, 15.0),
+    _one("lose supervisord", 2.0, 12.0),
+    _one("restart agent", 5.0, 30.0),
+    _one("kill agent", 2.0, 30.0),
+    _one("freeze supervisord", 2.0, 12.0),
+    _one("cut off", 5.0, 20.0),
+    _one("cut off", 5.0, 20.0),
     _all_agents,
     _all_agents,
 )
 _COMMAND: Final = _one("command", 0.0, 0.0)
+#: ... and a few of these events, which happen while it lasts.
+_MEANWHILE: Final = (
+    _one("crash", 0.0, 0.0),
+    _one("crash", 0.0, 0.0),
+    _one("update", 0.0, 0.0),
+    _one("stop manually", 0.0, 0.0),
+    _one("stop manually", 0.0, 0.0),
+    _one("start manually", 0.0, 0.0),
+    _one("reboot", 0.5, 10.0),
+    _one("lose power", 1.0, 15.0),
+    _one("kill agent", 0.5, 12.0),
+    _one("restart other agents", 0.2, 3.0),
+    _one("restart other agents", 0.2, 3.0),
+    _LIFE,
+    _clock,
+)
 
 
 def in_mesh(rng: Random) -> Plan:
@@ -195,7 +204,7 @@ def in_mesh(rng: Random) -> Plan:
 
 
 def _incidents(rng: Random, lists: dict[str, tuple[str, ...]], extra: tuple[Dice, ...]) -> Plan:
-    """Return a plan with one or two bursts, in which most faults hit the same host."""
+    """Return a plan with one or two incidents, each of which mostly concerns one host."""
     names = tuple(lists)
     faults = []
     if rng.random() < 0.3:  # clocks that are wrong from the start
@@ -208,10 +217,15 @@ def _incidents(rng: Random, lists: dict[str, tuple[str, ...]], extra: tuple[Dice
         # Under the default starting strategy, the first host runs most programs and is the master.
         host = rng.choice([names[0], *names])
         burst = [_COMMAND(rng, names, at_s + rng.random()) for _ in range(rng.randrange(3))]
-        for _ in range(rng.choice([1, 2, 2, 3])):
-            at_s += rng.uniform(0.0, 5.0)
-            hosts = (host,) if rng.random() < 0.8 else names
-            burst.append(rng.choice([*_ON_ONE_HOST, *extra, _COMMAND])(rng, hosts, at_s))
+        outage = rng.choice([*_OUTAGES, *extra])(rng, (host,), at_s + rng.uniform(0.0, 3.0))
+        burst.append(outage)
+        for _ in range(rng.randrange(4)):
+            at_s = outage.at_s + rng.uniform(0.0, 0.6 * outage.for_s)
+            if rng.random() < 0.25:
+                burst.append(_COMMAND(rng, names, at_s))
+            else:
+                hosts = (host,) if rng.random() < 0.8 else names
+                burst.append(rng.choice(_MEANWHILE)(rng, hosts, at_s))
         end_s = max(fault.at_s + fault.for_s for fault in burst)
         faults += burst
     absent = rng.choice(names) if len(names) > 2 and rng.random() < 0.25 else ""

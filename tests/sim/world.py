@@ -197,7 +197,10 @@ class World:
         times_s = [at_s + calm_s for f in self.history.faults for at_s in (f.start_s, f.end_s)]
         for run in self.history.runs:
             if run.program in self.site.process_rules:
-                times_s += [run.start_s + UNCHANGED_S, run.end_s + UNCHANGED_S]
+                group, _, name = run.program.partition(":")
+                is_working = self.site.program((group, name)).exits and run.ending is None
+                changed_s = self.scheduler.now_s if is_working else run.start_s
+                times_s += [changed_s + UNCHANGED_S, run.end_s + UNCHANGED_S]
         return max(at_s for at_s in times_s if at_s < recorded.NEVER)
 
     def before(self, agent: Agent, input_: Input) -> None:
@@ -344,9 +347,12 @@ class World:
         self._on_program(fault, lambda supervisord, key: supervisord.update(key[0]))
 
     def _fault_restart_all_agents(self, fault: Fault) -> None:
-        for name in self.hosts:
+        """Restart the agents of all hosts, except those that the fault names."""
+        for name in (name for name in self.hosts if name not in fault.who):
             for_s = fault.for_s * self._rng.uniform(0.8, 1.0)
             self._fault_restart_agent(replace(fault, who=(name,), for_s=for_s))
+
+    _fault_restart_other_agents = _fault_restart_all_agents
 
     def _fault_reboot(self, fault: Fault) -> None:
         self.hosts[fault.who[0]].reboot(fault.for_s)
