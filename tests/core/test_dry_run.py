@@ -22,6 +22,7 @@ from supvisors.model import (
 )
 from tests.core.fixed_rules import FixedRules
 from tests.core.managed import Managed
+from tests.sim.faults import storm
 from tests.sim.world import World
 
 PEERS = ("beta", "gamma", "delta")
@@ -105,5 +106,5 @@ def test_no_state_of_a_stormy_site_breaks_a_dry_run(seed: int) -> None:
                     outcomes.append(try_request(*given, Request("conciliate", strategy=strategy)))
             return outputs
 
-    World(seed, make_core=Curious).run()
+    World(seed, make_core=Curious, plans=storm).run()
     assert any(outcome.orders for outcome in outcomes)

@@ -10,13 +10,14 @@ from __future__ import annotations
 from collections.abc import Callable
 from dataclasses import dataclass, replace
 from random import Random
-from typing import Final
+from typing import Final, Literal
 
 from supvisors.core.cluster.membership import PeerLimits
 from supvisors.model import Topology
 
 NAMES: Final = ("alpha", "beta", "gamma", "delta", "omega")
 SERVERS: Final = ("n1", "n2", "n3")
+FinalEvent = Literal["", "command", "crash", "host loss"]
 FIRST_FAULT_S: Final = 8.0
 #: The checker considers a cluster calm a little sooner than this after a boot or a fault.
 CALM_S: Final = 30.0
@@ -57,6 +58,7 @@ class Plan:
         hushed: a gentle seed in which hosts may be SILENT, and nothing may be moved for that.
         directors: none for every address.
         has_incidents: programs crash and change only by planned faults, and commands are rare.
+        final_event: happens after the cluster has settled, to show that it still works.
     """
 
     gentle: bool
@@ -70,6 +72,7 @@ class Plan:
     topology: Topology = Topology.MESH
     directors: tuple[str, ...] = ()
     has_incidents: bool = False
+    final_event: FinalEvent = ""
 
     @property
     def fences(self) -> bool:
@@ -176,7 +179,6 @@ _OUTAGES: Final = (
     _all_agents,
     _all_agents,
 )
-_COMMAND: Final = _one("command", 0.0, 0.0)
 #: ... and a few of these events, which happen while it lasts.
 _MEANWHILE: Final = (
     _one("crash", 0.0, 0.0),
@@ -198,9 +200,22 @@ _MEANWHILE: Final = (
 def in_mesh(rng: Random) -> Plan:
     """Return a plan for a mesh of one to five hosts."""
     if rng.random() < 0.45:
-        return rng.choice([storm] * 6 + [orphans, maintenance, successive_losses])(rng)
+        style = rng.choice([storm] * 6 + [orphans, maintenance, successive_losses])
+        return _with_final_event(rng, style(rng))
     names = NAMES[: rng.choice([1, 1, 2, 3, 3, 3, 3, 4, 5])]
-    return _incidents(rng, _lists(rng, names), ())
+    return _with_final_event(rng, _incidents(rng, _lists(rng, names), ()))
+
+
+def _with_final_event(rng: Random, plan: Plan) -> Plan:
+    events: list[FinalEvent] = ["command", "command", "crash"]
+    if len(plan.lists) > 1 and not plan.gentle and not plan.absent:
+        events += ["host loss", "host loss"]
+    return replace(plan, final_event=rng.choice(events))
+
+
+def _command(rng: Random, names: tuple[str, ...], subject: str, at_s: float) -> Fault:
+    """Return a command that is issued at any host, and concerns the programs of `subject`."""
+    return Fault(at_s, "command", (rng.choice(names), subject))
 
 
 def _incidents(rng: Random, lists: dict[str, tuple[str, ...]], extra: tuple[Dice, ...]) -> Plan:
@@ -216,20 +231,21 @@ def _incidents(rng: Random, lists: dict[str, tuple[str, ...]], extra: tuple[Dice
             at_s = rng.uniform(2.0, 12.0)
         # Under the default starting strategy, the first host runs most programs and is the master.
         host = rng.choice([names[0], *names])
-        burst = [_COMMAND(rng, names, at_s + rng.random()) for _ in range(rng.randrange(3))]
+        burst = [_command(rng, names, host, at_s + rng.random()) for _ in range(rng.randrange(3))]
         outage = rng.choice([*_OUTAGES, *extra])(rng, (host,), at_s + rng.uniform(0.0, 3.0))
         burst.append(outage)
         for _ in range(rng.randrange(4)):
             at_s = outage.at_s + rng.uniform(0.0, 0.6 * outage.for_s)
-            if rng.random() < 0.25:
-                burst.append(_COMMAND(rng, names, at_s))
+            if rng.random() < 0.35:
+                at_s = outage.at_s + rng.uniform(0.0, outage.for_s)
+                burst.append(_command(rng, names, host, at_s))
             else:
                 hosts = (host,) if rng.random() < 0.8 else names
                 burst.append(rng.choice(_MEANWHILE)(rng, hosts, at_s))
         end_s = max(fault.at_s + fault.for_s for fault in burst)
         faults += burst
     absent = rng.choice(names) if len(names) > 2 and rng.random() < 0.25 else ""
-    heal_s = end_s + (CALM_S if absent and rng.random() < 0.5 else 1.0)
+    heal_s = end_s + 1.0
     starts_s = {name: rng.uniform(0.0, 1.0) for name in names}
     ordered = tuple(sorted(faults, key=lambda fault: fault.at_s))
     return Plan(False, lists, starts_s, PeerLimits(), ordered, heal_s, absent, has_incidents=True)
@@ -365,12 +381,12 @@ _WILD_STAR: Final = (*_WILD_HOSTS, _partition, _partition, _two("cut", 1.0, 25.0
 
 def on_hub(rng: Random) -> Plan:
     """Throw the dice for three directors and their members on three servers."""
-    return _with_members(rng, Topology.HUB, _GENTLE_HUB, _WILD_HUB)
+    return _with_final_event(rng, _with_members(rng, Topology.HUB, _GENTLE_HUB, _WILD_HUB))
 
 
 def in_star(rng: Random) -> Plan:
     """Throw the dice for three directors and their members, without a server."""
-    return _with_members(rng, Topology.STAR, _GENTLE_CALM, _WILD_STAR)
+    return _with_final_event(rng, _with_members(rng, Topology.STAR, _GENTLE_CALM, _WILD_STAR))
 
 
 def _with_members(

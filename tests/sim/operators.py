@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass
 from functools import partial
 from random import Random
@@ -13,7 +13,8 @@ from supvisors.bus.memory import DeliveryRule
 from supvisors.core.inputs import RequestId
 from supvisors.core.outputs import CompleteRequest
 from supvisors.model import ConciliationStrategy, StartingStrategy
-from tests.checker.history import Action, Command, History, Result
+from tests.checker.history import Action, Command, History, Result, application_of
+from tests.checker.slots import APPLICATION_ACTIONS
 from tests.sim.host import Agent, Host
 from tests.sim.invariant import InvariantError
 from tests.sim.scheduler import Scheduler
@@ -36,6 +37,16 @@ _WEIGHTS: Final = {
     Action.END_CLUSTER: 1,
 }
 _STRATEGIES: Final = ("", "", *StartingStrategy)
+_DISRUPTIVE: Final = (
+    Action.STOP,
+    Action.STOP,
+    Action.RESTART,
+    Action.ROLLING_RESTART,
+    Action.STOP_APPLICATION,
+    Action.RESTART_APPLICATION,
+)
+#: The probability that a command during an incident aims at the programs of the affected host.
+AIMED: Final = 0.7
 #: The probability that a start or restart is issued at two hosts at once.
 TWICE: Final = 0.2
 #: The probability that an operator reloads the unchanged rules instead, which must do nothing.
@@ -89,17 +100,27 @@ class Operators:
         self._weights = _WEIGHTS | ({} if may_end_cluster else {Action.END_CLUSTER: 0})
         self._calls: dict[RequestId, _Call] = {}
 
-    def issue_random(self, host: str | None = None) -> None:
-        """Issue a random command at a host, by default at a random one."""
+    def issue_random(self, host: str | None = None, running: Sequence[str] = ()) -> None:
+        """Issue a random command at a host, by default at a random one.
+
+        Args:
+            running: programs that the command is likely to stop or restart.
+        """
         host = host or self._rng.choice(list(self._hosts))
         if self._rng.random() < RELOAD:
             self.reload_rules(host)
             return
         (action,) = self._rng.choices(list(self._weights), list(self._weights.values()))
+        target = self._random_target(action)
+        if running and self._rng.random() < AIMED:
+            action = self._rng.choice(_DISRUPTIVE)
+            target = self._rng.choice(running)
+            if action in APPLICATION_ACTIONS:
+                target = application_of(target)
         issue = partial(
             self.issue,
             action=action,
-            target=self._random_target(action),
+            target=target,
             waits=self._rng.random() < 0.6,
             at_a_time=self._rng.choice([1, 1, 2]),
             strategy=self._rng.choice([*ConciliationStrategy]),

@@ -14,7 +14,7 @@ from typing import Final
 
 from supvisors.core import Core
 from tests.checker.history import NEVER, History
-from tests.checker.report import Exemption, Property, Report
+from tests.checker.report import Exemption, Property
 from tests.sim.faults import in_star, on_hub, storm
 from tests.sim.invariant import InvariantError
 from tests.sim.site import PLAIN
@@ -59,20 +59,20 @@ class Outcome:
 def run_world(world: World) -> Outcome:
     """Run a simulation to its end, or to the first violated invariant."""
     outcome = Outcome()
-    report = Report()
     try:
-        report = world.run()
+        world.run()
     except InvariantError as error:
         name = f"{INVARIANT}/{error.rule.replace(' ', '-')}"
         outcome.failures[name] = f"{INVARIANT} at {world.scheduler.now_s:.2f} s: {error}"
         if world.is_healed:
             with suppress(InvariantError):
-                report = world.settle()
+                world.settle()
     except Exception:  # noqa: BLE001 - a crash of a core fails its seed, and not the other seeds
         outcome.failures[f"{INVARIANT}/exception"] = traceback.format_exc(limit=-4)
-    for violation in report.violations:
-        outcome.failures.setdefault(f"{violation.property}/{violation.kind}", str(violation))
-    outcome.exemptions = report.exemptions
+    for report in world.reports:
+        for violation in report.violations:
+            outcome.failures.setdefault(f"{violation.property}/{violation.kind}", str(violation))
+        outcome.exemptions |= report.exemptions  # a later report counts the earlier events again
     return outcome
 
 

@@ -104,7 +104,10 @@ class StarWorld(World):
     def _heal(self) -> None:
         self.hub.heal()
         super()._heal()
+
+    def _converge(self) -> None:
         self._healed_s = self.scheduler.now_s
+        super()._converge()
 
     def _differences(self) -> list[str]:
         found = super()._differences()

@@ -32,7 +32,8 @@ def scripted(
     site: Site = QUIET,
 ) -> StarWorld:
     """Return a quiet site with these faults; alpha leads, and delta is the member."""
-    lists, starts_s = dict.fromkeys(HOSTS, HOSTS), dict.fromkeys(HOSTS, 0.0)
+    lists = dict.fromkeys(HOSTS, HOSTS)
+    starts_s = dict.fromkeys(HOSTS, 1.0) | {"alpha": 0.0}
     heal_s = max(fault.at_s + fault.for_s for fault in faults) + 4.0
     plan = Plan(False, lists, starts_s, PeerLimits(), faults, heal_s)
     plan = replace(plan, topology=topology, directors=DIRECTORS)

@@ -76,7 +76,7 @@ MUTANTS: Final = {
         mutants.without("_deployment.start", True), "convergence/never-started"
     ),
     "adds-no-replicas": Mutant(
-        mutants.without("copies.start_lacking"), "convergence/never-started"
+        mutants.without("copies.start_lacking"), "convergence/not-failed-over"
     ),
     "does-not-restart-after-a-crash": Mutant(
         mutants.without("_repair._restart"), "convergence/not-restarted"

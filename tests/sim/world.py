@@ -68,6 +68,7 @@ class World:
 
     Attributes:
         history: the input of the checker.
+        reports: its results, one for each time that the cluster has settled.
         is_healed: the faults and the random commands have ended.
     """
 
@@ -98,6 +99,7 @@ class World:
         self.weather = Weather(self._rng)
         self.hosts: dict[str, Host] = {}
         self.history = recorded.History(self._configuration())
+        self.reports: list[Report] = []
         self.is_healed = False
         self._fences: recorded.Fault | None = None
         self._declared: set[HostLost] = set()
@@ -145,8 +147,8 @@ class World:
 
     # --- the run ---------------------------------------------------------------------------
 
-    def run(self) -> Report:
-        """Inject the faults, let the cluster settle, and return the checker's report.
+    def run(self) -> None:
+        """Inject the faults, let the cluster settle, and check it.
 
         Raises:
             InvariantError: membership, epochs or events went wrong, or the agents do not agree.
@@ -167,17 +169,35 @@ class World:
         self.scheduler.run(self.plan.heal_s)
         self._heal()
         self._converge()
-        report = self.settle()
+        self.settle()
         if conflicts(self.hosts, self.site):
-            host = next(name for name in self.hosts if name != self.plan.absent)
-            self.operators.issue(host, recorded.Action.CONCILIATE)
+            self.operators.issue(self._rng.choice(self._live_hosts()), recorded.Action.CONCILIATE)
             self._converge()
-            report = self.settle()
+            self.settle()
+        if self.plan.final_event:
+            self._inject_final_event()
+            self._converge()
+            self.settle()
         if names := unexplained(self.hosts, self.site):
             raise InvariantError("a warning names each program that is down", ", ".join(names))
-        return report
 
-    def settle(self) -> Report:
+    def _live_hosts(self) -> list[str]:
+        return [name for name in self.hosts if name != self.plan.absent]
+
+    def _inject_final_event(self) -> None:
+        busy = [name for name in self._live_hosts() for _ in self._programs_on(name)]
+        host = self._rng.choice(busy or self._live_hosts())
+        now_s = self.scheduler.now_s
+        match self.plan.final_event:
+            case "command":
+                self.inject(Fault(now_s, "command", (self._rng.choice(self._live_hosts()), host)))
+            case "crash":
+                self.inject(Fault(now_s, "crash", (host,)))
+            case "host loss":
+                self.plan = replace(self.plan, absent=host)
+                self._abandon(host)
+
+    def settle(self) -> None:
         """Run until nothing changes and nothing is left to do, or the checker's time is up."""
         limit_s = self.scheduler.now_s + 2 * DEADLINES.settle_s
         while self.site.has_rules:
@@ -187,9 +207,9 @@ class World:
                 continue
             report = check(self.history, self.scheduler.now_s)
             if is_late or not any(violation.is_open for violation in report.violations):
-                return report
+                self.reports.append(report)
+                return
             self.scheduler.run(self.scheduler.now_s + UNCHANGED_S)
-        return check(self.history, self.scheduler.now_s)
 
     def _unchanged_until_s(self) -> float:
         """Return when the cluster will have been calm and unchanged for long enough."""
@@ -201,6 +221,7 @@ class World:
                 is_working = self.site.program((group, name)).exits and run.ending is None
                 changed_s = self.scheduler.now_s if is_working else run.start_s
                 times_s += [changed_s + UNCHANGED_S, run.end_s + UNCHANGED_S]
+        times_s += [command.issued_s + UNCHANGED_S for command in self.history.commands]
         return max(at_s for at_s in times_s if at_s < recorded.NEVER)
 
     def before(self, agent: Agent, input_: Input) -> None:
@@ -322,13 +343,18 @@ class World:
         self.history.clock_offsets.append((self.scheduler.now_s, host.skew_s))
 
     def _fault_command(self, fault: Fault) -> None:
-        self.operators.issue_random(fault.who[0])
+        host, subject = fault.who
+        self.operators.issue_random(host, self._programs_on(subject))
+
+    def _programs_on(self, host: str) -> list[str]:
+        """Return the managed programs that are alive on a host."""
+        alive = [r for r in self.history.runs if r.host == host and r.end_s == recorded.NEVER]
+        return [run.program for run in alive if run.program in self.site.process_rules]
 
     def _on_program(self, fault: Fault, act: Callable[[Supervisord, Key], None]) -> None:
         """Act on the program that a fault names, or else on one that runs on its host."""
         host, *names = fault.who
-        alive = [r for r in self.history.runs if r.host == host and r.end_s == recorded.NEVER]
-        managed = [run.program for run in alive if run.program in self.site.process_rules]
+        managed = self._programs_on(host)
         if fault.kind == "start manually" or not managed:
             managed = list(self.site.process_rules)
         group, _, name = self._rng.choice(names or managed).partition(":")
@@ -421,8 +447,7 @@ class World:
             if host.address != self.plan.absent:
                 self._revive(host)
         if self.plan.absent:
-            self.hosts[self.plan.absent].abandoned = True
-            self.hosts[self.plan.absent].lose_power()
+            self._abandon(self.plan.absent)
         if self.plan.fences:
             self.scheduler.run(self.scheduler.now_s + UNFENCE_DELAY_S)
             self._unfence()
@@ -430,6 +455,11 @@ class World:
             self._note_fence()  # a host that stays away may still be fenced, which hinders nobody
             assert self._fences is not None
             self._fences.end_s = self.scheduler.now_s
+
+    def _abandon(self, host: str) -> None:
+        """Cut the power of a host for good."""
+        self.hosts[host].abandoned = True
+        self.hosts[host].lose_power()
 
     def _revive(self, host: Host) -> None:
         """See to it that a host runs: start what is missing, once it has ended what it ends."""
