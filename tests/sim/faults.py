@@ -174,8 +174,9 @@ _OUTAGES: Final = (
     _one("restart agent", 5.0, 30.0),
     _one("kill agent", 2.0, 30.0),
     _one("freeze supervisord", 2.0, 12.0),
-    _one("cut off", 5.0, 20.0),
-    _one("cut off", 5.0, 20.0),
+    _one("cut off", 5.0, 15.0),
+    _one("cut off", 10.0, 25.0),
+    _one("cut off", 10.0, 25.0),
     _all_agents,
     _all_agents,
 )
@@ -234,14 +235,13 @@ def _incidents(rng: Random, lists: dict[str, tuple[str, ...]], extra: tuple[Dice
         burst = [_command(rng, names, host, at_s + rng.random()) for _ in range(rng.randrange(3))]
         outage = rng.choice([*_OUTAGES, *extra])(rng, (host,), at_s + rng.uniform(0.0, 3.0))
         burst.append(outage)
-        for _ in range(rng.randrange(4)):
-            at_s = outage.at_s + rng.uniform(0.0, 0.6 * outage.for_s)
-            if rng.random() < 0.35:
-                at_s = outage.at_s + rng.uniform(0.0, outage.for_s)
-                burst.append(_command(rng, names, host, at_s))
-            else:
-                hosts = (host,) if rng.random() < 0.8 else names
-                burst.append(rng.choice(_MEANWHILE)(rng, hosts, at_s))
+        for _ in range(rng.randrange(3)):
+            at_s = outage.at_s + rng.uniform(0.0, 0.6) * outage.for_s
+            hosts = (host,) if rng.random() < 0.8 else names
+            burst.append(rng.choice(_MEANWHILE)(rng, hosts, at_s))
+        if rng.random() < 0.6:
+            at_s = outage.at_s + rng.uniform(0.3, 1.0) * outage.for_s
+            burst.append(_command(rng, names, host, at_s))
         end_s = max(fault.at_s + fault.for_s for fault in burst)
         faults += burst
     absent = rng.choice(names) if len(names) > 2 and rng.random() < 0.25 else ""
