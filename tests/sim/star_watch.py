@@ -33,7 +33,7 @@ class _Seen:
     Attributes:
         linked_s: since when it knows that it has a server, by its clock; None while it has none.
         silent_s: since when it shows each address as SILENT.
-        left: the addresses whose last beat was the good-bye of a supervisord.
+        left: the addresses that have reported the exit or the death of their supervisord.
         taken: the mastership of the last order that it took.
     """
 
@@ -68,7 +68,9 @@ class StarWatch(Watch):
 
     def after(self, agent: Agent, input_: Input, outputs: list[Output]) -> None:
         seen = self._seen.get(agent.boot) or self._seen.setdefault(agent.boot, _Seen())
-        if isinstance(input_, HeartbeatReceived) and input_.beat.leaving == "supervisord":
+        if isinstance(input_, HeartbeatReceived) and (
+            input_.beat.leaving == "supervisord" or input_.beat.orphaned
+        ):
             seen.left.add(input_.address)
         if isinstance(input_, HubLink) and input_.is_up:
             seen.linked_s = agent.host.monotonic_s
