@@ -1,4 +1,4 @@
-"""Scripted simulations of the faults that `tests/live/orchestration/` shows on real hosts.
+"""Scripted simulations of the known issues, including all of `tests/live/orchestration/`.
 
 They prove that the checker recognises each kind of fault, which random seeds reach only by chance.
 In all of them alpha is the first master, and a program starts on the first host of its rule.
@@ -30,7 +30,7 @@ class Scenario:
     """
 
     rules: Mapping[str, ProcessRule]
-    faults: tuple[Fault, ...]
+    faults: tuple[Fault, ...] = ()
     programs: Mapping[str, Program] = field(default_factory=dict)
     manual: tuple[str, ...] = ()
     commands: tuple[tuple[float, str, Action, str], ...] = ()
@@ -39,7 +39,9 @@ class Scenario:
     def world(self, make_core: type[Core] = Core) -> World:
         """Return the simulation, ready to run."""
         names = NAMES[: self.hosts]
-        heal_s = max(fault.at_s + fault.for_s for fault in self.faults) + 1.0
+        heal_s = 1.0 + max(
+            [*(f.at_s + f.for_s for f in self.faults), *(c[0] for c in self.commands)]
+        )
         lists = dict.fromkeys(names, names)
         plan = Plan(False, lists, dict.fromkeys(names, 0.0), PeerLimits(), self.faults, heal_s)
         applications = dict.fromkeys(map(application_of, self.rules))
@@ -171,6 +173,33 @@ SCENARIOS: Final = {
         },
         programs={"shop:mount": _JOB},
         faults=(Fault(40.0, "lose power", ("gamma",), 20.0),),
+    ),
+    "job-is-repeated-when-clocks-differ": Scenario(
+        rules={"pay:salaries": _pinned("alpha"), "shop:web": _service("gamma")},
+        programs={"pay:salaries": _JOB},
+        manual=("pay",),
+        commands=(
+            (28.0, "gamma", Action.STOP, "shop:web"),
+            (35.0, "alpha", Action.START, "pay:salaries"),
+        ),
+        faults=(Fault(0.0, "clock", ("gamma",), value=60.0),),
+    ),
+    "manually-started-init-job-is-overtaken": Scenario(
+        rules={"shop:migrate": _init_job("gamma"), "shop:web": _service("beta", sequence=2)},
+        programs={"shop:migrate": _LONG_JOB},
+        faults=(Fault(0.1, "start manually", ("gamma", "shop:migrate")),),
+    ),
+    "disable-stops-a-starting-program": Scenario(
+        rules={"shop:migrate": _init_job("gamma"), "shop:web": _service("beta", sequence=2)},
+        programs={"shop:migrate": _LONG_JOB},
+        commands=((30.0, "alpha", Action.DISABLE, "shop:migrate"),),
+    ),
+    "crash-is-missed-when-all-agents-restart": Scenario(
+        rules={"shop:db": _service("gamma")},
+        faults=(
+            Fault(30.0, "restart all agents", (), 5.0),
+            Fault(32.0, "crash", ("gamma", "shop:db")),
+        ),
     ),
     "init-job-survives-the-loss-of-the-master": Scenario(
         rules={"shop:migrate": _init_job("gamma"), "shop:web": _service("beta", sequence=2)},
