@@ -42,12 +42,15 @@ class Builder:
     """A history of three hosts that have all programs from time 0 on.
 
     Args:
-        sequence: the start sequence of every application.
+        sequences: the start sequences of applications; 1 for all others.
         options: further fields of the `Configuration`.
     """
 
-    def __init__(self, rules: dict[str, ProcessRule], sequence: int = 1, **options: Any) -> None:
-        applications = {application_of(name): ApplicationRule(sequence) for name in rules}
+    def __init__(
+        self, rules: dict[str, ProcessRule], sequences: dict[str, int] | None = None, **options: Any
+    ) -> None:
+        names = map(application_of, rules)
+        applications = {name: ApplicationRule((sequences or {}).get(name, 1)) for name in names}
         self.history = History(
             Configuration(hosts=HOSTS, programs=rules, applications=applications, **options)
         )

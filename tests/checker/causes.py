@@ -12,6 +12,7 @@ from enum import Enum, auto
 from typing import Final
 
 from supvisors.model import ConciliationStrategy, RunningFailureStrategy, StartingFailureStrategy
+from tests.checker.desired import Write
 from tests.checker.failures import (
     HOST_ENDINGS,
     RESTART_WINDOW_S,
@@ -86,6 +87,7 @@ class Causes:
 
     Attributes:
         failures: by slot.
+        failovers: by application, the events after which it may start again as a whole.
         of_start: by run, the causes that were still unused at its start. Empty for a start
             without a cause.
         of_stop: by run, the causes that can explain why an agent stopped it.
@@ -101,12 +103,12 @@ class Causes:
         self.over_limit: set[Run] = set()
         self._all: dict[Slot, list[Cause]] = {}
         self._used: set[Cause] = set()
-        failovers = {
+        self.failovers = {
             name: list(self._failovers(name)) for name in cluster.configuration.applications
         }
         for slot in cluster.slots:
             causes = [*self._requests(slot), *self._replacements(slot), *self._strategies(slot)]
-            causes += [_for_slot(cause, slot) for cause in failovers[slot.application]]
+            causes += [_for_slot(cause, slot) for cause in self.failovers[slot.application]]
             self._all[slot] = causes
             self._match(slot)
 
@@ -188,22 +190,36 @@ class Causes:
             yield self._cause(Kind.RULE, 0.0, None)
         for command in slot.commands:
             named = self._cause(Kind.PROGRAM_COMMAND, command.issued_s, command)
-            whole = replace(named, kind=Kind.APPLICATION_COMMAND)
             match command.action:
                 case Action.START | Action.START_HERE | Action.RESTART:
                     yield replace(named, restarts=command.action in RESTART_ACTIONS)
                 case Action.ROLLING_RESTART:
                     yield replace(named, restarts=True, after=_HAS_RUN)
                 case Action.ENABLE:
-                    yield replace(named, after=_ANY if slot.is_automatic else _UNFINISHED)
-                case Action.START_APPLICATION if slot.rule.start_sequence > 0:
-                    is_done = slot.rule.wait_exit and self._is_in_service(slot, whole)
-                    yield replace(whole, after=_ANY - {Ending.COMPLETED}) if is_done else whole
-                case Action.RESTART_APPLICATION:
-                    yield _for_slot(replace(whole, restarts=True), slot)
+                    switches = (slot.stopped, slot.disabled)
+                    is_lifted = any(s.possibly_set(named.at_s, named.known_s) for s in switches)
+                    may_repeat = slot.is_automatic and is_lifted
+                    yield replace(named, after=_ANY if may_repeat else _UNFINISHED)
+                case Action.START_APPLICATION | Action.RESTART_APPLICATION:
+                    yield self._application_request(slot, command)
                 case Action.END_CLUSTER:
                     after = _ANY if slot.is_automatic else _UNFINISHED
-                    yield replace(whole, restarts=True, after=after)
+                    yield replace(named, kind=Kind.APPLICATION_COMMAND, restarts=True, after=after)
+
+    def _application_request(self, slot: Slot, command: Command) -> Cause:
+        """Return one slot's share of the start or restart of its application."""
+        cause = self._cause(Kind.APPLICATION_COMMAND, command.issued_s, command)
+        cause = replace(cause, restarts=command.action is Action.RESTART_APPLICATION)
+        if slot.rule.start_sequence > 0:
+            is_done = (
+                not cause.restarts and slot.rule.wait_exit and self._is_in_service(slot, cause)
+            )
+            return replace(cause, after=_ANY - {Ending.COMPLETED}) if is_done else cause
+        if cause.restarts and self._cluster.possibly_alive(slot, command):
+            return replace(cause, after=_HAS_RUN)  # it may complete before it is stopped
+        # Starting an application that has no process is a restart too.
+        is_idle = idle_s(self._cluster, slot.application, cause.at_s, cause.known_s) < NEVER
+        return replace(cause, after=_UNFINISHED if cause.restarts or is_idle else frozenset())
 
     def _is_in_service(self, slot: Slot, cause: Cause) -> bool:
         """Return whether a program that depends on an init job ran while a start was handled."""
@@ -258,6 +274,12 @@ class Causes:
         for failure in self.application_failures(slot, RunningFailureStrategy.STOP_APPLICATION):
             cause = self._cause(Kind.ORDERED_FAILOVER, cleared_s(self._cluster, failure), None)
             yield _for_slot(replace(cause, restarts=True, exemption=failure.exemption), slot)
+        # The starting failure strategy STOP acts like STOP_APPLICATION.
+        for other in filter(_stops_application, self._cluster.members(slot.application)):
+            for run in (run for run in other.runs if run.ending is Ending.START_FAILED):
+                at_s = cleared_s(self._cluster, Failure(other, run, run.end_s, is_loss=False))
+                cause = self._cause(Kind.ORDERED_FAILOVER, at_s, None)
+                yield _for_slot(replace(cause, after=frozenset({Ending.COMPLETED})), slot)
 
     def _failovers(self, application: str) -> Iterator[Cause]:
         """Yield a cause for each event that may leave an application without a live process."""
@@ -279,12 +301,13 @@ class Causes:
         """Yield an event for each run that must start again because of its host."""
         lost = {failure.run for failure in self.failures[slot] if failure.is_loss}
         latest_first = sorted(self._replacements(slot), key=lambda cause: -cause.at_s)
-        for (run, _), cause in {(c.source, c.exemption): c for c in latest_first}.items():
+        incidents = {(c.source, c.exemption, c.known_s): c for c in latest_first}
+        for (run, _, _), cause in incidents.items():
             if isinstance(run, Run) and (run in lost or run.ending is Ending.SHUT_DOWN):
                 known_s = self._calm_after(max(cause.at_s, self._back_s(run, cause.at_s)))
                 yield Cause(Kind.ORDERED_FAILOVER, cause.at_s, known_s, exemption=cause.exemption)
         for run in (run for run in slot.runs if run.ending is Ending.STOPPED_BY_AGENT):
-            for drain in self._cluster.drained[run.host].possibly_set(run.stopping_s):
+            for drain in self._drains(slot, run, run.stopping_s):
                 at_s = max(drain.issued_s, run.start_s)
                 yield Cause(Kind.ORDERED_FAILOVER, at_s, self._calm_after(run.end_s))
 
@@ -301,20 +324,19 @@ class Causes:
         return sorted(times_s)
 
     def _cold_starts_s(self) -> list[float]:
-        """Return the times at which every director had rebooted since the previous such time."""
+        """Return when a director came back from an incident that no director has outlived."""
         voters = set(self._cluster.configuration.voters)
-        boots = [
-            (fault.end_s, fault.hosts[0])
+        outages = [
+            fault
             for fault in self._cluster.history.faults
-            if fault.kind is FaultKind.HOST_DOWN and fault.start_s > 0.0 and fault.end_s < NEVER
+            if fault.kind in (FaultKind.HOST_DOWN, FaultKind.ORPHANED) and fault.hosts[0] in voters
         ]
         times_s = []
-        booted: set[str] = set()
-        for at_s, host in sorted(boots):
-            booted.add(host)
-            if booted >= voters:
+        for at_s in sorted(f.end_s for f in outages if f.start_s > 0.0 and f.end_s < NEVER):
+            recent = [f for f in outages if f.start_s <= at_s <= self._calm_after(f.end_s)]
+            if {f.hosts[0] for f in recent if f.start_s > 0.0 or f.end_s > at_s} == voters:
                 times_s.append(at_s)
-                booted.clear()
+                outages = [f for f in outages if f.end_s > at_s]
         return times_s
 
     # --- causes of stops --------------------------------------------------------------------
@@ -347,8 +369,13 @@ class Causes:
             is_due = cause.restarts and cause.at_s <= at_s and run.start_s <= cause.known_s
             if is_due and cause not in self._used:
                 yield cause
-        for write in self._cluster.drained[run.host].possibly_set(run.start_s, at_s):
+        for write in self._drains(slot, run, run.start_s):
             yield Cause(Kind.DRAIN, write.issued_s, source=write.source)
+
+    def _drains(self, slot: Slot, run: Run, since_s: float) -> list[Write]:
+        """Return the drains that may have moved a run, which takes a second allowed host."""
+        drains = self._cluster.drained[run.host].possibly_set(since_s, run.stopping_s)
+        return drains if set(slot.hosts) - {run.host} else []
 
     def _other_stops(self, slot: Slot, run: Run) -> Iterator[Cause]:
         cluster = self._cluster
@@ -368,8 +395,7 @@ class Causes:
 
     def _may_fail_start(self, slot: Slot, stopped: Run) -> bool:
         """Return whether a slot may have stopped its application by failing to start."""
-        rule = slot.rule
-        if not rule.required or rule.starting_failure_strategy is not StartingFailureStrategy.STOP:
+        if not _stops_application(slot):
             return False
         at_s = stopped.stopping_s
         runs = [run for run in slot.runs if run.start_s <= at_s]
@@ -379,13 +405,18 @@ class Causes:
         ):
             return True
         # It may also have failed without a run, because it is disabled or fits nowhere.
-        is_done = rule.wait_exit and any(stopped.start_s <= run.end_s <= at_s for run in runs)
+        is_done = slot.rule.wait_exit and any(stopped.start_s <= run.end_s <= at_s for run in runs)
         return not (is_done or any(self._is_known_to_run(slot, run, at_s) for run in runs))
 
     def _is_known_to_run(self, slot: Slot, run: Run, at_s: float) -> bool:
         return self._cluster.reported_s(run, slot.ready_s(run)) <= at_s and (
             run.is_alive(at_s) or run.ending is Ending.STOPPED_BY_AGENT
         )
+
+
+def _stops_application(slot: Slot) -> bool:
+    rule = slot.rule
+    return rule.required and rule.starting_failure_strategy is StartingFailureStrategy.STOP
 
 
 def _for_slot(cause: Cause, slot: Slot) -> Cause:

@@ -49,10 +49,24 @@ def _unfinished_work(cluster: Cluster, command: Command) -> Iterator[tuple[Run |
                 for run in _known_runs(cluster, slot, command) if slot.rule.single else ():
                     if run.host in command.targets and run.is_alive(at_s):
                         yield run, f"{run} was still there"
+                    elif run.host in command.targets and _is_moving(cluster, slot, run, command):
+                        yield run, f"{slot} had not started elsewhere"
         return
     for slot in cluster.slots:
         if command in slot.commands and _is_uncontested(cluster, slot, command, at_s):
             yield from _unfinished_slot(cluster, slot, command)
+
+
+def _is_moving(cluster: Cluster, slot: Slot, run: Run, drain: Command) -> bool:
+    """Return whether the replacement of a drained run was still starting at the response."""
+    at_s = drain.answered_s
+    later = [other for other in slot.runs if other.start_s >= run.end_s]
+    return (
+        run.ending is Ending.STOPPED_BY_AGENT
+        and any(other.start_s <= at_s + cluster.deadlines.message_s for other in later)
+        and not _has_restarted(slot, drain, at_s)
+        and _is_uncontested(cluster, slot, drain, at_s + cluster.deadlines.message_s)
+    )
 
 
 def _unfinished_slot(
@@ -173,7 +187,7 @@ def _check_drains(cluster: Cluster, report: Report) -> None:
             and slot.rule.single
             and cluster.timeline.calm_after(drain.acknowledged_s) < run.start_s
             and not cluster.is_manual(slot, run)
-            and not failed_hosts(slot)  # a program that fails everywhere else returns
+            and not slot.failed_hosts  # a program that fails everywhere else returns
         ):
             detail = f"{run} was placed on a drained host, after {drain}"
             violation = Violation(Property.COMMANDS, "drain-ignored", run.start_s, detail)
@@ -185,13 +199,8 @@ def _check_drains(cluster: Cluster, report: Report) -> None:
                 drain is not None
                 and not (cluster.is_manual(slot, run) and run.start_s > drain.issued_s)
                 and not slot.disabled.possibly_set(cluster.now_s)
-                and cluster.fitting_hosts(slot, cluster.now_s, failed_hosts(slot))
+                and cluster.fitting_hosts(slot, cluster.now_s, slot.failed_hosts)
             ):
                 detail = f"{run} fits elsewhere, and was not moved after {drain}"
                 violation = cluster.overdue(Property.COMMANDS, "drain-unfinished", detail)
                 report.add(violation, drain.exemption)
-
-
-def failed_hosts(slot: Slot) -> set[str]:
-    """Return the hosts that have failed to start a slot."""
-    return {run.host for run in slot.runs if run.ending is Ending.START_FAILED}

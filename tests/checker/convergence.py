@@ -4,7 +4,6 @@ from __future__ import annotations
 
 from supvisors.model import ConciliationStrategy, RunningFailureStrategy, StartingFailureStrategy
 from tests.checker.causes import ORDERED, Causes, Kind
-from tests.checker.commands import failed_hosts
 from tests.checker.desired import Write
 from tests.checker.failures import (
     HOST_ENDINGS,
@@ -60,7 +59,7 @@ def _check_is_rightly_down(cluster: Cluster, causes: Causes, slot: Slot, report:
         runs = [last, *(r for r in slot.duplicates(last) if calm_after(r.end_s) > last.end_s)]
         if not all(_needs_replacement(cluster, causes, slot, run) for run in runs):
             return
-        avoid = failed_hosts(slot) | _timed_out_hosts(causes, runs)
+        avoid = slot.failed_hosts | _timed_out_hosts(causes, runs)
     if not cluster.fitting_hosts(slot, now_s, avoid):
         return
     exemption = request.exemption
@@ -98,7 +97,8 @@ def _newer_request(cluster: Cluster, slot: Slot, last: Run) -> Write | None:
         if isinstance(command, Command) and command.issued_s >= known_s:
             # Starting an application that is in service does not repeat its jobs.
             is_done = last.ending is Ending.COMPLETED
-            if not (is_done and command.action is Action.START_APPLICATION):
+            is_whole = command.action is Action.START_APPLICATION
+            if not (is_done and is_whole) or cluster.finds_all_down(command):
                 return write
     return None
 
@@ -107,6 +107,8 @@ def _needs_replacement(cluster: Cluster, causes: Causes, slot: Slot, run: Run) -
     """Return whether the way in which a run ended obliges the cluster to start another."""
     is_restarting = slot.rule.running_failure_strategy in RESTARTING
     is_rolling = any(command.action is Action.ROLLING_RESTART for command in slot.commands)
+    is_back = cluster.timeline.is_back(run.host, run.end_s)
+    must_move = is_restarting or slot.ready_s(run) == NEVER
     match run.ending:
         case Ending.COMPLETED:
             return False
@@ -118,9 +120,9 @@ def _needs_replacement(cluster: Cluster, causes: Causes, slot: Slot, run: Run) -
         case Ending.START_FAILED:
             return not (slot.rule.wait_exit or is_rolling or _may_be_given_up(cluster, slot))
         case Ending.POWER_LOST | Ending.SHUT_DOWN:
-            is_back = cluster.timeline.next_boot(run.host, run.end_s) < NEVER
-            must_move = is_restarting or slot.ready_s(run) == NEVER
             return is_back or (run.ending is Ending.POWER_LOST and must_move)
+        case Ending.UPDATED | Ending.UNFINISHED_UPDATE:
+            return is_back or must_move  # without a report, the run was lost with its host
         case Ending.STOPPED_BY_AGENT:
             final = {ConciliationStrategy.STOP, ConciliationStrategy.RUNNING_FAILURE}
             is_stuck = is_rolling and run.host not in cluster.fitting_hosts(slot, cluster.now_s)
@@ -130,7 +132,8 @@ def _needs_replacement(cluster: Cluster, causes: Causes, slot: Slot, run: Run) -
 
 def _is_updated_in_place(cluster: Cluster, run: Run) -> bool:
     reboot_s = cluster.timeline.next_boot(run.host, run.end_s)
-    return any(run.end_s <= at_s < reboot_s for at_s in updates_s(cluster, run))
+    times_s = [at_s for at_s in updates_s(cluster, run) if run.end_s <= at_s < reboot_s]
+    return any(cluster.timeline.is_back(run.host, at_s) for at_s in times_s)
 
 
 def _timed_out_hosts(causes: Causes, runs: list[Run]) -> set[str]:
@@ -150,15 +153,18 @@ def _is_held_up(cluster: Cluster, causes: Causes, slot: Slot) -> bool:
     """Return whether a failure of another program may keep a slot down."""
     starts_s = [write.issued_s for write in slot.stopped.clearing_writes(cluster.now_s)]
     for failure in causes.application_failures(slot, RunningFailureStrategy.STOP_APPLICATION):
-        run = failure.run
-        is_back = failure.is_loss and cluster.timeline.next_boot(run.host, run.end_s) < NEVER
-        is_back = is_back and run.ending in HOST_ENDINGS and _can_start(cluster, failure.slot)
+        is_back = failure.is_loss and cluster.timeline.is_back(failure.run.host, failure.at_s)
+        is_back = is_back and _can_start(cluster, failure.slot)
         if not is_back and max(starts_s) < cluster.timeline.calm_after(failure.at_s):
             return True
     last = slot.last_ended(cluster.now_s)
     kinds = {cause.kind for cause in causes.current(slot, cluster.now_s)}
-    is_first_start = last is None or slot.ready_s(last) == NEVER
-    is_first_start = is_first_start or bool(kinds & {*ORDERED, Kind.ORDERED_FAILOVER})
+    is_first_start = (
+        last is None
+        or slot.ready_s(last) == NEVER
+        or bool(kinds & {*ORDERED, Kind.ORDERED_FAILOVER})
+        or any(last.start_s <= each.known_s for each in causes.failovers[slot.application])
+    )
     for other in cluster.members(slot.application):
         if other is slot or not is_blocking(other) or _is_satisfied(cluster, causes, other):
             continue
@@ -204,6 +210,7 @@ def _check_application_strategy(
         or cluster.reported_s(run, slot.ready_s(run)) > run.end_s
         or (not failure.is_loss and cluster.down_before_report_s(run, run.end_s) < NEVER)
         or not _is_left_alone(cluster, slot, run.start_s)
+        or _may_be_superseded(cluster, slot, run)
     ):
         return
     for other in cluster.members(slot.application):
@@ -211,6 +218,15 @@ def _check_application_strategy(
             if survivor.start_s < run.end_s and _is_left_alone(cluster, other, run.start_s):
                 detail = f"{failure.strategy} of {run} has not stopped {survivor}"
                 report.add(cluster.overdue(Property.CONVERGENCE, "strategy-ignored", detail))
+
+
+def _may_be_superseded(cluster: Cluster, slot: Slot, run: Run) -> bool:
+    """Return whether a restart or an update may have replaced a run before its failure was seen."""
+    reported_s = cluster.reported_s(run, run.end_s)
+    return any(at_s <= reported_s for at_s in updates_s(cluster, run)) or any(
+        command.action is Action.ROLLING_RESTART and run in cluster.possibly_alive(slot, command)
+        for command in slot.commands
+    )
 
 
 def _is_left_alone(cluster: Cluster, slot: Slot, since_s: float) -> bool:

@@ -50,26 +50,31 @@ def failures_of(cluster: Cluster, slot: Slot) -> Iterator[Failure]:
             conciliations(cluster, slot, run)
         ):
             yield Failure(slot, run, run.stopping_s, is_loss=False)
-        lost_s = _lost_s(cluster, run)
-        if lost_s < NEVER:
+        for lost_s in _losses_s(cluster, run):
             had_ended = run.end_s < lost_s and run.ending not in HOST_ENDINGS
             yield Failure(slot, run, lost_s, True, Exemption.UNREPORTED_END if had_ended else None)
 
 
-def _lost_s(cluster: Cluster, run: Run) -> float:
-    """Return from when the master may consider a run lost with its host, or `NEVER`."""
+def _losses_s(cluster: Cluster, run: Run) -> list[float]:
+    """Return the times at which the master may consider a run lost with its host.
+
+    A run that survives one loss, for example in a partition, can be lost again.
+    """
     timeline = cluster.timeline
     times_s = [loss.at_s for loss in cluster.history.losses if loss.host == run.host]
+    if any(at_s < run.start_s for at_s in times_s) and timeline.is_partitioned(
+        run.host, run.start_s
+    ):
+        times_s.append(run.start_s)  # a command that was delayed beyond the declaration
     times_s += [fault.start_s for fault in timeline.faults(FaultKind.ORPHANED, run.host)]
     times_s += [
         each.end_s
         for each in cluster.history.installations
         if (each.host, each.program, each.ending) == (run.host, run.program, Ending.POWER_LOST)
     ]
-    if timeline.is_partitioned(run.host, run.start_s):
-        times_s.append(run.start_s)  # a command that was delayed beyond the declaration
     reported_s = cluster.reported_s(run, run.end_s)
-    return min((at_s for at_s in times_s if run.start_s <= at_s <= reported_s), default=NEVER)
+    times_s = sorted({at_s for at_s in times_s if run.start_s <= at_s <= reported_s})
+    return times_s[:1] + [at_s for at_s in times_s[1:] if at_s <= run.end_s]
 
 
 def conciliations(cluster: Cluster, slot: Slot, run: Run) -> set[ConciliationStrategy]:

@@ -2,13 +2,17 @@
 
 from __future__ import annotations
 
+from typing import Final
+
 from supvisors.model import StartingFailureStrategy
 from tests.checker.causes import ORDERED, Cause, Causes, Kind
-from tests.checker.failures import HOST_ENDINGS
-from tests.checker.history import NEVER, Action, Command, Ending, Origin, Run
+from tests.checker.failures import HOST_ENDINGS, RESTARTING
+from tests.checker.history import NEVER, Action, Command, Ending, Origin, Run, application_of
 from tests.checker.report import Exemption, Property, Report, Violation
 from tests.checker.safety import agent_starts, partition
 from tests.checker.slots import Cluster, Slot
+
+_TOO_LATE: Final = "started together with it, or later"
 
 
 def is_blocking(slot: Slot) -> bool:
@@ -26,14 +30,61 @@ def check_start_order(cluster: Cluster, causes: Causes, report: Report) -> None:
             continue
         earlier = cluster.earlier(slot)
         for other in earlier + _earlier_applications(cluster, slot, found):
-            why = _in_progress(cluster, other, run.start_s)
-            if not why and other in earlier and _is_missing(other, found, run.start_s):
-                why = "had not started"
+            why = _in_progress(cluster, other, found, run.start_s)
+            if other in earlier and _is_missing(cluster, other, found, run.start_s):
+                why = why or "had not started"
+            if _is_overtaken(cluster, causes, other, run, found):
+                why = why or _TOO_LATE
             if why:
-                detail = f"{run} did not wait for {other}, which {why}"
-                hosts = [run.host, *(each.host for each in other.runs)]
-                violation = Violation(Property.ORDER, "start", run.start_s, detail)
-                report.add(violation, partition(cluster, run.start_s, *hosts))
+                _report_order(cluster, run, other, why, report)
+
+
+def _report_order(cluster: Cluster, run: Run, earlier: Slot, why: str, report: Report) -> None:
+    detail = f"{run} did not wait for {earlier}, which {why}"
+    hosts = [run.host, *(each.host for each in earlier.runs)]
+    violation = Violation(Property.ORDER, "start", run.start_s, detail)
+    report.add(violation, partition(cluster, run.start_s, *hosts))
+
+
+def _is_overtaken(
+    cluster: Cluster, causes: Causes, slot: Slot, run: Run, found: list[Cause]
+) -> bool:
+    """Return whether an earlier slot had the same causes as a run, and was started too late."""
+    since_s = min(cause.at_s for cause in found)
+    first = next((each for each in slot.runs if each.start_s >= since_s), None)
+    if first is None or first.origin is not Origin.AGENT:
+        return False
+    members = cluster.members(slot.application)
+    is_foreign = slot.application != application_of(run.program)
+    if is_foreign and any(is_blocking(each) or causes.failures[each] for each in members):
+        return False  # a failure may have held up the earlier application
+    its_causes = _application_start(causes, slot, first)
+    return (
+        {(c.kind, c.at_s) for c in its_causes} == {(c.kind, c.at_s) for c in found}
+        and all(
+            _is_over(cluster, each, run.start_s) for each in slot.runs if each.start_s < since_s
+        )
+        and not _may_be_stopped(slot, found, since_s, run.start_s)
+        and _had_to_precede(cluster, slot, first, run)
+    )
+
+
+def _is_over(cluster: Cluster, run: Run, at_s: float) -> bool:
+    is_stopped = run.ending is Ending.STOPPED_BY_AGENT
+    return (run.end_s if is_stopped else cluster.reported_s(run, run.end_s)) <= at_s
+
+
+def _had_to_precede(cluster: Cluster, slot: Slot, first: Run, run: Run) -> bool:
+    """Return whether the first run of an earlier slot came too late, although it had a host."""
+    at_s = run.start_s
+    moments_s = [at_s + step * cluster.deadlines.message_s for step in (-1, 0, 1)]
+    return (
+        first.start_s >= moments_s[0]
+        and min(slot.ready_s(first), first.end_s) > at_s
+        and all(run.host in cluster.fitting_hosts(slot, s, slot.failed_hosts) for s in moments_s)
+        and not cluster.timeline.has_fault(run.host, at_s, at_s)  # the command may be an old one
+        and not slot.disabled.possibly_set(moments_s[0], at_s)
+    )
 
 
 def _application_start(causes: Causes, slot: Slot, run: Run) -> list[Cause]:
@@ -67,18 +118,29 @@ def _earlier_applications(cluster: Cluster, slot: Slot, found: list[Cause]) -> l
     ]
 
 
-def _in_progress(cluster: Cluster, slot: Slot, at_s: float) -> str:
+def _may_be_stopped(slot: Slot, found: list[Cause], since_s: float, at_s: float) -> bool:
+    """Return whether a stop may hold that the causes of a start have not all overridden."""
+    starts = {write.source for write in slot.stopped.clears if slot.rule.single}
+    calm_after = slot.stopped.timeline.calm_after
+    is_started = bool(found) and all(cause.source in starts - {None} for cause in found)
+    started_s = min(cause.at_s for cause in found) if is_started else -NEVER
+    return any(
+        calm_after(w.applied_s) > started_s for w in slot.stopped.possibly_set(since_s, at_s)
+    )
+
+
+def _in_progress(cluster: Cluster, slot: Slot, found: list[Cause], at_s: float) -> str:
     """Return in what way the start of a slot is unfinished, or '' if it is not."""
     before_s = at_s - cluster.deadlines.message_s
     runs = [run for run in slot.runs if run.start_s < before_s]
-    if not runs or runs[-1].origin is not Origin.AGENT or slot.stopped.possibly_set(at_s):
+    if not runs or runs[-1].origin is not Origin.AGENT or _may_be_stopped(slot, found, at_s, at_s):
         return ""
     run = runs[-1]
     if any(slot.ready_s(each) <= at_s and each.end_s >= run.start_s for each in slot.runs):
         return ""
     if run.is_alive(at_s) and run.stopping_s > at_s:
         return "was still starting"
-    hosts = cluster.fitting_hosts(slot, at_s)
+    hosts = cluster.fitting_hosts(slot, at_s, slot.failed_hosts)
     is_interrupted = run.end_s < before_s and run.ending in HOST_ENDINGS
     can_run = any(not cluster.timeline.has_fault(host, run.end_s, at_s) for host in hosts)
     if slot.rule.wait_exit and is_interrupted and can_run and not slot.disabled.possibly_set(at_s):
@@ -86,12 +148,16 @@ def _in_progress(cluster: Cluster, slot: Slot, at_s: float) -> str:
     return ""
 
 
-def _is_missing(slot: Slot, found: list[Cause], at_s: float) -> bool:
+def _is_missing(cluster: Cluster, slot: Slot, found: list[Cause], at_s: float) -> bool:
     """Return whether a required earlier slot was never ready for this start of the application."""
     since_s = min(cause.at_s for cause in found)
-    if not is_blocking(slot) or slot.stopped.possibly_set(since_s, at_s):
+    if not is_blocking(slot) or _may_be_stopped(slot, found, since_s, at_s):
         return False
-    is_restart = all(cause.restarts for cause in found)
+    is_restart = all(
+        cause.restarts
+        or (isinstance(cause.source, Command) and cluster.finds_all_down(cause.source))
+        for cause in found
+    )
     is_restart = is_restart and not slot.disabled.possibly_set(since_s, at_s)
     for run in slot.runs:
         if slot.ready_s(run) > at_s:
@@ -105,42 +171,67 @@ def _is_missing(slot: Slot, found: list[Cause], at_s: float) -> bool:
 def _check_ordered_failover(
     cluster: Cluster, causes: Causes, slot: Slot, run: Run, report: Report
 ) -> None:
-    """Check that the init jobs run again after an application was lost as a whole."""
-    lost = slot.last_ended(run.start_s)
-    if lost is None or lost.ending not in HOST_ENDINGS or not _was_last(cluster, slot, lost, run):
+    """Check that an application that was lost as a whole starts in order, init jobs first."""
+    at_s = run.start_s
+    lost = slot.last_ended(at_s)
+    if lost is None or not _was_last(cluster, causes, slot, lost, run):
         return
-    if any(isinstance(cause.source, Command) for cause in causes.current(slot, run.start_s)):
+    if any(isinstance(cause.source, Command) for cause in causes.current(slot, at_s)):
         return
-    for job in cluster.earlier(slot):
-        done = job.last_ended(lost.end_s)
-        if (
-            job.rule.wait_exit
-            and done is not None
-            and done.ending is Ending.COMPLETED
-            and job.stopped.certainly_cleared(run.start_s)
-            and not job.disabled.possibly_set(lost.end_s, run.start_s)
-            and cluster.fitting_hosts(job, lost.end_s)
-            and cluster.fitting_hosts(job, run.start_s)
-            and not any(lost.end_s <= each.start_s <= run.start_s for each in job.runs)
-        ):
-            detail = f"{run} replaced a lost application without running {job} first"
-            violation = Violation(Property.JOB_ONCE, "skipped-in-failover", run.start_s, detail)
-            report.add(violation, partition(cluster, run.start_s, run.host))
+    for other in cluster.earlier(slot):
+        last = other.last_ended(lost.end_s)
+        if last is None or other.stopped.possibly_set(lost.end_s, at_s):
+            continue
+        first = next((each for each in other.runs if each.start_s >= lost.end_s), None)
+        is_job = other.rule.wait_exit and last.ending is Ending.COMPLETED
+        is_moved = (
+            last.ending is Ending.POWER_LOST and other.rule.running_failure_strategy in RESTARTING
+        )
+        if is_job and (first is None or first.start_s > at_s):
+            if _could_run(cluster, other, lost.end_s, run):
+                detail = f"{run} replaced a lost application without running {other} first"
+                violation = Violation(Property.JOB_ONCE, "skipped-in-failover", at_s, detail)
+                report.add(violation, partition(cluster, at_s, run.host))
+        elif why := _in_progress(cluster, other, [], at_s):
+            _report_order(cluster, run, other, why, report)
+        elif (is_job or is_moved) and first and _had_to_precede(cluster, other, first, run):
+            _report_order(cluster, run, other, _TOO_LATE, report)
 
 
-def _was_last(cluster: Cluster, slot: Slot, lost: Run, replacement: Run) -> bool:
+def _could_run(cluster: Cluster, slot: Slot, since_s: float, run: Run) -> bool:
+    """Return whether a slot was wanted, and fitted on a host in contact, when a run started."""
+    at_s = run.start_s
+    hosts = cluster.fitting_hosts(slot, at_s, slot.failed_hosts)
+    is_disturbed = cluster.timeline.is_disturbed
+    return (
+        slot.stopped.certainly_cleared(at_s) is not None
+        and not slot.disabled.possibly_set(since_s, at_s)
+        and bool(cluster.fitting_hosts(slot, since_s))
+        and any(host == run.host or not is_disturbed(host, since_s, at_s) for host in hosts)
+    )
+
+
+def _was_last(cluster: Cluster, causes: Causes, slot: Slot, lost: Run, replacement: Run) -> bool:
     """Return whether the master had to know that a host took a whole application with it."""
     down_s = cluster.down_before_report_s(lost, lost.end_s)
     since_s = min(lost.stopping_s, lost.end_s) - cluster.deadlines.stop_timeout_s
-    if down_s == NEVER or cluster.reported_s(lost, slot.ready_s(lost)) > since_s:
+    is_known = cluster.reported_s(lost, slot.ready_s(lost)) <= since_s
+    if lost.ending not in HOST_ENDINGS or down_s == NEVER or not is_known:
         return False
     return all(
         run.start_s >= replacement.start_s - cluster.deadlines.message_s
+        or (run.start_s > down_s and _is_repair(causes.of_start.get(run, []), since_s))
         or cluster.reported_s(run, run.end_s) <= since_s
         or (run.host == lost.host and run.ending in HOST_ENDINGS and since_s < run.end_s <= down_s)
         for member in cluster.members(slot.application)
         for run in member.runs
     )
+
+
+def _is_repair(found: list[Cause], since_s: float) -> bool:
+    """Return whether only failures since a time explain a start."""
+    is_requested = any(isinstance(cause.source, Command) for cause in found)
+    return not is_requested and min((cause.at_s for cause in found), default=since_s) > since_s
 
 
 def check_stop_order(cluster: Cluster, causes: Causes, report: Report) -> None:

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 
 from tests.checker.causes import Causes
-from tests.checker.history import NEVER, Action, Ending, Origin, Run
+from tests.checker.history import NEVER, Action, Command, Ending, Origin, Run
 from tests.checker.report import Exemption, Property, Report, Violation
 from tests.checker.slots import Cluster, Slot
 
@@ -109,6 +109,8 @@ def _check_start_is_allowed(cluster: Cluster, slot: Slot, run: Run, report: Repo
         if run.start_s < write.acknowledged_s + cluster.deadlines.message_s:
             continue  # the start was already on its way
         is_received = run.start_s > timeline.delivered(write.acknowledged_s, write.host, run.host)
+        if isinstance(write.source, Command) and write.host in cluster.configuration.voters:
+            is_received = is_received or run.host == write.host
         violation = Violation(Property.STOP_HOLDS, kind, run.start_s, f"{run} came after {write}")
         report.add(violation, write.exemption or (None if is_received else Exemption.PARTITION))
 

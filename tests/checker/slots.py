@@ -53,6 +53,11 @@ class Slot:
     def application(self) -> str:
         return application_of(self.program)
 
+    @property
+    def failed_hosts(self) -> set[str]:
+        """The hosts that have failed to start it."""
+        return {run.host for run in self.runs if run.ending is Ending.START_FAILED}
+
     def alive(self, at_s: float) -> list[Run]:
         """Return the runs that are alive at a time."""
         return [run for run in self.runs if run.is_alive(at_s)]
@@ -137,6 +142,25 @@ class Cluster:
     def is_unknown(self, run: Run, at_s: float) -> bool:
         """Return whether the master may not know yet of a run that it did not start."""
         return run.origin is not Origin.AGENT and at_s < self.reported_s(run, run.start_s)
+
+    def possibly_alive(self, slot: Slot, command: Command) -> list[Run]:
+        """Return the runs of a slot that may seem alive to the master when it handles a command."""
+        known_s = self.timeline.calm_after(command.issued_s)
+        runs = (run for run in slot.runs if run.start_s <= known_s)
+        return [run for run in runs if self.reported_s(run, run.end_s) > command.issued_s]
+
+    def finds_all_down(self, command: Command) -> bool:
+        """Return whether a start of an application certainly found none of its programs alive."""
+        since_s = command.issued_s - self.deadlines.message_s
+        until_s = command.issued_s + self.deadlines.message_s
+        members = self.members(command.targets[0])
+        others = {other for slot in members for other in slot.commands} - {command}
+        runs = [run for slot in members for run in self.possibly_alive(slot, command)]
+        return (
+            self.timeline.is_calm(since_s, until_s)
+            and not any(since_s <= other.issued_s <= until_s for other in others)
+            and all(run.origin is Origin.AGENT and run.start_s >= command.issued_s for run in runs)
+        )
 
     def quiet_since_s(self, at_s: float) -> float:
         """Return the time of the last fault, command or unprompted exit up to `at_s`."""
@@ -225,21 +249,19 @@ class Cluster:
 
     def _add_command(self, slot: Slot, command: Command) -> None:
         write = Write.of(command, self.timeline)
-        has_sequence = slot.rule.start_sequence > 0
+        is_included = slot.rule.start_sequence > 0 or command.action not in APPLICATION_ACTIONS
         match command.action:
             case Action.STOP | Action.STOP_APPLICATION:
                 slot.stopped.sets.append(
                     write.uncertain() if self._is_fenced(slot, write) else write
                 )
-            case Action.START:
+            case Action.START | Action.START_APPLICATION if is_included:
                 slot.stopped.clears.append(write)
-            case Action.START_APPLICATION if has_sequence:
-                slot.stopped.clears.append(write)
-            case Action.RESTART | Action.RESTART_APPLICATION:
-                # A restart need not start a stopped replica, or a stopped sequence 0 program.
-                is_named = command.action is Action.RESTART
-                is_certain = slot.rule.single and (is_named or has_sequence)
-                slot.stopped.clears.append(write if is_certain else write.uncertain())
+            case Action.RESTART | Action.RESTART_APPLICATION if is_included:
+                # A restart need not start a stopped replica.
+                slot.stopped.clears.append(write if slot.rule.single else write.uncertain())
+            case Action.RESTART_APPLICATION if self.possibly_alive(slot, command):
+                slot.stopped.clears.append(write.uncertain())
             case Action.START_HERE:
                 slot.stopped.clears.append(write.uncertain())
             case Action.DISABLE:

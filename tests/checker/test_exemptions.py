@@ -118,3 +118,18 @@ def test_program_may_stay_down_after_an_update_that_did_not_finish() -> None:
     history = Builder({DB: rule()})
     history.run(DB, "alpha", 1, 50, Ending.UNFINISHED_UPDATE)
     assert history.exemptions() == {Exemption.UNFINISHED_UPDATE}
+
+
+@pytest.mark.parametrize(("host", "is_excused"), [("alpha", True), ("beta", False)])
+def test_partition_does_not_excuse_the_host_that_acknowledged_the_stop(
+    host: str, is_excused: bool
+) -> None:
+    history = Builder({DB: rule()})
+    history.fault(FaultKind.UNREACHABLE, "beta", 100, 120)
+    history.run(DB, "beta", 1, 104, Ending.CRASHED)
+    history.command(Action.STOP, 105, DB, host=host)
+    history.run(DB, "beta", 115, 125, STOPPED)
+    if is_excused:
+        assert history.exemptions() == {Exemption.PARTITION}
+    else:
+        assert history.violations() == {"stop-holds/started"}

@@ -6,8 +6,8 @@ from typing import Final
 
 import pytest
 
-from supvisors.model import ConciliationStrategy
-from tests.checker.builder import Builder, rule
+from supvisors.model import ConciliationStrategy, StartingFailureStrategy
+from tests.checker.builder import HOSTS, Builder, rule
 from tests.checker.check import check
 from tests.checker.history import Action, Ending, FaultKind, Origin, Result
 
@@ -337,3 +337,242 @@ def test_missing_work_is_open_until_the_deadline_and_late_work_is_a_violation() 
         assert violation.is_open is is_open
     history.run(DB, "alpha", 101 + settle_s)
     assert history.violations() == {"convergence/unsettled"}
+
+
+# --- restarts of a whole application ----------------------------------------------------------
+
+
+@pytest.mark.parametrize(
+    ("db_s", "violations"), [(3, set()), (5, {"order/start"}), (9, {"order/start"})]
+)
+@pytest.mark.parametrize("program", [WEB, "office:desk"])
+def test_earlier_program_goes_first_even_if_it_is_not_required(
+    program: str, db_s: float, violations: set[str]
+) -> None:
+    history = Builder({DB: rule(1), program: rule(2)}, sequences={"office": 2})
+    history.run(DB, "beta", db_s)
+    history.run(program, "alpha", 5)
+    assert history.violations() == violations
+
+
+@pytest.mark.parametrize(
+    ("db_s", "web_s", "violations"),
+    [
+        (111, 113, set()),
+        (106, 113, {"order/start"}),
+        (108, 113, {"order/start"}),
+        (111, 111, {"order/start"}),
+    ],
+)
+def test_failover_of_a_whole_application_is_ordered(
+    db_s: float, web_s: float, violations: set[str]
+) -> None:
+    history = Builder({JOB: INIT_JOB, DB: rule(2), WEB: rule(3)})
+    history.run(JOB, "alpha", 1, 5, Ending.COMPLETED)
+    history.run(DB, "alpha", 6, 100, Ending.POWER_LOST)
+    history.run(WEB, "alpha", 8, 100, Ending.POWER_LOST)
+    history.take_down("alpha", 100)
+    history.run(JOB, "beta", 106, 110, Ending.COMPLETED)
+    history.run(DB, "beta", db_s)
+    history.run(WEB, "beta", web_s)
+    assert history.violations() == violations
+
+
+def test_failed_init_job_blocks_the_failover_of_its_application() -> None:
+    history = shop()
+    history.run(DB, "alpha", 6, 100, Ending.POWER_LOST)
+    history.take_down("alpha", 100)
+    history.run(JOB, "beta", 106, 110, Ending.CRASHED)
+    assert history.violations() == set()
+
+
+def test_failover_skips_an_optional_init_job_whose_host_is_away() -> None:
+    history = Builder({JOB: rule(1, wait_exit=True, addresses=("gamma",)), DB: rule(2)})
+    history.run(JOB, "gamma", 1, 5, Ending.COMPLETED)
+    history.run(DB, "alpha", 6, 100, Ending.POWER_LOST)
+    history.take_down("alpha", 100, 110)
+    history.fault(FaultKind.AGENT_DOWN, "gamma", 95, 130)
+    history.run(DB, "alpha", 112)
+    history.run(JOB, "gamma", 131, 135, Ending.COMPLETED)
+    assert history.violations() == set()
+
+
+def test_starting_a_stopped_application_repeats_its_init_job() -> None:
+    history = shop()
+    history.command(Action.STOP_APPLICATION, 50, "shop")
+    history.run(DB, "beta", 6, 51.5, STOPPED)
+    history.command(Action.START_APPLICATION, 100, "shop")
+    history.run(DB, "beta", 106)
+    assert history.violations() == {"order/start", "job-once/not-run"}
+    history.run(JOB, "alpha", 100.1, 105, Ending.COMPLETED)
+    assert history.violations() == set()
+
+
+def test_starting_an_idle_application_may_restart_a_crashed_sequence_0_program() -> None:
+    history = Builder({DB: rule(0, "CONTINUE")})
+    history.command(Action.START, 10, DB)
+    history.run(DB, "alpha", 10.1, 50, Ending.CRASHED)
+    history.command(Action.START_APPLICATION, 100, "shop")
+    history.run(DB, "alpha", 100.1)
+    assert history.violations() == set()
+
+
+@pytest.mark.parametrize(
+    ("end_s", "ending", "violations"),
+    [
+        (50.2, Ending.COMPLETED, set()),
+        (20, Ending.COMPLETED, {"job-once/repeated"}),
+        (20, Ending.STOPPED_BY_SUPERVISORCTL, {"stop-holds/started", "stop-holds/still-running"}),
+    ],
+)
+def test_restart_of_an_application_includes_sequence_0_only_if_it_runs(
+    end_s: float, ending: Ending, violations: set[str]
+) -> None:
+    history = Builder({DB: rule(0)})
+    history.command(Action.START, 10, DB)
+    history.run(DB, "alpha", 10.1, end_s, ending)
+    history.command(Action.RESTART_APPLICATION, 50, "shop")
+    history.run(DB, "alpha", 52)
+    assert history.violations() == violations
+
+
+@pytest.mark.parametrize("kind", [FaultKind.HOST_DOWN, FaultKind.ORPHANED])
+@pytest.mark.parametrize(("gap_s", "violations"), [(0, set()), (100, {"job-once/repeated"})])
+def test_idle_application_starts_again_only_if_all_directors_restart_together(
+    kind: FaultKind, gap_s: float, violations: set[str]
+) -> None:
+    history = Builder({JOB: rule(1, "CONTINUE")})
+    history.run(JOB, "alpha", 1, 5, Ending.COMPLETED)
+    for number, host in enumerate(HOSTS):
+        history.fault(kind, host, 100 + number * gap_s, 110 + number * gap_s)
+    history.run(JOB, "alpha", 115 + 2 * gap_s, 120 + 2 * gap_s, Ending.COMPLETED)
+    assert history.violations() == violations
+
+
+def test_init_job_may_run_again_after_a_starting_failure_stopped_its_application() -> None:
+    stop = StartingFailureStrategy.STOP
+    db = rule(2, required=True, starting_failure_strategy=stop, addresses=("beta",))
+    history = Builder({JOB: INIT_JOB, DB: db})
+    history.run(JOB, "alpha", 1, 5, Ending.COMPLETED)
+    history.run(DB, "beta", 6, 10, Ending.START_FAILED)
+    history.command(Action.START, 50, DB)
+    history.run(JOB, "alpha", 50.1, 55, Ending.COMPLETED)
+    history.run(DB, "beta", 56)
+    assert history.violations() == set()
+
+
+def test_crash_of_an_outdated_run_need_not_restart_its_application() -> None:
+    history = Builder({DB: rule(1, "RESTART_APPLICATION"), WEB: rule()})
+    history.command(Action.ROLLING_RESTART, 50, DB, WEB)
+    history.run(WEB, "beta", 1, 51.5, STOPPED)
+    history.run(WEB, "beta", 52)
+    history.run(DB, "alpha", 1, 52.5, Ending.CRASHED)
+    history.run(DB, "alpha", 53)
+    assert history.violations() == set()
+
+
+def test_application_starts_again_when_the_partitioned_host_that_stopped_it_returns() -> None:
+    history = Builder({DB: rule(1, "STOP_APPLICATION"), WEB: rule()})
+    history.run(DB, "alpha", 1)
+    history.fault(FaultKind.UNREACHABLE, "alpha", 100, 120)
+    history.declare_lost("alpha", 105)
+    history.run(WEB, "beta", 1, 107, STOPPED)
+    assert history.violations() == {"convergence/not-restarted"}
+    history.run(WEB, "beta", 125)
+    assert history.violations() == set()
+
+
+# --- several events in one run ----------------------------------------------------------------
+
+
+def test_run_that_survived_one_partition_is_replaced_again_in_the_next() -> None:
+    history = Builder({DB: rule()}, conciliation=ConciliationStrategy.INFANTICIDE)
+    history.run(DB, "alpha", 1)
+    for at_s in (100, 200):
+        history.fault(FaultKind.UNREACHABLE, "alpha", at_s, at_s + 20)
+        history.declare_lost("alpha", at_s + 5)
+        history.run(DB, "beta", at_s + 6, at_s + 25, STOPPED)
+    assert history.violations() == set()
+
+
+def test_continue_program_stays_down_if_its_host_returns_only_for_a_moment() -> None:
+    history = Builder({DB: rule(1, "CONTINUE")})
+    history.run(DB, "alpha", 1, 100, Ending.POWER_LOST)
+    history.take_down("alpha", 100, 110)
+    history.take_down("alpha", 110.5)
+    assert history.violations() == set()
+
+
+def test_continue_program_stays_down_if_its_host_is_lost_during_a_reload() -> None:
+    history = Builder({DB: rule(1, "CONTINUE")})
+    history.run(DB, "alpha", 1, 100, Ending.UPDATED)
+    history.fault(FaultKind.AGENT_DOWN, "alpha", 98, 101)
+    history.take_down("alpha", 101)
+    assert history.violations() == set()
+
+
+def test_drain_does_not_stop_a_program_that_has_no_other_host() -> None:
+    history = Builder({DB: rule(addresses=("alpha",))})
+    history.command(Action.DRAIN, 50, "alpha")
+    history.run(DB, "alpha", 1, 51.5, STOPPED)
+    assert history.violations() == {"cause/stop"}
+
+
+def test_enable_does_not_repeat_a_job() -> None:
+    history = Builder({JOB: INIT_JOB})
+    history.run(JOB, "alpha", 1, 5, Ending.COMPLETED)
+    history.command(Action.ENABLE, 50, JOB)
+    history.run(JOB, "alpha", 50.1, 55, Ending.COMPLETED)
+    assert history.violations() == {"job-once/repeated"}
+
+
+@pytest.mark.parametrize(("db_s", "violations"), [(100.1, set()), (105, {"order/start"})])
+def test_start_after_a_stop_is_ordered_while_the_operator_waits(
+    db_s: float, violations: set[str]
+) -> None:
+    history = Builder({DB: rule(1), WEB: rule(2)})
+    history.command(Action.STOP_APPLICATION, 50, "shop")
+    history.run(DB, "alpha", 1, 53, STOPPED)
+    history.run(WEB, "alpha", 3, 51.5, STOPPED)
+    history.command(Action.START_APPLICATION, 100, "shop", until_s=110)
+    history.run(DB, "alpha", db_s)
+    history.run(WEB, "alpha", 102)
+    assert history.violations() == violations
+
+
+def test_low_quorum_does_not_make_a_run_lost_without_a_declaration() -> None:
+    history = Builder({DB: rule(1, "STOP_APPLICATION"), WEB: rule()}, quorum=1)
+    history.fault(FaultKind.UNREACHABLE, "gamma", 0.5, 3)
+    history.run(DB, "alpha", 5)
+    history.run(WEB, "alpha", 5, 200, STOPPED)
+    assert "cause/stop" in history.violations()
+
+
+@pytest.mark.parametrize(("until_s", "violations"), [(60, set()), (52, {"commands/false-success"})])
+def test_drain_succeeds_only_when_the_program_runs_elsewhere(
+    until_s: float, violations: set[str]
+) -> None:
+    history = Builder({DB: rule()})
+    history.command(Action.DRAIN, 50, "alpha", until_s=until_s)
+    history.run(DB, "alpha", 1, 51.5, STOPPED)
+    history.run(DB, "beta", 51.6)
+    assert history.violations() == violations
+
+
+def test_returning_program_needs_no_init_job_if_its_application_runs_again() -> None:
+    history = Builder({JOB: INIT_JOB, DB: rule(2, "CONTINUE"), WEB: rule(0)})
+    history.run(JOB, "beta", 1, 5, Ending.COMPLETED)
+    history.run(DB, "alpha", 6, 100, Ending.POWER_LOST)
+    history.take_down("alpha", 100, 200)
+    history.run(WEB, "beta", 250, origin=Origin.SUPERVISORCTL)
+    history.run(DB, "alpha", 260)
+    assert history.violations() == set()
+
+
+def test_later_program_need_not_wait_for_one_that_has_lost_its_room() -> None:
+    large = rule(addresses=("alpha",), expected_loading=60)
+    history = Builder({DB: large, WEB: rule(2), "office:desk": large})
+    history.run(WEB, "alpha", 5)
+    history.run("office:desk", "alpha", 5.01, 50, Ending.COMPLETED)
+    history.run(DB, "alpha", 51)
+    assert history.violations() == set()

@@ -85,6 +85,10 @@ class Timeline:
         ends_s = (fault.end_s for fault in self.faults(FaultKind.HOST_DOWN, host))
         return min((end_s for end_s in ends_s if end_s >= at_s), default=NEVER)
 
+    def is_back(self, host: str, at_s: float) -> bool:
+        """Return whether a host was ever up for long enough to report after `at_s`."""
+        return self.calm_after(at_s, host) < NEVER
+
     def clock_spread_s(self, at_s: float) -> float:
         """Return by how much two timestamps that were written until `at_s` can be wrong."""
         offsets_s = [offset_s for set_s, offset_s in self._history.clock_offsets if set_s <= at_s]
