@@ -385,10 +385,12 @@ class Causes:
         for fault in cluster.timeline.faults(FaultKind.ORPHANED, run.host):
             if run.start_s <= fault.start_s <= at_s <= self._calm_after(fault.start_s):
                 yield Cause(Kind.DRAIN, fault.start_s)  # programs move away from a dead supervisord
-        ready_s = min(slot.ready_s(run), at_s)
-        if cluster.timeline.has_fault(run.host, run.start_s, ready_s) and (
-            at_s <= cluster.reported_s(run, ready_s)
-        ):
+        # A start can time out only if a fault of its host hides it, and only until that has passed.
+        message_s = cluster.deadlines.message_s
+        ready_s = min(slot.ready_s(run), at_s) + message_s
+        if cluster.timeline.has_fault(
+            run.host, run.start_s + message_s, ready_s
+        ) and not cluster.timeline.is_calm(at_s - message_s, at_s):
             yield Cause(Kind.START_TIMEOUT, at_s)
         if any(self._may_fail_start(other, run) for other in cluster.members(slot.application)):
             yield Cause(Kind.STARTING_FAILURE, at_s)

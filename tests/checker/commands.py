@@ -78,6 +78,15 @@ def _unfinished_slot(
         runs = [run for run in slot.runs if cluster.reported_s(run, run.end_s) > command.issued_s]
         if not any(slot.started_s(run) <= at_s for run in runs):
             yield None, f"{slot} had not started"
+    if command.action is Action.START_APPLICATION and slot.rule.required and slot.rule.single:
+        runs = [
+            run
+            for run in slot.runs
+            if run.ending is Ending.COMPLETED
+            or cluster.reported_s(run, run.end_s) > command.issued_s
+        ]
+        if not any(slot.ready_s(run) <= at_s for run in runs):
+            yield None, f"{slot} is required and had not started"
     if command.action not in (Action.STOP, Action.STOP_APPLICATION, *RESTART_ACTIONS):
         return
     for run in _known_runs(cluster, slot, command):
@@ -158,6 +167,8 @@ def _is_false_failure(cluster: Cluster, command: Command, slots: list[Slot]) -> 
         or (is_member and not timeline.is_calm(issued_s, at_s))
     ):
         return False
+    # After a fault, the host may have given up just before the last report arrived.
+    known_s = at_s if timeline.is_calm(issued_s, at_s) else at_s - cluster.deadlines.message_s
     restarted = 0
     for slot in slots:
         runs = [run for run in slot.runs if run.end_s > issued_s and run.start_s < at_s]
@@ -171,7 +182,7 @@ def _is_false_failure(cluster: Cluster, command: Command, slots: list[Slot]) -> 
         )
         if not (
             is_clean
-            and _has_restarted(slot, command, at_s - cluster.deadlines.message_s)
+            and _has_restarted(slot, command, known_s)
             and _is_uncontested(cluster, slot, command, at_s)
         ):
             return False

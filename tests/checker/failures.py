@@ -61,7 +61,7 @@ def _losses_s(cluster: Cluster, run: Run) -> list[float]:
     A run that survives one loss, for example in a partition, can be lost again.
     """
     timeline = cluster.timeline
-    times_s = [loss.at_s for loss in cluster.history.losses if loss.host == run.host]
+    times_s = timeline.losses_s(run.host)
     if any(at_s < run.start_s for at_s in times_s) and timeline.is_partitioned(
         run.host, run.start_s
     ):

@@ -214,7 +214,9 @@ def _could_run(cluster: Cluster, slot: Slot, since_s: float, run: Run) -> bool:
 def _was_last(cluster: Cluster, causes: Causes, slot: Slot, lost: Run, replacement: Run) -> bool:
     """Return whether the master had to know that a host took a whole application with it."""
     down_s = cluster.down_before_report_s(lost, lost.end_s)
-    since_s = min(lost.stopping_s, lost.end_s) - cluster.deadlines.stop_timeout_s
+    since_s = min(lost.stopping_s, lost.end_s)
+    if lost.ending is Ending.SHUT_DOWN:
+        since_s -= cluster.deadlines.stop_timeout_s  # other programs may have been stopped first
     is_known = cluster.reported_s(lost, slot.ready_s(lost)) <= since_s
     if lost.ending not in HOST_ENDINGS or down_s == NEVER or not is_known:
         return False
@@ -222,7 +224,7 @@ def _was_last(cluster: Cluster, causes: Causes, slot: Slot, lost: Run, replaceme
         run.start_s >= replacement.start_s - cluster.deadlines.message_s
         or (run.start_s > down_s and _is_repair(causes.of_start.get(run, []), since_s))
         or cluster.reported_s(run, run.end_s) <= since_s
-        or (run.host == lost.host and run.ending in HOST_ENDINGS and since_s < run.end_s <= down_s)
+        or (run.host == lost.host and run.ending in HOST_ENDINGS and since_s <= run.end_s <= down_s)
         for member in cluster.members(slot.application)
         for run in member.runs
     )
@@ -231,7 +233,7 @@ def _was_last(cluster: Cluster, causes: Causes, slot: Slot, lost: Run, replaceme
 def _is_repair(found: list[Cause], since_s: float) -> bool:
     """Return whether only failures since a time explain a start."""
     is_requested = any(isinstance(cause.source, Command) for cause in found)
-    return not is_requested and min((cause.at_s for cause in found), default=since_s) > since_s
+    return not is_requested and min((cause.at_s for cause in found), default=-NEVER) >= since_s
 
 
 def check_stop_order(cluster: Cluster, causes: Causes, report: Report) -> None:

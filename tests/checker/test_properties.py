@@ -72,6 +72,22 @@ def test_old_restart_command_does_not_excuse_a_second_restart() -> None:
     assert history.violations() == {"cause/stop"}
 
 
+def test_start_does_not_time_out_because_of_a_fault_that_is_over() -> None:
+    history = Builder({JOB: INIT_JOB})
+    history.fault(FaultKind.AGENT_DOWN, "alpha", 0, 0.5)
+    history.run(JOB, "alpha", 1, 10, STOPPED)
+    assert "cause/stop" in history.violations()
+
+
+def test_declaring_a_reachable_host_lost_is_no_cause_to_stop_its_application() -> None:
+    history = Builder({DB: rule(1, "STOP_APPLICATION"), WEB: rule()})
+    history.run(DB, "alpha", 1)
+    history.fault(FaultKind.AGENT_DOWN, "alpha", 100, 120)
+    history.declare_lost("alpha", 105)
+    history.run(WEB, "beta", 1, 107, STOPPED)
+    assert "cause/stop" in history.violations()
+
+
 def test_agent_leaves_unmanaged_programs_and_forbidden_hosts_alone() -> None:
     history = Builder({DB: rule(addresses=("alpha",))})
     history.run(DB, "alpha", 1)
@@ -276,6 +292,24 @@ def test_nothing_is_placed_on_a_drained_host() -> None:
     history.run(DB, "alpha", 1, 100, Ending.CRASHED)
     history.run(DB, "beta", 101)
     assert history.violations() == {"commands/drain-ignored"}
+
+
+def test_failure_reported_as_a_calm_restart_finishes_is_false() -> None:
+    history = Builder({DB: rule()})
+    history.command(Action.RESTART, 50, DB, result=Result.FAILED, until_s=53.01)
+    history.run(DB, "alpha", 1, 51.5, STOPPED)
+    history.run(DB, "alpha", 52)
+    assert history.violations() == {"commands/false-failure"}
+
+
+@pytest.mark.parametrize(("until_s", "violations"), [(52, {"commands/false-success"}), (56, set())])
+def test_application_has_started_when_its_required_programs_have(
+    until_s: float, violations: set[str]
+) -> None:
+    history = Builder({JOB: INIT_JOB}, {"shop": 0})
+    history.command(Action.START_APPLICATION, 50, "shop", until_s=until_s)
+    history.run(JOB, "alpha", 50.1, 55, Ending.COMPLETED)
+    assert history.violations() == violations
 
 
 # --- convergence ------------------------------------------------------------------------------

@@ -76,6 +76,15 @@ class Timeline:
             for loss in self._history.losses
         )
 
+    def losses_s(self, host: str) -> list[float]:
+        """Return when a host was declared lost, except when it was reachable and running."""
+        kinds = (*_HIDES_HOST, FaultKind.HOST_DOWN, FaultKind.ORPHANED)
+        return [
+            loss.at_s
+            for loss in self._history.losses
+            if loss.host == host and any(host in f.hosts for f in self._recent(loss.at_s, kinds))
+        ]
+
     def faults(self, kind: FaultKind, host: str) -> list[Fault]:
         """Return the faults of one kind that affected a host."""
         return [f for f in self._history.faults if f.kind is kind and host in f.hosts]
