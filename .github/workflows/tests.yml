@@ -54,7 +54,7 @@ jobs:
     strategy:
       fail-fast: false
       matrix:
-        part: [java, cpp, interop, browser, netns, tools]
+        part: [java, cpp, interop, browser, netns, tools, extended]
     container:
       image: python:3.11-bookworm
       options: --privileged --init

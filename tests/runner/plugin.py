@@ -70,7 +70,7 @@ def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item
     selected: list[pytest.Item] = []
     deselected: list[pytest.Item] = []
     for item in items:
-        is_selected = part_of(_needs(item)) in parts and _is_in_group(item.path, config)
+        is_selected = part_of(_needs(item), item.path) in parts and _is_in_group(item.path, config)
         (selected if is_selected else deselected).append(item)
     config.hook.pytest_deselected(items=deselected)
     items[:] = selected
@@ -80,7 +80,7 @@ def pytest_collection_finish(session: pytest.Session) -> None:
     # Every xdist worker collects the same tests, and the controller collects none.
     worker = getattr(session.config, "workerinput", {}).get("workerid", "gw0")
     if session.config.option.results and worker == "gw0":
-        parts = {item.nodeid: part_of(_needs(item)) for item in session.items}
+        parts = {item.nodeid: part_of(_needs(item), item.path) for item in session.items}
         results.append(session.config.option.results, results.Selection(parts))
 
 

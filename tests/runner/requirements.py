@@ -24,7 +24,40 @@ PEERS = ROOT / "build" / "peers"
 OLD_NATS_SERVER = PEERS / "nats/usr/sbin/nats-server"
 AXE = ROOT / "page/node_modules/axe-core/axe.min.js"
 
-PARTS = ("python", "java", "cpp", "interop", "browser", "netns", "tools")
+PARTS = ("python", "java", "cpp", "interop", "browser", "netns", "tools", "extended")
+
+#: The longest scenarios. They need only Python too, but form the part "extended", so that
+#: `make test-python` stays within 8 minutes on 2 cores.
+EXTENDED_FILES = frozenset(
+    ROOT / "tests" / name
+    for name in (
+        "chaos/test_recorder.py",
+        "contract/test_hub.py",
+        "docs/test_many_hosts.py",
+        "docs/test_pages.py",
+        "live/test_agent_program.py",
+        "live/test_agent_returns.py",
+        "live/test_cluster_past.py",
+        "live/test_cluster_witness.py",
+        "live/test_control_reload.py",
+        "live/test_control_seams.py",
+        "live/test_demo.py",
+        "live/test_fleet.py",
+        "live/test_hub.py",
+        "live/test_large_mesh.py",
+        "live/test_members.py",
+        "live/test_orphans_cluster.py",
+        "live/test_site_roster.py",
+        "live/test_synchronised.py",
+        "live/test_tap.py",
+        "live/test_use_cases.py",
+        "runner/test_runner.py",
+        "sim/test_collapse.py",
+        "sim/test_mutants.py",
+        "sim/test_reload.py",
+        "soak/test_flood.py",
+    )
+)
 
 #: The make targets that `@pytest.mark.long` can name, and the environment variable each one sets.
 LONG_TARGETS = {
@@ -181,8 +214,8 @@ def is_available(name: str) -> bool:
     return REQUIREMENTS[name].probe()
 
 
-def part_of(names: Collection[str]) -> str:
-    """Return the one part that contains a test with these requirements.
+def part_of(names: Collection[str], file: Path | None = None) -> str:
+    """Return the one part that contains a test with these requirements, in this file.
 
     Raises:
         KeyError: a name is not in `REQUIREMENTS`.
@@ -190,7 +223,8 @@ def part_of(names: Collection[str]) -> str:
     parts = {REQUIREMENTS[name].part for name in names}
     if {"java", "cpp"} <= parts:
         return "interop"
-    return next((part for part in PARTS[1:] if part in parts), "python")
+    default = "extended" if file in EXTENDED_FILES else "python"
+    return next((part for part in PARTS[1:] if part in parts), default)
 
 
 def is_ci() -> bool:

@@ -13,7 +13,14 @@ from pathlib import Path
 
 import pytest
 
-from tests.runner.requirements import LONG_TARGETS, PARTS, REQUIREMENTS, ROOT, part_of
+from tests.runner.requirements import (
+    EXTENDED_FILES,
+    LONG_TARGETS,
+    PARTS,
+    REQUIREMENTS,
+    ROOT,
+    part_of,
+)
 
 SAMPLE = """
 import os
@@ -157,3 +164,10 @@ def test_workflow_covers_every_supported_python_version() -> None:
     workflow = (ROOT / ".github/workflows/tests.yml").read_text()
     (versions,) = re.findall(r"^ +python: \[(.*)\]$", workflow, re.M)
     assert re.findall(r"3\.\d+", versions) == re.findall(r":: (3\.\d+)", " ".join(classifiers))
+
+
+def test_extended_files_exist_and_keep_the_parts_of_their_tools() -> None:
+    for file in EXTENDED_FILES:
+        assert file.exists()
+        assert part_of((), file) == "extended"
+        assert part_of(("netns",), file) == "netns"
