@@ -64,7 +64,7 @@ setup-java:
 test: setup  ## run all the test-* parts that this machine allows; ARGS="-k reload" goes to pytest
 	@$(TEST) $(ARGS)
 
-test-python: setup-python  ## run the tests that need only Python, including those with real supervisords
+test-python: setup-python  ## run most tests that need only Python, including those with real supervisords
 	@$(TEST) --part python $(ARGS)
 
 test-java: setup-python setup-java  ## build and test the Java client
@@ -151,7 +151,7 @@ fuzz-cpp:  ## fuzz the C++ client's decoder with clang's sanitizers: SECONDS=600
 	cd build/cpp-fuzz && fuzz/decode_fuzz -max_len=20000 -print_final_stats=1 \
 	  -max_total_time=$(or $(SECONDS),60) corpus
 
-chaos: $(DEV)  ## storms over five real hosts, and a check after each: SECONDS=600 SEED=1
+chaos: $(DEV)  ## inject random faults into five real hosts (needs root): SECONDS=600 SEED=1
 	@sh $(SETUP) net
 	$(BIN)/python -m tests.chaos --seconds $(or $(SECONDS),600) --seed $(or $(SEED),1) $(ARGS)
 

@@ -1,4 +1,4 @@
-"""The simulation rejects every broken core within the seeds that `make test` runs."""
+"""The simulation rejects every broken core, with a seed that the real core passes."""
 
 from __future__ import annotations
 

@@ -3,7 +3,7 @@
 Must not touch: how a plan goes on (`plan_executor.py`), who leads.
 Invariants: what is told is enough to go on with the plan where it stood; the hosts of a loader
 report its outcome since its turn came. So it runs once and to its end.
-Tests: tests/core/orchestration/test_plan_handover.py, tests/sim/test_succession.py.
+Tests: tests/core/orchestration/test_plan_handover.py, tests/sim/test_workloads.py.
 
 Repairs, the stop of everything and conciliations that only stop are not passed on. Every agent
 knows the failures, and the next master makes its own plans.
