@@ -109,7 +109,8 @@ live: $(DEV)  ## run only tests/live, with plain pytest output: ARGS="-k reload"
 
 live-long: $(DEV)  ## run the multi-host tests with longer and more frequent faults
 	@sh $(SETUP) net
-	SUPVISORS_LIVE_LONG=1 $(BIN)/pytest tests/live tests/docs \
+	@sh $(SETUP) page
+	SUPVISORS_LIVE_LONG=1 $(BIN)/pytest tests/live tests/docs tests/page \
 		-k "long or cluster or netns or hub or fleet or orchestration" $(ARGS)
 
 scenarios: $(DEV) setup-net  ## run all fault scenarios of the orchestration, including the slow ones

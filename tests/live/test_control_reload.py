@@ -8,6 +8,7 @@ from xmlrpc.client import Fault
 
 import pytest
 
+from tests.live.cluster import LONG
 from tests.live.harness import Site, wait_for
 from tests.live.managed import managed, pid_of, programs, wait_copies
 
@@ -25,7 +26,7 @@ RULES: Final = """
   </application>
 </root>
 """
-TIMES: Final = 10
+TIMES: Final = 10 if LONG else 3
 
 
 def test_what_runs_on_one_host_alone_runs_after_each_reload(tmp_path: Path) -> None:

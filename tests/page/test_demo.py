@@ -113,8 +113,15 @@ def test_four_questions_are_answered_from_the_screen(
     assert "token" not in page.url
 
 
-@pytest.mark.parametrize("look", ["light", "dark"])
-@pytest.mark.parametrize("width_px", [1280, 360])
+@pytest.mark.parametrize(
+    ("width_px", "look"),
+    [
+        (1280, "light"),
+        (360, "dark"),
+        pytest.param(1280, "dark", marks=pytest.mark.long("live-long")),
+        pytest.param(360, "light", marks=pytest.mark.long("live-long")),
+    ],
+)
 def test_every_view_passes_axe_and_fits(
     browser: Browser, demo: RunningDemo, width_px: int, look: str
 ) -> None:

@@ -86,6 +86,7 @@ def test_nothing_moves_under_the_pointer_and_an_act_keeps_its_name(
     assert "namespec=app0:p30" in "".join(log.read_text() for log in agent.directory.glob("door.*"))
 
 
+@pytest.mark.long("live-long")
 def test_the_overview_of_300_hosts_holds_still(
     context: BrowserContext, agent: SyntheticAgent
 ) -> None:
@@ -152,6 +153,7 @@ def test_the_live_region_does_not_chatter(context: BrowserContext, agent: Synthe
     assert all(later - at_ms > 4900 for at_ms, later in pairwise(tab.page.evaluate("said")))
 
 
+@pytest.mark.long("live-long")
 def test_a_busy_timeline_begins_with_the_newest_and_says_its_holes(
     browser: Browser, agent: SyntheticAgent
 ) -> None:

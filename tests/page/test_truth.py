@@ -29,8 +29,10 @@ def expect_stale(tab: Tab, words: str) -> None:
     assert "gradient" in tab.page.evaluate(hatch)
 
 
-def test_fourteen_tabs_are_live_at_once(context: BrowserContext, shop: Shop) -> None:
-    tabs = [Tab(context, f"{shop.admin.url}/#/processes") for _ in range(14)]
+# A browser opens at most six HTTP connections to one server, so seven tabs exceed that limit.
+@pytest.mark.parametrize("count", [7, pytest.param(14, marks=pytest.mark.long("live-long"))])
+def test_many_tabs_are_live_at_once(context: BrowserContext, shop: Shop, count: int) -> None:
+    tabs = [Tab(context, f"{shop.admin.url}/#/processes") for _ in range(count)]
     for tab in tabs:
         expect(tab.row("tool:idle")).to_contain_text("STOPPED")
     shop.sites["beta"].rpc().supervisor.startProcess("tool:idle")
