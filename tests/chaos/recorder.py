@@ -110,7 +110,9 @@ class _Recorder:
         events.subscribe(events.SupervisorRunningEvent, self._on_boot)
         events.subscribe(events.ProcessGroupAddedEvent, self._on_addition)
         events.subscribe(events.ProcessGroupRemovedEvent, self._on_removal)
-        events.subscribe(events.ProcessStateEvent, self._on_change)
+        # Run before the plugin's callback. Otherwise another host could react to a change before
+        # it has its timestamp, and the history would show the effect before its cause.
+        events.callbacks.insert(0, (events.ProcessStateEvent, self._on_change))
 
     def _run(self) -> None:
         try:
