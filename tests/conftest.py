@@ -8,7 +8,9 @@ The `needs` and `long` markers are defined in tests/runner/plugin.py.
 from __future__ import annotations
 
 import gc
+import shutil
 import signal
+import tempfile
 from collections.abc import Iterator
 from pathlib import Path
 
@@ -19,6 +21,7 @@ import pytest
 SLOW_FOLDERS = {"live", "docs", "page", "web"}
 
 TESTS = Path(__file__).parent
+_OWN_BASETEMP = pytest.StashKey[str]()
 
 # A shell lets what it runs in the background ignore Ctrl-C, and every program that a test starts
 # would inherit that: then none of them could be ended by it.
@@ -39,6 +42,24 @@ def _signals_restored() -> Iterator[None]:
     yield
     for number, handler in before.items():
         signal.signal(number, handler)
+
+
+@pytest.hookimpl(tryfirst=True)
+def pytest_configure(config: pytest.Config) -> None:
+    """Give the tests a short temporary directory, which is kept only after a failure.
+
+    The default contains the user's name, and the path of supervisord's Unix socket below it may
+    have at most 107 characters.
+    """
+    if config.option.basetemp is None:
+        config.option.basetemp = tempfile.mkdtemp(prefix="sv-")
+        config.stash[_OWN_BASETEMP] = config.option.basetemp
+
+
+@pytest.hookimpl(trylast=True)
+def pytest_sessionfinish(session: pytest.Session) -> None:
+    if _OWN_BASETEMP in session.config.stash and not session.testsfailed:
+        shutil.rmtree(session.config.stash[_OWN_BASETEMP], ignore_errors=True)
 
 
 def pytest_collection_modifyitems(items: list[pytest.Item]) -> None:
