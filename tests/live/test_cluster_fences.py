@@ -31,17 +31,16 @@ def _refused(hosts: Cluster, at: str, method: str, address: str) -> str:
 
 def _wait_isolated(hosts: Cluster, at: str, *addresses: str) -> None:
     """Wait until a host shows these addresses ISOLATED and no other."""
-    wait_for(
-        lambda: (
-            {
-                name
-                for name, state in hosts.shows(at)["addresses"].items()
-                if state in ("ISOLATING", "ISOLATED")
-            }
-            == set(addresses)
-        ),
-        lambda: f"{at}: {hosts.shows(at)}\n{hosts.logs()}",
-    )
+
+    def is_shown() -> bool:
+        try:
+            states = hosts.shows(at)["addresses"]
+        except Fault:  # a restarted agent is RUNNING before it responds
+            return False
+        isolated = {name for name, state in states.items() if state in ("ISOLATING", "ISOLATED")}
+        return isolated == set(addresses)
+
+    wait_for(is_shown, hosts.logs)
 
 
 def _restart_agent(hosts: Cluster, name: str) -> None:
