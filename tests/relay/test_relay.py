@@ -271,6 +271,9 @@ def test_a_member_without_clients_asks_nothing(
         await site.follow("d1")
         site.has_clients = False
         await until(lambda: site.follower.source is None)
+        requests = site.requests
+        await asyncio.sleep(4 * TICK_S)
+        assert site.requests == requests
         site.say(event(1))
         site.has_clients = True
         await site.follow("d1")
