@@ -406,6 +406,19 @@ class Site:
             lambda: f"{namespec} {statename}: {self.info(namespec)}\n{self.log()}",
         )
 
+    def stop_restarting_group(self, group: str) -> None:
+        """Stop a group whose processes exit and restart all the time.
+
+        `stopProcessGroup` skips a process that is between two runs, so it may have to be repeated.
+        """
+
+        def has_stopped() -> bool:
+            self.rpc().supervisor.stopProcessGroup(group)
+            states = self.states().items()
+            return all(state == "STOPPED" for name, state in states if name.startswith(f"{group}:"))
+
+        wait_for(has_stopped, lambda: f"{group} stops: {self.states()}", every_s=0.05)
+
     def wait_output(self, namespec: str, text: str) -> None:
         """Wait until a process has written a text."""
         read = self.rpc().supervisor.readProcessStdoutLog

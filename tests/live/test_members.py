@@ -199,9 +199,7 @@ def test_no_event_is_lost_when_the_director_of_a_member_is_killed(
             hosts.signal_agent(director, signal.SIGKILL)
             count = len(told.ids) + 400  # more than can have been on their way
             reader.wait(lambda: len(told.ids) >= count, "it goes on")  # noqa: B023
-        while any(p["pid"] for p in flips.getAllProcessInfo() if p["group"] == "flip"):
-            flips.stopProcessGroup("flip")
-            pause(0.3)  # one between two runs goes on
+        hosts.sites["far"].stop_restarting_group("flip")
         hosts.wait_true()
         reader.wait(lambda: max(of_far(told.ids)) == max(of_far(own_events(hosts))), "all came")
         numbers = of_far(told.ids)

@@ -106,16 +106,6 @@ class Story:
         told = self.starts()[0].total()
         wait_for(lambda: self.starts()[1].total() >= told, "the agent catches up", every_s=0.2)
 
-    def stop_processes(self) -> None:
-        """One that is just between two runs goes on, and is stopped the next time."""
-
-        def are_stopped() -> bool:
-            self.site.rpc().supervisor.stopProcessGroup("flip")
-            states = self.site.states()
-            return {states[name] for name in states if name.startswith("flip:")} == {"STOPPED"}
-
-        wait_for(are_stopped, self.site.log)
-
     def run(self, is_hard: bool) -> None:
         """One life of everybody, with kills in mid-burst.
 
@@ -136,7 +126,7 @@ class Story:
             self.catch_up()
             self.site.kill()
         else:
-            self.stop_processes()
+            self.site.stop_restarting_group("flip")
             self.check_state()
         self.kill_client()
         if not is_hard:
@@ -179,7 +169,7 @@ def test_killed_in_bursts_nothing_is_missed(story: Story) -> None:
     story.start()
     story.reader.start()
     story.hear()
-    story.stop_processes()
+    story.site.stop_restarting_group("flip")
     story.site.wait_state("supvisors", "RUNNING")  # else that event is still to come
     story.check_state()
     told = story.reader.told
