@@ -29,9 +29,9 @@ def _tables(file: Path) -> dict[str, Any]:
     return tables
 
 
-def expected_of_scenarios() -> dict[str, set[str]]:
-    """Return the failures that each scripted scenario must show, as `property/kind`."""
-    return {name: set(kinds) for name, kinds in _tables(FILE).get("scenarios", {}).items()}
+def expected_failures(table: str) -> dict[str, set[str]]:
+    """Return a hand-written table: the `property/kind` that each scenario or seed must show."""
+    return {name: set(kinds) for name, kinds in _tables(FILE).get(table, {}).items()}
 
 
 def differences(world: str, outcomes: Mapping[int, Outcome], file: Path = FILE) -> Iterator[str]:

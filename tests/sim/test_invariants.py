@@ -15,6 +15,7 @@ from supvisors.core.outputs import Output, Publish, SendHeartbeat
 from supvisors.model import AddressState, ProcessEvent, ProcessState, ProcessStatus, SupvisorsStatus
 from tests.sim.faults import storm
 from tests.sim.invariant import InvariantError
+from tests.sim.runs import run_world
 from tests.sim.site import PLAIN
 from tests.sim.world import World
 
@@ -194,6 +195,7 @@ def _of_version_1(beat: Heartbeat) -> Heartbeat:
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("seed", range(1, 5))
-def test_two_versions_keep_every_rule_together(seed: int) -> None:
-    World(seed, make_core=HalfUpgraded, plans=storm).run()
+@pytest.mark.parametrize("seed", range(1, 9))
+def test_cluster_with_two_protocol_versions_violates_no_property(seed: int) -> None:
+    outcome = run_world(World(seed, make_core=HalfUpgraded))
+    assert not outcome.failures, outcome

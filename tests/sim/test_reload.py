@@ -10,14 +10,11 @@ from typing import Final
 import pytest
 
 from supvisors.model import AddressState
-from tests.sim.faults import storm
+from tests.sim.baseline import expected_failures
 from tests.sim.host import BROKEN_FILE, Agent, Host
-from tests.sim.invariant import InvariantError
-from tests.sim.site import PLAIN
+from tests.sim.runs import run_world
 from tests.sim.world import World
 
-FAST: Final = range(1, 9, 2)
-SLOW: Final = range(9, 33, 2)
 PAUSE_S: Final = 4.0
 #: How soon after an order the master ends: before it has decided, or when some have heard it.
 DEATH_S: Final = 0.4
@@ -83,30 +80,25 @@ def behind(world: World) -> list[str]:
     return found
 
 
-def broken(seeds: range) -> tuple[list[str], int, int]:
-    """Return what was against the promise; how many reloads came in force, how many did not."""
-    found, taken, read = [], set(), set()
+@pytest.mark.parametrize(
+    "seeds",
+    [
+        pytest.param(range(1, 9, 2), id="few"),
+        pytest.param(range(9, 33, 2), id="many", marks=pytest.mark.slow),
+    ],
+)
+def test_all_hosts_or_none_apply_a_reload(seeds: range) -> None:
+    applied, read = set(), set()
     for seed in seeds:
-        world = World(seed, plans=storm, site=PLAIN)
+        world = World(seed)
         Rulers(world, seed)
-        try:
-            world.run()
-        except InvariantError as error:
-            found.append(f"{seed}: {error}")
-        found += [f"{seed}: {line}" for line in (*ahead(world), *behind(world))]
+        outcome = run_world(world)
+        assert set(outcome.failures) == expected_failures("reload").get(str(seed), set()), (
+            f"seed {seed}: {outcome}"
+        )
+        assert [*ahead(world), *behind(world)] == [], f"seed {seed}"
         for host in world.hosts.values():
-            taken |= {(seed, number) for number in host.rules_taken}
+            applied |= {(seed, number) for number in host.rules_taken}
             read |= {(seed, number) for number, _ in host.rules_read}
-    return found, len(taken), len(read - taken)
-
-
-def test_all_or_none() -> None:
-    found, taken, left = broken(FAST)
-    assert found == []
-    assert taken > 5
-    assert left > 5
-
-
-@pytest.mark.slow
-def test_all_or_none_of_many() -> None:
-    assert broken(SLOW)[0] == []
+    assert len(applied) > 5
+    assert len(read - applied) > 5

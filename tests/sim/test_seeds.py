@@ -27,11 +27,13 @@ def test_seed_fails_only_as_expected(world: str, seed: int) -> None:
 @pytest.mark.parametrize("name", SCENARIOS)
 def test_scenario_fails_only_as_expected(name: str) -> None:
     outcome = run_world(SCENARIOS[name].world())
-    assert outcome.failures.keys() == baseline.expected_of_scenarios().get(name, set()), outcome
+    assert outcome.failures.keys() == baseline.expected_failures("scenarios").get(name, set()), (
+        outcome
+    )
 
 
 def test_every_listed_scenario_exists() -> None:
-    assert baseline.expected_of_scenarios().keys() <= SCENARIOS.keys()
+    assert baseline.expected_failures("scenarios").keys() <= SCENARIOS.keys()
 
 
 def test_same_seed_gives_the_same_trace_and_another_seed_does_not() -> None:
