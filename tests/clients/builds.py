@@ -16,8 +16,6 @@ from pathlib import Path
 ROOT = Path(__file__).parents[2]
 FOLDER = ROOT / "build"
 SOURCE = ROOT / "clients" / "cpp"
-#: Compiler and build type, beside those of `build_release` and `build_sanitized`.
-OTHER_BUILDS = (("g++", "Debug"), ("clang++", "Release"))
 
 
 @contextmanager
@@ -70,15 +68,6 @@ def build_sanitized() -> Path:
     )
 
 
-def build_with(compiler: str, kind: str) -> Path:
-    """Build the examples with a compiler, for a build type of CMake."""
-    name = f"cpp-{compiler.rstrip('+')}-{kind.lower()}"
-    return build(name, f"-DCMAKE_CXX_COMPILER={compiler}", f"-DCMAKE_BUILD_TYPE={kind}")
-
-
 if __name__ == "__main__":
     build_release()
     build_sanitized()
-    for other in OTHER_BUILDS:
-        if shutil.which(other[0]):
-            build_with(*other)

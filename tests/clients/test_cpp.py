@@ -5,7 +5,6 @@ from __future__ import annotations
 import json
 import random
 import re
-import shutil
 from collections.abc import Iterator, Sequence
 from pathlib import Path
 
@@ -14,27 +13,10 @@ import pytest
 from supvisors import __version__, wire
 from tests.client.harness import BODIES, Publisher
 from tests.client.program import Program, running
-from tests.clients.builds import (
-    OTHER_BUILDS,
-    SOURCE,
-    build_release,
-    build_sanitized,
-    build_with,
-    run,
-)
+from tests.clients.builds import SOURCE, build_release, build_sanitized, run
 from tests.wire.vectors import CASES, VALID
 
 pytestmark = [pytest.mark.slow, pytest.mark.needs("cpp")]
-
-#: A project of somebody who uses the client.
-USER_PROJECT = """
-cmake_minimum_required(VERSION 3.16)
-project(watch CXX)
-find_package(supvisors {version} REQUIRED)
-add_executable(watch watch.cpp)
-target_compile_options(watch PRIVATE -Wall -Wextra -Wpedantic -Werror)
-target_link_libraries(watch PRIVATE supvisors::event)
-"""
 
 
 @pytest.fixture(scope="session")
@@ -68,24 +50,9 @@ def prints_all_vectors(publisher: Publisher, program: Program) -> None:
         assert program.next_line() == line_of(case.frames) + "\n", case.id
 
 
+@pytest.mark.needs("clang")
 def test_its_own_tests(sanitized: Path) -> None:
     assert "Status: SUCCESS" in run(sanitized / "tests" / "event_tests")
-
-
-@pytest.mark.parametrize(
-    ("compiler", "kind"),
-    [
-        pytest.param(compiler, kind, marks=[pytest.mark.needs("clang")] * (compiler == "clang++"))
-        for compiler, kind in OTHER_BUILDS
-    ],
-)
-def test_it_builds_without_a_warning(compiler: str, kind: str) -> None:
-    build_with(compiler, kind)
-
-
-def test_a_warning_does_not_end_the_build_of_a_user(tmp_path: Path) -> None:
-    run("cmake", "-S", SOURCE, "-B", tmp_path, "-DCMAKE_CXX_FLAGS=-Wpadded")
-    run("cmake", "--build", tmp_path, "--target", "print_events")
 
 
 def test_the_version_is_ours() -> None:
@@ -144,20 +111,6 @@ def test_print_events_under_valgrind(publisher: Publisher, plain: Path) -> None:
         prints_all_vectors(publisher, program)
         assert program.interrupt() == 0
         assert program.errors == ""
-
-
-def test_an_installed_package_is_found(plain: Path, publisher: Publisher, tmp_path: Path) -> None:
-    prefix = tmp_path / "prefix"
-    run("cmake", "--install", plain, "--prefix", prefix)
-    project = tmp_path / "watch"
-    project.mkdir()
-    (project / "CMakeLists.txt").write_text(USER_PROJECT.format(version=__version__))
-    example = SOURCE / "examples" / "print_events.cpp"
-    shutil.copy(example, project / "watch.cpp")
-    run("cmake", "-S", project, "-B", project / "build", f"-DCMAKE_PREFIX_PATH={prefix}")
-    run("cmake", "--build", project / "build")
-    with running(str(project / "build" / "watch"), str(publisher.port)) as program:
-        prints_all_vectors(publisher, program)
 
 
 def bent(frames: Sequence[bytes], chance: random.Random) -> list[bytes]:

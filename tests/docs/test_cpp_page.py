@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import os
 import re
 import subprocess
 from collections.abc import Iterator
@@ -9,6 +10,7 @@ from pathlib import Path
 
 import pytest
 
+from supvisors import __version__
 from tests.client.program import running
 from tests.live.harness import Site, serving
 
@@ -16,27 +18,37 @@ pytestmark = [pytest.mark.slow, pytest.mark.needs("cpp")]
 
 ROOT = Path(__file__).parents[2]
 PAGE = (ROOT / "docs" / "cpp-client.md").read_text()
+STRICT_FLAGS = "-Wall -Wextra -Wpedantic -Werror"
 
 
 def blocks(language: str) -> list[str]:
     return re.findall(rf"^```{language}\n(.*?)^```$", PAGE, re.M | re.S)
 
 
-def run(line: str, cwd: Path) -> None:
+def run(line: str, cwd: Path, compiler_flags: str = "") -> None:
     done = subprocess.run(
-        line.split(), cwd=cwd, capture_output=True, text=True, timeout=600, check=False
+        line.split(),
+        cwd=cwd,
+        env={**os.environ, "CXXFLAGS": compiler_flags},
+        capture_output=True,
+        text=True,
+        timeout=600,
+        check=False,
     )
     assert done.returncode == 0, f"{line}\n{done.stdout}{done.stderr}"
 
 
 @pytest.fixture(scope="module")
 def prefix(tmp_path_factory: pytest.TempPathFactory) -> Path:
-    """Where the package is, installed by the lines of the page."""
+    """Install the package with the commands of the page, and return its prefix.
+
+    `-Wpadded` stands for a newer compiler, whose new warnings must not fail a user's build.
+    """
     folder = tmp_path_factory.mktemp("cpp")
     (lines,) = blocks("text")
     for line in lines.splitlines():
         here = line.replace("build/cpp", str(folder / "build"))
-        run(here.replace("/usr/local", str(folder / "prefix")), ROOT)
+        run(here.replace("/usr/local", str(folder / "prefix")), ROOT, "-Wpadded")
     return folder / "prefix"
 
 
@@ -53,10 +65,13 @@ def site(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Site]:
 def built(source: str, prefix: Path, folder: Path) -> Path:
     """Build a block in a project of its user's, as the page says; return that program."""
     (lists,) = blocks("cmake")
-    preamble = "cmake_minimum_required(VERSION 3.16)\nproject(watch CXX)\n"
+    preamble = (
+        "cmake_minimum_required(VERSION 3.16)\nproject(watch CXX)\n"
+        f"find_package(supvisors {__version__} REQUIRED)\n"
+    )
     (folder / "CMakeLists.txt").write_text(preamble + lists)
     (folder / "watch.cpp").write_text(source)
-    run(f"cmake -S . -B build -DCMAKE_PREFIX_PATH={prefix}", folder)
+    run(f"cmake -S . -B build -DCMAKE_PREFIX_PATH={prefix}", folder, STRICT_FLAGS)
     run("cmake --build build", folder)
     return folder / "build" / "watch"
 
