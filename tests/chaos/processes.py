@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import ctypes
 import math
 import os
 import select
@@ -116,7 +117,7 @@ class ProcessMonitor:
         self._processes.append(process)
         self._index_by_pid[process.pid] = index
         try:
-            fd = os.pidfd_open(process.pid)
+            fd = _pidfd_open(process.pid)
         except ProcessLookupError:
             self._end(index, time.monotonic(), Exit.KILLED)
         else:
@@ -128,3 +129,12 @@ class ProcessMonitor:
         process = self._processes[index]
         if process.exit is None or how is not Exit.KILLED:
             self._processes[index] = replace(process, end_s=at_s, exit=how)
+
+
+def _pidfd_open(pid: int) -> int:
+    """Do what `os.pidfd_open` does, which conda-forge's builds of Python do not have."""
+    sys_pidfd_open = 434  # the same number on all architectures
+    fd: int = ctypes.CDLL(None, use_errno=True).syscall(sys_pidfd_open, pid, 0)
+    if fd < 0:
+        raise OSError(ctypes.get_errno(), os.strerror(ctypes.get_errno()))
+    return fd
