@@ -107,9 +107,11 @@ screenshots: $(DEV)  ## retake the README's screenshots from a running demo (two
 live: $(DEV)  ## run only tests/live, with plain pytest output: ARGS="-k reload"
 	$(PARALLEL) tests/live $(ARGS)
 
-live-long: $(DEV)  ## run the multi-host tests with longer and more frequent faults
+live-long: $(DEV)  ## run the slow live tests, and the multi-host tests with longer and more frequent faults
 	@sh $(SETUP) net
 	@sh $(SETUP) page
+	@sh $(SETUP) java
+	@sh $(SETUP) cpp
 	SUPVISORS_LIVE_LONG=1 $(BIN)/pytest tests/live tests/docs tests/page \
 		-k "long or cluster or netns or hub or fleet or orchestration" $(ARGS)
 

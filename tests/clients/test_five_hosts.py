@@ -130,6 +130,7 @@ def is_still(hosts: Cluster) -> bool:
 
 
 @pytest.mark.timeout(ROUNDS * 200)
+@pytest.mark.long("soak")
 def test_what_clients_hear_and_miss_is_what_happened(hosts: Cluster, followers: Followers) -> None:
     for site in hosts.sites.values():
         site.ctl("start", "flip:*")

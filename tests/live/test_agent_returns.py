@@ -67,7 +67,7 @@ def once_serving(site: Site) -> None:
 @pytest.mark.parametrize(
     ("written", "is_running_soon"),
     [
-        ("", True),
+        pytest.param("", True, marks=pytest.mark.long("live-long")),
         pytest.param(f"{OWN}    startsecs = 0\n", True, marks=pytest.mark.long("live-long")),
         (f"{OWN}    startsecs = 30\n    startretries = 0\n", False),
     ],

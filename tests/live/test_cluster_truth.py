@@ -106,6 +106,7 @@ def heard_by(hosts: Cluster, witness: str, name: str) -> list[tuple[str, str]]:
     ]
 
 
+@pytest.mark.long("live-long")
 def test_random_starts_stops_and_crashes(tmp_path: Path) -> None:
     with cluster(tmp_path, programs=CONFIGURATION) as hosts:
         hosts.start()

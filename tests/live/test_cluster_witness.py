@@ -91,7 +91,7 @@ def killed(site: Site) -> Iterator[str]:
 @pytest.mark.parametrize(
     ("down", "name"),
     [
-        (stopped, "alpha"),  # alpha is the master
+        pytest.param(stopped, "alpha", marks=pytest.mark.long("live-long")),  # alpha is the master
         pytest.param(refused, "alpha", marks=pytest.mark.long("live-long")),
         pytest.param(killed, "alpha", marks=pytest.mark.long("live-long")),
         pytest.param(stopped, "beta", marks=pytest.mark.long("live-long")),

@@ -29,6 +29,7 @@ RULES: Final = """
 TIMES: Final = 10 if LONG else 3
 
 
+@pytest.mark.long("live-long")
 def test_what_runs_on_one_host_alone_runs_after_each_reload(tmp_path: Path) -> None:
     with managed(tmp_path, RULES, written=programs({"app": ("only",)})) as hosts:
         hosts.start()

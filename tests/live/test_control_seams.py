@@ -59,6 +59,7 @@ def runs(hosts: Cluster, namespec: str, where: Sequence[str], *asked: str) -> No
     hosts.wait_true(*asked)
 
 
+@pytest.mark.long("live-long")
 def test_single_programs(tmp_path: Path) -> None:
     with managed(tmp_path, RULES, OPTIONS, shop()) as hosts:
         for name, site in hosts.sites.items():
@@ -134,6 +135,7 @@ def an_update_restarts_a_program_that_ran_elsewhere(hosts: Cluster) -> None:
     runs(hosts, "shop:web", ["beta"])
 
 
+@pytest.mark.long("live-long")
 def test_copies_on_added_replaced_and_fenced_hosts(tmp_path: Path) -> None:
     first = ("alpha", "beta")
     orders = dict.fromkeys(first, first)

@@ -207,9 +207,8 @@ def test_it_ends_on_a_signal(tmp_path: Path, demos: list[Demo], number: signal.S
     assert "Traceback" not in demo.text()
 
 
-@pytest.mark.parametrize(
-    "ending", [signal.SIGINT, pytest.param(signal.SIGKILL, marks=pytest.mark.long("live-long"))]
-)
+@pytest.mark.parametrize("ending", [signal.SIGINT, signal.SIGKILL])
+@pytest.mark.long("live-long")
 def test_nothing_is_left_when_it_ends_while_a_host_is_frozen(
     tmp_path: Path, demos: list[Demo], ending: signal.Signals
 ) -> None:

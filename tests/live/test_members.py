@@ -58,7 +58,9 @@ stderr_logfile = NONE
 """
 
 
-@pytest.fixture(scope="module", params=["star", "hub"])
+@pytest.fixture(
+    scope="module", params=["star", pytest.param("hub", marks=pytest.mark.long("live-long"))]
+)
 def site(
     request: pytest.FixtureRequest, tmp_path_factory: pytest.TempPathFactory
 ) -> Iterator[tuple[Cluster, Caller]]:

@@ -105,6 +105,7 @@ def test_two_that_do_not_hear_each_other_go_through_a_third(
         assert not hosts.lost_since(begin), hosts.logs()
 
 
+@pytest.mark.long("live-long")
 def test_latency_and_loss_are_nobodys_death(tmp_path: Path, keys: Path) -> None:
     with net_cluster(tmp_path, keys, NAMES) as hosts:
         hosts.net.delay_s, hosts.net.loss = LATENCY_S, LOSS

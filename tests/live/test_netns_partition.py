@@ -93,7 +93,9 @@ def _unfence(hosts: NetCluster, side: Sequence[str], others: Sequence[str]) -> N
         assert hosts.sites[side[0]].rpc().supvisors.unfence(other) is True
 
 
-@pytest.mark.parametrize("order", ["few first", "many first"])
+@pytest.mark.parametrize(
+    "order", ["few first", pytest.param("many first", marks=pytest.mark.long("live-long"))]
+)
 def test_a_fenced_partition_heals_when_it_is_unfenced(
     tmp_path: Path, keys: Path, order: str
 ) -> None:

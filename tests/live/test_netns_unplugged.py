@@ -91,6 +91,7 @@ def plug_in(hosts: NetCluster, name: str, chance: random.Random) -> None:
 
 
 @pytest.mark.parametrize("rounds", ROUNDS)
+@pytest.mark.long("live-long")
 def test_only_what_runs_on_an_unplugged_host_is_moved(
     tmp_path: Path, rounds: Sequence[Round]
 ) -> None:

@@ -114,6 +114,7 @@ def test_what_is_to_be_moved_is_ended_first_and_the_rest_runs_on(watched: Watche
         assert any("the supervisord of beta died alone" in line for line in status["warnings"])
 
 
+@pytest.mark.long("live-long")
 def test_an_operator_stops_it_and_its_next_supervisord_leaves_it_so(watched: Watched) -> None:
     hosts = watched.hosts
     (cache,) = watched.started("cache")

@@ -153,7 +153,7 @@ class Story:
             assert len(missing) <= 1, "but the record that supervisord stops, which is no event"
 
 
-@pytest.fixture(params=["stream", "thread"])
+@pytest.fixture(params=["stream", pytest.param("thread", marks=pytest.mark.long("soak"))])
 def story(request: pytest.FixtureRequest, site: Site, tmp_path: Path) -> Iterator[Story]:
     site.write(PROGRAMS, SUPVISORS.format(port=site.event_port))
     reader = Reader(request.param, site.event_port, tmp_path / "reader")

@@ -140,6 +140,7 @@ def test_a_stream_cut_in_a_burst_is_resumed(site: Site, probe: Probe) -> None:
     assert len(probe.told.lines("HelloFrame")) == 1, "the reader lived on"
 
 
+@pytest.mark.long("live-long")
 def test_five_kills_in_bursts_of_300_processes_lose_and_double_nothing(
     site: Site, probe: Probe
 ) -> None:

@@ -189,6 +189,7 @@ OFFICE: Final = """
 """
 
 
+@pytest.mark.long("live-long")
 def test_consoles_come_and_go_and_the_server_does_not_notice(tmp_path: Path) -> None:
     written = programs({"server": SERVICES, "console": ("screen",)})
     with managed(tmp_path, OFFICE, written=written, names=(*SERVERS, *CONSOLES)) as hosts:

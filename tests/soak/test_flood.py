@@ -24,7 +24,7 @@ PROCESSES = 500
 BUFFERS = 100
 LARGE, SMALL, NONE = 500_000_000, 1_000_000, 0
 #: Floods with kills at random moments, and their size.
-RUNS = 100 if IS_LONG else 3
+RUNS = 100 if IS_LONG else 1
 RUN_UPDATES = 5_000
 
 MakeSource = Callable[[int], Source]
@@ -82,8 +82,15 @@ def check_events(source: Source, reader: Reader) -> None:
     print(f"{last} published, {len(held)} held, {len(reported)} reported")
 
 
-@pytest.mark.parametrize("kind", ["stream", "thread"])
-@pytest.mark.parametrize("journal_bytes", [LARGE, SMALL], ids=["large", "small"])
+@pytest.mark.parametrize(
+    ("journal_bytes", "kind"),
+    [
+        pytest.param(SMALL, "stream", id="small-stream"),
+        pytest.param(LARGE, "thread", id="large-thread"),
+        pytest.param(SMALL, "thread", id="small-thread", marks=pytest.mark.long("soak")),
+        pytest.param(LARGE, "stream", id="large-stream", marks=pytest.mark.long("soak")),
+    ],
+)
 def test_who_sleeps_while_everybody_is_killed(
     kind: str, journal_bytes: int, make_source: MakeSource, make_reader: MakeReader
 ) -> None:

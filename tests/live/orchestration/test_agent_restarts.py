@@ -28,6 +28,7 @@ def test_program_waits_for_init_job_after_agent_restart(scenario: Scenario) -> N
     assert scenario.starts("shop:migrate") == 1
 
 
+@pytest.mark.long("live-long")
 def test_restart_finishes_after_all_agents_restart(scenario: Scenario) -> None:
     scenario.start(Program("shop:db", "beta"), Program("shop:web", "gamma", start_sequence=2))
     scenario.wait_running("shop:web")
@@ -49,6 +50,7 @@ def test_restart_finishes_after_all_agents_restart(scenario: Scenario) -> None:
     )
 
 
+@pytest.mark.long("live-long")
 def test_no_second_copy_starts_while_an_agent_is_down(scenario: Scenario) -> None:
     scenario.start(
         Program("shop:db", "gamma,beta", failure_strategy="CONTINUE"), synchro_timeout_s=5

@@ -12,6 +12,7 @@ from tests.live.orchestration.scenario import Program, Scenario
 pytestmark = pytest.mark.needs("netns")
 
 
+@pytest.mark.long("live-long")
 def test_restart_reports_success_after_callers_host_reconnects(scenario: Scenario) -> None:
     scenario.start(Program("shop:web", "beta"), namespaces=True)
     scenario.wait_running("shop:web")

@@ -7,6 +7,7 @@ import pytest
 from tests.live.orchestration.scenario import Program, Scenario
 
 
+@pytest.mark.long("live-long")
 def test_job_is_not_repeated_after_reboot(scenario: Scenario) -> None:
     scenario.start(
         Program("pay:salaries", "gamma", kind="job", failure_strategy="CONTINUE"),
