@@ -255,7 +255,7 @@ import os
 from supvisors.plugin import config_hook
 
 def make_rpcinterface(supervisord):
-    os.makedirs(config_hook.TAP_PATH, exist_ok=True)
+    os.makedirs(config_hook.PATHS.tap, exist_ok=True)
     return object()
 """
 
@@ -266,7 +266,7 @@ WITH_SPOIL = """
 
 
 @pytest.mark.parametrize("reload", [False, True])
-def test_a_socket_that_cannot_be_made_is_said_and_leaves_nothing(
+def test_a_socket_that_cannot_be_created_is_reported_and_retried(
     site: Site, probe: Probe, reload: bool
 ) -> None:
     site.module_path("spoil.py").write_text(SPOIL)
@@ -274,14 +274,16 @@ def test_a_socket_that_cannot_be_made_is_said_and_leaves_nothing(
     site.start(ready=False)
     if reload:
         site.rpc().supervisor.restart()
-        wait_for(lambda: site.log().count("cannot make the socket") == 2, "it reloads")
+        wait_for(lambda: site.log().count("cannot create the agent's socket") == 2, "it reloads")
         wait_for(site.answers, "supervisord answers")
     site.wait_state("sleeper", "RUNNING")
-    site.wait_state("supvisors", "FATAL")
-    with pytest.raises(Fault, match="let TMPDIR name a directory"):
+    with pytest.raises(Fault, match=f"make {site.tmpdir} writable"):
         site.rpc().supvisors.get_supvisors_state()
     os.kill(site.info("sleeper")["pid"], signal.SIGKILL)
     site.wait_state("sleeper", "RUNNING")
+    (obstacle,) = site.tmpdir.glob("*/tap.sock")
+    obstacle.rmdir()
+    site.wait_ready()
     assert site.stop() == 0
     assert "inside the plugin" not in site.log()
     assert list(site.tmpdir.iterdir()) == []

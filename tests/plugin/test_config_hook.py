@@ -21,8 +21,8 @@ from supervisor.options import ServerOptions, UnhosedConfigParser
 
 from supvisors.plugin import config_hook, make_supvisors_rpcinterface
 from supvisors.plugin.config_hook import (
+    PATHS,
     PROGRAM_SECTION,
-    TAP_PATH,
     ExpandedOptions,
     add_agent_program,
     collect,
@@ -167,7 +167,7 @@ def test_the_agents_program_is_added() -> None:
     section = dict(parser.items(PROGRAM_SECTION))
     command = shlex.split(section["command"].replace("%%", "%"))
     assert command == [sys.executable, "-P", "-m", "supvisors.agent"]
-    assert section["environment"] == f'SUPVISORS_TAP="{TAP_PATH}"'
+    assert section["environment"] == f'SUPVISORS_TAP="{PATHS.tap}"'
     assert section["priority"] == "-1"
     assert "user" not in section
 
@@ -194,7 +194,7 @@ def test_a_program_that_the_user_wrote_wins(written: str, kept: str) -> None:
     section = dict(parser.items(PROGRAM_SECTION))
     assert section == {
         "command": "own --agent",
-        "environment": f'{kept}SUPVISORS_TAP="{TAP_PATH}"',
+        "environment": f'{kept}SUPVISORS_TAP="{PATHS.tap}"',
         "autorestart": "true",
     }
 
@@ -244,7 +244,7 @@ def test_a_reading_adds_the_program_and_hands_the_options_over(tmp_path: Path) -
     conf = str(tmp_path / "supervisord.conf")
     assert found.supvisors == ExpandedOptions(conf, {"logfile": f"{tmp_path}/a.log"}, {})
     agent = program(found)
-    assert agent.environment == {"SUPVISORS_TAP": TAP_PATH}
+    assert agent.environment == {"SUPVISORS_TAP": PATHS.tap}
     assert agent.command.endswith("-P -m supvisors.agent")
     assert (agent.priority, agent.uid) == (-1, None)
     [interface] = found.configroot.supervisord.rpcinterface_factories
@@ -357,8 +357,8 @@ server_options = ServerOptions()
 server_options.configfile = sys.argv[1]
 server_options.process_config(do_usage=False)
 [group] = server_options.process_group_configs
-from supvisors.plugin.config_hook import TAP_PATH
-print(json.dumps([TAP_PATH, group.process_configs[0].environment]))
+from supvisors.plugin.config_hook import PATHS
+print(json.dumps([PATHS.tap, group.process_configs[0].environment]))
 """
 
 
@@ -385,11 +385,23 @@ def test_the_socket_lies_in_tmpdir_where_the_kernel_allows(
     assert len(os.fsencode(path)) <= 107
 
 
+@pytest.mark.needs("root")
+@pytest.mark.parametrize(("user", "parent"), [("root", "/run"), ("nobody", "/tmp")])
+def test_sockets_are_in_run_if_supervisord_stays_root(
+    tmp_path: Path, user: str, parent: str
+) -> None:
+    conf = tmp_path / "supervisord.conf"
+    conf.write_text(SUPERVISORD.replace("[supervisord]", f"[supervisord]\nuser = {user}") + PLUGIN)
+    environment = {k: v for k, v in os.environ.items() if k not in ("TMPDIR", "TEMP", "TMP")}
+    printed = subprocess.check_output([sys.executable, "-c", READ, str(conf)], env=environment)
+    assert Path(json.loads(printed)[0]).parents[1] == Path(parent)
+
+
 def test_the_directory_of_the_socket_cannot_be_guessed() -> None:
     assert len(config_hook.BOOT) == 16
-    assert os.path.dirname(TAP_PATH) == config_hook.RUN_DIRECTORY
-    assert len(os.path.basename(config_hook.RUN_DIRECTORY)) == len("supvisors-") + 16
-    assert not os.path.exists(config_hook.RUN_DIRECTORY), "made when supervisord runs"
+    assert os.path.dirname(PATHS.tap) == PATHS.directory
+    assert len(os.path.basename(PATHS.directory)) == len("supvisors-") + 16
+    assert not os.path.exists(PATHS.directory), "made when supervisord runs"
 
 
 @pytest.mark.needs("root")

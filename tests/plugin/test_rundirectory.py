@@ -12,7 +12,7 @@ from pathlib import Path
 
 import pytest
 
-from supvisors.shared.run_directory import listen, remove, remove_socket
+from supvisors.shared.run_directory import claim, listen, locate, remove, remove_socket
 from tests.intruder import NOBODY, between_calls, common_directory, run_as_nobody
 
 pytestmark = pytest.mark.needs("root")
@@ -101,3 +101,22 @@ def test_a_reload_with_another_user_gives_it_to_him(run: str) -> None:
     assert owners(Path(run)) == {"run": (0, 0o700), "tap.sock": (0, 0o600)}
     remove(run)
     assert os.listdir(os.path.dirname(run)) == []
+
+
+def test_a_directory_that_another_user_created_after_a_cleanup_is_not_used(common: Path) -> None:
+    run = common / "run"
+    run.mkdir(0o777)  # root plays the other user, so nobody cannot move it away
+    os.seteuid(NOBODY.pw_uid)
+    try:
+        with pytest.raises(FileNotFoundError):
+            locate(f"{run}/tap.sock")
+        substitute = claim(str(run), NOBODY.pw_uid)
+        assert claim(str(run), NOBODY.pw_uid) == substitute
+        assert locate(f"{run}/tap.sock") == f"{substitute}/tap.sock"
+    finally:
+        os.seteuid(0)
+    assert Path(substitute).stat().st_uid == NOBODY.pw_uid
+
+
+def test_a_removed_parent_directory_is_recreated(common: Path) -> None:
+    assert Path(claim(str(common / "tmp/run"), 0)).is_dir()

@@ -357,6 +357,7 @@ class Agent:
             *self._peers.engine.troubles(),
             *self._outlet.troubles(),
             *self._desk.warnings,
+            *self._link.warnings,
         )
 
     def _command_context(self) -> commands.CommandContext:

@@ -29,6 +29,7 @@ from supvisors.api import desk
 from supvisors.api.desk import BoardUpdate, DeskAnswer, DeskCall, DoorWarnings
 from supvisors.api.table import ROUTED
 from supvisors.core.outputs import LogEntry
+from supvisors.shared.run_directory import locate
 
 #: The share for the board, and the shortest time between two of them.
 BOARD_SHARE: Final = 0.01
@@ -36,6 +37,9 @@ BOARD_PERIOD_S: Final = 0.2
 LINE_BYTES_MAX: Final = 4 * 1024 * 1024
 #: A door that leaves so much unread is cut; it connects again when it goes on.
 UNREAD_BYTES_MAX: Final = 32 * 1024 * 1024
+
+#: How often the socket file is checked, and recreated if a cleaner has removed it.
+REPAIR_PERIOD_S: Final = 1.0
 
 NO_DOOR: Final = (
     "the HTTP door of this host does not answer: see 'supervisorctl status supvisors_http'; "
@@ -61,11 +65,7 @@ class DeskServices:
 
 
 class Desk:
-    """Serves one door at a time; a new connection replaces the one before.
-
-    Attributes:
-        warnings: those of the door.
-    """
+    """Serves one door at a time; a new connection replaces the one before."""
 
     def __init__(self, services: DeskServices) -> None:
         self._services = services
@@ -78,19 +78,56 @@ class Desk:
         self._telling: asyncio.TimerHandle | None = None
         self._board_due_s = 0.0
         self._told: BoardUpdate | None = None
-        self.warnings: tuple[str, ...] = ()
+        self._door_warnings: tuple[str, ...] = ()
+        self._socket_warnings: tuple[str, ...] = ()
+        self._socket_file: os.stat_result | None = None
+        self._repair: asyncio.Task[None] | None = None
+
+    @property
+    def warnings(self) -> tuple[str, ...]:
+        """The warnings about the control socket, and those of the HTTP server."""
+        return (*self._socket_warnings, *self._door_warnings)
 
     async def open(self, path: str) -> None:
-        """Listen. A failure is a warning: the agent serves without a door."""
+        """Listen, and recreate the socket whenever it is missing. A failure is only a warning."""
+        await self._ensure_socket(path)
+        self._repair = self._loop.create_task(self._keep_socket(path))
+
+    async def _keep_socket(self, path: str) -> None:
+        while True:
+            await asyncio.sleep(REPAIR_PERIOD_S)
+            await self._ensure_socket(path)
+
+    async def _ensure_socket(self, path: str) -> None:
         try:
-            self._server = await asyncio.start_unix_server(self._hear, path, limit=LINE_BYTES_MAX)
-            os.chmod(path, 0o600)
+            await self._listen(locate(path))
         except OSError as error:
-            self.warnings = (f"the HTTP door has no socket {path} ({error}): restart the agent",)
-            self._services.note(LogEntry("no desk", (("why", self.warnings[0]),), "warn"))
+            warning = (
+                f"cannot create the control socket {path} ({error.strerror or error}), so the HTTP "
+                "server cannot connect: make its directory writable for the agent, which keeps "
+                "retrying"
+            )
+            if not self._socket_warnings:
+                self._services.note(LogEntry("no control socket", (("why", warning),), "warn"))
+            self._socket_warnings = (warning,)
+        else:
+            self._socket_warnings = ()
+
+    async def _listen(self, path: str) -> None:
+        with contextlib.suppress(FileNotFoundError):
+            if self._socket_file and os.path.samestat(os.lstat(path), self._socket_file):
+                return
+        self._socket_file = None
+        if self._server is not None:
+            self._server.close()  # an open connection stays
+        self._server = await asyncio.start_unix_server(self._hear, path, limit=LINE_BYTES_MAX)
+        os.chmod(path, 0o600)
+        self._socket_file = os.lstat(path)
 
     def close(self) -> None:
         """Listen no more."""
+        if self._repair is not None:
+            self._repair.cancel()
         if self._server is not None:
             self._server.close()
         self._drop()
@@ -138,7 +175,7 @@ class Desk:
     def _drop(self) -> None:
         if self._door is not None:
             self._door.transport.abort()
-        self._door, self._told, self.warnings = None, None, ()
+        self._door, self._told, self._door_warnings = None, None, ()
         for lane in (self._orders, self._questions, self._metrics):
             lane.clear()
         while self._asked:
@@ -154,7 +191,7 @@ class Desk:
                 result = msgspec.json.decode(line.result)
                 self._asked.pop(line.id)(result=result, fault=line.fault, text=line.text)
             case DoorWarnings():
-                self.warnings = line.warnings
+                self._door_warnings = line.warnings
                 self.changed()
 
     # --- calls and the board ---------------------------------------------------------------

@@ -9,6 +9,7 @@ Exit statuses: 0 told to end; 1 supervisord gone; 3 options refused; 70 an error
 from __future__ import annotations
 
 import asyncio
+import contextlib
 import os
 import signal
 
@@ -41,10 +42,10 @@ def main() -> int:
 async def _run(tap: str, log: Log) -> int:
     end: asyncio.Future[int] = asyncio.get_running_loop().create_future()
     _end_on_errors(end, log)
-    directory = os.path.dirname(tap)
+    cursor = os.path.join(os.path.dirname(tap), run_directory.CURSOR_NAME)
     trace = InputTrace(os.environ[TRACE_VARIABLE]) if os.environ.get(TRACE_VARIABLE) else None
     try:
-        position = MappedPosition(os.path.join(directory, run_directory.CURSOR_NAME))
+        position = MappedPosition(run_directory.locate(cursor))
         if trace is not None and (last := trace.last_record()) is not None:
             position.write(*last)
         agent = Agent(tap, position, trace, log, end)
@@ -58,7 +59,8 @@ async def _run(tap: str, log: Log) -> int:
     status = await end
     await agent.close()
     if status == EXIT_GONE:
-        run_directory.remove(directory)
+        with contextlib.suppress(FileNotFoundError):
+            run_directory.remove(os.path.dirname(run_directory.locate(tap)))
     return status
 
 

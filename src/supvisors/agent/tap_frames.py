@@ -183,7 +183,13 @@ class DoneFrame(msgspec.Struct, tag="done"):
     result: str = ""
 
 
-CommandFrame = CallFrame | DoneFrame
+class WarningsFrame(msgspec.Struct, tag="warnings"):
+    """The plugin's current warnings, which replace the previous ones."""
+
+    warnings: tuple[str, ...]
+
+
+CommandFrame = CallFrame | DoneFrame | WarningsFrame
 
 decode_stream = msgspec.json.Decoder(StreamFrame).decode
 decode_command = msgspec.json.Decoder(CommandFrame).decode

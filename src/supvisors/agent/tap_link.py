@@ -23,12 +23,14 @@ from supvisors.agent.tap_frames import (
     HelloFrame,
     Record,
     SnapshotFrame,
+    WarningsFrame,
     decode_command,
     decode_stream,
     loaded,
     record_input,
 )
 from supvisors.core.inputs import ProcessListLoaded, TapRecord
+from supvisors.shared.run_directory import locate
 from supvisors.system.log import Log
 
 #: How long supervisord may take to answer the first line: it answers in its next turn.
@@ -82,6 +84,9 @@ class TapLink:
         called: takes the calls of `supvisors.*`; answers go to `answer`.
         gone: called once when supervisord is gone for good.
         is_over: tells that the agent ends; further records are left to its successor.
+
+    Attributes:
+        warnings: the plugin's current warnings, for `status`.
     """
 
     def __init__(
@@ -93,6 +98,7 @@ class TapLink:
         gone: Callable[[], None],
         is_over: Callable[[], bool] = lambda: False,
     ) -> None:
+        self.warnings: tuple[str, ...] = ()
         self._path = path
         self._position = position
         self._log = log
@@ -233,6 +239,8 @@ class TapLink:
             self._calls.append(command)
             if self._take is not None and self._next_call is None:
                 self._serve_call()
+        elif isinstance(command, WarningsFrame):
+            self.warnings = command.warnings
         elif (future := self._verbs.pop(command.id, None)) is not None and not future.done():
             future.set_result(command)
 
@@ -286,7 +294,7 @@ class TapLink:
     async def _connect(self, received: Callable[[bytes], None]) -> asyncio.Transport:
         loop = asyncio.get_running_loop()
         transport, _ = await loop.create_unix_connection(
-            lambda: LineProtocol(received, self._lost), self._path
+            lambda: LineProtocol(received, self._lost), locate(self._path)
         )
         self._transports.append(transport)
         return transport
@@ -294,6 +302,7 @@ class TapLink:
     def _drop(self) -> None:
         transports, self._transports, self._commands = self._transports, [], None
         self._is_open = False
+        self.warnings = ()
         for transport in transports:
             transport.abort()
         for future in self._verbs.values():

@@ -21,7 +21,7 @@ from supervisor.process import ProcessStates
 from supervisor.rpcinterface import SupervisorNamespaceRPCInterface
 from supervisor.states import getProcessStateDescription
 
-from supvisors.plugin.config_hook import TAP_PATH, TAP_VARIABLE
+from supvisors.plugin.config_hook import PATHS, TAP_VARIABLE
 from supvisors.plugin.door_program import is_door
 from supvisors.plugin.guard import Guard
 from supvisors.plugin.own_program import STEADY_S, OwnProgram
@@ -136,7 +136,7 @@ def user_of(process: Any) -> int:
 def is_agent(process: Any) -> bool:
     """Tell whether a process was given this tap's address."""
     environment = process.config.environment
-    return bool(environment) and environment.get(TAP_VARIABLE) == TAP_PATH
+    return bool(environment) and environment.get(TAP_VARIABLE) == PATHS.tap
 
 
 def is_ours(process: Any) -> bool:

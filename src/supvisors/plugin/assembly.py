@@ -19,20 +19,20 @@ from supervisor.options import VERSION
 from supvisors import __version__
 from supvisors.plugin import config_hook
 from supvisors.plugin.actions import SupervisorActions, failed
-from supvisors.plugin.agent_program import AgentProgram
+from supvisors.plugin.agent_program import AgentProgram, is_ours
 from supvisors.plugin.door_program import DoorProgram
 from supvisors.plugin.group_update import GroupUpdate
 from supvisors.plugin.guard import Guard
 from supvisors.plugin.rpc.access import INET, UNIX, RpcAccess, read_access
 from supvisors.plugin.rpc.callers import note_server
 from supvisors.plugin.rpc.forwarding import PendingCalls
+from supvisors.plugin.runtime_directory import RuntimeDirectory
 from supvisors.plugin.tap.orphans import Takeover, roll_path
 from supvisors.plugin.tap.ring import TAP_VERSION
 from supvisors.plugin.tap.server import CommandConnection, StreamOrigin, TapListener
 from supvisors.plugin.tap.tap import Tap
 from supvisors.plugin.wake import Wakeups
 from supvisors.plugin.witness_file import WitnessFile
-from supvisors.shared import run_directory
 from supvisors.shared.witness import WitnessPort
 
 #: How `TapListener` stands in supervisord's list of HTTP servers: `family` is none of theirs.
@@ -46,9 +46,10 @@ class Assembly:
         self._guard = guard
         self._program = AgentProgram(guard)
         self._door = DoorProgram(guard)
+        self._directory = RuntimeDirectory(guard, self._program.uid)
         self._orphans = Takeover(guard)
         self._tap = Tap(guard, self._admit_spawn, self._orphans.changed, self._send_newest)
-        why_absent = guard.wrap(self._program.why_absent, "an error of ours: see supervisord's log")
+        why_absent = guard.wrap(self._why_absent, "an error of ours: see supervisord's log")
         self._listener: TapListener | None = None
         self._socket_map: dict[int, Any] = {}
         self.calls = PendingCalls(why_absent, self._commands, lambda: self._socket_map)
@@ -111,9 +112,9 @@ class Assembly:
         self._guard.wrap(self._orphans.watch, None)(socket_map, self._witness.look)
         listener = TapListener(
             self._guard,
-            config_hook.RUN_DIRECTORY,
+            config_hook.PATHS.directory,
             lambda pid: pid == self._program.pid(),
-            StreamOrigin(config_hook.BOOT, self._hello, self._tap),
+            StreamOrigin(config_hook.BOOT, self._hello, self._tap, self._directory.resume_cursor),
             self._line_of_agent,
             lambda: self._on_close(wakeups),
         )
@@ -122,13 +123,13 @@ class Assembly:
         self._guard.wrap(wakeups.open, None)(supervisord.options.poller, socket_map)
         self._listener, self._socket_map = listener, socket_map
         self._guard.wrap(self._witness.begin, None)(socket_map)
-        try:
-            listener.open(socket_map, self._program.uid())
-        except OSError as error:
-            self._program.refuse(
-                f"cannot make the socket {config_hook.TAP_PATH} ({error}): "
-                "let TMPDIR name a directory that supervisord may write to, and restart it"
-            )
+        self._directory.open(listener, socket_map)
+
+    def _why_absent(self) -> str:
+        return self._directory.problem or self._program.why_absent()
+
+    def _warnings(self) -> list[str]:
+        return [problem for problem in (self._directory.problem,) if problem]
 
     def _inherit_witness(self) -> None:
         self._witness_file = WitnessFile(self._guard, self._supervisord.options.pidfile)
@@ -154,6 +155,7 @@ class Assembly:
 
     def _on_tick(self, _event: Any) -> None:
         self._witness.look()
+        self._directory.repair()
 
     def _on_close(self, wakeups: Wakeups) -> None:
         is_last = self._supervisord.options.mood < 0
@@ -163,10 +165,12 @@ class Assembly:
         self._guard.wrap(self._orphans.close, None)(is_last=is_last)
         if is_last:  # a shutdown: nobody comes back
             self._guard.wrap(self._witness_file.delete, None)()
-            self._guard.wrap(run_directory.remove, None)(config_hook.RUN_DIRECTORY)
+        self._guard.wrap(self._directory.close, None)(is_last=is_last)
         self._guard.log_to_nobody()  # it is closed now; after a reload there is another
 
     def _admit_spawn(self, process: Any) -> bool:
+        if is_ours(process):
+            self._guard.wrap(self._directory.repair, None)()
         return all(part.admit_spawn(process) for part in (self._orphans, self._program, self._door))
 
     def _hello(self) -> dict[str, Any]:
@@ -198,6 +202,9 @@ class Assembly:
             commands.send(done or failed(line))
             return
         match line.get("type"):
+            case "beat":
+                self._guard.wrap(self._directory.repair, None)()
+                commands.send_warnings(self._warnings())
             case "answer":
                 self.calls.answered(line)
             case "refused":

@@ -36,9 +36,12 @@ DOOR_OPTIONS = ("http_", "state_dir", "event_port", "internal_port", "address_li
 HOOK_PREFIX = "supvisors_hook:"
 FACTORY = "supvisors.plugin:make_supvisors_rpcinterface"
 TAP_VARIABLE = "SUPVISORS_TAP"
+#: Prefixes of the variables that change which code an interpreter loads, and how it runs.
+INTERPRETER_VARIABLES = ("PYTHON", "__PYVENV_LAUNCHER__", "LD_")
 
 #: Longest directory under which the socket's path is short enough for the kernel (107 bytes).
 TEMPORARY_DIRECTORY_BYTES_MAX = 64
+SYSTEM_RUNTIME_DIRECTORY = "/run"
 
 
 def temporary_directory() -> str:
@@ -52,10 +55,34 @@ def temporary_directory() -> str:
 
 #: Identity of this life of supervisord; module globals survive a reload.
 BOOT = secrets.token_hex(8)
-#: Directory of the tap's socket, made when supervisord runs. Nobody can guess it before.
-RUN_DIRECTORY = os.path.join(temporary_directory(), "supvisors-" + secrets.token_hex(8))
-TAP_PATH = os.path.join(RUN_DIRECTORY, SOCKET_NAME)
-DESK_PATH = os.path.join(RUN_DIRECTORY, DESK_NAME)
+
+
+class RuntimePaths:
+    """The paths of this supervisord's sockets. Nobody can guess them before they are created."""
+
+    def __init__(self) -> None:
+        self._name = "supvisors-" + secrets.token_hex(8)
+        self._is_chosen = False
+        self._place_in(temporary_directory())
+
+    def choose(self, uid: int) -> None:
+        """Use /run if supervisord's final user `uid` can write there and `TMPDIR` is not set.
+
+        Only the first call has an effect, because the paths are part of our programs' sections.
+        XDG_RUNTIME_DIR is never used: it disappears at logout, and only root could recreate it.
+        """
+        can_use_run = uid == 0 and os.access(SYSTEM_RUNTIME_DIRECTORY, os.W_OK)
+        if can_use_run and not self._is_chosen and not os.environ.get("TMPDIR"):
+            self._place_in(SYSTEM_RUNTIME_DIRECTORY)
+        self._is_chosen = True
+
+    def _place_in(self, parent: str) -> None:
+        self.directory = os.path.join(parent, self._name)
+        self.tap = os.path.join(self.directory, SOCKET_NAME)
+        self.desk = os.path.join(self.directory, DESK_NAME)
+
+
+PATHS = RuntimePaths()
 
 
 @dataclass(frozen=True)
@@ -163,7 +190,7 @@ def has_http_server(parser: Any) -> bool:
 
 def add_agent_program(parser: Any, user: str = "", *, has_door: bool = False) -> None:
     """Add `[program:supvisors]`, or the tap's address to the one that the user wrote."""
-    variables = {TAP_VARIABLE: TAP_PATH} | ({DESK_VARIABLE: DESK_PATH} if has_door else {})
+    variables = {TAP_VARIABLE: PATHS.tap} | ({DESK_VARIABLE: PATHS.desk} if has_door else {})
     # started first, stopped last: it hears every other STOPPED
     _add_program(parser, PROGRAM_SECTION, "agent", variables, priority="-1", user=user)
 
@@ -175,7 +202,7 @@ def add_door_program(parser: Any, sections: Mapping[str, object]) -> None:
     """
     # a variable holds 128 KB, and Supervisor cannot quote every character in it
     packed = zlib.compress(json.dumps(sections).encode()).hex()
-    variables = {DESK_VARIABLE: DESK_PATH, DOOR_VARIABLE: packed}
+    variables = {DESK_VARIABLE: PATHS.desk, DOOR_VARIABLE: packed}
     _add_program(parser, DOOR_SECTION, "web", variables, priority="0", stopwaitsecs="3")
     user = parser.saneget(PROGRAM_SECTION, "user", "", do_expand=False)
     if user and not parser.has_option(DOOR_SECTION, "user"):
@@ -224,6 +251,29 @@ def user_problem(user: str, supervisord_user: str | None) -> str:
     return ""
 
 
+def _shield_interpreter(options: Any, groups: list[Any]) -> None:
+    """Keep the applications' PYTHONPATH, PYTHONHOME and the like away from our programs.
+
+    Supervisor adds `[supervisord] environment` to every program. Ours run on supervisord's
+    interpreter, so they get supervisord's own values. Supervisor cannot unset a variable, but
+    Python and the dynamic linker ignore an empty one. A value in the program's section wins.
+    """
+    shared = options.configroot.supervisord.environment
+    own = {n: os.environ.get(n, "") for n in shared if n.startswith(INTERPRETER_VARIABLES)}
+    for config in (config for group in groups for config in group.process_configs):
+        if TAP_VARIABLE in config.environment or DOOR_VARIABLE in config.environment:
+            config.environment = own | config.environment
+
+
+def _final_uid(options: Any) -> int:
+    """Return the user that supervisord runs as once it has dropped its privileges."""
+    user = options.user or options.configroot.supervisord.user
+    try:
+        return int(name_to_uid(user)) if user else os.geteuid()
+    except ValueError:  # Supervisor rejects the configuration
+        return os.geteuid()
+
+
 def install(guard: Guard) -> None:
     """Hook into the reading of the configuration, once for the life of this process.
 
@@ -245,6 +295,7 @@ def install(guard: Guard) -> None:
                 "add [unix_http_server]"
             )
             return
+        PATHS.choose(_final_uid(options))
         source = (parser, options.configfile, options.here, options.environ_expansions)
         collected = collect(*source)
         options.supvisors = collected
@@ -262,7 +313,9 @@ def install(guard: Guard) -> None:
     @functools.wraps(original)
     def process_groups_from_parser(self: Any, parser: Any) -> Any:
         guarded(self, parser)
-        return original(self, parser)
+        groups = original(self, parser)
+        guard.wrap(_shield_interpreter, None)(self, groups)
+        return groups
 
     process_groups_from_parser.supvisors = True  # type: ignore[attr-defined]
     ServerOptions.process_groups_from_parser = process_groups_from_parser

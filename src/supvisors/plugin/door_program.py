@@ -11,11 +11,11 @@ import contextlib
 import os
 from typing import Any
 
-from supvisors.plugin.config_hook import DESK_PATH, RUN_DIRECTORY
+from supvisors.plugin.config_hook import PATHS
 from supvisors.plugin.guard import Guard
 from supvisors.plugin.own_program import OwnProgram
 from supvisors.shared.files import read_whole
-from supvisors.shared.run_directory import DESK_VARIABLE, DOOR_VARIABLE, REFUSAL_NAME
+from supvisors.shared.run_directory import DESK_VARIABLE, DOOR_VARIABLE, REFUSAL_NAME, locate
 
 REFUSAL_BYTES_MAX = 64 * 1024
 
@@ -29,7 +29,8 @@ class DoorProgram(OwnProgram):
     def _died(self) -> None:
         super()._died()
         with contextlib.suppress(FileNotFoundError):  # no door has refused
-            left = read_whole(os.path.join(RUN_DIRECTORY, REFUSAL_NAME), REFUSAL_BYTES_MAX)
+            path = locate(os.path.join(PATHS.directory, REFUSAL_NAME), self.process().config.uid)
+            left = read_whole(path, REFUSAL_BYTES_MAX)
             pid, _, text = left.decode(errors="replace").partition(" ")
             if pid == str(self.process().pid):
                 self.refuse(text)
@@ -38,4 +39,4 @@ class DoorProgram(OwnProgram):
 def is_door(process: Any) -> bool:
     """Tell whether a process was given the options of this supervisord's door."""
     environment = process.config.environment or {}
-    return DOOR_VARIABLE in environment and environment.get(DESK_VARIABLE) == DESK_PATH
+    return DOOR_VARIABLE in environment and environment.get(DESK_VARIABLE) == PATHS.desk

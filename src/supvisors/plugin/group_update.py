@@ -21,7 +21,7 @@ from supervisor.rpcinterface import SupervisorNamespaceRPCInterface
 from supervisor.states import RUNNING_STATES, ProcessStates, SupervisorStates
 from supervisor.xmlrpc import Faults, RPCError
 
-from supvisors.plugin.config_hook import TAP_PATH, TAP_VARIABLE
+from supvisors.plugin.config_hook import PATHS, TAP_VARIABLE
 from supvisors.plugin.guard import Guard
 from supvisors.plugin.rpc.callers import own_caller
 from supvisors.plugin.tap.process_hooks import hooks_of
@@ -50,7 +50,7 @@ class _Step:
     @property
     def has_agent(self) -> bool:
         configs = [c for group in (self.old, self.new) if group for c in group.process_configs]
-        return any((c.environment or {}).get(TAP_VARIABLE) == TAP_PATH for c in configs)
+        return any((c.environment or {}).get(TAP_VARIABLE) == PATHS.tap for c in configs)
 
 
 @dataclass

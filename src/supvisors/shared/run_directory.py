@@ -12,9 +12,13 @@ from __future__ import annotations
 
 import contextlib
 import errno
+import fcntl
+import glob
 import os
 import secrets
 import socket
+import stat
+import struct
 import tempfile
 from collections.abc import Iterator
 from typing import Final
@@ -22,6 +26,8 @@ from typing import Final
 SOCKET_NAME: Final = "tap.sock"
 #: Where the agent stands in the tap: its own file beside the socket.
 CURSOR_NAME: Final = "cursor"
+#: The content of that file: supervisord's boot identity and a record number.
+CURSOR_FORMAT: Final = struct.Struct("16sQ")
 #: The agent's socket for the door, and the file in which a door leaves its pid and its refusal.
 DESK_NAME: Final = "desk.sock"
 REFUSAL_NAME: Final = "refusal"
@@ -30,6 +36,92 @@ DESK_VARIABLE: Final = "SUPVISORS_DESK"
 DOOR_VARIABLE: Final = "SUPVISORS_DOOR"
 
 _DIRECTORY: Final = os.O_RDONLY | os.O_DIRECTORY | os.O_NOFOLLOW | os.O_CLOEXEC
+
+
+def locate(path: str, uid: int | None = None) -> str:
+    """Return the current path of a file in the runtime directory.
+
+    Once a cleaner has removed the directory from /tmp, any user can take its name. The plugin then
+    creates a substitute, and the other user's directory must not be used.
+
+    Args:
+        uid: the directory's owner; by default the user of this process.
+
+    Raises:
+        FileNotFoundError: the user has no runtime directory at the moment.
+    """
+    directory, name = os.path.split(path)
+    if (found := _find(directory, os.geteuid() if uid is None else uid)) is not None:
+        return os.path.join(found, name)
+    if not os.stat(os.path.dirname(directory)).st_mode & stat.S_IWOTH:
+        return path
+    raise FileNotFoundError(errno.ENOENT, "the runtime directory is missing", directory)
+
+
+def claim(directory: str, uid: int) -> str:
+    """Create the runtime directory for user `uid` if it is missing, and return its path.
+
+    The path is that of a substitute if another user has taken the name.
+
+    Raises:
+        OSError: the directory cannot be created.
+    """
+    if (found := _find(directory, uid)) is not None:
+        return found
+    os.makedirs(os.path.dirname(directory), 0o755, exist_ok=True)
+    try:
+        with _of_user(directory, uid):
+            return directory
+    except OSError:
+        if not os.path.lexists(directory):
+            raise
+    # The suffix is short because a socket's path is limited to 107 bytes.
+    substitute = f"{directory}~{secrets.token_urlsafe(4)[:5]}"
+    with _of_user(substitute, uid):
+        return substitute
+
+
+def _find(directory: str, uid: int) -> str | None:
+    if _belongs_to(directory, uid):
+        return directory
+    substitutes = glob.iglob(f"{glob.escape(directory)}~*")
+    return next((path for path in substitutes if _belongs_to(path, uid)), None)
+
+
+def protect(directory: str) -> int:
+    """Lock the directory, so that `systemd-tmpfiles --clean` skips it; return the descriptor.
+
+    Raises:
+        OSError: the directory cannot be opened.
+    """
+    fd = os.open(directory, _DIRECTORY)
+    with contextlib.suppress(OSError):  # without the lock, the directory is recreated if necessary
+        fcntl.flock(fd, fcntl.LOCK_SH | fcntl.LOCK_NB)
+    return fd
+
+
+def open_cursor(directory: str) -> int:
+    """Return a descriptor of the agent's cursor file.
+
+    Raises:
+        OSError: it is missing, or is not a regular file of the directory's owner.
+    """
+    flags = os.O_RDONLY | os.O_NOFOLLOW | os.O_NONBLOCK | os.O_NOCTTY | os.O_CLOEXEC
+    with _entered(directory) as place:
+        owner = os.fstat(place).st_uid
+        fd = os.open(CURSOR_NAME, flags, dir_fd=place)
+    info = os.fstat(fd)
+    if not stat.S_ISREG(info.st_mode) or info.st_uid != owner:
+        os.close(fd)
+        raise PermissionError(errno.EPERM, "not a regular file of the agent's user", CURSOR_NAME)
+    return fd
+
+
+def read_cursor(fd: int) -> tuple[str, int] | None:
+    """Return the boot identity and record number in a cursor file, or None if it has none."""
+    data = os.pread(fd, CURSOR_FORMAT.size, 0)
+    boot, number = CURSOR_FORMAT.unpack(data.ljust(CURSOR_FORMAT.size, b"\0"))
+    return (boot.decode("ascii"), number) if boot.isalnum() else None
 
 
 def listen(directory: str, uid: int, connections_max: int) -> socket.socket:

@@ -18,7 +18,7 @@ import zlib
 from pathlib import Path
 
 from supvisors.config import ConfigError
-from supvisors.shared.run_directory import DESK_VARIABLE, DOOR_VARIABLE, REFUSAL_NAME
+from supvisors.shared.run_directory import DESK_VARIABLE, DOOR_VARIABLE, REFUSAL_NAME, locate
 from supvisors.system.atomic_file import write_file
 from supvisors.system.log import Log
 from supvisors.web import startup
@@ -47,7 +47,7 @@ def main() -> int:
         text = " ".join(map(str, error.mistakes))
         log.write("critical", "refused", [("why", text)])
         refusal = os.path.join(os.path.dirname(desk), REFUSAL_NAME)
-        write_file(refusal, f"{os.getpid()} {text}".encode())
+        write_file(locate(refusal), f"{os.getpid()} {text}".encode())
         return EXIT_REFUSED
 
     from supvisors.web.door import Door

@@ -18,6 +18,7 @@ import msgspec
 
 from supvisors.api import desk
 from supvisors.api.desk import BoardUpdate, DeskAnswer, DeskCall, DoorWarnings
+from supvisors.shared.run_directory import locate
 from supvisors.system.log import Log
 from supvisors.web.problems import NO_ANSWER, HttpError
 
@@ -61,7 +62,7 @@ class AgentLink:
             while True:
                 try:
                     reader, self._writer = await asyncio.open_unix_connection(
-                        self._path, limit=LINE_BYTES_MAX
+                        locate(self._path), limit=LINE_BYTES_MAX
                     )
                     await self._hear(reader, self._writer, answers)
                 except (OSError, asyncio.IncompleteReadError, msgspec.DecodeError) as error:

@@ -16,6 +16,7 @@ from __future__ import annotations
 import contextlib
 import errno
 import json
+import os
 import socket
 import struct
 import time
@@ -56,11 +57,13 @@ class StreamOrigin(NamedTuple):
         boot: identity of this life.
         hello: returns the first frame of a stream.
         source: has its records.
+        resume_cursor: returns the previous agent's position, for an agent that has lost it.
     """
 
     boot: str
     hello: Callable[[], dict[str, Any]]
     source: RecordSource
+    resume_cursor: Callable[[], tuple[str, int] | None] = lambda: None
 
 
 class TapConnection:
@@ -241,9 +244,15 @@ class CommandConnection(TapConnection):
     ) -> None:
         super().__init__(owner, sock)
         self._received = received
+        self._warnings: list[str] = []
 
     def line_received(self, line: dict[str, Any]) -> None:
         self._received(self, line)
+
+    def send_warnings(self, warnings: list[str]) -> None:
+        """Send the plugin's current warnings for `status`, if they have changed."""
+        if warnings != self._warnings and self.send({"type": "warnings", "warnings": warnings}):
+            self._warnings = warnings
 
     def send(self, line: dict[str, Any]) -> bool:
         """Send a line, or return False when the agent does not read."""
@@ -271,6 +280,9 @@ class TapListener:
         is_agent: tells whether a process id is the agent that supervisord started.
         received: takes the lines of a command connection.
         on_close: called once when supervisord closes its servers, to end or to reload.
+
+    Attributes:
+        directory: the directory in use, which is a substitute if another user took the name.
     """
 
     def __init__(
@@ -285,7 +297,10 @@ class TapListener:
         self.guard = guard
         self.refused_connections = 0
         self.commands: CommandConnection | None = None
-        self._directory = directory
+        self.directory = directory
+        self._preferred_directory = directory
+        self._directory_fd = -1
+        self._socket_file: os.stat_result | None = None
         self._is_agent = is_agent
         self._origin = origin
         self._received = received
@@ -298,12 +313,40 @@ class TapListener:
     def open(self, socket_map: dict[int, Any], uid: int) -> None:
         """Listen, readable and writable by user `uid` alone.
 
+        A later call replaces the listening socket and leaves the connections open.
+
         Raises:
             OSError: the directory or the socket cannot be made.
         """
-        self._sock = run_directory.listen(self._directory, uid, CONNECTIONS_MAX)
+        self.directory = run_directory.claim(self._preferred_directory, uid)
+        sock = run_directory.listen(self.directory, uid, CONNECTIONS_MAX)
+        self._stop_listening()
+        self._sock = sock
         self._socket_map = socket_map
-        socket_map[self._sock.fileno()] = self
+        socket_map[sock.fileno()] = self
+        self._directory_fd = run_directory.protect(self.directory)
+        self._socket_file = self._stat_socket()
+
+    def is_reachable(self) -> bool:
+        """Return whether the socket's path still leads to this listener."""
+        try:
+            found = self._stat_socket()
+        except OSError:
+            return False
+        return self._socket_file is not None and os.path.samestat(found, self._socket_file)
+
+    def _stat_socket(self) -> os.stat_result:
+        return os.lstat(os.path.join(self.directory, run_directory.SOCKET_NAME))
+
+    def _stop_listening(self) -> None:
+        self._socket_file = None
+        if self._sock is not None:
+            self._socket_map.pop(self._sock.fileno(), None)
+            self._sock.close()
+            self._sock = None
+        if self._directory_fd != -1:
+            os.close(self._directory_fd)
+            self._directory_fd = -1
 
     def close(self) -> None:
         """Close everything. Supervisord calls this when it ends and when it reloads."""
@@ -312,11 +355,9 @@ class TapListener:
         self._closed = True
         for connection in list(self._connections):
             connection.close()
-        if self._sock is not None:  # else it could not be opened
-            self._socket_map.pop(self._sock.fileno(), None)
-            self._sock.close()
-            self._sock = None
-            self.guard.wrap(run_directory.remove_socket, None)(self._directory)
+        if self.is_reachable():
+            self.guard.wrap(run_directory.remove_socket, None)(self.directory)
+        self._stop_listening()
         self.guard.wrap(self._on_close, None)()
 
     def send_newest(self) -> None:
@@ -377,8 +418,9 @@ class TapListener:
             opening.close()
             return
         if line.get("open") == "stream":
+            previous = self._origin.resume_cursor()
             stream = RecordStream(
-                self, sock, self._origin.source, self._resume_after(line.get("after"))
+                self, sock, self._origin.source, self._resume_after(line.get("after") or previous)
             )
             stream.send_first(frame(self._origin.hello()))
             self._replace(opening, stream)

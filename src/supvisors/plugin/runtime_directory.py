@@ -1,0 +1,94 @@
+"""Keeps the runtime directory usable while supervisord runs.
+
+Cleaners of temporary files can remove the directory at any time. Open connections survive that,
+but the next agent could not connect. So the plugin recreates the directory and its socket, and
+keeps the agent's cursor file open, which lets the next agent resume at the right record.
+"""
+
+from __future__ import annotations
+
+import contextlib
+import os
+from collections.abc import Callable
+from typing import Any
+
+from supvisors.plugin.guard import Guard
+from supvisors.plugin.tap.server import TapListener
+from supvisors.shared import run_directory
+
+
+class RuntimeDirectory:
+    """The runtime directory of one supervisord, across its reloads.
+
+    Args:
+        agent_uid: returns the user that the agent runs as.
+
+    Attributes:
+        problem: why the socket cannot be created and how to fix that; '' if it exists.
+    """
+
+    def __init__(self, guard: Guard, agent_uid: Callable[[], int]) -> None:
+        self.problem = ""
+        self._guard = guard
+        self._agent_uid = agent_uid
+        self._listener: TapListener | None = None
+        self._socket_map: dict[int, Any] = {}
+        self._cursor_fd: int | None = None
+        self._cursor: tuple[str, int] | None = None
+
+    def open(self, listener: TapListener, socket_map: dict[int, Any]) -> None:
+        """Create the directory and the socket after a start or a reload."""
+        self._listener = listener
+        self._socket_map = socket_map
+        self.problem = ""
+        self._listen(listener)
+
+    def repair(self) -> None:
+        """Recreate the directory and the socket if they are missing. A failure sets `problem`."""
+        listener = self._listener
+        if listener is not None and not listener.is_reachable() and self._listen(listener):
+            self._guard.say("info", f"recreated the missing socket in {listener.directory}")
+
+    def resume_cursor(self) -> tuple[str, int] | None:
+        """Return the previous agent's position, and keep the current cursor file open."""
+        self._read_cursor()
+        if self._listener is not None:
+            # The file is absent if an agent reconnects after a cleanup. It still uses the old one.
+            with contextlib.suppress(OSError):
+                fd = run_directory.open_cursor(self._listener.directory)
+                self._close_cursor()
+                self._cursor_fd = fd
+        return self._cursor
+
+    def close(self, *, is_last: bool) -> None:
+        """Close all descriptors before a reload, or remove the directory if `is_last`."""
+        if is_last and self._listener is not None:
+            run_directory.remove(self._listener.directory)
+        self._listener = None
+        self._read_cursor()
+        self._close_cursor()
+
+    def _listen(self, listener: TapListener) -> bool:
+        try:
+            listener.open(self._socket_map, self._agent_uid())
+        except OSError as error:
+            is_new = not self.problem
+            self.problem = (
+                f"cannot create the agent's socket in {listener.directory} ({error.strerror}), so "
+                f"no new agent can connect: make {os.path.dirname(listener.directory)} writable "
+                "for supervisord, which keeps retrying, or restart it with another TMPDIR"
+            )
+            if is_new:
+                self._guard.say("error", self.problem)
+            return False
+        self.problem = ""
+        return True
+
+    def _read_cursor(self) -> None:
+        if self._cursor_fd is not None:
+            self._cursor = run_directory.read_cursor(self._cursor_fd) or self._cursor
+
+    def _close_cursor(self) -> None:
+        if self._cursor_fd is not None:
+            os.close(self._cursor_fd)
+            self._cursor_fd = None
