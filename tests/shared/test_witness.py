@@ -10,6 +10,7 @@ import os
 import resource
 import secrets
 import socket
+from collections import defaultdict
 from collections.abc import Iterator
 from typing import Any
 
@@ -20,12 +21,14 @@ from hypothesis import strategies as st
 from supvisors.plugin.guard import Guard
 from supvisors.shared import witness as module
 from supvisors.shared.witness import (
+    CHALLENGED_MAX,
     LINE_BYTES_MAX,
     PEERS_MAX,
     STRANGERS_MAX,
     WHY_CHARACTERS_MAX,
     WitnessPort,
     proof,
+    request_proof,
 )
 from tests.plugin.tapserver import BOOT, Loop
 from tests.ports import HOST, free_port
@@ -45,6 +48,9 @@ class Place:
         self.witness.begin(self.loop.socket_map)
         self.port = free_port()
         self._callers: list[socket.socket] = []
+        #: the challenge of each connection, and the requests that were sent on it
+        self.challenges: dict[socket.socket, str] = {}
+        self.sent: defaultdict[socket.socket, list[bytes]] = defaultdict(list)
 
     def open(self, host: str = HOST) -> str:
         return self.witness.take(SECRET, host, self.port)
@@ -55,12 +61,25 @@ class Place:
         self._callers.append(sock)
         return sock
 
-    def ask(self, sock: socket.socket, secret: str = SECRET) -> dict[str, Any]:
-        """Ask, and return what was answered with the right proof."""
+    def next_request(self, sock: socket.socket, nonce: str) -> bytes:
+        """Return the next valid request of a connection."""
+        mac = request_proof(SECRET, nonce, self.challenges.get(sock, ""), len(self.sent[sock]))
+        return f"{nonce} {mac}\n".encode()
+
+    def exchange(self, sock: socket.socket, speaker: str) -> str:
+        """Send a request, check the proof of the response, and return its text."""
         nonce = secrets.token_hex(16)
-        sock.send(question(secret, nonce))
+        self.sent[sock].append(self.next_request(sock, nonce))
+        sock.send(self.sent[sock][-1])
         given, _, words = self.read(sock).decode().rstrip("\n").partition(" ")
-        assert given == proof(SECRET, "witness", nonce, words)
+        assert given == proof(SECRET, speaker, nonce, words)
+        return words
+
+    def ask(self, sock: socket.socket) -> dict[str, Any]:
+        """Ask, and return what was answered with the right proof."""
+        if sock not in self.challenges:
+            self.challenges[sock] = self.exchange(sock, "challenge")
+        words = self.exchange(sock, "witness")
         answer: dict[str, Any] = json.loads(words)
         return answer
 
@@ -227,6 +246,52 @@ def test_who_does_not_know_the_secret_is_cut_without_a_word(place: Place, data: 
     assert place.read(sock) == b""
 
 
+def test_replayed_requests_get_only_a_challenge(place: Place) -> None:
+    place.open()
+    peer, attacker = place.connect(), place.connect()
+    place.ask(peer)
+    first, second = place.sent[peer]
+    attacker.send(first)
+    assert BOOT.encode() not in place.read(attacker)
+    attacker.send(second)
+    assert place.read(attacker) == b""
+
+
+def test_a_request_cannot_be_repeated_on_its_own_connection(place: Place) -> None:
+    place.open()
+    peer = place.connect()
+    place.ask(peer)
+    peer.send(place.sent[peer][-1])
+    assert place.read(peer) == b""
+
+
+def test_replayed_requests_do_not_evict_a_peer_and_expire(
+    place: Place, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    place.open()
+    peer = place.connect()
+    place.ask(peer)
+    for _ in range(PEERS_MAX + CHALLENGED_MAX):
+        attacker = place.connect()
+        attacker.send(place.sent[peer][0])
+        place.read(attacker)
+    assert len(place.loop.socket_map) == CHALLENGED_MAX + 2
+    monkeypatch.setattr(module, "STRANGER_AGE_MAX_S", 0.0)
+    place.witness.look()
+    assert len(place.loop.socket_map) == 2
+    assert place.ask(peer)["boot"] == BOOT
+
+
+def test_idle_connections_do_not_evict_a_peer_during_its_challenge(place: Place) -> None:
+    place.open()
+    peer = place.connect()
+    place.challenges[peer] = place.exchange(peer, "challenge")
+    for _ in range(2 * STRANGERS_MAX):
+        place.connect()
+        place.loop.until_idle()
+    assert place.ask(peer)["boot"] == BOOT
+
+
 @settings(max_examples=200, deadline=None)
 @given(st.lists(st.binary(max_size=300), max_size=5))
 def test_any_bytes_are_lived_with(chunks: list[bytes]) -> None:
@@ -287,12 +352,13 @@ def test_a_peer_that_does_not_read_is_cut(place: Place) -> None:
     place.open()
     place.fate = ("refused", "x" * WHY_CHARACTERS_MAX)
     sock = place.connect()
-    nonce = "0" * 32
+    place.ask(sock)
 
     def ask_and_read_nothing() -> bool:
         try:
-            for _ in range(100):
-                sock.send(question(SECRET, nonce))
+            request = place.next_request(sock, "0" * 32)
+            assert sock.send(request) == len(request)
+            place.sent[sock].append(request)
         except BlockingIOError:
             return False
         except (BrokenPipeError, ConnectionResetError):

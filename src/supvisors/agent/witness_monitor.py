@@ -28,7 +28,7 @@ from supvisors.config import WITNESS_PORT_OFFSET, AddressEntry, Settings
 from supvisors.core.inputs import WitnessReport
 from supvisors.core.messages import RosterEntry
 from supvisors.core.outputs import AttendedWitness, AttendWitnesses
-from supvisors.shared.witness import WitnessPlace, proof
+from supvisors.shared.witness import WitnessPlace, proof, request_proof
 from supvisors.system.log import Log
 
 CONNECT_TIMEOUT_S: Final = 3.0
@@ -102,6 +102,8 @@ class WitnessConnection(asyncio.Protocol):
         self._heard = heard
         self._lost = lost
         self._nonce = ""
+        self._challenge = ""
+        self._sequence = 0
         self._rest = b""
         self.asked_s = 0.0
         self.waits = False
@@ -110,8 +112,9 @@ class WitnessConnection(asyncio.Protocol):
     def ask(self) -> None:
         self._nonce, self.waits = secrets.token_hex(16), True
         self.asked_s = asyncio.get_running_loop().time()
-        question = f"{self._nonce} {proof(self._secret, 'peer', self._nonce)}\n"
-        self._transport.write(question.encode())
+        mac = request_proof(self._secret, self._nonce, self._challenge, self._sequence)
+        self._sequence += 1
+        self._transport.write(f"{self._nonce} {mac}\n".encode())
 
     def abort(self) -> None:
         self._transport.abort()
@@ -125,10 +128,16 @@ class WitnessConnection(asyncio.Protocol):
         *lines, self._rest = (self._rest + data).split(b"\n")
         for line in lines:
             given, _, words = line.partition(b" ")
-            right = proof(self._secret, "witness", self._nonce, words.decode(errors="replace"))
+            text = words.decode(errors="replace")
+            speaker = "witness" if self._challenge else "challenge"
+            right = proof(self._secret, speaker, self._nonce, text)
             if not hmac.compare_digest(given, right.encode()):
                 self.abort()
                 return
+            if not self._challenge:
+                self._challenge = text
+                self.ask()
+                continue
             try:
                 answer = msgspec.json.decode(words, type=WitnessAnswer)
             except msgspec.MsgspecError:  # of a version that says it in another way

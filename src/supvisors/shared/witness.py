@@ -7,7 +7,11 @@ Invariants: never blocks; connections, their age and their bytes are bounded; a 
 secret gets no answer and is cut. Secret and place survive the agent and a reload.
 Tests: tests/shared/test_witness.py, tests/live/test_cluster_witness.py.
 
-A peer sends lines `<nonce> <proof>\n`, and gets `<proof> <JSON>\n` for each.
+A peer sends requests `<nonce> <proof>\\n`. The first request on a connection could be a recording,
+so the response is only `<proof> <challenge>\\n`, with a random challenge. The proof of each later
+request covers that challenge and a sequence number, and the response is `<proof> <JSON>\\n`.
+Responses are authenticated but not encrypted, because the standard library has no cipher.
+
 Between two questions the connection is held: its end is the fastest news of the end of supervisord.
 
 Descriptors are closed at `exec`, as Python makes them: no program keeps the port of a supervisord
@@ -19,6 +23,7 @@ from __future__ import annotations
 import errno
 import hmac
 import json
+import os
 import re
 import socket
 import time
@@ -27,6 +32,9 @@ from typing import Any, Protocol
 
 #: Connections of peers, who have proved that they know the secret; then the most idle is cut.
 PEERS_MAX = 64
+#: Connections that have yet to respond to their challenge. They have a limit of their own, so that
+#: replayed requests cannot evict peers, and clients without any valid request cannot evict them.
+CHALLENGED_MAX = 64
 #: Connections of strangers: peers are among them for a moment only.
 STRANGERS_MAX = 16
 #: How long a stranger may take to become a peer; looked at every 5 s.
@@ -49,11 +57,21 @@ def proof(secret: str, speaker: str, nonce: str, words: str = "") -> str:
     """Return the HMAC-SHA-256 of what is said, in hexadecimal digits.
 
     Args:
-        speaker: `peer` or `witness`, so that what one of them says is no proof of the other.
+        speaker: `peer`, `challenge` or `witness`, so that a proof is valid for one kind of message.
         nonce: of the question, so that an answer is one to this question alone.
     """
     text = f"{speaker} {nonce} {words}".encode()
     return hmac.new(secret.encode(), text, "sha256").hexdigest()
+
+
+def request_proof(secret: str, nonce: str, challenge: str, sequence: int) -> str:
+    """Return the proof of a request.
+
+    Args:
+        challenge: the challenge of the connection, or '' for its first request.
+        sequence: the number of earlier requests on the connection.
+    """
+    return proof(secret, "peer", nonce, f"{challenge} {sequence}" if challenge else "")
 
 
 class Reporter(Protocol):
@@ -70,7 +88,8 @@ class WitnessClient:
 
     Attributes:
         heard_s: when it was accepted or asked last, on `time.monotonic`.
-        nonce: of its last question that had the right proof, '' for a stranger.
+        nonce: of its last request, '' until it has responded to the challenge.
+        challenge: '' until it has sent a first request with a valid proof.
     """
 
     def __init__(self, owner: WitnessPort, sock: socket.socket) -> None:
@@ -80,6 +99,8 @@ class WitnessClient:
         self.fd = sock.fileno()
         self.heard_s = time.monotonic()
         self.nonce = ""
+        self.challenge = ""
+        self._sequence = 0
         self.closed = False
 
     def close(self) -> None:
@@ -90,7 +111,10 @@ class WitnessClient:
 
     def say(self, words: str) -> None:
         """Send a line that answers the last question; a client that does not read is cut."""
-        line = f"{proof(self._owner.secret, 'witness', self.nonce, words)} {words}\n".encode()
+        self._send("witness", self.nonce, words)
+
+    def _send(self, speaker: str, nonce: str, words: str) -> None:
+        line = f"{proof(self._owner.secret, speaker, nonce, words)} {words}\n".encode()
         try:
             is_sent = self._sock.send(line) == len(line)
         except OSError:
@@ -139,11 +163,18 @@ class WitnessClient:
     def _asked(self, line: bytes) -> None:
         question = QUESTION.fullmatch(line)
         nonce, given = (word.decode() for word in question.groups()) if question else ("", "")
-        if not hmac.compare_digest(given, proof(self._owner.secret, "peer", nonce)):
+        expected = request_proof(self._owner.secret, nonce, self.challenge, self._sequence)
+        if not hmac.compare_digest(given, expected):
             self.close()
             return
-        self.nonce, self.heard_s = nonce, time.monotonic()
-        self.say(self._owner.words())
+        self._sequence += 1
+        if self.challenge:
+            self.nonce, self.heard_s = nonce, time.monotonic()
+            self.say(self._owner.words())
+        else:
+            self.challenge = os.urandom(16).hex()
+            self._send("challenge", nonce, self.challenge)
+        self._owner.enforce_limits()
 
 
 class WitnessPort:
@@ -226,6 +257,19 @@ class WitnessPort:
         what = {"boot": self._boot, "agent": agent, "why": why[:WHY_CHARACTERS_MAX]}
         return json.dumps({**what, "reloads": True} if reloads else what)
 
+    def enforce_limits(self) -> None:
+        """Close the longest idle connection of each kind that exceeds its limit."""
+        peers = [client for client in self._clients if client.nonce]
+        challenged = [client for client in self._clients if client.challenge and not client.nonce]
+        unknown = [client for client in self._clients if not client.challenge]
+        for clients, limit in (
+            (peers, PEERS_MAX),
+            (challenged, CHALLENGED_MAX),
+            (unknown, STRANGERS_MAX),
+        ):
+            if len(clients) > limit:
+                min(clients, key=lambda client: client.heard_s).close()
+
     def forget(self, client: WitnessClient) -> None:
         """Let go of a connection that is being closed."""
         if self._socket_map is not None:
@@ -295,13 +339,7 @@ class WitnessPort:
         assert self._socket_map is not None, "it listens in a loop only"
         self._socket_map[client.fd] = client
         client.handle_read_event()  # a peer has asked already: it is no stranger for long
-        self._make_room(bool(client.nonce))
-
-    def _make_room(self, of_peers: bool) -> None:
-        """Cut the most idle one of those that there are too many of."""
-        kind = [client for client in self._clients if bool(client.nonce) is of_peers]
-        if len(kind) > (PEERS_MAX if of_peers else STRANGERS_MAX):
-            min(kind, key=lambda client: client.heard_s).close()
+        self.enforce_limits()
 
 
 def listening(host: str, port: int) -> socket.socket:
