@@ -258,6 +258,26 @@ def test_an_invitation_counts_once_and_for_its_time(tmp_path: Path) -> None:
     assert [entry.name for entry in it.roster] == ["alpha", "beta", "gamma"]
 
 
+@pytest.mark.parametrize("is_console", [False, True])
+def test_an_invited_host_gets_a_reserved_name_only_after_approval(
+    tmp_path: Path, is_console: bool
+) -> None:
+    options = {"cluster": "star", "directors": "alpha", "consoles": "gamma"} if is_console else {}
+    director = Director(tmp_path, True, **options)
+    if not is_console:
+        director.store.add("gamma", KEY)
+    conf = director.host("gamma")
+
+    async def story() -> None:
+        line = director.admission.invite(60)
+        assert "the name gamma is reserved" in await director.join(line, conf)
+        assert len(director.roster) == 2
+        director.store.add("gamma", site_of(conf).store.public())
+        assert await director.join(line, conf) == ""
+
+    play(director, story)
+
+
 def test_only_the_secret_adds_a_host_which_may_ask_again(tmp_path: Path) -> None:
     it = Director(tmp_path)
 

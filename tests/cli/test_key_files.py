@@ -6,6 +6,8 @@ from pathlib import Path
 
 import pytest
 
+from supvisors.cli.commands.key_files import take
+from supvisors.cli.errors import CommandError
 from supvisors.keys import KeyStore
 from tests.cli.harness import BASE, check_one_line, run, write
 from tests.cli.test_keys import new_key
@@ -32,7 +34,7 @@ def test_the_same_file_serves_every_host(confs: dict[str, Path], tmp_path: Path)
         store(conf).init()
         lines.append(run("keys", "export", "-c", conf).stdout)
     file = tmp_path / "site.keys"
-    file.write_text("# all hosts\n\n" + "".join(lines))
+    file.write_text("\n" + "".join(lines))
     for name, conf in confs.items():
         done = run("keys", "import", file, "-c", conf)
         assert (done.returncode, done.stdout) == (0, "")
@@ -80,3 +82,84 @@ def test_a_file_with_a_mistake_changes_nothing(
 def test_a_file_that_is_not_there(confs: dict[str, Path], tmp_path: Path) -> None:
     done = run("keys", "import", tmp_path / "none", "-c", confs["alpha"])
     check_one_line(done, 1, "cannot be read: No such file")
+
+
+REAL, FORGED = new_key(), new_key()
+
+
+def import_text(conf: Path, text: str, *, replace: bool = False) -> None:
+    file = conf.parent / "site.keys"
+    file.write_bytes(text.encode())
+    take(str(file), str(conf), replace)
+
+
+@pytest.mark.parametrize(
+    "ending",
+    ["", "\n", "\n#", "\r#", "\nx", "\nfrom=", f"\ndelta {'0' * 35}", f"\ngamma {'0' * 35}"],
+    ids=["none", "newline", "comment", "return", "name", "prefix", "key", "same name"],
+)
+def test_a_host_cannot_hide_the_next_line_of_a_file_without_prefixes(
+    ending: str, confs: dict[str, Path]
+) -> None:
+    printed_by_beta = f"beta {KEY}\ngamma {FORGED}{ending}"
+    with pytest.raises(CommandError, match="line"):
+        import_text(confs["alpha"], f"{printed_by_beta}gamma {REAL}\n")
+    assert store(confs["alpha"]).peers() == {}
+
+
+@pytest.mark.parametrize(
+    "between",
+    [
+        "\n",
+        "\nfrom=beta ",
+        "\nfrom=beta from=gamma ",
+        *(f"{line_break}from=gamma " for line_break in "\r\v\f\x85\u2028"),
+    ],
+)
+def test_a_host_cannot_supply_the_key_of_a_host_that_is_down(
+    between: str, confs: dict[str, Path]
+) -> None:
+    text = f"from=beta beta {KEY}{between}gamma {FORGED}\n"
+    with pytest.raises(CommandError, match="line"):
+        import_text(confs["alpha"], text, replace=True)
+    assert store(confs["alpha"]).peers() == {}
+
+
+@pytest.mark.parametrize("keys", [(FORGED,), (REAL, FORGED)], ids=["current", "pending"])
+def test_a_known_key_changes_only_with_prefixes_and_replace(
+    keys: tuple[str, ...], confs: dict[str, Path]
+) -> None:
+    conf, line = confs["alpha"], f"gamma {' '.join(keys)}\n"
+    store(conf).add("gamma", REAL)
+    bound = f"from=beta beta {KEY}\nfrom=gamma {line}"
+    for text, replace in (line, False), (line, True), (bound, False):
+        with pytest.raises(CommandError, match=r"changes the known key of gamma.*--replace"):
+            import_text(conf, text, replace=replace)
+        assert (store(conf).peers(), store(conf).coming()) == ({"gamma": REAL}, {})
+    import_text(conf, bound, replace=True)
+    assert (store(conf).peers()["gamma"], *store(conf).coming().values()) == keys
+
+
+def test_a_file_without_prefixes_does_not_finish_a_rotation(confs: dict[str, Path]) -> None:
+    conf = confs["alpha"]
+    store(conf).add("gamma", REAL)
+    store(conf).expect("gamma", OTHER)
+    import_text(conf, f"gamma {OTHER}\n")
+    assert store(conf).peers() == {"gamma": REAL}
+
+
+def test_nothing_is_imported_if_a_host_claims_a_known_key(confs: dict[str, Path]) -> None:
+    conf = confs["alpha"]
+    store(conf).add("gamma", REAL)
+    with pytest.raises(CommandError, match="the key of gamma already"):
+        import_text(conf, f"from=delta delta {KEY}\nfrom=beta beta {REAL}\n")
+    assert store(conf).peers() == {"gamma": REAL}
+
+
+def test_only_a_file_without_prefixes_causes_a_warning(
+    confs: dict[str, Path], capsys: pytest.CaptureFixture[str]
+) -> None:
+    import_text(confs["alpha"], f"from=beta beta {KEY}\n")
+    assert "warning" not in capsys.readouterr().err
+    import_text(confs["alpha"], f"gamma {REAL}\n")
+    assert "warning" in capsys.readouterr().err

@@ -8,7 +8,8 @@ from pathlib import Path
 import pytest
 import zmq
 
-from supvisors.keys import KeyStore
+from supvisors.keys import KeyKind, KeyStore
+from supvisors.keys.change import KeyRotation
 from tests.cli.harness import BASE, check_one_line, run, write
 from tests.intruder import NOBODY, common_directory
 
@@ -88,6 +89,35 @@ def test_list_shows_who_has_a_key_and_who_lacks_one(conf: Path) -> None:
     ]
 
 
+def test_list_shows_pending_keys_of_this_host_and_of_others(conf: Path) -> None:
+    public, key, pending = store(conf).init(), new_key(), new_key()
+    store(conf).add("beta", key)
+    store(conf).expect("beta", pending)
+    rotation = KeyRotation(store(conf))
+    rotation.begin()
+    own_pending = rotation.pair()[0]
+    assert run("keys", "list", "-c", conf).stdout.splitlines() == [
+        f"alpha  {public}  this host",
+        f"alpha  {own_pending}  pending",
+        f"beta   {key}",
+        f"beta   {pending}  pending",
+    ]
+    rows = json.loads(run("keys", "list", "--json", "-c", conf).stdout)["addresses"]
+    assert [row["pending"] for row in rows] == [own_pending, pending]
+
+
+@pytest.mark.parametrize("kind", KeyKind)
+def test_add_changes_a_known_key_only_with_replace(kind: KeyKind, conf: Path) -> None:
+    add = ("keys", *["client"] * (kind is KeyKind.CLIENT), "add", "-c", str(conf), "beta")
+    old, new = new_key(), new_key()
+    store(conf).add("beta", old, kind)
+    assert run(*add, "--", old).returncode == 0
+    check_one_line(run(*add, "--", new), 1, old, "--replace")
+    assert store(conf).others(kind) == {"beta": old}
+    assert run(*add, "--replace", "--", new).returncode == 0
+    assert store(conf).others(kind) == {"beta": new}
+
+
 def test_json_says_the_same(conf: Path) -> None:
     store(conf).init()
     public = store(conf).public()
@@ -98,8 +128,8 @@ def test_json_says_the_same(conf: Path) -> None:
     assert json.loads(run("keys", "list", "--json", "-c", conf).stdout) == {
         "local": "alpha",
         "addresses": [
-            {"address": "alpha", "key": public, "listed": True},
-            {"address": "beta", "key": None, "listed": True},
+            {"address": "alpha", "key": public, "pending": None, "listed": True},
+            {"address": "beta", "key": None, "pending": None, "listed": True},
         ],
     }
 

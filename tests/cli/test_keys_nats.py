@@ -64,7 +64,7 @@ def test_init_is_refused_with_a_cure(text: str, words: str, tmp_path: Path) -> N
 
 
 def test_a_server_takes_the_users_that_are_printed(tmp_path: Path) -> None:
-    lines = f"# all\nalpha {KEY}\n\nweb.1 {OTHER}\nalpha {KEY}\ndb CN=db,O=Süd AG\n"
+    lines = f"alpha {KEY}\n\nweb.1 {OTHER}\nalpha {KEY}\ndb CN=db,O=Süd AG\n"
     block = printed(write(tmp_path, HUB), str(write(tmp_path, lines, "site.nkeys")))
     users = {"alpha": KEY, "web.1": OTHER, "db": "CN=db,O=Süd AG"}
     assert block == account("shop", users, ["alpha"])
@@ -92,6 +92,26 @@ def test_a_line_with_a_mistake_is_named(lines: str, words: str, tmp_path: Path) 
     with pytest.raises(CommandError, match=words) as refusal:
         printed(write(tmp_path, HUB), stdin=lines)
     assert SEED.decode() not in str(refusal.value)
+
+
+FORGED = public_nkey(new_seed())
+
+
+@pytest.mark.parametrize(
+    "lines",
+    [
+        *(
+            f"beta {OTHER}\nalpha {FORGED}\n{ending}alpha {KEY}\n"
+            for ending in ("#", "x", "gamma CN=", "gamma a b ")
+        ),
+        f"from=beta beta {OTHER}\nfrom=beta alpha {FORGED}\n",
+        f"from=beta beta {OTHER}\rfrom=alpha alpha {FORGED}\n",
+    ],
+    ids=["comment", "name", "certificate", "words", "other name", "return"],
+)
+def test_a_host_cannot_supply_the_key_of_a_director(lines: str, tmp_path: Path) -> None:
+    with pytest.raises(CommandError, match="line"):
+        printed(write(tmp_path, HUB), stdin=lines)
 
 
 @pytest.mark.slow

@@ -73,8 +73,8 @@ def test_a_file_has_both_keys_and_an_older_one_changes_nothing(tmp_path: Path) -
     file = tmp_path / "site.keys"
 
     def held_after(*keys: str) -> tuple[str | None, str | None]:
-        file.write_text(f"alpha {' '.join(keys)}\nbeta {host.key}\n")
-        take(str(file), host.conf)
+        file.write_text(f"from=alpha alpha {' '.join(keys)}\nfrom=beta beta {host.key}\n")
+        take(str(file), host.conf, replace=True)
         return host.store.peers().get("alpha"), host.store.coming().get("alpha")
 
     assert held_after(one) == (one, None)

@@ -240,7 +240,7 @@ def test_an_unknown_key_is_refused_and_told_on_both_sides() -> None:
                             "cure",
                             "if you know that host: supvisors keys add ADDRESS "
                             f"'{beta.keys.public}'; while it changes its key: supvisors keys "
-                            "import, with what 'supvisors keys export' prints there",
+                            "import --replace, with what 'supvisors keys export' prints there",
                         ),
                     ],
                 )
@@ -583,8 +583,8 @@ def test_a_crowd_of_keys_does_not_fill_the_log() -> None:
                 (
                     "cure",
                     "if you know that host: supvisors keys add ADDRESS 'one key'; while it "
-                    "changes its key: supvisors keys import, with what 'supvisors keys export' "
-                    "prints there",
+                    "changes its key: supvisors keys import --replace, with what "
+                    "'supvisors keys export' prints there",
                 ),
             ],
         ),

@@ -5,13 +5,16 @@ from __future__ import annotations
 import json
 import os
 import re
+import shlex
 import subprocess
 import sys
 from pathlib import Path
 
 import pytest
 
+from supvisors.bus.nats.nkey import new_seed, public_nkey
 from supvisors.keys import KeyStore
+from supvisors.keys.pairs import new_pair
 from tests.cli.harness import BASE, write
 from tests.ports import internal_port
 
@@ -35,9 +38,9 @@ def stores(tmp_path: Path) -> dict[str, KeyStore]:
     return {name: KeyStore(str(tmp_path / name / "state")) for name in NAMES}
 
 
-def blocks(language: str) -> list[str]:
+def blocks(language: str, page: Path = PAGE) -> list[str]:
     """Return the blocks of the page in a language."""
-    found = re.findall(r"^```(\w*)\n(.*?)^```$", PAGE.read_text(), re.M | re.S)
+    found = re.findall(r"^```(\w*)\n(.*?)^```$", page.read_text(), re.M | re.S)
     return [text for its, text in found if its == language]
 
 
@@ -71,20 +74,86 @@ def test_the_loops(stores: dict[str, KeyStore], tmp_path: Path) -> None:
     status, said = run(tmp_path, "bash", "-c", SSH + first)
     assert status == 0, said
     assert all_know_each_other(stores)
-    made, export, take, _ = other.splitlines()  # the last one needs agents
-    status, said = run(tmp_path, "bash", "-c", "\n".join([SSH, made, export, take]))
+    lines = other.splitlines()[:-1]  # the last one needs agents
+    status, said = run(tmp_path, "bash", "-c", "\n".join([SSH, *lines]))
     assert status == 0, said
     assert all(len(store.coming()) == 1 for store in stores.values())
 
 
+def hostile_ssh(output: str) -> str:
+    """Return a replacement for ssh in which alpha prints `output`, and beta is down."""
+    return f"ssh() {{ [ $1 = alpha ] && printf %s {shlex.quote(output)}; }}\n"
+
+
+@pytest.mark.parametrize("page", ["many-hosts.md", "command-line.md"])
+def test_the_loop_does_not_let_a_host_supply_the_key_of_another(
+    page: str, stores: dict[str, KeyStore], tmp_path: Path
+) -> None:
+    loop = re.search(
+        r"^for host in \$HOSTS; do\n.*?site\.keys$", (PAGE.parent / page).read_text(), re.M | re.S
+    )
+    assert loop is not None
+    script = hostile_ssh(f"beta {new_pair()[0]}\n") + loop[0]
+    status, said = run(
+        tmp_path, "bash", "-c", f"{script}\ncd alpha; supvisors keys import ../site.keys"
+    )
+    assert status == 1
+    assert "alpha printed a line that does not begin with its own name" in said
+    assert stores["alpha"].peers() == {}
+
+
+@pytest.mark.parametrize("page", ["large-sites.md", "command-line.md"])
+def test_the_nats_loop_rejects_a_changed_or_forged_key(page: str, tmp_path: Path) -> None:
+    found = blocks("", PAGE.parent / page) + blocks("text", PAGE.parent / page)
+    (script,) = (text.replace("ssh d1 ", "") for text in found if "keys nats --init" in text)
+    options = "[supvisors]\ncluster = nats://n1\ndirectors = beta\nstate_dir = none\n"
+    write(tmp_path, BASE + options)
+    key, other = public_nkey(new_seed()), public_nkey(new_seed())
+
+    status, said = run(tmp_path, "bash", "-c", hostile_ssh(f"alpha {key}\n") + script)
+    assert status == 0, said
+    (users,) = tmp_path.glob("*users.conf")
+    before = users.read_text()
+    assert key in before
+    collected = (tmp_path / "site.nkeys").read_text()
+    for name, error in ("alpha", "has another key"), ("beta", "its own name"):
+        (tmp_path / "site.nkeys").write_text(collected)
+        status, said = run(tmp_path, "bash", "-c", hostile_ssh(f"{name} {other}\n") + script)
+        assert status == 1
+        assert error in said
+        assert users.read_text() == before
+
+
+def playbook_command(directory: Path, book: str) -> tuple[str, ...]:
+    """Write a playbook and its inventory, and return the command that runs it."""
+    (directory / "keys.yml").write_text(book)
+    hosts = "".join(f"{name} here={directory / name}\n" for name in NAMES)
+    settings = f"ansible_connection=local\nansible_python_interpreter={sys.executable}\n"
+    (directory / "hosts").write_text(f"[supvisors]\n{hosts}\n[all:vars]\n{settings}")
+    places = {"conf": "{{ here }}/supervisord.conf", "state_dir": "{{ here }}/state"}
+    return "ansible-playbook", "-i", "hosts", "keys.yml", "-e", json.dumps(places)
+
+
+def test_the_playbook_does_not_let_a_host_supply_the_key_of_another(
+    stores: dict[str, KeyStore], tmp_path: Path
+) -> None:
+    (book,) = blocks("yaml")
+    forged = new_pair()[0]
+    (tmp_path / "alpha" / "output").write_text(
+        f"alpha {new_pair()[0]}\nfrom=gamma gamma {forged}\n"
+    )
+    (tmp_path / "beta" / "output").write_text(f"beta {stores['beta'].init()}\n")
+    book = book.replace("supvisors keys export -c {{ conf }}", "cat {{ here }}/output")
+    start = "--start-at-task", "Collect the public keys"
+    status, said = run(tmp_path, *playbook_command(tmp_path, book), *start)
+    assert status != 0
+    assert "line 1 (from alpha)" in said
+    assert stores["beta"].peers() == {}
+
+
 def test_the_playbook(stores: dict[str, KeyStore], tmp_path: Path) -> None:
     (book,) = blocks("yaml")
-    (tmp_path / "keys.yml").write_text(book)
-    hosts = "".join(f"{name} here={tmp_path / name}\n" for name in NAMES)
-    settings = f"ansible_connection=local\nansible_python_interpreter={sys.executable}\n"
-    (tmp_path / "hosts").write_text(f"[supvisors]\n{hosts}\n[all:vars]\n{settings}")
-    places = {"conf": "{{ here }}/supervisord.conf", "state_dir": "{{ here }}/state"}
-    words = ("ansible-playbook", "-i", "hosts", "keys.yml", "-e", json.dumps(places))
+    words = playbook_command(tmp_path, book)
 
     # one run has all of it; the last task needs agents
     status, said = run(tmp_path, *words, "-e", "rotate=yes")

@@ -32,9 +32,10 @@ class Operator:
         for name in self._hosts.names:
             export(self._conf(name))
         file = self._hosts.directory / "site.keys"
-        file.write_text(self._capsys.readouterr().out)
+        lines = zip(self._hosts.names, self._capsys.readouterr().out.splitlines(), strict=True)
+        file.write_text("".join(f"from={name} {line}\n" for name, line in lines))
         for name in names:
-            take(str(file), self._conf(name))
+            take(str(file), self._conf(name), replace=True)
 
     def rotate(self, name: str, *, make: bool = False) -> tuple[int, str]:
         """Return the exit status and what is said."""

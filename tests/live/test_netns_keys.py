@@ -104,7 +104,7 @@ def test_a_wrong_and_a_missing_key_are_told_with_their_cure(
                 _wait_warned(hosts, name, "no key of gamma is known here")
             _wait_logged(hosts, name, "refused a key that is not in the store", key)
             assert "RUNNING" not in hosts.states_of("gamma", name)
-            _keys(hosts, name, "add", "gamma", key)
+            _keys(hosts, name, "add", "gamma", key, *["--replace"] * wrong)
         hosts.wait_address("gamma", "RUNNING", since=begin)
         hosts.wait_operation()
         hosts.wait_true()

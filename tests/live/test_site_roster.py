@@ -123,9 +123,10 @@ class Growing:
         for name in names:
             export(self.conf(name))
         file = self.hosts.directory / "site.keys"
-        file.write_text(self.said())
+        lines = zip(names, self.said().splitlines(), strict=True)
+        file.write_text("".join(f"from={name} {line}\n" for name, line in lines))
         for name in names:
-            take(str(file), self.conf(name))
+            take(str(file), self.conf(name), replace=True)
 
     def wait_site(self, *names: str) -> None:
         """Wait until each of these hosts shows that they are the site, and that all is well."""

@@ -191,11 +191,34 @@ class Admission:
                 "FAILED", f"{asked.identifier} is another host's name: {cure}"
             )
         entry = self._services.entry(asked.name, asked.host, asked.port, asked.key)
+        self._check_name_is_free(entry)
         ticket.entry, ticket.answer = entry, answer
         wanted = Request("add_address", (entry.name,), argument=ONLY_NEW, entry=entry)
         reply = partial(self._decided, ticket)
         call = Invocation(secrets.token_hex(5), wanted.verb, (), reply, "invitation")
         self._services.order(call, Deferred(lambda id_: MasterRequest(id_, wanted, wait=False)))
+
+    def _check_name_is_free(self, entry: RosterEntry) -> None:
+        """Raise `CommandRejectedError` if the name is reserved for a host outside the roster.
+
+        The joining host chooses its name. It must not obtain the rights or replace the key of a
+        host that the operator has prepared for. The master rejects names that are in the roster.
+        """
+        name, settings, keys = entry.name, self._services.settings(), self._services.keys()
+        if keys is None or self._listed(name) or entry.key == keys.peers.get(name):
+            return
+        if name in (*settings.directors, *settings.consoles):
+            reason = "the option directors or consoles gives it the right to send commands"
+        elif name in keys.peers and name not in settings.removed:
+            reason = "another key is already known for it"
+        else:
+            return
+        raise CommandRejectedError(
+            "FAILED",
+            f"the name {name} is reserved, because {reason}: choose another one with --name, or "
+            f"approve this host with 'supvisors keys add {name} KEY --replace' on "
+            f"{settings.local.name} and join again",
+        )
 
     def _decided(
         self, ticket: _Ticket, *, result: object = None, fault: str = "", text: str = ""

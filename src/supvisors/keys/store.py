@@ -151,11 +151,11 @@ class KeyStore:
 
     # --- the keys of others ----------------------------------------------------------------
 
-    def add(self, name: str, text: str, kind: KeyKind = KeyKind.PEER) -> None:
-        """Take a public key, instead of the one that its owner may have.
+    def check(self, name: str, text: str, kind: KeyKind = KeyKind.PEER) -> str:
+        """Return the public key in `text` if it can be stored for `name`.
 
         Raises:
-            KeysError: it is no key, or our own, or another one's; or it cannot be written.
+            KeysError: the name or the key is invalid, or the key belongs to another name.
         """
         path = self._path_of(name, kind)
         try:
@@ -163,6 +163,26 @@ class KeyStore:
         except ValueError as error:
             raise KeysError(path, str(error), _SHOWN[kind]) from None
         self._refuse_taken(path, name, key, kind)
+        return key
+
+    def add(
+        self, name: str, text: str, kind: KeyKind = KeyKind.PEER, *, replace: bool = True
+    ) -> None:
+        """Store a public key, and discard a pending key of the same name.
+
+        Args:
+            replace: whether the key may differ from the key that is known for the name.
+
+        Raises:
+            KeysError: as `check`; a known key may not be replaced; or the write failed.
+        """
+        key, path = self.check(name, text, kind), self._path_of(name, kind)
+        if not replace and (known := self.others(kind).get(name)) not in (None, key):
+            raise KeysError(
+                path,
+                f"the key was not stored, because {name} already has the key '{known}'",
+                f"If you have verified the new key on {name}, add --replace",
+            )
         with as_keys_error(path, "cannot be written", WRITE):
             make_directory(os.path.dirname(path))
             self._forget_coming(name, kind)
@@ -210,14 +230,9 @@ class KeyStore:
         """Take the key to which an address changes, beside the one that is held.
 
         Raises:
-            KeysError: as `add`.
+            KeysError: as `check`, or the write failed.
         """
-        path = self._coming_path(name)
-        try:
-            key = read_key(text)
-        except ValueError as error:
-            raise KeysError(path, str(error), _SHOWN[KeyKind.PEER]) from None
-        self._refuse_taken(path, name, key, KeyKind.PEER)
+        key, path = self.check(name, text), self._coming_path(name)
         with as_keys_error(path, "cannot be written", WRITE):
             write_file(path, f"{key}\n".encode())
 

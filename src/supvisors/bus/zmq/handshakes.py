@@ -29,7 +29,7 @@ _LEFT: Final = (errno.EPIPE, errno.ECONNRESET)
 #: The cure for a refused key, for each kind of port.
 _ADD_PEER: Final = (
     "if you know that host: supvisors keys add ADDRESS '{key}'; while it changes its key: "
-    "supvisors keys import, with what 'supvisors keys export' prints there"
+    "supvisors keys import --replace, with what 'supvisors keys export' prints there"
 )
 _ADD: Final = {"events": "if you know that client: supvisors keys client add NAME '{key}'"}
 
@@ -48,7 +48,7 @@ class HandshakeFailure(Enum):
     BROKEN_OFF = (
         "a peer breaks off the handshake: the key held for it is not its own, or it has none",
         "on that host: supvisors keys show, or without a key supvisors keys init; on this host: "
-        "supvisors keys add {peer} KEY, with what that prints",
+        "supvisors keys add {peer} KEY --replace, with what that prints",
     )
     NO_ANSWER = (
         "a peer does not finish the handshake: it hangs, or is far away",
@@ -65,7 +65,7 @@ class HandshakeFailure(Enum):
     )
     OTHER_KEY_OF_OURS = (
         "somebody called with another key for us than ours, or with none",
-        "on the host that calls: supvisors keys add {local} '{own_key}'",
+        "on the host that calls: supvisors keys add {local} '{own_key}' --replace",
     )
 
 

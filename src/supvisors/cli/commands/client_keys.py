@@ -68,15 +68,17 @@ def add(
         str, typer.Argument(metavar="KEY", help="What 'supvisors keys client make' printed.")
     ],
     conf: ConfOption = None,
+    replace: Annotated[
+        bool, typer.Option("--replace", help="Replace the key if the client already has one.")
+    ] = False,
 ) -> None:
     """Let a client in, by its public key.
 
-    A key that it had is replaced. Write the key between single quotes, since it has characters
-    that a shell would read.
+    Write the key between single quotes, since it has characters that a shell would read.
     """
     site = site_of(conf)
     with site.open(makes=True) as store:
-        store.add(name, key, KeyKind.CLIENT)
+        store.add(name, key, KeyKind.CLIENT, replace=replace)
     if site.settings.event_host is None:
         tell("event_host is not set, so no client comes in from another host before it is")
 

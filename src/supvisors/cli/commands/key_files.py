@@ -1,7 +1,7 @@
 """`supvisors keys export` and `import`: the keys of a site in one file, the same for all hosts.
 
 The file has a line `ADDRESS KEY` for each host, and `ADDRESS KEY NEW_KEY` for one that changes
-its key.
+its key. `collected_keys.py` checks that each line comes from the host that it names.
 
 Must not touch: what a key is and where it lies (`supvisors.keys`).
 Invariants: no secret key is printed or read. A file with a mistake changes nothing.
@@ -10,11 +10,16 @@ Tests: tests/cli/test_key_files.py.
 
 from __future__ import annotations
 
-import sys
 from typing import Annotated
 
 import typer
 
+from supvisors.cli.commands.collected_keys import (
+    UNBOUND_WARNING,
+    KeyFile,
+    collect_hint,
+    read_key_file,
+)
 from supvisors.cli.conf.conf_file import ConfOption
 from supvisors.cli.conf.key_target import KeyTarget, site_of, tell
 from supvisors.cli.errors import CommandError
@@ -24,7 +29,7 @@ from supvisors.keys.change import KeyRotation
 #: The key of an address, and the one to which it changes, if it does.
 Line = tuple[str, ...]
 
-_AGAIN = "collect the keys again: run 'supvisors keys export' on each host"
+_AGAIN = collect_hint("supvisors keys export")
 
 
 def export(
@@ -48,19 +53,37 @@ def take(
         str, typer.Argument(metavar="FILE", help="Lines of 'supvisors keys export'; - for stdin.")
     ],
     conf: ConfOption = None,
+    replace: Annotated[
+        bool, typer.Option("--replace", help="Accept a new key for a host that already has one.")
+    ] = False,
 ) -> None:
-    """Let all hosts in whose keys a file has. The line of this host may be among them.
+    """Import the public keys of other hosts. The same file serves for every host.
 
-    The same file serves for every host. A key that differs from the one held here replaces it.
-    Of an address that changes its key both are taken. Addresses that the file does not name keep
-    theirs.
+    Collect the file so that each line records which host printed it. A host can then only supply
+    its own key:
+
+    \b
+      for host in $HOSTS; do
+        ssh $host supvisors keys export | awk -v host=$host '{print "from=" host, $0}'
+      done > site.keys
+
+    A file without these prefixes can add missing keys, but cannot change known ones. Hosts that the
+    file does not name keep their keys. If the file has an error, nothing is imported.
     """
     site = site_of(conf)
-    keys = _checked(site, file, read_lines(file, _AGAIN))
+    collected = read_key_file(file, site.names, _AGAIN)
+    keys = _checked(site, file, collected)
     with site.open(makes=True) as store:
         held = _held(store)
-        news = [name for name, line in keys.items() if _take(store, name, line, held.get(name))]
+        _check_changes(file, keys, held, is_bound=collected.is_bound, replace=replace)
+        allowed = {n: line for n, line in keys.items() if collected.is_bound or n not in held}
+        for name, line in allowed.items():  # before the first write
+            for key in set(line) - set(held.get(name, ())):
+                store.check(name, key)
+        news = [name for name, line in allowed.items() if _take(store, name, line, held.get(name))]
     tell(f"{len(news)} of {len(keys)} keys are new here: {', '.join(news) or 'none'}")
+    if news and not collected.is_bound:
+        tell(f"warning: {UNBOUND_WARNING}; {_AGAIN}")
     known = {site.settings.local.name, *held, *keys}
     lacking = [name for name in site.names if name not in known]
     if lacking:
@@ -76,13 +99,38 @@ def _held(store: KeyStore) -> dict[str, Line]:
     }
 
 
-def _take(store: KeyStore, name: str, line: Line, held: Line | None) -> bool:
-    """Take the keys of an address; return whether any of them is new here.
+def _is_outdated(line: Line, held: Line) -> bool:
+    """Return whether the line was exported before a key rotation that has finished since."""
+    return line[1:] == held[:1]
 
-    A file that was written before the address changed over to its new key changes nothing.
+
+def _check_changes(
+    file: str, keys: dict[str, Line], held: dict[str, Line], *, is_bound: bool, replace: bool
+) -> None:
+    """Raise `CommandError` if a known host would get another key without the operator's consent.
+
+    A pending key counts as a change, because it authenticates the host as soon as it is stored.
     """
+    changed = [
+        name
+        for name, line in keys.items()
+        if name in held and not set(line) <= set(held[name]) and not _is_outdated(line, held[name])
+    ]
+    if not changed or (is_bound and replace):
+        return
+    problem = f"nothing was imported, because {file} changes the known key of {', '.join(changed)}"
+    if is_bound:
+        raise CommandError(problem, "if you rotated or recreated these keys, add --replace")
+    raise CommandError(
+        f"{problem} and does not record which host printed each line",
+        f"{_AGAIN}; then import them with --replace",
+    )
+
+
+def _take(store: KeyStore, name: str, line: Line, held: Line | None) -> bool:
+    """Take the keys of an address; return whether any of them is new here."""
     key, *new = line
-    if held is not None and new and new[0] == held[0]:
+    if held is not None and _is_outdated(line, held):
         return False
     if held is None or key not in held:
         store.add(name, key)
@@ -95,33 +143,18 @@ def _take(store: KeyStore, name: str, line: Line, held: Line | None) -> bool:
     return held is None or key != held[0]
 
 
-def read_lines(file: str, cure: str) -> list[str]:
-    """Return the lines of a file, or with `-` those of standard input."""
-    try:
-        if file == "-":
-            return sys.stdin.read().splitlines()
-        with open(file, encoding="utf-8") as stream:
-            return stream.read().splitlines()
-    except (OSError, UnicodeDecodeError) as error:
-        reason = error.strerror if isinstance(error, OSError) else "it is no text"
-        raise CommandError(f"{file} cannot be read: {reason}", cure) from error
-
-
-def _checked(site: KeyTarget, file: str, lines: list[str]) -> dict[str, Line]:
+def _checked(site: KeyTarget, file: str, collected: KeyFile) -> dict[str, Line]:
     """Return address -> keys of all other hosts.
 
     Raises:
         CommandError: with the line that is wrong, before anything is written.
     """
     keys: dict[str, Line] = {}
-    for number, line in enumerate(lines, 1):
-        words = line.split()
-        if not words or words[0].startswith("#"):
-            continue
-        where = f"{file}, line {number}"
-        if len(words) not in (2, 3):
-            raise CommandError(f"{where}: {len(words)} words, not an address and its key", _AGAIN)
-        name, *line_keys = words
+    for line in collected.lines:
+        where, name, line_keys = line.where, line.name, line.value.split()
+        if len(line_keys) not in (1, 2):
+            problem = f"{len(line_keys) + 1} words, not an address and its key"
+            raise CommandError(f"{where}: {problem}", _AGAIN)
         try:
             its_keys = tuple(map(read_key, line_keys))
         except ValueError as error:
@@ -131,8 +164,6 @@ def _checked(site: KeyTarget, file: str, lines: list[str]) -> dict[str, Line]:
         twins = [o for o, its in keys.items() if o != name and set(its) & set(its_keys)]
         if twins:
             raise CommandError(f"{where}: this is the key of {twins[0]} too", _AGAIN)
-    if not keys:
-        raise CommandError(f"{file} has no key", _AGAIN)
     local = site.settings.local.name
     own = keys.pop(local, None)
     with site.open() as store:

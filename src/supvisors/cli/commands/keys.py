@@ -21,6 +21,7 @@ from supvisors.cli.commands.rotate import rotate
 from supvisors.cli.conf.conf_file import ConfOption
 from supvisors.cli.conf.key_target import site_of, tell
 from supvisors.cli.errors import CommandError
+from supvisors.keys.change import KeyRotation
 
 keys = typer.Typer(add_completion=False, rich_markup_mode=None, invoke_without_command=True)
 keys.add_typer(client, name="client")
@@ -48,11 +49,7 @@ def _keys(ctx: typer.Context) -> None:
       supvisors keys add ADDRESS KEY  on each host, for each other one
       supvisors keys list             see who lacks one
 
-    For many hosts there is one file for all of them:
-
-    \b
-      supvisors keys export >> FILE   on each host: add its name and key
-      supvisors keys import FILE      on each host: take them all
+    For many hosts, collect the keys in one file: see 'supvisors keys import --help'.
 
     A key of another host acts at once, as does its removal. The first own key acts when the
     agent starts again; 'supvisors keys rotate' gives a host another one later. Keys lie in the
@@ -92,11 +89,13 @@ def add(
         ),
     ],
     conf: ConfOption = None,
+    replace: Annotated[
+        bool, typer.Option("--replace", help="Replace the key if the host already has one.")
+    ] = False,
 ) -> None:
     """Let an address in, by its public key.
 
-    A key that it had is replaced. Write the key between single quotes, since it has characters
-    that a shell would read.
+    Write the key between single quotes, since it has characters that a shell would read.
     """
     site = site_of(conf)
     key = sys.stdin.read() if key == "-" else key
@@ -104,7 +103,7 @@ def add(
         cure = "add it on the other hosts; 'supvisors keys init' has made it here"
         raise CommandError(f"{address} is this host", cure)
     with site.open(makes=True) as store:
-        store.add(address, key)
+        store.add(address, key, replace=replace)
     if address not in site.names:
         tell(f"{address} is not in address_list, so its key is not used before it is there")
 
@@ -119,15 +118,22 @@ def remove(address: AddressArgument, conf: ConfOption = None) -> None:
 
 @keys.command("list")
 def list_keys(conf: ConfOption = None, as_json: JsonOption = False) -> None:
-    """Show which addresses have a key, and which lack one."""
+    """Show the key of each host, and pending keys from an unfinished rotation."""
     site = site_of(conf)
-    with site.open() as store:
-        own = store.public() if store.has_own() else None
-        held = store.peers()
     local = site.settings.local.name
-    held = {**held, **({local: own} if own is not None else {})}
+    with site.open() as store:
+        held, pending = store.peers(), store.coming()
+        if store.has_own():
+            held[local] = store.public()
+        if (rotation := KeyRotation(store)).is_begun():
+            pending[local] = rotation.pair()[0]
     rows = [
-        {"address": name, "key": held.get(name), "listed": name in site.names}
+        {
+            "address": name,
+            "key": held.get(name),
+            "pending": pending.get(name),
+            "listed": name in site.names,
+        }
         for name in (*site.names, *sorted(set(held) - set(site.names)))
     ]
     if as_json:
@@ -139,3 +145,5 @@ def list_keys(conf: ConfOption = None, as_json: JsonOption = False) -> None:
         remark = ", ".join(words for words, holds in remarks if holds)
         line = f"{row['address']:{width}}  {row['key'] or 'no key':40}  {remark}"
         print(line.rstrip())
+        if row["pending"]:
+            print(f"{row['address']:{width}}  {row['pending']}  pending")

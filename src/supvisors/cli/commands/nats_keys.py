@@ -15,7 +15,12 @@ import typer
 
 from supvisors.bus.nats.nkey import is_nkey, new_seed, public_nkey
 from supvisors.bus.nats.server_conf import account
-from supvisors.cli.commands.key_files import read_lines
+from supvisors.cli.commands.collected_keys import (
+    UNBOUND_WARNING,
+    KeyFile,
+    collect_hint,
+    read_key_file,
+)
 from supvisors.cli.conf.conf_file import ConfOption
 from supvisors.cli.conf.key_target import settings_in, tell
 from supvisors.cli.conf.owner import Owner, acting_as, owner_of
@@ -26,7 +31,7 @@ from supvisors.shared.exposure import exposed
 from supvisors.shared.files import read_whole
 from supvisors.state.credentials import FILE_BYTES_MAX, SEED
 
-_AGAIN: Final = "collect the lines again: run 'supvisors keys nats --init' on each host"
+_AGAIN: Final = collect_hint("supvisors keys nats --init")
 #: What is meant as an nkey, and not as the name in a certificate.
 _KEY_LIKE: Final = re.compile(r"[A-Z0-9]{40,}")
 
@@ -48,8 +53,13 @@ def nats(
     Each host may then speak under its own name alone:
 
     \b
-      supvisors keys nats --init >> FILE      on each host
-      supvisors keys nats FILE > users.conf   once; the servers include that
+      for host in $HOSTS; do
+        ssh $host supvisors keys nats --init | awk -v host=$host '{print "from=" host, $0}'
+      done >> site.nkeys
+      supvisors keys nats site.nkeys > users.new && mv users.new users.conf
+
+    The servers include users.conf. The prefix from=HOST lets a host supply only its own key. Keep
+    site.nkeys and append to it: a changed key is then rejected until you delete the old line.
 
     The name in the certificate of a host may stand for its key. A host without a line is shut
     out when the servers reload.
@@ -63,7 +73,11 @@ def nats(
     if init:
         print(settings.local.name, _own_key(path, settings))
         return
-    users = _users(file or "-")
+    known_names = [*settings.directors, *(entry.name for entry in settings.addresses)]
+    collected = read_key_file(file or "-", known_names, _AGAIN)
+    users = _users(collected)
+    if len(users) > 1 and not collected.is_bound:
+        tell(f"warning: {UNBOUND_WARNING}; {_AGAIN}")
     print(account(settings.cluster_name, users, settings.directors), end="")
     if lacking := [name for name in settings.directors if name not in users]:
         tell(f"these directors have no line, and are shut out: {', '.join(lacking)}; {_AGAIN}")
@@ -110,7 +124,7 @@ def _write(path: str, seed: bytes, owner: Owner | None) -> None:
             raise
 
 
-def _users(file: str) -> dict[str, str]:
+def _users(collected: KeyFile) -> dict[str, str]:
     """Return address -> its key, or the name in its certificate.
 
     Raises:
@@ -118,20 +132,15 @@ def _users(file: str) -> dict[str, str]:
     """
     users: dict[str, str] = {}
     names: dict[str, str] = {}
-    for number, line in enumerate(read_lines(file, _AGAIN), 1):
-        words = line.strip().split(maxsplit=1)
-        if not words or words[0].startswith("#"):
-            continue
-        name, user = words[0], "".join(words[1:])
+    for line in collected.lines:
+        name, user = line.name, line.value
         if problem := _problem(name, user):
-            raise CommandError(f"{file}, line {number}: {problem}", _AGAIN)
+            raise CommandError(f"{line.where}: {problem}", _AGAIN)
         if users.setdefault(name, user) != user:
-            raise CommandError(f"{file}, line {number}: {name} has another key further up", _AGAIN)
+            fix = f"if you recreated the credential of {name}, delete its old lines; else {_AGAIN}"
+            raise CommandError(f"{line.where}: {name} has another key further up", fix)
         if names.setdefault(user, name) != name:
-            problem = f"this is the key of {names[user]} too"
-            raise CommandError(f"{file}, line {number}: {problem}", _AGAIN)
-    if not users:
-        raise CommandError(f"{file} has no key", _AGAIN)
+            raise CommandError(f"{line.where}: this is the key of {names[user]} too", _AGAIN)
     return users
 
 

@@ -24,8 +24,8 @@ _WORDS = {
     KeyProbeResult.STRANGER: "has no key here, so it cannot be asked",
 }
 _HAND_ON = (
-    "let them know it: 'supvisors keys export' here, 'supvisors keys import' there; then run "
-    "'supvisors keys rotate' here again"
+    "distribute the new key: collect the keys as 'supvisors keys import --help' shows, and import "
+    "them on the other hosts with --replace; then run 'supvisors keys rotate' here again"
 )
 
 
@@ -44,10 +44,11 @@ def rotate(
     """Give this host another key, while its agent runs.
 
     \b
-      supvisors keys rotate          here: make the new key
-      supvisors keys export > FILE   here: print the old one and the new one
-      supvisors keys import FILE     on each other host: take both
-      supvisors keys rotate          here: use the new one
+      supvisors keys rotate                 here: make the new key
+      supvisors keys import --replace FILE  on each other host: accept both keys
+      supvisors keys rotate                 here: use the new one
+
+    'supvisors keys import --help' shows how to collect FILE.
 
     The old key is in force until all others know the new one; hosts that do not are named. It may
     be interrupted at any time, and done on many hosts at once.

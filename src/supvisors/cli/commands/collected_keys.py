@@ -1,0 +1,134 @@
+"""Parser for the key files that an operator collects from many hosts.
+
+Each host controls what it prints, including line breaks and the name that it claims. The collecting
+loop therefore prefixes every line with `from=HOST`, and such a line may only give the key of HOST.
+
+A file without prefixes does not show which host printed a line. It is accepted so that the output
+of one trusted host can be imported. In case it is the joined output of several hosts after all, a
+host must not be able to hide another host's line: the format has no comments, and lines that have
+run together are rejected. A forged line then conflicts with the real one.
+"""
+
+from __future__ import annotations
+
+import sys
+from collections.abc import Collection
+from dataclasses import dataclass
+from pathlib import Path
+from typing import Final
+
+from supvisors.cli.errors import CommandError
+
+_PREFIX: Final = "from="
+UNBOUND_WARNING: Final = (
+    "the lines do not record which host printed them, so if they come from several hosts, one "
+    "host may have supplied the key of another"
+)
+#: The shell filter that adds the prefix. Unlike sed, awk also terminates an unfinished last line.
+_ADD_PREFIX: Final = """awk -v host=$host '{print "from=" host, $0}'"""
+
+
+@dataclass(frozen=True, slots=True)
+class KeyLine:
+    """One line of a key file.
+
+    Attributes:
+        where: the file, the line number and the source host, for error messages.
+        name: the host that the key is for.
+        value: the text after the name; not validated, and possibly empty.
+    """
+
+    where: str
+    name: str
+    value: str
+
+
+@dataclass(frozen=True, slots=True)
+class KeyFile:
+    """The lines of a key file.
+
+    Attributes:
+        is_bound: every line was collected from the host that it names.
+    """
+
+    lines: list[KeyLine]
+    is_bound: bool
+
+
+def collect_hint(command: str) -> str:
+    """Return advice on how to collect the output of `command` from all hosts."""
+    return (
+        f"collect the keys with: for host in $HOSTS; do ssh $host {command} | {_ADD_PREFIX}; done"
+    )
+
+
+def read_key_file(file: str, known_names: Collection[str], hint: str) -> KeyFile:
+    """Read a key file, or standard input if `file` is `-`.
+
+    Args:
+        known_names: the host names in the local configuration.
+        hint: the fix to suggest in error messages.
+
+    Raises:
+        CommandError: the file is unreadable or empty, or a line may be forged.
+    """
+    try:
+        data = sys.stdin.buffer.read() if file == "-" else Path(file).read_bytes()
+    except OSError as error:
+        raise CommandError(f"{file} cannot be read: {error.strerror}", hint) from error
+    # Split only where awk does. With splitlines(), a host could begin an unprefixed line with "\r".
+    texts = enumerate(data.decode(errors="replace").split("\n"), 1)
+    rows = {f"{file}, line {number}": text.strip() for number, text in texts if text.strip()}
+    if not rows:
+        raise CommandError(f"{file} has no key", hint)
+    if any(text.startswith(_PREFIX) for text in rows.values()):
+        return KeyFile([_bound_line(where, text, hint) for where, text in rows.items()], True)
+    lines = [_line(where, text, hint) for where, text in rows.items()]
+    _reject_joined_lines(lines, known_names, hint)
+    return KeyFile(lines, False)
+
+
+def _split_word(text: str) -> tuple[str, str]:
+    first, *rest = text.split(maxsplit=1) or [""]
+    return first, "".join(rest)
+
+
+def _line(where: str, text: str, hint: str) -> KeyLine:
+    if text.startswith("#"):
+        problem = "comments are not allowed, because a host could use one to hide another's key"
+        raise CommandError(f"{where}: {problem}", hint)
+    return KeyLine(where, *_split_word(text))
+
+
+def _bound_line(where: str, text: str, hint: str) -> KeyLine:
+    if not text.startswith(_PREFIX):
+        raise CommandError(
+            f"{where}: the prefix from=HOST is missing, but other lines have it", hint
+        )
+    prefix, printed = _split_word(text)
+    source = prefix.removeprefix(_PREFIX)
+    name, value = _split_word(printed)
+    if name != source:
+        # The claimed name is not quoted: it is untrusted text, and could be a misplaced secret.
+        raise CommandError(
+            f"{where}: {source} printed a line that does not begin with its own name",
+            f"from= must give the host's name in the cluster; if it does, inspect {source} for "
+            "tampering and collect the keys without it",
+        )
+    return KeyLine(f"{where} (from {source})", name, value)
+
+
+def _reject_joined_lines(lines: list[KeyLine], known_names: Collection[str], hint: str) -> None:
+    """Reject a line that has swallowed the real line of a host for which the file has another.
+
+    If a host prints `x` without a newline, the next line `ops KEY` becomes `xops KEY`. The name
+    `ops` then ends a word that is not the last one on its line.
+    """
+    names = {line.name for line in lines}
+    for line in lines:
+        endings = [word[at:] for word in line.value.split()[:-1] for at in range(len(word))]
+        if line.name not in known_names:
+            endings += [line.name[at:] for at in range(1, len(line.name))]
+        if not names.isdisjoint(endings):
+            problem = "this may be two joined lines, which would hide the real key of a host"
+            raise CommandError(f"{line.where}: {problem}", hint)
