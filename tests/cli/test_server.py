@@ -127,6 +127,12 @@ def listening(answer: bytes) -> Iterator[str]:
             thread.join()
 
 
+def test_explains_a_server_name_that_does_not_resolve() -> None:
+    error = socket.gaierror(socket.EAI_NONAME, "Name or service not known")
+    text = str(unreachable(error, Server("http://nowhere:9001", None, None, "some.conf")))
+    assert "http://nowhere:9001 does not resolve" in text
+
+
 def test_nobody_listens(tmp_path: Path) -> None:
     for url in (f"unix://{tmp_path}/no.sock", f"http://127.0.0.1:{free_port()}"):
         assert why(url).startswith(f"no supervisord answers at {url} (")

@@ -373,3 +373,21 @@ def test_other_hosts_add_arguments_unless_everybody_gives_orders() -> None:
     sites = [(far, "local"), ({**far, "directors": "rack2"}, "all"), (near, "all"), ({}, "all")]
     for options, allowed in sites:
         assert parse(options, identifier="rack1")[0].extra_args.value == allowed
+
+
+@pytest.mark.parametrize(
+    ("options", "is_temporary"),
+    [
+        ({"address_list": "192.0.2.8, 192.0.2.9"}, True),
+        ({"address_list": "beta, gamma"}, True),
+        ({"address_list": "beta:7001"}, False),
+        ({"address_list": "alpha, 192.0.2.7"}, False),
+        ({"address_list": "beta", "loglevel": "chatty"}, False),
+    ],
+)
+def test_an_error_is_temporary_only_if_a_new_address_or_host_name_can_fix_it(
+    options: dict[str, str], is_temporary: bool
+) -> None:
+    with pytest.raises(ConfigError) as caught:
+        parse(options)
+    assert caught.value.is_temporary is is_temporary

@@ -15,6 +15,7 @@ import zmq
 from supvisors.bus import LocalAgent
 from supvisors.bus.codec import STREAM_BYTES_MAX, HeartbeatEnvelope, NothingYet, StreamRequest
 from supvisors.bus.endpoint import Endpoint, Resolver
+from supvisors.bus.zmq.engine import ZmqEngine
 from supvisors.bus.zmq.peer_link import LocalEnd, PeerLink
 from supvisors.bus.zmq.sockets import BATCH, BusPortInUseError, SocketReader, SocketSecurity
 from supvisors.bus.zmq.transport import NotLoopbackError, ZmqTransport
@@ -25,7 +26,7 @@ from supvisors.core.inputs import (
     StreamGap,
     StreamRecordReceived,
 )
-from supvisors.core.messages import Heartbeat
+from supvisors.core.messages import Heartbeat, RosterEntry
 from supvisors.model import ProcessInfo, ProcessState, SupvisorsState
 from supvisors.system.log import Log, line
 from tests.contract.drivers import CODEC, TIMEOUT_S, MeshDriver, a_list
@@ -125,6 +126,35 @@ def test_an_address_without_peers_opens_nothing(driver: MeshDriver) -> None:
 
 
 @pytest.mark.parametrize("offset", [0, 2])
+def test_links_to_its_first_peer_once_its_own_port_is_free(driver: MeshDriver, offset: int) -> None:
+    own, beta = driver.ends["alpha"], driver.ends["beta"]
+    taken: list[Any] = []
+
+    async def make() -> ZmqEngine:
+        agent = LocalAgent("b1", lambda *_: None, taken.append)
+        return ZmqEngine(driver.context, own, [], None, agent, driver.log)
+
+    engine = driver.loop.run_until_complete(make())
+    puppet = driver.puppet("beta")
+
+    def tick() -> None:
+        driver.run(engine.look)
+        driver.run(lambda: engine.bus.tick(Heartbeat(1, SupvisorsState.OPERATION)))
+        puppet.tick()
+
+    try:
+        with socket.create_server((own.host, own.port + offset)):
+            driver.run(lambda: engine.change([RosterEntry("beta", 1, beta.host, beta.port)]))
+            tick()
+            (trouble,) = engine.troubles()
+            assert f"port {own.port + offset} (retrying" in trouble
+        driver.until(lambda: taken, tick)
+        assert engine.troubles() == []
+    finally:
+        driver.run(engine.close)
+
+
+@pytest.mark.parametrize("offset", [0, 2])
 def test_a_port_that_is_taken_is_named(driver: MeshDriver, offset: int) -> None:
     end = driver.ends["alpha"]
     with socket.socket() as other:
@@ -167,7 +197,10 @@ def test_a_host_name_is_looked_up_until_it_is_found(driver: MeshDriver) -> None:
         )
 
     mesh = driver.loop.run_until_complete(make())
+    driver.until(mesh.lookup_warnings)
+    assert "beta.example.org does not resolve (no such host)" in mesh.lookup_warnings()["beta"]
     driver.until(lambda: taken, beta.tick)
+    assert mesh.lookup_warnings() == {}
     assert isinstance(taken[0], HeartbeatReceived)
     facts = "address=beta host=beta.example.org"
     assert asked == ["beta.example.org"] * 3

@@ -30,6 +30,7 @@ LINES: Final[tuple[dict[str, Any], ...]] = (
     {"type": "beat"},
     {"type": "serves"},
     {"type": "refused", "text": "no"},
+    {"type": "waits", "text": "not yet"},
     {"type": "disabled", "names": ["shop:web"]},
     {"do": "start", "id": 1, "namespec": "shop:web", "extra_args": "-v", "cause": "x"},
     {"type": "answer", "id": 1, "fault": "FAILED", "text": "no\u001b"},

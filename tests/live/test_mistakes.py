@@ -1,14 +1,12 @@
 """A mistake in `[supvisors]` stops the agent, never supervisord or a supervised program.
 
-At start and on reload: unknown or misspelt option, bad value, failed expansion, taken port.
+At start and on reload: unknown or misspelt option, bad value, failed expansion.
 The same words are in supervisord's log, in the agent's, in `supervisorctl status` and in the
 fault of every `supvisors.*` call (semantics, section 10).
 """
 
 from __future__ import annotations
 
-import socket
-from collections.abc import Iterator
 from pathlib import Path
 from xmlrpc.client import Fault
 
@@ -27,7 +25,6 @@ MISTAKES = {
     "bad choice": ("starting_strategy = BEST", "starting_strategy", "BEST", "LESS_LOADED"),
     "no such name": ("logfile = %(nowhere)s/a.log", "logfile", "nowhere", "%(here)s"),
     "no such user": ("user = nobody-of-this-name", "user", "nobody-of-this-name", "user"),
-    "no such directory": ("logfile = /no/such/place/a.log", "logfile", "/no/such", "Name a file"),
     "not this host": ("address_list = elsewhere:1", "address_list", "elsewhere", "alpha"),
 }
 
@@ -51,21 +48,6 @@ def test_at_start(site: Site, written: str, option: str, value: str, cure: str) 
     site.write(CAMERA, supvisors=written)
     site.start(ready=False)
     check_refused(site, option, value, cure)
-
-
-@pytest.fixture
-def taken_port() -> Iterator[int]:
-    """A port of loopback on which somebody else listens."""
-    with socket.socket() as sock:
-        sock.bind(("127.0.0.1", 0))
-        sock.listen()
-        yield sock.getsockname()[1]
-
-
-def test_a_taken_port(site: Site, taken_port: int) -> None:
-    site.write(CAMERA, supvisors=f"address_list = alpha\nevent_port = {taken_port}\n")
-    site.start(ready=False)
-    check_refused(site, "event_port", str(taken_port), "another process listens", "Choose another")
 
 
 def test_on_reload_and_the_cure(site: Site, heard: Heard) -> None:
@@ -118,11 +100,6 @@ def test_a_mistake_in_the_rules_file_at_start(site: Site, rules: Path) -> None:
     check_rules_refused(
         site, f"{rules}:3: application camera, program camera, wait_exit = 'maybe'", "true or false"
     )
-
-
-def test_a_rules_file_that_is_not_there(site: Site, rules: Path) -> None:
-    site.start(ready=False)
-    check_rules_refused(site, f"[supvisors] rules_file = '{rules}'", "No such file")
 
 
 def test_a_mistake_in_the_rules_file_on_reload_and_the_cure(

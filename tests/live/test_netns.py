@@ -56,6 +56,7 @@ def test_five_hosts_agree_and_a_late_one_joins(tmp_path: Path, keys: Path) -> No
         wait_for(lambda: "bus not bound yet" in hosts.sites[late].agent_log(), hosts.logs)
         hosts.wait_address(late, "RUNNING", late)  # alone, so that it leads nobody
         assert hosts.status(late)["supvisors"]["statename"] == "INITIALIZATION"
+        _wait_warned(hosts, late, "other hosts cannot connect to this agent")
         plugged = now()
         hosts.net.attach(late)
         hosts.wait_address(late, "RUNNING", since=plugged)

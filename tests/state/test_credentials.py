@@ -47,6 +47,16 @@ def test_a_credential_is_a_seed_that_only_its_owner_reads(
     assert SEED not in str(found)
 
 
+def test_a_missing_credential_is_temporary_and_an_invalid_one_is_not(tmp_path: Path) -> None:
+    path = tmp_path / "nats.nk"
+    settings, _ = parse(
+        {"cluster": "nats://n1", "directors": "d1", "cluster_credentials": str(path)}
+    )
+    assert [fault.is_temporary for fault in hub_faults(settings, lambda _: ("", 1))] == [True]
+    path.write_text("no seed")
+    assert [fault.is_temporary for fault in hub_faults(settings, lambda _: ("", 1))] == [False]
+
+
 def test_without_the_extra_the_cure_is_to_install_it() -> None:
     program = (
         "import sys; sys.modules['nats'] = None\n"

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import os
 import signal
-import socket
 import sys
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
@@ -51,11 +50,8 @@ def test_a_mistake_costs_the_door_alone_and_is_told_everywhere(fresh: Host) -> N
     for told in (error, site.log(), fresh.log(), run("check", site.conf).stdout):
         assert words in told
     fresh.poke()
-    with socket.create_server(("127.0.0.1", fresh.port)):
-        fresh.write()
-        site.ctl("update")
-        assert f"ss -ltnp sport = :{fresh.port}" in site.wait_state(DOOR, "FATAL")["spawnerr"]
-    site.rpc().supervisor.startProcess(DOOR, False)
+    fresh.write()
+    site.ctl("update")
     fresh.anonymous.wait_ready()
     assert site.agent_pid() == agent
 

@@ -141,7 +141,7 @@ class Agent:
         try:
             await self._compose(hello)
         except StartupError as refusal:
-            self._link.refuse(str(refusal))
+            self._link.refuse(str(refusal), is_temporary=refusal.is_temporary)
             await asyncio.sleep(0)  # the line leaves before the process does
             self._link.close()
             raise
@@ -346,7 +346,7 @@ class Agent:
     def _view(self) -> ClusterView:
         view = self._core.view()
         warnings = (*self._outlet.warnings(), *view.warnings, *self._troubles())
-        warnings = (*warnings, *self._peers.warnings(), *self._newcomers.warnings())
+        warnings = (*warnings, *self._peers.warnings(view), *self._newcomers.warnings())
         return dataclasses.replace(view, warnings=warnings, notes=tuple(self._peers.engine.notes()))
 
     def _troubles(self) -> tuple[str, ...]:

@@ -3,7 +3,7 @@
 Must not touch: the parts of the agent (`agent.py`).
 Tests: tests/live/.
 
-Exit statuses: 0 told to end; 1 supervisord gone; 3 options refused; 70 an error of ours.
+Exit statuses: 0 told to end; 1 supervisord gone; 3 cannot start; 70 an error of ours.
 """
 
 from __future__ import annotations
@@ -54,7 +54,8 @@ async def _run(tap: str, log: Log) -> int:
         log.write("critical", "no tap", [("why", error)])
         return EXIT_GONE
     except StartupError as refusal:
-        log.write("critical", "refused", [("why", refusal)])
+        reason = "cannot start yet, retrying" if refusal.is_temporary else "refused"
+        log.write("critical", reason, [("why", refusal)])
         return EXIT_REFUSED
     status = await end
     await agent.close()

@@ -13,6 +13,7 @@ from supvisors.agent.witness_monitor import WitnessMonitor
 from supvisors.bus import LocalAgent
 from supvisors.bus.engine import Engine, EventStore
 from supvisors.bus.recent import RecentCounts
+from supvisors.core import ClusterView
 from supvisors.core.inputs import PastReceived
 from supvisors.core.messages import Past, PastWanted
 from supvisors.core.outputs import (
@@ -124,9 +125,12 @@ class PeerBus:
         self._dropped.take(self._bus.counts)
         self.engine.look()
 
-    def warnings(self) -> list[str]:
+    def warnings(self, view: ClusterView) -> list[str]:
         """Return what an operator should look at, beside the troubles of the engine."""
+        # The name of a host that is switched off on purpose need not resolve.
+        absent = {each.address for each in view.absences if each.absent}
         return [
+            *(line for name, line in self.engine.peer_warnings().items() if name not in absent),
             *self.witnesses.warnings(),
             *self.engine.warnings(),
             *(

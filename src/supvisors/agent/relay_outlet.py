@@ -94,7 +94,11 @@ class RelayOutlet(Outlet):
                 core.directors,
                 services.run,
                 lambda named: any(each.info.state in PRESENT_STATES for each in core.infos(named)),
-                lambda: (self._peers.warnings(), self._peers.engine.notes(), self.cluster()),
+                lambda: (
+                    self._peers.warnings(core.view()),
+                    self._peers.engine.notes(),
+                    self.cluster(),
+                ),
                 lambda: events.stream,
             ),
         )

@@ -8,9 +8,11 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
+import errno
 import os
 import sqlite3
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
+from functools import partial
 from typing import Any, TypeVar
 
 import zmq
@@ -44,7 +46,15 @@ Made = TypeVar("Made")
 
 
 class StartupError(Exception):
-    """The agent cannot serve as it is configured; the text is one line for the operator."""
+    """The agent cannot serve as it is configured; the text is one line for the operator.
+
+    Attributes:
+        is_temporary: the cause can go away by itself, so supervisord starts the agent again.
+    """
+
+    def __init__(self, text: str, *, is_temporary: bool = False) -> None:
+        super().__init__(text)
+        self.is_temporary = is_temporary
 
 
 def read_settings(hello: HelloFrame, log: Log) -> Settings:
@@ -62,7 +72,7 @@ def read_settings(hello: HelloFrame, log: Log) -> Settings:
             host=host_facts(),
         )
     except ConfigError as error:
-        raise StartupError(" ".join(map(str, error.mistakes))) from error
+        raise _startup_error(error.mistakes) from error
     for warning in warnings:
         log.write("warn", "configuration", [("what", warning)])
     return settings
@@ -89,7 +99,7 @@ def read_rules(settings: Settings, hello: HelloFrame, log: Log) -> SiteRules:
     try:
         rules, warnings = load_rules(settings.rules_file, settings.rule_names, _where(hello))
     except ConfigError as error:
-        raise StartupError(" ".join(map(str, error.mistakes))) from error
+        raise _startup_error(error.mistakes) from error
     for warning in warnings:
         log.write("warn", "rules", [("what", warning)])
     return rules
@@ -105,11 +115,11 @@ def open_log(settings: Settings, hello: HelloFrame, log: Log) -> None:
     if settings.logfile is None:
         return
     if faults := examine_logfile(settings, _where(hello), os.geteuid()):
-        raise StartupError(" ".join(map(str, faults)))
+        raise _startup_error(faults)
     try:
         log.to_file(settings.logfile, settings.logfile_maxbytes, settings.logfile_backups)
     except OSError as error:
-        raise _refusal(
+        raise _temporary_error(
             hello,
             "logfile",
             settings.logfile,
@@ -131,7 +141,7 @@ def security_of(settings: Settings, hello: HelloFrame) -> StateDir:
     found = examine(settings, _where(hello), os.geteuid())
     faults = (*found.faults, *(hub_faults(settings, _where(hello)) if settings.servers else ()))
     if faults:
-        raise StartupError(" ".join(map(str, faults)))
+        raise _startup_error(faults)
     return found
 
 
@@ -167,57 +177,53 @@ async def open_events(
     """Return the event interface: its ports and, where there is a place for it, the journal.
 
     Raises:
-        StartupError: a port is taken, or may not be used.
+        StartupError: `event_port` cannot be bound on loopback.
     """
-    ports = [await _open_port(settings, hello, "event_port", lambda: _near(settings, context))]
-    auth = None
-    if settings.event_host is not None:
-        assert keys is not None, "event_host without keys is refused"
-        assert settings.state_dir is not None, "keys lie in state_dir"
-        auth = ClientAuth(settings.state_dir, keys, settings.local.name, log)
-        try:
-            ports.append(
-                await _open_port(settings, hello, "event_host", lambda: _far(settings, auth))
-            )
-        except StartupError:
-            ports[0].close()
-            auth.close()
-            raise
-    return EventService(ports, open_journal(settings, log), auth, log)
-
-
-def _near(settings: Settings, context: zmq.Context[Any]) -> Port:
-    return Port(context, HOST, settings.event_port)
-
-
-def _far(settings: Settings, auth: ClientAuth) -> Port:
-    assert settings.event_host is not None, "asked for only where it is set"
-    return Port(auth.context, settings.event_host, settings.event_port, auth)
-
-
-async def _open_port(
-    settings: Settings, hello: HelloFrame, option: str, make: Callable[[], Port]
-) -> Port:
-    port = settings.event_port
-    host = HOST if option == "event_port" else settings.event_host
-    value = str(port) if option == "event_port" else str(host)
     loop = asyncio.get_running_loop()
     deadline = loop.time() + BIND_TIMEOUT_S
     while True:
         try:
-            return make()
-        except EventPortInUseError as error:
-            if loop.time() > deadline:
-                problem = f"another process listens on {host}:{port}"
-                cure = f"Choose another port, or end that process: 'ss -ltnp sport = :{port}'"
-                raise _refusal(hello, option, value, problem, cure) from error
-        except zmq.ZMQError as error:
-            problem = f"the agent cannot listen on {host}:{port} ({error})"
-            cure = "Choose a port that the agent's user may use"
-            if option == "event_host":
-                cure = "Write an address that this host has: 'ip address' shows them"
-            raise _refusal(hello, option, value, problem, cure) from error
+            port = _open_port(settings, hello, context, HOST)
+            break
+        except ConfigError as error:
+            if loop.time() > deadline or not error.is_temporary:
+                raise _startup_error(error.mistakes) from error
         await asyncio.sleep(BIND_RETRY_S)
+    journal = open_journal(settings, log)
+    if settings.event_host is None:
+        return EventService([port], journal, None, log)
+    assert keys is not None, "event_host without keys is refused"
+    assert settings.state_dir is not None, "keys lie in state_dir"
+    auth = ClientAuth(settings.state_dir, keys, settings.local.name, log)
+    events = EventService([port], journal, auth, log)
+    # Only remote event clients need this address, so the cluster does not wait for it.
+    events.add_port(partial(_open_port, settings, hello, auth.context, settings.event_host, auth))
+    return events
+
+
+def _open_port(
+    settings: Settings,
+    hello: HelloFrame,
+    context: zmq.Context[Any],
+    host: str,
+    auth: ClientAuth | None = None,
+) -> Port:
+    """Bind `event_port` on `host`, or raise `ConfigError`."""
+    port = settings.event_port
+    option, value = ("event_port", str(port)) if host == HOST else ("event_host", host)
+    is_temporary = True
+    try:
+        return Port(context, host, port, auth)
+    except EventPortInUseError:
+        problem = f"another process listens on {host}:{port}"
+        cure = f"Choose another port, or end that process: 'ss -ltnp sport = :{port}'"
+    except zmq.ZMQError as error:
+        problem = f"the agent cannot listen on {host}:{port} ({os.strerror(error.errno or 0)})"
+        cure = "Assign that address to this host: 'ip address' shows the current ones"
+        if error.errno == errno.EACCES:
+            cure, is_temporary = "Choose a port that the agent's user may use", False
+    place = _where(hello)(option)
+    raise ConfigError((Mistake(*place, option, value, problem, cure, is_temporary=is_temporary),))
 
 
 def open_journal(settings: Settings, log: Log) -> Journal | None:
@@ -252,13 +258,20 @@ async def open_engine(settings: Settings, hello: HelloFrame, make: Callable[[], 
                 problem = f"another process listens on port {error.port}, which agents use"
                 cure = f"Choose another port, or end that process: 'ss -ltnp sport = :{error.port}'"
                 value = str(settings.internal_port)
-                raise _refusal(hello, "internal_port", value, problem, cure) from error
+                raise _temporary_error(hello, "internal_port", value, problem, cure) from error
         await asyncio.sleep(BIND_RETRY_S)
 
 
-def _refusal(hello: HelloFrame, option: str, value: str, problem: str, cure: str) -> StartupError:
+def _temporary_error(
+    hello: HelloFrame, option: str, value: str, problem: str, cure: str
+) -> StartupError:
     file, line = _where(hello)(option)
-    return StartupError(str(Mistake(file, line, option, value, problem, cure)))
+    return StartupError(str(Mistake(file, line, option, value, problem, cure)), is_temporary=True)
+
+
+def _startup_error(mistakes: Sequence[Mistake]) -> StartupError:
+    is_temporary = all(mistake.is_temporary for mistake in mistakes)
+    return StartupError(" ".join(map(str, mistakes)), is_temporary=is_temporary)
 
 
 def _where(hello: HelloFrame) -> Where:

@@ -182,9 +182,9 @@ class TapLink:
         """Say that the options are accepted and the event port is open."""
         self._say({"type": "serves"})
 
-    def refuse(self, text: str) -> None:
-        """Say why this agent does not serve; supervisord shows it and does not retry."""
-        self._say({"type": "refused", "text": text})
+    def refuse(self, text: str, *, is_temporary: bool = False) -> None:
+        """Report why this agent cannot start; supervisord retries only a temporary failure."""
+        self._say({"type": "waits" if is_temporary else "refused", "text": text})
 
     def disabled(self, names: Sequence[str]) -> None:
         """Say which processes nobody may start, Supervisor's own commands included."""

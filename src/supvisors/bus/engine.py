@@ -6,7 +6,7 @@ Tests: tests/live/test_cluster.py, tests/live/test_hub.py.
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from typing import Protocol
 
 from supvisors.bus import Bus
@@ -49,6 +49,9 @@ class Engine(Protocol):
 
     def warnings(self) -> Sequence[str]:
         """Return what else an operator here should look at."""
+
+    def peer_warnings(self) -> Mapping[str, str]:
+        """Return, by address, why a peer cannot be connected to, if the engine knows."""
 
     def notes(self) -> Sequence[str]:
         """Return the facts that an operator should know and that need no cure."""

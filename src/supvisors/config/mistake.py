@@ -6,7 +6,7 @@ Tests: tests/config/test_mistake.py.
 
 from __future__ import annotations
 
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 
 from supvisors.shared.plain_text import printable
 
@@ -23,6 +23,8 @@ class Mistake:
         value: as it is written or as it was expanded; '' when there is none.
         cure: what to do, as a sentence without its full stop.
         section: without brackets; '' when the file as a whole is meant.
+        is_temporary: the cause can go away without a change of the configuration, for example an
+            address that is not assigned yet. The agent and the HTTP server then retry.
     """
 
     file: str
@@ -32,6 +34,7 @@ class Mistake:
     problem: str
     cure: str
     section: str = SECTION
+    is_temporary: bool = field(default=False, kw_only=True)
 
     def __str__(self) -> str:
         place = self.file + (f":{self.line}" if self.line else "")
@@ -49,3 +52,8 @@ class ConfigError(Exception):
         super().__init__("; ".join(map(str, mistakes)))
         self.mistakes = mistakes
         self.warnings = warnings
+
+    @property
+    def is_temporary(self) -> bool:
+        """Whether a retry can succeed without a change of the configuration."""
+        return all(mistake.is_temporary for mistake in self.mistakes)

@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import difflib
 from collections.abc import Mapping, Sequence
+from dataclasses import replace
 from typing import Any
 
 from supvisors.config.locate import Where
@@ -51,8 +52,8 @@ class SectionReading:
     def is_written(self, name: str) -> bool:
         return name in self._options
 
-    def refuse(self, name: str, problem: str, cure: str) -> None:
-        self.mistakes.append(self._mistake(name, problem, cure))
+    def refuse(self, name: str, problem: str, cure: str, *, is_temporary: bool = False) -> None:
+        self.mistakes.append(replace(self._mistake(name, problem, cure), is_temporary=is_temporary))
 
     def warn(self, name: str, problem: str, cure: str) -> None:
         self.warnings.append(self._mistake(name, problem, cure))

@@ -245,10 +245,13 @@ def _set_local(
         values["addresses"] = (values["local"],)
         return
     local = find_local(entries, identifier, values["internal_port"], host)
-    if len(local) != 1:
-        reading.refuse("address_list", *_no_local(entries, local, identifier, host))
-        return
     port = values["internal_port"]
+    if len(local) != 1:
+        # DHCP or a VPN can still give this host the IP address or the name of an entry.
+        can_match = not local and any(entry.port in (None, port) for entry in entries)
+        problem, cure = _no_local(entries, local, identifier, host)
+        reading.refuse("address_list", problem, cure, is_temporary=can_match)
+        return
     values["local"] = replace(local[0], port=local[0].port or port)
     values["addresses"] = tuple(replace(entry, port=entry.port or port) for entry in entries)
     values["internal_port"] = values["local"].port

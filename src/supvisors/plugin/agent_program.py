@@ -70,9 +70,16 @@ class AgentProgram(OwnProgram):
         """Return one line that tells why no agent answers, and what to do."""
         if self.refusal:
             return self.refusal
+        if self.wait_reason:
+            return f"the agent cannot start yet (retrying automatically): {self.wait_reason}"
         process = self.process()
         if process is None:
             return "there is no [program:supvisors]: run 'supervisorctl update'"
+        if process.state == ProcessStates.BACKOFF and self.deaths > 1:
+            return (
+                f"the agent does not answer, it has exited {self.deaths} times in a row "
+                "(retrying automatically): 'supervisorctl tail supvisors' shows why"
+            )
         state = getProcessStateDescription(process.state)
         cure = "run 'supervisorctl start supvisors'"
         if process.state in COMING_BACK:
@@ -91,6 +98,8 @@ class AgentProgram(OwnProgram):
         process = self.process()
         if process is None or process.state in (ProcessStates.STOPPED, ProcessStates.STOPPING):
             return "stopped", ""
+        if self.wait_reason:
+            return "dies", self.wait_reason
         is_steady = time.monotonic() >= self._born_s + STEADY_S
         if not process.pid or (self.deaths > 1 and not is_steady):
             return "dies", process.spawnerr or ""

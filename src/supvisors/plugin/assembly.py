@@ -210,6 +210,8 @@ class Assembly:
             case "refused":
                 self._program.refuse(str(line.get("text")))
                 self.calls.look_again()
+            case "waits":
+                self._program.wait(str(line.get("text")))
             case "serves":
                 self._program.serves()
             case "disabled":

@@ -38,11 +38,14 @@ class OwnProgram:
 
     Attributes:
         refusal: why it does not serve, in one line for the operator; '' when it does.
+        wait_reason: the temporary condition that made its last start fail, or ''.
         deaths: how often it has died in a row.
     """
 
     def __init__(self, guard: Guard, title: str, is_it: Callable[[Any], bool]) -> None:
         self.refusal = ""
+        self.wait_reason = ""
+        self._has_reported_wait = False  # since its last start
         self.deaths = 0
         self._born_s = self._due_s = 0.0  # on `time.monotonic`
         self._guard, self._title, self._is_it = guard, title, is_it
@@ -51,7 +54,8 @@ class OwnProgram:
     def subscribe(self, supervisord: Any) -> None:
         """Watch the program in a supervisord that starts or reloads."""
         self._supervisord = supervisord
-        self.refusal, self.deaths = "", 0
+        self.serves()
+        self.deaths = 0
         events.subscribe(events.ProcessStateEvent, self._guard.wrap(self._on_state, None))
         events.subscribe(events.ProcessGroupRemovedEvent, self._guard.wrap(self._on_removed, None))
 
@@ -63,6 +67,14 @@ class OwnProgram:
     def serves(self) -> None:
         """The program accepted its configuration."""
         self.refusal = ""
+        self.wait_reason = ""
+
+    def wait(self, reason: str) -> None:
+        """Record a temporary start-up failure. The program exits and is retried with back-off."""
+        if printable(reason) != self.wait_reason:
+            self._guard.say("warn", f"{self._title} cannot start yet, retrying: {reason}")
+        self.wait_reason = printable(reason)
+        self._has_reported_wait = True
 
     def refuse(self, text: str) -> None:
         """Note why the program does not serve, and say it in supervisord's log."""
@@ -93,6 +105,8 @@ class OwnProgram:
         process.delay = process.backoff = 0
         process.system_stop = True
         process.laststart = process.laststart or time.time()
+        if (hooks := hooks_of(process)) is not None:
+            hooks.note_fatal_reason(self.refusal)
         process.change_state(ProcessStates.FATAL)
         return False
 
@@ -103,6 +117,7 @@ class OwnProgram:
         match process.state:
             case ProcessStates.STARTING:
                 self._born_s = time.monotonic()
+                self._has_reported_wait = False
             case ProcessStates.STOPPED:  # by an operator, who may start it with a corrected file
                 self.serves()
                 self.deaths, self._due_s = 0, 0.0
@@ -119,6 +134,8 @@ class OwnProgram:
         if now >= self._born_s + STEADY_S:
             self.deaths = 0
         self.deaths += 1
+        if not self._has_reported_wait:  # this exit has another cause
+            self.wait_reason = ""
         self._due_s = now + _backoff_s(self.deaths)
 
     def _wait_in_backoff(self, process: Any) -> None:
@@ -132,7 +149,9 @@ class OwnProgram:
             return
         wait_s = self._due_s - time.monotonic()
         process.delay = time.time() + max(0.0, wait_s)
-        if wait_s > 0:
+        if self.wait_reason:
+            process.spawnerr = f"cannot start yet (retrying automatically): {self.wait_reason}"
+        elif wait_s > 0:
             why = process.spawnerr or "exited"
             process.spawnerr = f"{why}: {self.deaths} times in a row, so again in {wait_s:.1f} s"
             self._guard.say("warn", f"{self._title}: {process.spawnerr}")
@@ -140,7 +159,8 @@ class OwnProgram:
     def _on_removed(self, _event: Any) -> None:
         """Let a program that `update` replaces begin anew."""
         if (self.refusal or self.deaths) and self.process() is None:
-            self.refusal, self.deaths, self._due_s = "", 0, 0.0
+            self.serves()
+            self.deaths, self._due_s = 0, 0.0
 
 
 def _backoff_s(deaths: int) -> float:

@@ -103,6 +103,10 @@ class Publisher:
         self._sources = SourcePositions(journal.lives() if journal is not None else None)
         self._waiting = RequestQueue(time.monotonic())
 
+    def add_port(self, port: Port) -> None:
+        """Publish on one more port, which this object closes."""
+        self.ports = (*self.ports, port)
+
     def replay_from(self, source: ReplaySource) -> None:
         """Read replays from another journal than our own, before anything is published."""
         self._journal, self._sources = source, SourcePositions()

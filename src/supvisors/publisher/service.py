@@ -25,6 +25,8 @@ from supvisors.publisher import ClientAuth, Port, Publisher
 from supvisors.publisher.publisher import ReplaySource
 from supvisors.system.clock import wall_clock_ms
 from supvisors.system.log import Log
+from supvisors.system.retry import Retry
+from supvisors.system.tasks import start_task
 from supvisors.wire.dialect2 import encode_record
 
 #: From beat to beat, for clients.
@@ -77,6 +79,19 @@ class EventService:
         for fileno in self._filenos:
             self._loop.add_reader(fileno, self._drain)
         self._beating = self._loop.call_soon(self._beat)
+        self._retry = Retry("event clients on other hosts cannot connect", log)
+        self._adding: asyncio.Task[None] | None = None
+
+    def add_port(self, open_port: Callable[[], Port]) -> None:
+        """Open the port for other hosts in the background, retrying after each `ConfigError`."""
+        self._adding = start_task(self._add_port(open_port))
+
+    async def _add_port(self, open_port: Callable[[], Port]) -> None:
+        port = await self._retry.run(open_port)
+        self._publisher.add_port(port)
+        for fileno in port.filenos():
+            self._filenos.append(fileno)
+            self._loop.add_reader(fileno, self._drain)
 
     @property
     def stream(self) -> str:
@@ -192,11 +207,13 @@ class EventService:
     def warnings(self) -> list[str]:
         """Return what an operator should look at."""
         found = self._journal.warnings() if self._journal is not None else []
-        return [*found, *self._publisher.warnings(), *self._cuts]
+        return [*self._retry.warnings, *found, *self._publisher.warnings(), *self._cuts]
 
     def close(self) -> None:
         """Let the last messages leave and the last events be kept, and close everything."""
         self._beating.cancel()
+        if self._adding is not None:
+            self._adding.cancel()
         if self._serving is not None:
             self._serving.cancel()
         for fileno in self._filenos:

@@ -44,7 +44,8 @@ def load_rules(
         words = error.strerror if isinstance(error, OSError) else str(error)
         problem = f"it cannot be read ({words})"
         cure = "Name a file that the agent's user may read"
-        raise ConfigError((Mistake(file, line, OPTION, path, problem, cure),)) from error
+        mistake = Mistake(file, line, OPTION, path, problem, cure, is_temporary=True)
+        raise ConfigError((mistake,)) from error
     return parse_rules(data, path, addresses)
 
 

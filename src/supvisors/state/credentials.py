@@ -44,7 +44,8 @@ def hub_faults(settings: Settings, where: Where) -> Iterator[Mistake]:
     for option in ("cluster_credentials", "cluster_key", "cluster_cert", "cluster_ca"):
         path = getattr(settings, option)
         if path is not None and (fault := _fault_of(option, path)) is not None:
-            yield mistake(option, path, *fault)
+            is_unreadable = not os.access(path, os.R_OK)  # a secret may be delivered after boot
+            yield Mistake(*where(option), option, path, *fault, is_temporary=is_unreadable)
 
 
 def _fault_of(option: str, path: str) -> tuple[str, str] | None:

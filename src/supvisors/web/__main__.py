@@ -41,8 +41,7 @@ def main() -> int:
     section, hooks = startup.read_sections(json.loads(zlib.decompress(bytes.fromhex(options))))
     try:
         settings = startup.read_http(section)
-        tls = startup.load_tls(section, settings)
-        port = startup.open_port(section, settings)
+        port = startup.try_open_port(section, settings)
     except ConfigError as error:
         text = " ".join(map(str, error.mistakes))
         log.write("critical", "refused", [("why", text)])
@@ -55,7 +54,7 @@ def main() -> int:
     os.nice(NICENESS)
     with contextlib.suppress(OSError):  # a container may forbid it
         Path("/proc/self/oom_score_adj").write_text(OOM_SCORE_ADJUSTMENT)
-    asyncio.run(Door(section, settings, hooks, tls, desk, log).serve(port, parent))
+    asyncio.run(Door(section, settings, hooks, desk, log).serve(port, parent))
     return 0
 
 

@@ -13,7 +13,6 @@ import gc
 import os
 import signal
 import socket
-import ssl
 from collections import Counter
 from collections.abc import Mapping
 from typing import Final
@@ -27,6 +26,7 @@ from supvisors.config.http import HttpSettings
 from supvisors.model import Body
 from supvisors.state.tokens import TokenStore
 from supvisors.system.log import Log
+from supvisors.system.retry import Retry
 from supvisors.web.agent_link import AgentLink
 from supvisors.web.feed.feed import Feed
 from supvisors.web.feed.samples import StatisticsHistory
@@ -44,7 +44,7 @@ from supvisors.web.routes.rest import RestRoutes
 from supvisors.web.routes.service import ServiceRoutes, asset_routes
 from supvisors.web.routes.streaming import StreamCarrier, race
 from supvisors.web.routes.table import LIVE_PATH, OTHER_ROUTES
-from supvisors.web.startup import ConfSection, HookReading
+from supvisors.web.startup import ConfSection, HookReading, load_tls, open_port
 
 TICK_S: Final = 1.0
 #: At the end, the time for the last events to come in, and again for `end` to go out.
@@ -64,14 +64,15 @@ class Door:
         section: ConfSection,
         settings: HttpSettings,
         hooks: HookReading,
-        tls: ssl.SSLContext | None,
         desk: str,
         log: Log,
     ) -> None:
         written = section.options.get("state_dir", "").strip()
         state_dir = written if os.path.isabs(written) else None  # else the agent refuses it
         self._settings, self._log = settings, log
-        self._certificate = Certificate(section, settings, tls, log)
+        self._section = section
+        self._certificate: Certificate | None = None  # until the server listens
+        self._retry = Retry("the HTTP server is not listening", log)
         self._feed = feed = Feed(log, self._observe)
         self._agent = AgentLink(desk, feed.hear, self._answer, log)
         self._hooks = HookDispatcher(hooks, feed, state_dir, log)
@@ -81,19 +82,18 @@ class Door:
         self._cuts: Counter[str] = Counter()
         self._is_told_to_end = asyncio.Event()
 
-    async def serve(self, port: socket.socket, supervisord_pid: int) -> None:
-        """Serve until the door is told to end, or its supervisord is gone."""
+    async def serve(self, port: socket.socket | None, supervisord_pid: int) -> None:
+        """Serve until the door is told to end, or its supervisord is gone.
+
+        Args:
+            port: the listening socket, or None if it could not be opened yet. Hooks are delivered
+                while the server retries.
+        """
         for number in (signal.SIGTERM, signal.SIGINT):
             asyncio.get_running_loop().add_signal_handler(number, self._is_told_to_end.set)
-        listener = HttpListener(
-            self._app(), lambda: self._certificate.context, self._settings.proxy, self._cuts
-        )
-        self._log.write(
-            "info", "door ready", [("version", __version__), ("url", self._settings.url)]
-        )
         gc.freeze()  # else each full collection stops the streams to look at all modules
         await race(
-            listener.run(port),
+            self._listen(port),
             self._agent.run(),
             self._feed.run(),
             self._hooks.run(),
@@ -102,6 +102,18 @@ class Door:
             self._await_end(),
         )
         self._feed.close()
+
+    async def _listen(self, port: socket.socket | None) -> None:
+        section, settings = self._section, self._settings
+        tls, listening = await self._retry.run(
+            lambda: (load_tls(section, settings), port or open_port(section, settings))
+        )
+        self._certificate = certificate = Certificate(section, settings, tls, self._log)
+        listener = HttpListener(
+            self._app(), lambda: certificate.context, settings.proxy, self._cuts
+        )
+        self._log.write("info", "door ready", [("version", __version__), ("url", settings.url)])
+        await listener.run(listening)
 
     def _app(self) -> HttpApp:
         feed, agent, access, carrier = self._feed, self._agent, self._access, self._carrier
@@ -144,6 +156,8 @@ class Door:
     async def _answer(self, call: DeskCall) -> object:
         match call.method, call.params:
             case "open_session", [str(role), str(user)]:
+                if self._retry.warnings:  # the link could lead to another process on our port
+                    raise HttpError("FAILED", self._retry.warnings[0])
                 return self._access.make_link(user, Role(role))
             case "get_hooks", []:
                 return self._hooks.describe()
@@ -165,8 +179,11 @@ class Door:
                 self._is_told_to_end.set()
             self._feed.tick()
             self._hooks.observe(self._feed.board)
-            self._certificate.refresh()
-            self._agent.warn((*self._certificate.warnings, *self._hooks.warnings()))
+            warnings = self._retry.warnings
+            if self._certificate is not None:
+                self._certificate.refresh()
+                warnings = self._certificate.warnings
+            self._agent.warn((*warnings, *self._hooks.warnings()))
 
     async def _await_end(self) -> None:
         await self._is_told_to_end.wait()

@@ -15,7 +15,7 @@ import socket
 import ssl
 import stat
 from collections.abc import Mapping
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from typing import Any, Final
 
 from supvisors.config import ConfigError, Mistake, Where, locate_in_files
@@ -42,9 +42,12 @@ class ConfSection:
     def where(self) -> Where:
         return locate_in_files(self.file, section=self.name)
 
-    def error(self, option: str, problem: str, cure: str) -> ConfigError:
+    def error(
+        self, option: str, problem: str, cure: str, *, is_temporary: bool = False
+    ) -> ConfigError:
         value = self.options.get(option, "")
-        return ConfigError((Mistake(*self.where(option), option, value, problem, cure, self.name),))
+        mistake = Mistake(*self.where(option), option, value, problem, cure, self.name)
+        return ConfigError((replace(mistake, is_temporary=is_temporary),))
 
 
 @dataclass(frozen=True)
@@ -100,7 +103,8 @@ def load_tls(section: ConfSection, settings: HttpSettings) -> ssl.SSLContext | N
         why = getattr(error, "reason", None) or "no PEM"
         problem = f"it does not fit http_key = {settings.key} ({why})"
         cure = "Name a certificate and its own key, both as PEM and without a password"
-        raise section.error("http_certificate", problem, cure) from error
+        # A renewal replaces the two files one after the other.
+        raise section.error("http_certificate", problem, cure, is_temporary=True) from error
     return context
 
 
@@ -125,7 +129,22 @@ def open_port(section: ConfSection, settings: HttpSettings) -> socket.socket:
             cure = f"Choose another port, or end that process: 'ss -ltnp sport = :{port}'"
         elif number == errno.EACCES:
             option, cure = "http_port", "Choose a port that the agent's user may use"
-        raise section.error(option, problem, cure) from error
+        raise section.error(option, problem, cure, is_temporary=number != errno.EACCES) from error
+
+
+def try_open_port(section: ConfSection, settings: HttpSettings) -> socket.socket | None:
+    """Check the TLS files and return the listening socket, or None after a temporary failure.
+
+    Raises:
+        ConfigError: the failure is permanent.
+    """
+    try:
+        load_tls(section, settings)
+        return open_port(section, settings)
+    except ConfigError as error:
+        if not error.is_temporary:
+            raise
+        return None
 
 
 def _read_hook(section: ConfSection) -> tuple[HookSettings, bytes]:
@@ -143,9 +162,11 @@ def _read_file(section: ConfSection, option: str, *, is_secret: bool) -> bytes:
             mode, data = os.fstat(stream.fileno()).st_mode, stream.read(SECRET_BYTES_MAX).strip()
     except OSError as error:
         cure = "Name a file that the agent's user may read"
-        raise section.error(option, f"it cannot be read ({error.strerror})", cure) from error
+        problem = f"it cannot be read ({error.strerror})"
+        raise section.error(option, problem, cure, is_temporary=True) from error
     if is_secret and mode & (stat.S_IRWXG | stat.S_IRWXO):
         raise section.error(option, "other users can read it", f"Run 'chmod 600 {path}'")
     if not data:
-        raise section.error(option, "the file is empty", "Fill it, or remove the option")
+        cure = "Fill it, or remove the option"
+        raise section.error(option, "the file is empty", cure, is_temporary=True)
     return data

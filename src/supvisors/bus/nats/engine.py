@@ -91,6 +91,10 @@ class NatsEngine:
         is_anonymous = self._options.credentials is None and self._options.cert is None
         return alone * bool(outage) + [_ANONYMOUS] * is_anonymous
 
+    def peer_warnings(self) -> dict[str, str]:
+        """Return no warnings, because agents connect only to the NATS servers."""
+        return {}
+
     def notes(self) -> list[str]:
         """Return that the connection is in the clear, if it is."""
         return [_UNENCRYPTED] if self.server and not self._connection.is_encrypted else []

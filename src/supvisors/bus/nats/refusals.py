@@ -9,6 +9,7 @@ Tests: tests/contract/test_hub.py.
 from __future__ import annotations
 
 import re
+import socket
 import ssl
 import time
 from typing import Final
@@ -54,6 +55,11 @@ def why_no_connection(error: Exception) -> str:
             return "no greeting of a NATS server came in time: look at host, port and firewall"
         case ConnectionRefusedError():
             return "refused: start the server, or look at the port in cluster"
+        case socket.gaierror():
+            return (
+                f"the host name does not resolve ({error.strerror}): add it to DNS or /etc/hosts, "
+                "or correct cluster"
+            )
         case OSError(filename=str(path)):
             return f"{path} cannot be read ({error.strerror})"
     known = (why for sign, why in _BY_WORDS.items() if re.search(sign, words, re.I))

@@ -81,6 +81,8 @@ class ZmqEngine:
         self._farewells: dict[str, asyncio.TimerHandle] = {}
         #: by address, why it cannot be talked with
         self._unlinked: dict[str, str] = {}
+        #: new peers that are not linked yet because our own port is in use
+        self._pending: dict[str, Endpoint] = {}
         self._security = CurveSecurity(context, keys[0], own.name, log) if keys else None
         self._own_users: OwnUsers | None = None
         self._checks_users = keys is None and knows_users()
@@ -115,6 +117,8 @@ class ZmqEngine:
 
     def look(self) -> None:
         """Take note of connections that were refused or cut since, and of other keys."""
+        for peer in list(self._pending.values()):
+            self._link(peer)
         refused = self._security.refused if self._security is not None else 0
         if self._peers:
             self._gate.look()
@@ -154,6 +158,7 @@ class ZmqEngine:
         others = [entry for entry in entries if entry.name != self._own.name]
         for entry in others:
             self._unlinked.pop(entry.name, None)
+            self._pending.pop(entry.name, None)
             if (farewell := self._farewells.pop(entry.name, None)) is not None:
                 farewell.cancel()
                 self.bus.remove(entry.name)
@@ -185,7 +190,13 @@ class ZmqEngine:
         except NotLoopbackError:
             self._fail(peer.name, "it is on another machine: give every agent keys, and restart it")
         except BusPortInUseError as error:
-            self._fail(peer.name, f"another process has port {error.port}: restart the agent")
+            if peer.name not in self._pending:
+                self._pending[peer.name] = peer
+                why = f"another process has port {error.port} (retrying automatically)"
+                self._fail(peer.name, f"{why}; 'ss -ltnp sport = :{error.port}' shows it")
+        else:
+            if self._pending.pop(peer.name, None) is not None:
+                del self._unlinked[peer.name]
 
     def _fail(self, name: str, why: str) -> None:
         self._unlinked[name] = f"{name} was added to the site, and is not heard here: {why}"
@@ -211,7 +222,11 @@ class ZmqEngine:
             for name in self._peers
             if name not in known
         )
-        return [*lacking, *self._unlinked.values()]
+        return [*self.bus.bind_warnings(), *lacking, *self._unlinked.values()]
+
+    def peer_warnings(self) -> dict[str, str]:
+        """Return, by address, a warning about each peer whose host name does not resolve."""
+        return self.bus.lookup_warnings()
 
     def notes(self) -> tuple[str, ...]:
         """Return that agents talk without keys, if they do."""

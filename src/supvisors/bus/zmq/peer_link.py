@@ -34,7 +34,7 @@ ANSWER_QUEUE: Final = 4
 ASK_QUEUE: Final = 200
 #: Time to the next look-up of a name that is not known, doubled each time.
 LOOKUP_RETRY_S: Final = 1.0
-LOOKUP_RETRY_MAX_S: Final = 30.0
+LOOKUP_RETRY_MAX_S: Final = 10.0
 #: A peer that is not heard for so long may have moved; and libzmq gives a connection up for ever
 #: when something comes over it that it does not take, such as a message that is too long.
 SILENCE_S: Final = 15.0
@@ -68,6 +68,9 @@ class PeerLink:
         heard: gets the peer's name and each of its ticks and records.
         answered: gets the peer's name and each of its answers.
         silence_s: how long it may be silent before it is looked up and connected anew.
+
+    Attributes:
+        lookup_error: why the last lookup of the peer's host name failed, '' if it did not.
     """
 
     def __init__(
@@ -96,6 +99,7 @@ class PeerLink:
         self._reconnectors: list[Reconnector] = []
         self._ip = ""
         self._failure = ""
+        self.lookup_error = ""
         self._retry_s = LOOKUP_RETRY_S
         self._is_silent = True
         self._heard_s = 0.0
@@ -157,6 +161,7 @@ class PeerLink:
         elif not result:
             self._not_found("it has no IP address")
         else:
+            self.lookup_error = ""
             self._try(partial(self._choose, list(result)))
 
     def _try(self, connect: Callable[[], None]) -> None:
@@ -176,6 +181,7 @@ class PeerLink:
         self._timer = self._loop.call_later(self._silence_s, self._check_silence)
 
     def _not_found(self, why: str) -> None:
+        self.lookup_error = why
         self._fail("peer's host name not found", why)
 
     def _fail(self, reason: str, why: str) -> None:

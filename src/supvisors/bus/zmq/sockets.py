@@ -10,6 +10,7 @@ from __future__ import annotations
 
 import asyncio
 import errno
+import os
 import socket as sockets
 from collections.abc import Callable
 from typing import Any, Final, Protocol
@@ -230,6 +231,11 @@ class SocketListener:
             self._logged = number
             facts = [("host", self._host), ("port", self._port), ("why", error.strerror)]
             self._log.write("warn", "bus not bound yet", facts)
+
+    @property
+    def problem(self) -> str:
+        """Why the socket is not bound at the moment, '' if it is."""
+        return os.strerror(self._logged) if self._logged is not None else ""
 
     def _later(self, delay_s: float) -> None:
         self._retry = self._loop.call_later(delay_s, self._bind_again)

@@ -104,10 +104,32 @@ class ZmqTransport(NetworkTransport):
             self._requests = SocketListener(self._make_router, host, own.ask_port, self._log)
         except Exception:
             self._publisher.close()
+            self._publisher = None
             raise
         self._reader = SocketReader(self._requests.socket, self._take_frames)
         for number, peer in enumerate(self._peers.values()):
             self._link(peer, number // LINKS_AT_ONCE * LINKS_PAUSE_S)
+
+    def bind_warnings(self) -> list[str]:
+        """Return a warning if our ports are not bound at the moment."""
+        own = self._local.endpoint
+        return [
+            f"other hosts cannot connect to this agent (retrying automatically): it cannot listen "
+            f"on {own.host}:{port} ({listener.problem}); check the address with 'ip address' and "
+            f"the port with 'ss -ltnp sport = :{port}'"
+            for listener, port in ((self._publisher, own.port), (self._requests, own.ask_port))
+            if listener is not None and listener.problem
+        ][:1]
+
+    def lookup_warnings(self) -> dict[str, str]:
+        """Return, by address, a warning about each peer whose host name does not resolve."""
+        return {
+            name: f"cannot connect to {name} (retrying automatically): its host name "
+            f"{self._peers[name].host} does not resolve ({link.lookup_error}); add the name to DNS "
+            "or /etc/hosts, or correct address_list"
+            for name, link in self._links.items()
+            if link.lookup_error
+        }
 
     # --- verbs -----------------------------------------------------------------------------
 

@@ -6,7 +6,6 @@ Tests: tests/cli/test_check.py.
 
 from __future__ import annotations
 
-import dataclasses
 import inspect
 import json
 from collections.abc import Sequence
@@ -117,8 +116,9 @@ def print_findings(findings: Sequence[Finding]) -> Console:
 
 def as_dicts(findings: Sequence[Finding]) -> list[dict[str, object]]:
     """Return findings as JSON has them."""
+    keys = ("file", "line", "option", "value", "problem", "cure", "section")
     return [
-        {"severity": str(finding.severity), **dataclasses.asdict(finding.mistake)}
+        {"severity": str(finding.severity), **{key: getattr(finding.mistake, key) for key in keys}}
         for finding in findings
     ]
 

@@ -42,8 +42,9 @@ def carry_out(verb: Verb, conf: str | None, *, wait: bool, as_json: bool) -> Non
         CommandError: it failed, or there is nothing to do.
     """
     ask = partial(server.ask, server.find_server(conf), timeout_s=server.WAIT_TIMEOUT_S)
-    runs = ask("supervisor.getProcessInfo", AGENT)["state"] in RUNNING_STATES
-    if verb == "start" and runs:
+    state = ask("supervisor.getProcessInfo", AGENT)["state"]
+    runs = state in RUNNING_STATES
+    if verb == "start" and runs and state != ProcessStates.BACKOFF:  # else it retries at once
         raise CommandError("the agent of this host runs already")
     if verb == "stop" and not runs:
         raise CommandError("the agent of this host does not run", "there is nothing to stop")

@@ -277,5 +277,8 @@ def unreachable(error: OSError, server: Server) -> CommandError:
     if isinstance(error, PermissionError):
         cure = "run as the user of supervisord, or set chmod and chown of [unix_http_server]"
         return CommandError(f"{server.url} may not be opened ({why})", cure)
+    if isinstance(error, socket.gaierror):
+        problem = f"the host name in {server.url} does not resolve ({why})"
+        return CommandError(problem, f"add it to DNS or /etc/hosts, or correct {server.file}")
     problem = f"no supervisord answers at {server.url} ({why})"
     return CommandError(problem, f"start it with 'supervisord -c {server.file}'")

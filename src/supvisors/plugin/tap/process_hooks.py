@@ -79,6 +79,7 @@ class ProcessHooks:
         self._starting_with_args = False
         self._spawned_mono_ns = 0
         self._wait_status: int | None = None
+        self._fatal_reason = ""
         self._guard = guard
         self._admit_spawn = guard.wrap(admit_spawn, True)
         self._flush = guard.wrap(flush, None)
@@ -188,6 +189,11 @@ class ProcessHooks:
     def note_spawn(self, mono_ns: int) -> None:
         """A run begins."""
         self._spawned_mono_ns = mono_ns
+        self._fatal_reason = ""
+
+    def note_fatal_reason(self, reason: str) -> None:
+        """Report `reason` instead of the exit code when the process now becomes FATAL."""
+        self._fatal_reason = reason
 
     def defer_starting(self, wall_ns: int, mono_ns: int) -> None:
         """Keep the dates of a STARTING until `spawn` returns or fails, when the pid is known."""
@@ -237,6 +243,8 @@ class ProcessHooks:
 
         `spawn_error` are Supervisor's words when a run never became one.
         """
+        if self._fatal_reason and self.process.state == ProcessStates.FATAL:
+            return {"spawn_error": self._fatal_reason}
         backoff = self.process.state == ProcessStates.BACKOFF
         spawn_error = self.process.spawnerr or "" if backoff else ""
         status = self._wait_status
