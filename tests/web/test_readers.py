@@ -92,7 +92,8 @@ def heard(file: Path) -> list[str]:
     assert [each for each in messages if each["event"] == "gap"] == []
     events = [each["data"] for each in messages if each["event"] == "event"]
     assert [each["source"][2] for each in events] == list(range(1, len(events) + 1))
-    bodies = (each["body"] for each in events)
+    # Supervisor's event listeners do not see our own programs.
+    bodies = (each["body"] for each in events if each["body"]["group"] not in (DOOR, "supvisors"))
     return [f"{b['group']} {b['name']} {ProcessState(b['state']).name}" for b in bodies]
 
 

@@ -19,6 +19,7 @@ from typing import Any
 from supvisors.plugin import config_hook
 from supvisors.plugin.agent_program import leave_agent_out_of_stop_all
 from supvisors.plugin.assembly import Assembly
+from supvisors.plugin.event_listeners import hide_own_programs
 from supvisors.plugin.guard import Guard
 from supvisors.plugin.rpc import access
 from supvisors.plugin.rpc.answers import count_bytes
@@ -31,6 +32,7 @@ __all__ = ["make_supvisors_rpcinterface"]
 _guard = Guard()
 _guard.wrap(config_hook.install, None)(_guard)
 _guard.wrap(leave_agent_out_of_stop_all, None)(_guard)
+_guard.wrap(hide_own_programs, None)(_guard)
 _guard.wrap(refuse_disabled, None)(_guard)
 _guard.wrap(count_bytes, None)()
 _guard.wrap(note_callers, None)()
