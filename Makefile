@@ -20,7 +20,7 @@ PARALLEL := $(BIN)/pytest --numprocesses $(shell expr 2 \* $(CORES) + 1) \
 TEST := $(BIN)/python -m tests.runner
 
 .DEFAULT_GOAL := help
-.PHONY: help demo check form types fast setup test test-python test-java test-cpp test-interop test-browser test-netns test-tools test-extended coverage lint-workflows page screenshots live live-long scenarios events-long soak fuzz chaos sim bench thousand lock lock-java fmt dist fuzz-java fuzz-cpp changelog-draft changelog clean
+.PHONY: help demo check form types fast setup test test-python test-java test-cpp test-interop test-browser test-netns test-tools test-extended smoke-conda coverage lint-workflows page screenshots live live-long scenarios events-long soak fuzz chaos sim bench thousand lock lock-java fmt dist fuzz-java fuzz-cpp changelog-draft changelog clean
 
 help:  ## list the targets
 	@awk -F ':.*## ' '/^[a-z-]+:.*## / { printf "  make %-16s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
@@ -87,6 +87,9 @@ test-tools: setup-python setup-http setup-top setup-nats setup-go  ## run the te
 
 test-extended: setup-python  ## run the longest scenarios and the mutants, which also need only Python
 	@$(TEST) --part extended $(ARGS)
+
+smoke-conda:  ## run a live smoke test on conda-forge's Pythons (needs micromamba): VERSIONS="3.13 newest"
+	@sh tools/smoke_conda.sh $(or $(VERSIONS),3.12 3.13 newest)
 
 coverage: setup  ## run the tests with branch coverage, including subprocesses: ARGS="--part python"
 	@rm -rf build/coverage

@@ -10,7 +10,6 @@ slice. Since Linux 6.12 any task may ask for one (sched_setattr(2)); older kerne
 
 from __future__ import annotations
 
-import ctypes
 import os
 import struct
 from typing import Final
@@ -25,6 +24,17 @@ _ATTRIBUTES: Final = struct.Struct("=IIQiIQQQ")
 
 def shorten_time_slice() -> bool:
     """Ask for it for this thread and those that it will start; return whether that was accepted."""
+    try:
+        return _set_scheduler_attributes()
+    except (ImportError, AttributeError, OSError):
+        # Python may be built without ctypes or the scheduler functions, a static build cannot
+        # load the C library, and musl's sched_getscheduler() always fails.
+        return False
+
+
+def _set_scheduler_attributes() -> bool:
+    import ctypes
+
     number = _SYSCALLS.get(os.uname().machine)
     is_64_bits = ctypes.sizeof(ctypes.c_void_p) == 8  # a program of 32 bits has other numbers
     if number is None or not is_64_bits or os.sched_getscheduler(0) != os.SCHED_OTHER:

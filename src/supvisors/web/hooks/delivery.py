@@ -16,7 +16,7 @@ import signal
 import subprocess
 import sys
 from collections.abc import Mapping, Sequence
-from typing import Final
+from typing import Final, cast
 
 from supvisors import __version__
 from supvisors.config.hooks import HookSettings
@@ -59,19 +59,19 @@ async def _run(
     command: Sequence[str], data: bytes, facts: Mapping[str, str], timeout_s: int
 ) -> str:
     try:
-        with open(os.memfd_create("hook"), "w+b") as stdin:
-            stdin.write(data)
-            stdin.seek(0)
-            transport, child = await asyncio.get_running_loop().subprocess_exec(
-                _Child,
-                *command,
-                stdin=stdin,
-                stdout=subprocess.DEVNULL,
-                env={**os.environ, **facts},
-                process_group=0,
-            )
+        transport, child = await asyncio.get_running_loop().subprocess_exec(
+            _Child,
+            *command,
+            stdin=subprocess.PIPE,
+            stdout=subprocess.DEVNULL,
+            env={**os.environ, **facts},
+            process_group=0,
+        )
     except (OSError, ValueError) as error:
         return f"it cannot be started ({error})"
+    stdin = cast(asyncio.WriteTransport, transport.get_pipe_transport(0))
+    stdin.write(data)
+    stdin.write_eof()
     try:
         async with asyncio.timeout(timeout_s):
             await child.exited.wait()

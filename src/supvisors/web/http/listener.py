@@ -31,6 +31,20 @@ from supvisors.web.http.protocol import BoundedWebSocket, StrictHttp
 ACCEPT_RETRY_S: Final = 0.1
 #: Bytes that the kernel keeps unsent, so that the door notices a slow reader.
 UNSENT_BYTES_MAX: Final = 128 * 1024
+# Linux's numbers for options that a Python built against old C headers has no names for.
+_TCP_USER_TIMEOUT: Final = getattr(socket, "TCP_USER_TIMEOUT", 18)
+_TCP_NOTSENT_LOWAT: Final = getattr(socket, "TCP_NOTSENT_LOWAT", 25)
+
+
+def _set_tcp_options(sock: socket.socket) -> None:
+    for option, value in (
+        (socket.TCP_NODELAY, 1),
+        (_TCP_USER_TIMEOUT, limits.STANDSTILL_S * 1000),
+        (_TCP_NOTSENT_LOWAT, UNSENT_BYTES_MAX),
+    ):
+        # Sandboxed kernels reject some options. The connection works without them.
+        with contextlib.suppress(OSError):
+            sock.setsockopt(socket.IPPROTO_TCP, option, value)
 
 
 class HttpListener:
@@ -108,9 +122,7 @@ class HttpListener:
         tls = self._tls()
         timeout_s = limits.HEADER_TIMEOUT_S if tls is not None else None
         try:
-            sock.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
-            sock.setsockopt(socket.IPPROTO_TCP, socket.TCP_USER_TIMEOUT, limits.STANDSTILL_S * 1000)
-            sock.setsockopt(socket.IPPROTO_TCP, socket.TCP_NOTSENT_LOWAT, UNSENT_BYTES_MAX)
+            _set_tcp_options(sock)
             await asyncio.get_running_loop().connect_accepted_socket(
                 lambda: protocol, sock, ssl=tls, ssl_handshake_timeout=timeout_s
             )
