@@ -23,6 +23,7 @@ from supvisors.core.view import Why
 from supvisors.model import (
     ApplicationRule,
     ApplicationStatus,
+    ExitFacts,
     ProcessInfo,
     ProcessRule,
     ProcessState,
@@ -199,6 +200,7 @@ class Managed(Stage):
         cause: str = "",
         expected: bool = True,
         again: bool = False,
+        exit_facts: ExitFacts | None = None,
     ) -> None:
         """Let a supervisord tell changes of a process."""
         group, _, name = namespec.partition(":")
@@ -212,6 +214,7 @@ class Managed(Stage):
                 expected=expected,
                 cause=cause,
                 again=again,
+                exit_facts=exit_facts,
             )
             self.turn(change if address == LOCAL else self.peers[address].got(change))
 

@@ -17,7 +17,7 @@ from supvisors.core.cluster.intents import HELD
 from supvisors.core.orchestration.prerequisites import NEVER_RAN
 from supvisors.core.orchestrator import Orchestrator
 from supvisors.core.shared import Shared
-from supvisors.core.state import history
+from supvisors.core.state import crash_loop, history
 from supvisors.core.state.address import Address
 from supvisors.core.state.application_table import is_missing
 from supvisors.core.state.process import Process
@@ -51,6 +51,26 @@ class ProcessDiagnosis:
                     yield from self._copies(process)
             elif self._is_amiss(process, process.group in failing):
                 yield self._missing(process)
+        yield from sorted(self._crash_loops())
+
+    def _crash_loops(self) -> Iterator[str]:
+        """Yield a warning for each address on which a process keeps crashing and restarting."""
+        for (process, address), crashes in self._processes.crashes.items():
+            name = process.namespec
+            info = process.infos[address]
+            is_restarted = process.is_alive_at(address) or (
+                not process.alive and self._orchestrator.plans.covers(name)
+            )
+            if (
+                is_restarted
+                and address.state is AddressState.RUNNING
+                and crash_loop.is_looping(crashes, info, self._age_s(address, info.event_ns))
+            ):
+                yield (
+                    f"{name} is in a crash loop on {address.name}: "
+                    f"{history.describe_exit(info.exit)}; "
+                    f"'supvisors tail {name} --stderr --address {address.name}' shows its errors"
+                )
 
     # --- what is wrong ---------------------------------------------------------------------
 

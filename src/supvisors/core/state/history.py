@@ -84,15 +84,16 @@ def has_ended_with_supervisord(info: ProcessInfo) -> bool:
 def why(info: ProcessInfo) -> str:
     """Return in words why an address tells this of a process."""
     if info.state is ProcessState.EXITED:
-        return _end(info.exit) + (", Supervisor starts it again" if info.again else "")
+        return describe_exit(info.exit) + (", Supervisor starts it again" if info.again else "")
     if info.state is ProcessState.BACKOFF:
-        return f"it ended too early: {_end(info.exit)}; Supervisor tries again"
+        return f"it ended too early: {describe_exit(info.exit)}; Supervisor tries again"
     if info.state is ProcessState.FATAL:
-        return f"Supervisor gave up: {_end(info.exit)}"
+        return f"Supervisor gave up: {describe_exit(info.exit)}"
     return info.cause
 
 
-def _end(facts: ExitFacts | None) -> str:
+def describe_exit(facts: ExitFacts | None) -> str:
+    """Return how a run ended, such as "exit code 1 after 2.5 s"."""
     if facts is None:
         return "it ended"
     if facts.signal is not None:

@@ -9,7 +9,7 @@ Tests: tests/core/state/test_process_table.py, tests/core/test_properties.py.
 from __future__ import annotations
 
 from collections import defaultdict
-from collections.abc import Iterable, Iterator
+from collections.abc import Callable, Iterable, Iterator
 from dataclasses import replace
 from functools import lru_cache
 from operator import attrgetter
@@ -17,6 +17,7 @@ from operator import attrgetter
 from supvisors.core.inputs import ProcessChanged
 from supvisors.core.messages import StateOverride
 from supvisors.core.rulebook import RuleBook
+from supvisors.core.state import crash_loop
 from supvisors.core.state.address import Address
 from supvisors.core.state.address_table import AddressTable
 from supvisors.core.state.process import (
@@ -67,6 +68,8 @@ class ProcessTable:
         self._known: defaultdict[Address, dict[Process, None]] = defaultdict(dict)
         self._feeds: list[ChangeFeed] = []
         self.conflicts: set[Process] = set()
+        #: Only processes that have crashed recently have an entry.
+        self.crashes: dict[tuple[Process, Address], crash_loop.Crashes] = {}
 
     def __iter__(self) -> Iterator[Process]:
         """Yield every process, by application and name."""
@@ -178,7 +181,9 @@ class ProcessTable:
         """
         process = self._find_or_create(change.group, change.name)
         before = process.infos.get(address)
-        self._put(address, process, info_after(change, before))
+        info = info_after(change, before)
+        self._put(address, process, info)
+        self._track_crashes(address, process, crash_loop.after_change, info)
         return process, before
 
     def replace(
@@ -195,11 +200,13 @@ class ProcessTable:
             process = self._find_or_create(info.group, info.name)
             if address in process.forced or process.infos.get(address) != info:
                 self._put(address, process, info)
+                self._track_crashes(address, process, crash_loop.after_snapshot, info)
                 touched.append(process)
             kept.add(process)
         for process in in_order(self._known[address].keys() - kept):
             if group in (None, process.group):
                 self._put(address, process, None)
+                self.crashes.pop((process, address), None)
                 touched.append(process)
         return touched
 
@@ -271,6 +278,16 @@ class ProcessTable:
         if process.managed:
             self._judge_conflict(process)
             self.touch(process)
+
+    def _track_crashes(
+        self,
+        address: Address,
+        process: Process,
+        update: Callable[[crash_loop.Crashes, ProcessInfo], crash_loop.Crashes],
+        info: ProcessInfo,
+    ) -> None:
+        if crashes := update(self.crashes.pop((process, address), ()), info):
+            self.crashes[process, address] = crashes
 
     def _judge_conflict(self, process: Process) -> None:
         if process.in_conflict:
