@@ -271,7 +271,11 @@ class DiskBody(TypedDict):
 
 
 class HostStatistics(TypedDict):
-    """The use of one host. `cpu_percent` is of all processors; `load` is of 1, 5 and 15 minutes."""
+    """The use of one host. `cpu_percent` is of all processors; `load` is of 1, 5 and 15 minutes.
+
+    Under a cgroup limit, the CPU or memory figures describe that cgroup. `unavailable` lists the
+    keys whose figure could not be read and is therefore 0.
+    """
 
     date_ms: int
     cpu_count: int
@@ -284,10 +288,14 @@ class HostStatistics(TypedDict):
     disk_written_bytes_per_s: int
     network_received_bytes_per_s: int
     network_sent_bytes_per_s: int
+    unavailable: list[str]
 
 
 class ProcessStatistics(TypedDict):
-    """The use of one process with all its descendants. `cpu_percent` is of one processor."""
+    """The use of one process with all its descendants. `cpu_percent` is of one processor.
+
+    `memory_bytes` is the proportional set size (PSS), which counts shared pages once.
+    """
 
     date_ms: int
     namespec: str

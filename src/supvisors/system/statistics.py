@@ -8,27 +8,51 @@ Tests: tests/system/test_statistics.py.
 from __future__ import annotations
 
 import contextlib
+import math
 import os
 import time
 from collections import defaultdict
 from collections.abc import Callable, Iterator, Mapping
+from functools import partial
 from typing import Final, Generic, NamedTuple, TypeVar
 
 import psutil
 
 from supvisors.api.results import DiskBody, HostStatistics, ProcessStatistics
+from supvisors.system import cgroup
 
 #: The shortest time over which a rate is measured, and the longest.
 WINDOW_S: Final = 0.5
 WINDOW_MAX_S: Final = 15.0
+#: The time that one sample may spend on proportional set sizes. The kernel walks the page tables
+#: for each, so on a large host the remaining processes keep their size from an earlier sample.
+PSS_BUDGET_S: Final = 1.5
 
 _Counters = TypeVar("_Counters")
+_Value = TypeVar("_Value")
+_Pair = tuple[float, float]
 
 
 class _Usage(NamedTuple):
+    pid: int
     parent: int
     cpu_s: float
-    memory_bytes: int
+
+
+class _Pss(NamedTuple):
+    """A proportional set size, which divides each shared page among the processes that map it."""
+
+    measured_s: float
+    size_bytes: int | None
+
+
+class _HostCounters(NamedTuple):
+    """Busy and idle time, bytes read and written, bytes received and sent; None if unreadable."""
+
+    cpu_s: _Pair | None
+    cpu_limit: cgroup.CpuLimit | None
+    disk_bytes: _Pair | None
+    network_bytes: _Pair | None
 
 
 class _Window(Generic[_Counters]):
@@ -55,26 +79,47 @@ class UsageMeter:
     def __init__(self) -> None:
         self._host = _Window(_host_counters)
         self._processes = _Window(_process_counters)
+        self._pss: dict[int, _Pss] = {}
 
     def host(self) -> HostStatistics:
-        """Return the use of this host. Loopback does not count as network."""
+        """Return the use of this host, or of the cgroup that limits this process.
+
+        Loopback does not count as network. A figure that cannot be read is 0, and its key is
+        listed in `unavailable`.
+        """
         before, after, window_s = self._host.measure()
-        busy, idle, read, written, received, sent = (
-            max(0.0, new - old) / window_s for old, new in zip(before, after, strict=True)
-        )
-        memory = psutil.virtual_memory()
+        disk = _rates(before.disk_bytes, after.disk_bytes, window_s)
+        network = _rates(before.network_bytes, after.network_bytes, window_s)
+        memory = _optional(_host_memory)
+        load = _optional(os.getloadavg)
+        cpu_percent = _cpu_percent(before, after, window_s)
+        sources = {
+            "cpu_percent": cpu_percent,
+            "memory_used_bytes": memory,
+            "memory_total_bytes": memory,
+            "load": load,
+            "disk_read_bytes_per_s": disk,
+            "disk_written_bytes_per_s": disk,
+            "network_received_bytes_per_s": network,
+            "network_sent_bytes_per_s": network,
+        }
+        used, total = memory or (0, 0)
+        read, written = disk or (0, 0)
+        received, sent = network or (0, 0)
+        limit = after.cpu_limit
         return HostStatistics(
             date_ms=time.time_ns() // 1_000_000,
-            cpu_count=os.cpu_count() or 1,
-            cpu_percent=round(100 * busy / (busy + idle or 1), 1),
-            memory_used_bytes=memory.total - memory.available,
-            memory_total_bytes=memory.total,
-            load=[round(each, 2) for each in os.getloadavg()],
+            cpu_count=math.ceil(limit.processors) if limit else os.cpu_count() or 1,
+            cpu_percent=round(cpu_percent or 0.0, 1),
+            memory_used_bytes=used,
+            memory_total_bytes=total,
+            load=[round(each, 2) for each in load or (0.0, 0.0, 0.0)],
             disks=list(_disks()),
             disk_read_bytes_per_s=round(read),
             disk_written_bytes_per_s=round(written),
             network_received_bytes_per_s=round(received),
             network_sent_bytes_per_s=round(sent),
+            unavailable=[key for key, source in sources.items() if source is None],
         )
 
     def processes(self, pids: Mapping[str, int]) -> list[ProcessStatistics]:
@@ -85,6 +130,7 @@ class UsageMeter:
         """
         before, after, window_s = self._processes.measure()
         old, new = _families(before, pids), _families(after, pids)
+        self._refresh_pss([each.pid for family in new.values() for each in family])
         return [
             ProcessStatistics(
                 date_ms=time.time_ns() // 1_000_000,
@@ -92,43 +138,127 @@ class UsageMeter:
                 pid=pids[name],
                 children=len(family) - 1,
                 cpu_percent=round(100 * max(0, _cpu_s(family) - _cpu_s(old[name])) / window_s, 1),
-                memory_bytes=sum(each.memory_bytes for each in family),
+                memory_bytes=self._memory_bytes(family),
             )
             for name, family in sorted(new.items())
             if family
         ]
 
+    def _refresh_pss(self, pids: list[int]) -> None:
+        """Measure the proportional set sizes for at most `PSS_BUDGET_S`, the oldest first."""
+        began_s = time.monotonic()
+        self._pss = {pid: self._pss.get(pid, _Pss(-math.inf, None)) for pid in pids}
+        for pid in sorted(pids, key=lambda pid: self._pss[pid].measured_s):
+            now_s = time.monotonic()
+            if now_s > began_s + PSS_BUDGET_S or self._pss[pid].measured_s > began_s - WINDOW_S:
+                break
+            self._pss[pid] = _Pss(now_s, _optional(partial(_pss_bytes, pid)))
 
-def _host_counters() -> tuple[float, ...]:
-    cpu, disks = psutil.cpu_times(), psutil.disk_io_counters()
-    cards = [card for name, card in psutil.net_io_counters(pernic=True).items() if name != "lo"]
-    return (
-        cpu.user + cpu.nice + cpu.system + cpu.irq + cpu.softirq + cpu.steal,
-        cpu.idle + cpu.iowait,
-        disks.read_bytes if disks else 0,
-        disks.write_bytes if disks else 0,
-        sum(card.bytes_recv for card in cards),
-        sum(card.bytes_sent for card in cards),
+    def _memory_bytes(self, family: list[_Usage]) -> int:
+        """Return the memory of a process and its descendants, with shared pages counted once."""
+        total = 0
+        shared = 0
+        for each in family:
+            if (pss := self._pss[each.pid].size_bytes) is not None:
+                total += pss
+            elif (resident := _optional(partial(_resident_bytes, each.pid))) is not None:
+                # Reading the PSS needs the permission to trace the process. Without it, we can
+                # tell only which pages belong to files and shared memory.
+                total += resident[0]
+                shared = max(shared, resident[1])
+        return total + shared
+
+
+def _optional(read: Callable[[], _Value]) -> _Value | None:
+    """Return the result of a function that reads /proc, or None if it fails."""
+    try:
+        return read()
+    except Exception:  # noqa: BLE001 - psutil's parsers raise all kinds of errors for a masked file
+        return None
+
+
+def _host_counters() -> _HostCounters:
+    return _HostCounters(
+        cpu_s=_optional(_cpu_counters),
+        cpu_limit=cgroup.cpu_limit(psutil.PROCFS_PATH, os.cpu_count() or 1),
+        disk_bytes=_optional(_disk_counters),
+        network_bytes=_optional(_network_counters),
     )
 
 
+def _cpu_counters() -> _Pair:
+    cpu = psutil.cpu_times()
+    busy_s = cpu.user + cpu.nice + cpu.system + cpu.irq + cpu.softirq + cpu.steal
+    return busy_s, cpu.idle + cpu.iowait
+
+
+def _disk_counters() -> _Pair | None:
+    disks = psutil.disk_io_counters()
+    return (disks.read_bytes, disks.write_bytes) if disks else None
+
+
+def _network_counters() -> _Pair | None:
+    found = psutil.net_io_counters(pernic=True)
+    if not found:  # every host has a loopback interface, so the file is masked
+        return None
+    cards = [card for name, card in found.items() if name != "lo"]
+    return sum(card.bytes_recv for card in cards), sum(card.bytes_sent for card in cards)
+
+
+def _rates(before: _Pair | None, after: _Pair | None, window_s: float) -> list[float] | None:
+    if before is None or after is None:
+        return None
+    return [max(0.0, new - old) / window_s for old, new in zip(before, after, strict=True)]
+
+
+def _cpu_percent(before: _HostCounters, after: _HostCounters, window_s: float) -> float | None:
+    if before.cpu_limit and after.cpu_limit:
+        used_s = max(0.0, after.cpu_limit.used_s - before.cpu_limit.used_s)
+        return min(100.0, 100 * used_s / window_s / after.cpu_limit.processors)
+    rates = _rates(before.cpu_s, after.cpu_s, window_s)
+    return None if rates is None else 100 * rates[0] / (sum(rates) or 1)
+
+
+def _host_memory() -> tuple[int, int] | None:
+    """Return the used and the total memory in bytes."""
+    host = _optional(psutil.virtual_memory)
+    # sysconf() needs no /proc, so a limit is still recognised if /proc/meminfo is unreadable.
+    host_bytes = os.sysconf("SC_PHYS_PAGES") * os.sysconf("SC_PAGE_SIZE")
+    limit = cgroup.memory_limit(psutil.PROCFS_PATH, host_bytes)
+    return limit or (None if host is None else (host.total - host.available, host.total))
+
+
 def _disks() -> Iterator[DiskBody]:
-    mounts = (each for each in psutil.disk_partitions() if each.fstype != "squashfs")
-    first_mounts = {each.device: each.mountpoint for each in reversed(list(mounts))}
+    mounts = [each for each in _optional(psutil.disk_partitions) or () if each.fstype != "squashfs"]
+    first_mounts = {each.device: each.mountpoint for each in reversed(mounts)}
     for path in sorted({"/", *first_mounts.values()}):
-        with contextlib.suppress(PermissionError, FileNotFoundError):  # not ours to see
+        with contextlib.suppress(OSError):  # hidden from this user, unmounted or broken
             usage = psutil.disk_usage(path)
             yield DiskBody(path=path, used_bytes=usage.used, total_bytes=usage.used + usage.free)
 
 
 def _process_counters() -> dict[int, _Usage]:
-    found = {}
-    for process in psutil.process_iter():
-        with contextlib.suppress(psutil.Error), process.oneshot():  # it ended, or is hidden
-            cpu = process.cpu_times()
-            cpu_s = cpu.user + cpu.system + cpu.children_user + cpu.children_system
-            found[process.pid] = _Usage(process.ppid(), cpu_s, process.memory_info().rss)
-    return found
+    found = (_optional(partial(_process_usage, pid)) for pid in psutil.pids())
+    return {usage.pid: usage for usage in found if usage is not None}
+
+
+def _process_usage(pid: int) -> _Usage:
+    process = psutil.Process(pid)
+    with process.oneshot():
+        cpu = process.cpu_times()
+        cpu_s = cpu.user + cpu.system + cpu.children_user + cpu.children_system
+        return _Usage(pid, process.ppid(), cpu_s)
+
+
+def _pss_bytes(pid: int) -> int | None:
+    # A masked file reads as 0, which is impossible for a process that is alive.
+    return psutil.Process(pid).memory_full_info().pss or None
+
+
+def _resident_bytes(pid: int) -> tuple[int, int]:
+    """Return the resident anonymous memory, and the resident files and shared memory."""
+    memory = psutil.Process(pid).memory_info()
+    return memory.rss - memory.shared, memory.shared
 
 
 def _families(table: Mapping[int, _Usage], pids: Mapping[str, int]) -> dict[str, list[_Usage]]:

@@ -102,13 +102,19 @@ def _print_tables(found: Mapping[str, Mapping[str, Any]]) -> None:
 
 
 def _cells(host: HostStatistics) -> Iterator[str]:
-    yield f"{host['cpu_percent']:.1f} %"
-    yield f"{decimal(host['memory_used_bytes'])} of {decimal(host['memory_total_bytes'])}"
-    yield " ".join(f"{load:.2f}" for load in host["load"])
+    def cell(key: str, text: str) -> str:
+        return "?" if key in host["unavailable"] else text
+
+    yield cell("cpu_percent", f"{host['cpu_percent']:.1f} %")
+    memory = f"{decimal(host['memory_used_bytes'])} of {decimal(host['memory_total_bytes'])}"
+    yield cell("memory_used_bytes", memory)
+    yield cell("load", " ".join(f"{load:.2f}" for load in host["load"]))
     disks = [(100 * d["used_bytes"] / (d["total_bytes"] or 1), d["path"]) for d in host["disks"]]
     yield "{:.0f} % of {}".format(*max(disks)) if disks else ""
-    yield _rates(host["disk_read_bytes_per_s"], host["disk_written_bytes_per_s"])
-    yield _rates(host["network_received_bytes_per_s"], host["network_sent_bytes_per_s"])
+    disk = _rates(host["disk_read_bytes_per_s"], host["disk_written_bytes_per_s"])
+    yield cell("disk_read_bytes_per_s", disk)
+    network = _rates(host["network_received_bytes_per_s"], host["network_sent_bytes_per_s"])
+    yield cell("network_received_bytes_per_s", network)
 
 
 def _rates(*bytes_per_s: int) -> str:
