@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import json
 import threading
+from collections.abc import Callable
 from pathlib import Path
 from typing import Any
 
@@ -12,12 +13,23 @@ import typer
 
 from supvisors.cli.commands.fleet import reread, update
 from supvisors.cli.errors import CommandError
+from supvisors.cli.remote import rolling_update
 from supvisors.cli.remote.all_hosts import AT_A_TIME, for_each
 from tests.cli.stub import Stub, refused, serving
 
 Capture = pytest.CaptureFixture[str]
 READING = {"added": [], "changed": ["shop"], "removed": [], "notes": []}
-DONE = {"done": ["shop"], "waiting": [], "problem": "", "starting": [], "failed": []}
+DONE = {"done": ["shop"], "waiting": [], "problem": "", "starting": [], "failed": [], "groups": []}
+HEALTHY = {
+    "name": "shop", "healthy_s": 60.0, "starting": [], "failed": [], "crashes": 0, "last_crash": ""
+}  # fmt: skip
+CRASHED = {**HEALTHY, "crashes": 1, "last_crash": "shop:web crashed after 12.0 s"}
+
+
+@pytest.fixture(autouse=True)
+def _short_pauses(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(rolling_update, "QUIET_S", 0.0)
+    monkeypatch.setattr(rolling_update, "LOOK_PERIOD_S", 0.01)
 
 
 def site(names: list[str], **answers: Any) -> Stub:
@@ -90,7 +102,7 @@ def test_a_host_that_is_not_done_holds_up_the_next(
 ) -> None:
     stub = site(["a", "b"], **answers)
     with serving(stub, tmp_path) as conf, pytest.raises(CommandError):
-        update(timeout_s=0, yes=True, conf=conf)
+        update(timeout_s=0, healthy_time_s=0, yes=True, conf=conf)
     assert words in capsys.readouterr().out
     assert begun(stub) == ["a"]
 
@@ -111,3 +123,89 @@ def test_an_absent_host_is_not_asked(tmp_path: Path, capsys: Capture) -> None:
     with serving(stub, tmp_path) as conf:
         assert update(conf=conf) == 0
     assert capsys.readouterr().out == "a:\n  absent, so not asked\n"
+
+
+def rollout(names: str, health: Callable[[str, list[str]], Any], updated: str = "") -> Stub:
+    """Return hosts whose group has the health `health(host, hosts that have begun)`.
+
+    Args:
+        updated: the hosts that have the new configuration before the command.
+    """
+    stub: Stub = site(
+        list(names),
+        reread_configuration=lambda name: {
+            **READING,
+            "changed": [] if name in updated else ["shop"],
+            "digest": name,
+        },
+        get_update=lambda name: {**DONE, "digest": name, "groups": [health(name, begun(stub))]},
+    )
+    return stub
+
+
+def run_update(stub: Stub, tmp_path: Path, capsys: Capture, **options: Any) -> Any:
+    """Return the JSON output of an update, after checking that its exit status matches."""
+    with serving(stub, tmp_path) as conf:
+        try:
+            status = update(yes=True, as_json=True, conf=conf, **options)
+        except CommandError:
+            status = 1
+    result = json.loads(capsys.readouterr().out)
+    assert status == bool(result["failed"])
+    return result
+
+
+def test_a_step_waits_for_10_healthy_seconds_by_default(tmp_path: Path, capsys: Capture) -> None:
+    uptimes_s = [0.0, 5.0, 9.9, 9.9, 10.0]
+
+    def health(name: str, begun: list[str]) -> Any:
+        if name == "a" and begun and uptimes_s:
+            return {**HEALTHY, "healthy_s": uptimes_s.pop(0)}
+        assert "b" not in begun or not uptimes_s
+        return HEALTHY
+
+    assert run_update(rollout("ab", health), tmp_path, capsys)["updated"] == ["a", "b"]
+    assert not uptimes_s
+
+
+@pytest.mark.parametrize(
+    ("during", "updated", "left"), [("a", "", "bc"), ("b", "b", "c"), ("c", "bc", "")]
+)
+def test_a_crash_on_the_first_host_fails_the_update_during_any_step(
+    during: str, updated: str, left: str, tmp_path: Path, capsys: Capture
+) -> None:
+    stub = rollout(
+        "abc", lambda name, begun: CRASHED if name == "a" and during in begun else HEALTHY
+    )
+    result = run_update(stub, tmp_path, capsys)
+    assert result["failed"] == {"a": CRASHED["last_crash"]}
+    assert (result["updated"], result["left"]) == (list(updated), list(left))
+
+
+@pytest.mark.parametrize("updated", ["b", "ab"], ids=["hosts left", "no host left"])
+@pytest.mark.parametrize(
+    "unhealthy", [{"failed": ["shop:web is not running"]}, {"starting": ["shop:web to recover"]}]
+)
+def test_a_retry_fails_while_an_updated_host_is_unhealthy(
+    updated: str, unhealthy: dict[str, Any], tmp_path: Path, capsys: Capture
+) -> None:
+    stub = rollout("ab", lambda name, _: CRASHED | unhealthy if name == "b" else HEALTHY, updated)
+    result = run_update(stub, tmp_path, capsys, timeout_s=0, healthy_time_s=0)
+    assert "shop:web" in result["failed"]["b"]
+    assert begun(stub) == []
+    assert not run_update(stub, tmp_path, capsys, without=["b"])["failed"]
+
+
+@pytest.mark.parametrize("health", [CRASHED, {**CRASHED, "name": "other", "failed": ["down"]}])
+def test_an_old_crash_or_an_unrelated_group_does_not_block_a_retry(
+    health: dict[str, Any], tmp_path: Path, capsys: Capture
+) -> None:
+    stub = rollout("ab", lambda name, _: health if name == "a" else HEALTHY, updated="a")
+    assert run_update(stub, tmp_path, capsys)["updated"] == ["b"]
+
+
+def test_another_attempt_begins_with_the_broken_host_alone(tmp_path: Path, capsys: Capture) -> None:
+    broken = {**HEALTHY, "failed": ["shop:web is not running"]}
+    stub = rollout("abc", lambda name, _: broken if name == "c" else HEALTHY)
+    assert list(run_update(stub, tmp_path, capsys, rolling=2)["failed"]) == ["c"]
+    assert begun(stub) == ["c"]

@@ -8,6 +8,7 @@ import signal
 from collections.abc import Callable, Iterator
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack, redirect_stdout, suppress
+from functools import partial
 from pathlib import Path
 from typing import Any, Final
 from xmlrpc.client import Fault
@@ -71,6 +72,7 @@ def test_the_hosts_are_looked_after_from_one(hosts: Cluster) -> None:
         a_member_gives_no_orders,
         the_agent_is_spared,
         a_program_that_fails_ends_it,
+        a_crash_loop_stops_the_update_and_its_retry,
         an_update_outlives_the_agent,
         a_reload_meets_an_update,
         a_host_does_not_answer,
@@ -81,6 +83,8 @@ def test_the_hosts_are_looked_after_from_one(hosts: Cluster) -> None:
 
 def say(hosts: Cluster, word: Callable[..., int], at: str = "alpha", **options: Any) -> str:
     """Return what a word of `site` prints, then its error or its exit status."""
+    if word is fleet.update:
+        options.setdefault("healthy_time_s", 0)
     with redirect_stdout(io.StringIO()) as out:
         try:
             print("status", word(conf=str(hosts.sites[at].conf), **options))
@@ -199,6 +203,31 @@ def a_program_that_fails_ends_it(hosts: Cluster) -> None:
     assert "alpha: failed: bad:bad is FATAL" in said
     assert "has not begun on beta, gamma" in said
     assert "bad:bad" not in hosts.sites["beta"].states()
+    retry = say(hosts, fleet.update, yes=True)
+    assert "alpha: failed: bad:bad failed to start" in retry
+    assert "bad:bad" not in hosts.sites["beta"].states()
+
+
+def a_crash_loop_stops_the_update_and_its_retry(hosts: Cluster) -> None:
+    crashing = "command = sh -c 'sleep 0.3; exit 1'\nstartsecs = 0"
+    write(hosts, shop("stopwaitsecs = 9") + f"[program:bad]\n{crashing}")
+    for _attempt in range(2):
+        output = say(hosts, fleet.update, only=["alpha", "beta"], yes=True, healthy_time_s=100)
+        assert "alpha: failed: bad:bad " in output
+        assert "has not begun on beta" in output
+        assert "bad:bad" not in hosts.sites["beta"].states()
+    for name in ("alpha", "beta"):  # a director and a member
+        wait_for(partial(has_crash_loop_warning, hosts, name), hosts.logs, every_s=EVERY_S)
+    check = run("status", "--check", "-c", hosts.sites["beta"].conf)
+    assert check.returncode == 1
+    assert "bad:bad is in a crash loop on alpha: exit code 1" in check.stdout
+    hosts.sites["alpha"].stop_restarting_group("bad")
+    wait_for(lambda: not has_crash_loop_warning(hosts, "alpha"), hosts.logs, every_s=EVERY_S)
+    assert "and is not running" in say(hosts, fleet.update, yes=True)
+
+
+def has_crash_loop_warning(hosts: Cluster, name: str) -> bool:
+    return any("bad:bad is in a crash loop" in each for each in hosts.status(name)["warnings"])
 
 
 def slow_stop(hosts: Cluster, lines: str) -> Site:

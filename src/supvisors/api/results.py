@@ -352,11 +352,29 @@ class RereadBody(TypedDict):
     digest: str
 
 
+class GroupHealthBody(TypedDict):
+    """The health of one group on one host.
+
+    `healthy_s` is the shortest time for which one of its processes has been RUNNING without a
+    failure, or -1 if none is. `starting` describes the processes that are starting or recovering
+    from a failure, and `failed` those that stay down after one. `crashes` counts the exits with an
+    unexpected status since the group was added, and `last_crash` describes one of them.
+    """
+
+    name: str
+    healthy_s: float
+    starting: list[str]
+    failed: list[str]
+    crashes: int
+    last_crash: str
+
+
 class UpdateBody(TypedDict):
     """The last update of a supervisord; `digest` is empty without one.
 
     `done` and `waiting` are groups, and a `problem` has ended it. `starting` and `failed` tell of
-    the processes of the groups that are done.
+    the processes of the groups that are done. `groups` has every group of the host with a process
+    that runs or has failed, whether or not the update changed it.
     """
 
     digest: str
@@ -365,6 +383,7 @@ class UpdateBody(TypedDict):
     problem: str
     starting: list[str]
     failed: list[str]
+    groups: list[GroupHealthBody]
 
 
 class HookBody(TypedDict):

@@ -24,7 +24,7 @@ from supervisor.xmlrpc import Faults, RPCError
 from supvisors.plugin.config_hook import PATHS, TAP_VARIABLE
 from supvisors.plugin.guard import Guard
 from supvisors.plugin.rpc.callers import own_caller
-from supvisors.plugin.tap.process_hooks import hooks_of
+from supvisors.plugin.tap.process_hooks import hooks_of, monotonic_ns
 
 #: How long after its SIGKILL was due a process may still be there.
 KILL_PATIENCE_S: Final = 30
@@ -125,6 +125,7 @@ class GroupUpdate:
             "problem": run.problem,
             "starting": [name for name, process in processes.items() if process.state in begun],
             "failed": [f"{name} {why}" for name, p in processes.items() if (why := _failure(p))],
+            "groups": [health for group in groups.values() if (health := _group_health(group))],
         }
 
     def _read(self) -> list[_Step]:
@@ -236,3 +237,41 @@ def _failure(process: Any) -> str:
     if process.state == ProcessStates.EXITED and hooks is not None and not hooks.reported.expected:
         return f"has ended with status {process.exitstatus}"
     return ""
+
+
+def _group_health(group: Any) -> dict[str, Any] | None:
+    """Return a `GroupHealthBody`, or None if no process of the group runs or has failed."""
+    now_s = monotonic_ns() / 1e9
+    healthy_s = []
+    starting = []
+    failed = []
+    crashes = 0
+    last_crash = ""
+    for process in group.processes.values():
+        if (hooks := hooks_of(process)) is None:
+            continue
+        name = f"{hooks.group}:{hooks.name}"
+        health = hooks.health
+        is_alive = process.state in RUNNING_STATES or hooks.reported.again
+        if health.crashes:
+            crashes += health.crashes
+            last_crash = f"{name} {health.last_failure}"
+        if not health.has_recovered(now_s):
+            if is_alive:
+                starting.append(f"{name} to recover (it {health.last_failure})")
+            else:
+                failed.append(f"{name} {health.last_failure} and is not running")
+        elif health.healthy_since_s is not None:
+            healthy_s.append(now_s - health.healthy_since_s)
+        elif is_alive:
+            starting.append(name)
+    if not (healthy_s or starting or failed or crashes):
+        return None
+    return {
+        "name": group.config.name,
+        "healthy_s": round(min(healthy_s, default=-1.0), 1),
+        "starting": starting,
+        "failed": failed,
+        "crashes": crashes,
+        "last_crash": last_crash,
+    }

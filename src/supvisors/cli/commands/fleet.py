@@ -19,7 +19,7 @@ from supvisors.cli.errors import FAILURE, SUCCESS, CommandError, until_reader_le
 from supvisors.cli.remote import all_hosts, server
 from supvisors.cli.remote.all_hosts import HostAnswers
 from supvisors.cli.remote.names import JsonOption
-from supvisors.cli.remote.rolling_update import roll
+from supvisors.cli.remote.rolling_update import has_changes, roll
 from supvisors.cli.show.question import YesOption, ask_user
 from supvisors.cli.show.tables import open_console, print_table
 from supvisors.shared.plain_text import printable
@@ -61,6 +61,15 @@ def update(
     timeout_s: Annotated[
         int, typer.Option("--timeout", metavar="SECONDS", min=1, help="How long a host may take.")
     ] = 300,
+    healthy_time_s: Annotated[
+        int,
+        typer.Option(
+            "--healthy-time",
+            metavar="SECONDS",
+            min=0,
+            help="How long the updated programs must run without a failure before the next step.",
+        ),
+    ] = 10,
     yes: YesOption = False,
     as_json: JsonOption = False,
     conf: ConfOption = None,
@@ -68,12 +77,14 @@ def update(
     """Do 'supervisorctl update' on each host, one after the other.
 
     It shows what 'site reread' shows, and asks. Nothing is done when a host does not answer, or
-    cannot read its configuration. A host is done when its programs have started. The first
-    host that fails ends it, and the same command later goes on with the hosts that are left.
+    cannot read its configuration. A host is done when its programs have run for --healthy-time
+    without a failure. All updated hosts are checked again before each step and at the end, and the
+    first failure stops the update. If you repeat the command, it continues with the remaining
+    hosts only when the updated ones are healthy.
     """
     where = server.find_server(conf)
     answers = all_hosts.ask_all(where, "reread_configuration", only or (), without or ())
-    digests = {n: r["digest"] for n, r in answers.results.items() if any(r[k] for k in _KINDS)}
+    pending = [name for name, reading in answers.results.items() if has_changes(reading)]
     outcomes: dict[str, str] = {}
     if not as_json:
         _show(answers, as_json, _print_readings)
@@ -83,17 +94,23 @@ def update(
                 f"nothing was done, because of {all_hosts.names(list(answers.problems))}",
                 f"mend that, or go on with --without {next(iter(answers.problems))}",
             )
-        if digests and not yes:
+        if pending and not yes:
             if as_json:
                 raise typer.BadParameter("with --json nothing is shown to agree to: say --yes")
-            ask_user(f"What is removed or changed is stopped, on {_hosts(len(digests))}.")
-        for name, failure in roll(where, digests, rolling, timeout_s):
+            ask_user(f"What is removed or changed is stopped, on {_hosts(len(pending))}.")
+        for name, failure in roll(
+            where,
+            answers.results,
+            at_a_time=rolling,
+            timeout_s=timeout_s,
+            healthy_time_s=healthy_time_s,
+        ):
             outcomes[name] = failure
             if not as_json:
                 with until_reader_leaves():
                     print(printable(f"{name}: {f'failed: {failure}' if failure else 'updated'}"))
     finally:
-        left = [name for name in digests if name not in outcomes]
+        left = [name for name in pending if name not in outcomes]
         failed = {name: failure for name, failure in outcomes.items() if failure}
         if as_json:
             updated = [name for name in outcomes if name not in failed]
@@ -101,7 +118,8 @@ def update(
     if failed:
         rest = f", and has not begun on {all_hosts.names(left)}" if left else ""
         problem = f"the update has failed on {all_hosts.names(list(failed))}{rest}"
-        raise CommandError(problem, "mend that, and run 'supvisors site update' again")
+        fix = "fix or revert the change and run 'supvisors site update' again"
+        raise CommandError(problem, f"{fix}, or skip a host with --without {next(iter(failed))}")
     return SUCCESS
 
 

@@ -23,6 +23,7 @@ from supervisor.states import ProcessStates
 
 from supvisors.plugin.causes import BY_SURVIVAL, Causes, why_leaving
 from supvisors.plugin.guard import Guard
+from supvisors.plugin.process_health import ProcessHealth
 from supvisors.plugin.rpc.callers import caller, is_local
 
 ATTRIBUTE = "supvisors"
@@ -72,6 +73,7 @@ class ProcessHooks:
         self.name = process.config.name
         self.reported = ReportedState(process.state, pid=process.pid)
         self.causes = Causes(guard.wrap(is_local, True))
+        self.health = ProcessHealth()
         self.held_back = ""
         self.stopped_by: int | None = None
         self.extra_args = ""
@@ -207,6 +209,7 @@ class ProcessHooks:
     def note_survival(self, spawned_mono_ns: int) -> None:
         """Take over a run that an earlier supervisord began."""
         self.note_spawn(spawned_mono_ns)
+        self.health.record(ProcessStates.RUNNING, spawned_mono_ns / 1e9)
         self.causes.assume(BY_SURVIVAL)
         event_ns = int(self.process.laststart * 1e9)
         self.reported = replace(self.reported, cause=BY_SURVIVAL, event_ns=event_ns)
@@ -228,6 +231,13 @@ class ProcessHooks:
             causes.cause,
             causes.restarts,
             state == ProcessStates.EXITED and not leaving and self._starts_again(expected),
+        )
+        self.health.record(
+            state,
+            monotonic_ns() / 1e9,
+            expected=expected,
+            will_restart=self.reported.again,
+            exit_facts=exit_facts,
         )
         return before
 
