@@ -82,7 +82,9 @@ def _stream_like(stream: io.TextIOWrapper, file: io.FileIO) -> _Stream:
         io.BufferedWriter(file),
         encoding=stream.encoding,
         errors="backslashreplace",  # a locale may lack a character
-        line_buffering=stream.line_buffering,
+        # With PYTHONUNBUFFERED, Python sets `write_through` instead of `line_buffering`, and
+        # that alone would leave the text in the `BufferedWriter`.
+        line_buffering=stream.line_buffering or stream.write_through,
         write_through=stream.write_through,
     )
 
