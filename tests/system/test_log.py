@@ -223,3 +223,15 @@ def test_a_link_of_another_user_is_not_followed(tmp_path: Path) -> None:
     os.chown(link, NOBODY.pw_uid, -1, follow_symlinks=False)
     with pytest.raises(OSError, match="symbolic links"), log_to(link):
         pass
+
+
+def test_the_previous_file_stays_in_use_if_reopening_fails(tmp_path: Path) -> None:
+    path = tmp_path / "agent.log"
+    with log_to(path) as log:
+        old = path.rename(tmp_path / "agent.log.1")
+        path.mkdir()
+        log.reopen()
+        path.rmdir()
+        assert "cannot reopen the log file" in old.read_text()
+        log.reopen()
+    assert "log file reopened" in path.read_text()

@@ -43,6 +43,7 @@ async def _run(tap: str, log: Log) -> int:
     end: asyncio.Future[int] = asyncio.get_running_loop().create_future()
     _end_on_errors(end, log)
     cursor = os.path.join(os.path.dirname(tap), run_directory.CURSOR_NAME)
+    asyncio.get_running_loop().add_signal_handler(signal.SIGUSR2, log.reopen)
     trace = InputTrace(os.environ[TRACE_VARIABLE]) if os.environ.get(TRACE_VARIABLE) else None
     try:
         position = MappedPosition(run_directory.locate(cursor))

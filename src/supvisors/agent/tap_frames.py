@@ -189,7 +189,11 @@ class WarningsFrame(msgspec.Struct, tag="warnings"):
     warnings: tuple[str, ...]
 
 
-CommandFrame = CallFrame | DoneFrame | WarningsFrame
+class ReopenLogFrame(msgspec.Struct, tag="reopen_log"):
+    """Asks the agent to reopen its log file, because supervisord has received SIGUSR2."""
+
+
+CommandFrame = CallFrame | DoneFrame | WarningsFrame | ReopenLogFrame
 
 decode_stream = msgspec.json.Decoder(StreamFrame).decode
 decode_command = msgspec.json.Decoder(CommandFrame).decode

@@ -22,6 +22,7 @@ from supvisors.agent.tap_frames import (
     DoneFrame,
     HelloFrame,
     Record,
+    ReopenLogFrame,
     SnapshotFrame,
     WarningsFrame,
     decode_command,
@@ -241,6 +242,8 @@ class TapLink:
                 self._serve_call()
         elif isinstance(command, WarningsFrame):
             self.warnings = command.warnings
+        elif isinstance(command, ReopenLogFrame):
+            self._log.reopen()
         elif (future := self._verbs.pop(command.id, None)) is not None and not future.done():
             future.set_result(command)
 

@@ -101,6 +101,7 @@ class Assembly:
     def _on_running(self, _event: Any) -> None:
         supervisord = self._supervisord
         self._guard.wrap(self._note_servers, None)()
+        self._guard.wrap(self._forward_log_reopening, None)()
         socket_map = supervisord.options.get_socket_map()
         wakeups = Wakeups(self._guard, self._group_to_pop)
         update = GroupUpdate(self._guard, supervisord, wakeups.soon)
@@ -130,6 +131,26 @@ class Assembly:
 
     def _warnings(self) -> list[str]:
         return [problem for problem in (self._directory.problem,) if problem]
+
+    def _forward_log_reopening(self) -> None:
+        """Make the agent reopen its log whenever supervisord does.
+
+        logrotate signals only the process in supervisord's pid file. The request is not forwarded
+        as a signal, because SIGUSR2 would kill an agent that is still starting.
+        """
+        options = self._supervisord.options
+        reopen_own_logs = options.reopenlogs
+        notify_agent = self._guard.wrap(self._request_log_reopening, None)
+
+        def reopenlogs() -> None:
+            reopen_own_logs()
+            notify_agent()
+
+        options.reopenlogs = reopenlogs
+
+    def _request_log_reopening(self) -> None:
+        if (commands := self._commands()) is not None:
+            commands.send({"type": "reopen_log"})
 
     def _inherit_witness(self) -> None:
         self._witness_file = WitnessFile(self._guard, self._supervisord.options.pidfile)

@@ -17,6 +17,7 @@ import os
 import sys
 import time
 from collections.abc import Iterable
+from contextlib import nullcontext, suppress
 from io import TextIOWrapper
 from typing import Final
 
@@ -45,6 +46,7 @@ class Log:
         # its own level stays open: a logger remembers what was enabled when it was asked first
         self._logger = logging.Logger("supvisors.agent")
         self._logger.addHandler(_formatted(logging.StreamHandler(sys.stdout)))
+        self._file: _RotatingFileHandler | None = None
 
     def to_file(self, path: str, max_bytes: int, backups: int) -> None:
         """Write to `path` as well, in at most `backups` + 1 files of `max_bytes` each.
@@ -54,10 +56,27 @@ class Log:
         Raises:
             OSError: the file cannot be opened for writing.
         """
-        handler = _RotatingFileHandler(
+        self._file = _RotatingFileHandler(
             path, maxBytes=max_bytes, backupCount=backups, encoding="utf-8"
         )
-        self._logger.addHandler(_formatted(handler))
+        self._logger.addHandler(_formatted(self._file))
+
+    def reopen(self) -> None:
+        """Reopen the log file, if there is one, after a tool such as logrotate has renamed it.
+
+        If that fails, the error is logged and the previous file remains in use.
+        """
+        if self._file is None:
+            return
+        path = self._file.baseFilename
+        try:
+            self._file.reopen()
+        except OSError as error:
+            fix = f"let user {os.geteuid()} write to it (logrotate: 'create'), then send SIGUSR2"
+            facts = ("file", path), ("why", error.strerror), ("fix", fix)
+            self.write("error", "cannot reopen the log file, keeping the previous one", facts)
+        else:
+            self.write("info", "log file reopened", [("file", path)])
 
     def set_level(self, level: str) -> None:
         """Write lines of `level` (a key of `LEVELS`) and above."""
@@ -107,6 +126,14 @@ class _RotatingFileHandler(logging.handlers.RotatingFileHandler):
             # nothing is moved away: begin anew, as Supervisor does
             os.ftruncate(self.stream.fileno(), 0)
         super().doRollover()
+
+    def reopen(self) -> None:
+        stream = self._open()
+        with self.lock or nullcontext():
+            previous, self.stream = self.stream, stream
+        if previous is not None:
+            with suppress(OSError):  # its buffer cannot be written to a full disk
+                previous.close()
 
     def _open(self) -> TextIOWrapper:
         return open(_opened(self.baseFilename), "a", encoding=self.encoding)
