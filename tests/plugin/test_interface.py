@@ -69,7 +69,7 @@ def test_a_call_is_answered_when_the_answer_is_there() -> None:
     calls = calls_to(agent)
     ask = calls.forward("get_address_info", ("alpha",))
     [line] = agent.lines
-    expected = {"type": "call", "method": "get_address_info", "params": ["alpha"]}
+    expected = {"type": "call", "method": "get_address_info", "params": ["alpha"], "role": "watch"}
     assert {**line, "id": None} == {**expected, "id": None}
     assert ask() is NOT_DONE_YET
     calls.answered({"type": "answer", "id": line["id"], "result": {"loading": None}})

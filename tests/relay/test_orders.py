@@ -10,10 +10,13 @@ import pytest
 from supvisors.agent import member
 from supvisors.agent.command_runner import Invocation
 from supvisors.agent.member import MemberCommands, MemberServices
+from supvisors.api.roles import Role
 from supvisors.bus import Answered
 from supvisors.relay.orders import ANSWERS_MAX, RelayedOrders
 from tests.journal.test_outbox import until
 from tests.relay.test_relay import Site, play
+
+DONE = {"result": True, "fault": "", "text": ""}
 
 
 class Console:
@@ -60,7 +63,26 @@ def test_a_lost_answer_is_had_again(tmp_path: Path, beats_meanwhile: int) -> Non
         console.director.calls[0].reply(result=True)
         console.commands.look()
         await asyncio.sleep(0)
-        assert (console.answers, len(console.director.calls)) == ([{"result": True}], 1)
+        assert (console.answers, len(console.director.calls)) == ([DONE], 1)
+
+    play(story, tmp_path)
+
+
+@pytest.mark.parametrize(("role", "shown"), [(Role.WATCH, ""), (Role.VIEW, "--password x")])
+def test_a_console_shows_extra_arguments_only_to_the_role_view(
+    tmp_path: Path, role: Role, shown: str
+) -> None:
+    async def story(site: Site) -> None:
+        console, results = Console(site, ""), list[object]()
+
+        def send(**fields: object) -> None:
+            results.append(fields["result"])
+
+        console.commands.run(Invocation(2, "why", ["shop:db"], send, role=role))
+        await until(lambda: len(console.director.calls) == 2)
+        (why,) = (call for call in console.director.calls if call.method == "why")
+        why.reply(result={"arguments": "--password x"})
+        assert results == [{"arguments": shown}]
 
     play(story, tmp_path)
 

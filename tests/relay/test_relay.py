@@ -308,3 +308,18 @@ def test_a_member_asks_and_only_a_console_orders(
         assert [words in json.loads(each)["text"] for each in answers] == [True] * bool(words)
 
     play(story, tmp_path)
+
+
+@pytest.mark.parametrize(("member", "shown"), [("m", ""), ("desk", "--password x")])
+def test_a_director_sends_extra_arguments_only_to_a_console(
+    tmp_path: Path, member: str, shown: str
+) -> None:
+    async def story(site: Site) -> None:
+        director, answers = site.sources["d1"], list[bytes]()
+        request = RunCommand("why", ["shop:db"], "ann", wall_clock_ms())
+        director.relay.serve(member, as_json(request), answers.append)
+        await until(lambda: director.calls)
+        director.calls[0].reply(result={"arguments": "--password x"})
+        assert json.loads(answers[0])["result"] == {"arguments": shown}
+
+    play(story, tmp_path)

@@ -68,7 +68,6 @@ def test_a_file_of_another_user_is_not_believed(tmp_path: Path) -> None:
 
 @pytest.mark.needs("root")
 def test_a_link_of_another_user_is_not_followed(tmp_path: Path) -> None:
-    """As the log of a program, which that user may have replaced: `supvisors tail` shows it."""
     (tmp_path / "shadow").write_bytes(b"secret")
     (tmp_path / "log").symlink_to("shadow")
     assert read_end(str(tmp_path / "log"), 6) == b"secret"

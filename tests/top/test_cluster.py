@@ -5,7 +5,9 @@ The tests share hosts and screen. Each has programs of its own, and those that h
 
 from __future__ import annotations
 
+import os
 import re
+import signal
 from collections.abc import Iterator
 
 import pytest
@@ -149,6 +151,7 @@ def test_the_tail_shows_any_output_as_text(hosts: Cluster, top: Terminal) -> Non
     top.wait("line cut, 999,000 more characters", re.escape("␛[2J[red]�␇[/b]� end"))
     log.rename(f"{log}.1")
     log.write_text("after\n")
+    os.kill(hosts.sites["beta"].pid, signal.SIGUSR2)
     top.wait("^— (the log was rotated|another log follows.*) —\nafter")
     log.unlink()
     top.wait("^after\n— NO_FILE")

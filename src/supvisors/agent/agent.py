@@ -383,7 +383,8 @@ class Agent:
     def _called(self, call: CallFrame) -> None:
         params = [msgspec.json.decode(param) for param in call.params]
         by = call.by if CALLER_NAME.fullmatch(call.by) else ""
-        asked = Invocation(call.id, call.method, params, partial(self._link.answer, call.id), by)
+        send = partial(self._link.answer, call.id)
+        asked = Invocation(call.id, call.method, params, send, by, call.role)
         if by and call.method in ROUTED and ROUTED[call.method].acts:
             self._perform(LogEntry("an order at the unix socket", order_facts(asked)))
         self._run(asked)

@@ -13,6 +13,7 @@ from typing import Protocol
 
 from supvisors import commands
 from supvisors.agent.forked import ForkedWorker
+from supvisors.api.roles import Role, redact
 from supvisors.core.inputs import Input, RemoteQuery, RequestId
 from supvisors.core.outputs import CompleteRequest
 
@@ -28,14 +29,22 @@ class Invocation:
     """One call of a command.
 
     Attributes:
+        send: delivers the outcome to the caller. Use `reply`, which filters the result first.
         by: the caller, '' where it has no name.
+        role: decides which parts of the result the caller may see. The interface that received
+            the call has already checked that the caller may run the command.
     """
 
     request: RequestId
     method: str
     params: Sequence[object]
-    reply: Reply
+    send: Reply
     by: str = ""
+    role: Role = Role.WATCH
+
+    def reply(self, *, result: object = None, fault: str = "", text: str = "") -> None:
+        """Send the outcome. The results of all interfaces pass through here."""
+        self.send(result=redact(self.method, result, self.role), fault=fault, text=text)
 
 
 class CommandRunner:

@@ -211,7 +211,7 @@ class Desk:
         elif (spec := ROUTED.get(call.method)) is None:
             reply(fault="UNKNOWN_METHOD", text=f"no command is '{call.method}': restart the agent")
         else:
-            invocation = Invocation(request, call.method, call.params, reply, call.by)
+            invocation = Invocation(request, call.method, call.params, reply, call.by, call.role)
             if spec.acts:
                 self._services.note(LogEntry("an order through the door", order_facts(invocation)))
             self._services.run(invocation)

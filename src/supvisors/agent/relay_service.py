@@ -181,7 +181,9 @@ class RelayService:
             reply(fault=UNAVAILABLE, text=f"{self._address} read it too late to do it: try again")
         else:
             by = f"{printable(asked.by[:CALLER_LENGTH_MAX])} at {member}".lstrip()
-            call = Invocation(secrets.token_hex(5), asked.method, asked.params, reply, by)
+            # A console filters the result again, for the role of its own caller.
+            role = Role.ADMIN if member in self._consoles else Role.WATCH
+            call = Invocation(secrets.token_hex(5), asked.method, asked.params, reply, by, role)
             if spec.acts:
                 self._services.note(LogEntry("an order through a member", order_facts(call)))
             self._services.run(call)

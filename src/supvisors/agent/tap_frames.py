@@ -14,6 +14,7 @@ from typing import Literal
 
 import msgspec
 
+from supvisors.api.roles import Role
 from supvisors.core.inputs import (
     GroupAdded,
     GroupRemoved,
@@ -166,12 +167,18 @@ StreamFrame = HelloFrame | SnapshotFrame | Record
 
 
 class CallFrame(msgspec.Struct, tag="call"):
-    """Somebody called `supvisors.<method>` at supervisord; `by` is the name that it gave."""
+    """A call of `supvisors.<method>` at supervisord.
+
+    Attributes:
+        by: the name that the caller gave.
+        role: `admin` if the HTTP server allows all commands, otherwise `watch`.
+    """
 
     id: int
     method: str
     params: list[msgspec.Raw]
     by: str = ""
+    role: Role = Role.WATCH
 
 
 class DoneFrame(msgspec.Struct, tag="done"):

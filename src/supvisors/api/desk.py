@@ -11,6 +11,7 @@ from typing import Any, Final
 
 import msgspec
 
+from supvisors.api.roles import Role
 from supvisors.wire.dialect1 import utf8_able
 
 #: The fault of a call that nobody could take, so that nothing was done.
@@ -25,6 +26,7 @@ class DeskCall(msgspec.Struct, frozen=True, tag="call"):
     Attributes:
         by: the caller, as causes name it.
         until_s: on `time.monotonic`; an agent that reads the call later refuses it.
+        role: of the caller; the agent removes from the result what this role may not see.
     """
 
     id: int
@@ -32,6 +34,7 @@ class DeskCall(msgspec.Struct, frozen=True, tag="call"):
     params: list[str | int | bool]
     by: str = ""
     until_s: float | None = None
+    role: Role = Role.WATCH
 
 
 class DeskAnswer(msgspec.Struct, frozen=True, tag="answer"):

@@ -57,12 +57,12 @@ def read_output(
     place = "run" if has_moved else f"{offset} {before[1] or 0}"
 
     def answer(result: str) -> OutputBody:
-        text, end, inode, more, gap = checked(address, tuple[str, int, int, bool, bool], result)
+        text, end, file_id, more, gap = checked(address, tuple[str, int, int, bool, bool], result)
         return OutputBody(
             address=address,
             text=text,
             offset=end,
-            file=f"{inode}@{address}",
+            file=f"{file_id}@{address}",
             more=more,
             gap=gap or has_moved,
         )

@@ -454,7 +454,7 @@ class RemoteQuery:
         request: identity of the request.
         address: where; the caller has checked that it is listed.
         namespec: of the process.
-        argument: of `tail`, a channel and a number of bytes, then perhaps an offset and an inode.
+        argument: of `tail`, a channel and a number of bytes, then perhaps an offset and a file id.
             Of `statistics`, `host` or `processes`. Of `update`, the digest of a reading.
     """
 

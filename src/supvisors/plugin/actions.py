@@ -16,14 +16,12 @@ from supervisor.rpcinterface import SupervisorNamespaceRPCInterface
 from supervisor.states import SupervisorStates
 from supervisor.xmlrpc import Faults, RPCError, getFaultDescription
 
+from supvisors.plugin.command_line import without_command_line
 from supvisors.plugin.group_update import GroupUpdate
-from supvisors.plugin.tap.process_hooks import ProcessHooks, hooks_of, monotonic_ns
-from supvisors.shared.files import read_end
-from supvisors.shared.log_reading import end_of, read_piece
+from supvisors.plugin.tap.process_hooks import CHANNELS, ProcessHooks, hooks_of, monotonic_ns
 
 #: Most that is read of a log.
 TAIL_BYTES_MAX = 64 * 1024
-CHANNELS = ("stdout", "stderr")
 
 
 class SupervisorActions:
@@ -89,11 +87,14 @@ class SupervisorActions:
 
     def _start(self, namespec: str, extra_args: str = "", cause: str = "") -> None:
         hooks = self._hooks(namespec)
-        for channel in CHANNELS:
-            if isinstance(path := getattr(hooks.process.config, f"{channel}_logfile"), str):
-                self._run_began[namespec, channel] = end_of(path)
-        with hooks.causes.given(cause):
-            hooks.start_with_args(extra_args, lambda: self._rpc.startProcess(namespec, False))
+        for channel, log in hooks.logs.items():
+            self._run_began[namespec, channel] = log.end()
+        try:
+            with hooks.causes.given(cause):
+                hooks.start_with_args(extra_args, lambda: self._rpc.startProcess(namespec, False))
+        except RPCError as error:
+            error.text = without_command_line(error.text, hooks.process.config.command)
+            raise
 
     def _stop(self, namespec: str, cause: str = "") -> None:
         with self._hooks(namespec).causes.given(cause):
@@ -102,25 +103,24 @@ class SupervisorActions:
     def _tail(self, namespec: str, argument: str) -> str:
         """Return the end of a log; `argument` is the channel and a number of bytes.
 
-        With an offset and an inode after these, return that `LogPiece` as JSON. The word `run`
+        With an offset and a file id after these, return that `LogPiece` as JSON. The word `run`
         stands for the place of the last start that an agent ordered, else for the end.
         """
-        process = self._process(namespec)
+        logs = self._hooks(namespec).logs
         channel, length, *place = argument.split()
         if channel not in CHANNELS or int(length) < 0:
             raise ValueError(f"'{argument}' is not such as 'stdout 4000' or 'stderr 4000'")
-        path = getattr(process.config, f"{channel}_logfile")
-        if not isinstance(path, str):
+        if (log := logs.get(channel)) is None:
             raise RPCError(Faults.NO_FILE, f"{namespec} has no file of its {channel}")
         count = min(int(length), TAIL_BYTES_MAX)
         try:
             if place:
-                began = self._run_began.get((namespec, channel)) or end_of(path)
-                offset, inode = began if place == ["run"] else map(int, place)
-                return json.dumps(read_piece(path, count, offset, inode), ensure_ascii=False)
-            return read_end(path, count).decode("utf-8", "replace")
+                began = self._run_began.get((namespec, channel)) or log.end()
+                offset, file_id = began if place == ["run"] else map(int, place)
+                return json.dumps(log.read(count, offset, file_id), ensure_ascii=False)
+            return log.read(count, -count, 0).text
         except OSError as error:
-            raise RPCError(Faults.NO_FILE, f"{path}: {error.strerror}") from error
+            raise RPCError(Faults.NO_FILE, f"{log.path}: {error.strerror}") from error
 
     def _restart(self) -> None:
         self._leave(SupervisorStates.RESTARTING)

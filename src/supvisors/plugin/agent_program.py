@@ -25,6 +25,7 @@ from supvisors.plugin.config_hook import PATHS, TAP_VARIABLE
 from supvisors.plugin.door_program import is_door
 from supvisors.plugin.guard import Guard
 from supvisors.plugin.own_program import STEADY_S, OwnProgram
+from supvisors.plugin.tap.process_hooks import spawn_error_of
 
 #: TICK_5 events in a row without a beat of the agent after which it is replaced. Ticks are
 #: counted, not seconds: a pause of supervisord itself yields one tick, and by then its
@@ -102,7 +103,7 @@ class AgentProgram(OwnProgram):
             return "dies", self.wait_reason
         is_steady = time.monotonic() >= self._born_s + STEADY_S
         if not process.pid or (self.deaths > 1 and not is_steady):
-            return "dies", process.spawnerr or ""
+            return "dies", spawn_error_of(process)
         return "runs", ""
 
     def _on_state(self, event: Any) -> None:

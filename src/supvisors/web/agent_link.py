@@ -18,6 +18,7 @@ import msgspec
 
 from supvisors.api import desk
 from supvisors.api.desk import BoardUpdate, DeskAnswer, DeskCall, DoorWarnings
+from supvisors.api.roles import Role
 from supvisors.shared.run_directory import locate
 from supvisors.system.log import Log
 from supvisors.web.problems import NO_ANSWER, HttpError
@@ -75,6 +76,7 @@ class AgentLink:
         params: Sequence[Any] = (),
         by: str = "",
         timeout_s: float = CALL_TIMEOUT_S,
+        role: Role = Role.WATCH,
     ) -> DeskAnswer:
         """Return the outcome of a command, which may be a fault."""
         number, writer = next(self._ids), self._writer
@@ -82,20 +84,22 @@ class AgentLink:
             return DeskAnswer(number, fault=desk.UNAVAILABLE, text=NO_AGENT)
         answer = self._calls[number] = asyncio.get_running_loop().create_future()
         until_s = time.monotonic() + BEGIN_TIMEOUT_S
-        _send(writer, DeskCall(number, method, list(params), by, until_s))
+        _send(writer, DeskCall(number, method, list(params), by, until_s, role))
         try:
             await asyncio.wait([answer], timeout=timeout_s)
         finally:
             self._calls.pop(number, None)
         return answer.result() if answer.done() else _unanswered(number)
 
-    async def ask(self, method: str, *params: Any, shape: Any = Any) -> Any:
-        """Return the result of a question.
+    async def ask(
+        self, method: str, *params: Any, shape: Any = Any, role: Role = Role.WATCH
+    ) -> Any:
+        """Return the result of a query, as far as the role may see it.
 
         Raises:
             HttpError: with its fault.
         """
-        answer = await self.call(method, params)
+        answer = await self.call(method, params, role=role)
         if answer.fault:
             raise HttpError(answer.fault, answer.text)
         return msgspec.json.decode(answer.result, type=shape)

@@ -149,6 +149,9 @@ def _pieces(read: Read, length: int, pause_s: float) -> Iterator[OutputBody | st
             continue
         offset, file, obstacle = piece["offset"], piece["file"], ""
         if piece["gap"]:
-            yield f"another log follows, on {piece['address']}; some output may be missing"
+            yield (
+                f"some output may be missing: the log on {piece['address']} was truncated or "
+                "replaced, or the process has moved there"
+            )
         yield piece
         time.sleep(0 if piece["more"] else pause_s)

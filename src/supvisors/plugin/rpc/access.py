@@ -44,6 +44,11 @@ class RpcAccess:
     is_mistake: bool = False
     is_unix: bool = False
 
+    @property
+    def role(self) -> str:
+        """The role of the HTTP API that corresponds to this server's callers."""
+        return "admin" if self.allows == CLUSTER else "watch"
+
     def refusal(self, *, controls: bool) -> str:
         """Return why a method is refused, '' when it is not.
 

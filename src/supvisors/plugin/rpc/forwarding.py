@@ -73,12 +73,13 @@ class PendingCalls:
         self._calls: dict[int, PendingCall] = {}
 
     def forward(
-        self, method: str, params: tuple[Any, ...], wait: bool = False
+        self, method: str, params: tuple[Any, ...], wait: bool = False, role: str = "watch"
     ) -> Callable[[], Any]:
         """Send a call to the agent; return what Supervisor asks until the answer is there.
 
         Args:
             wait: the answer comes when processes have come to their end.
+            role: of the caller; the agent removes from the result what this role may not see.
 
         Raises:
             RPCError: there is no agent, it does not read, or a parameter is neither a text, nor a
@@ -92,7 +93,7 @@ class PendingCalls:
             raise fault(Faults.FAILED, f"{CALLS_MAX} calls wait already: try again later")
         self._last_id += 1
         number = self._last_id
-        content = {"type": "call", "id": number, "method": method, "params": params}
+        content = {"type": "call", "id": number, "method": method, "params": params, "role": role}
         if by := caller_name():
             content["by"] = by
         connection = self._send(content)

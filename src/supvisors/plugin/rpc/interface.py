@@ -41,7 +41,7 @@ class SupvisorsRPCInterface:
     ) -> Any:
         if why := why_refused() or refusal:
             raise fault(Faults.FAILED, f"{method} is refused: {why}")
-        return self._calls.forward(method, params, wait=bool(wait))
+        return self._calls.forward(method, params, wait=bool(wait), role=self._access.role)
 
     # --- what informs ----------------------------------------------------------------------
 

@@ -19,14 +19,18 @@ from dataclasses import dataclass, replace
 from typing import Any
 
 from supervisor.datatypes import RestartUnconditionally
+from supervisor.loggers import FileHandler
 from supervisor.states import ProcessStates
 
 from supvisors.plugin.causes import BY_SURVIVAL, Causes, why_leaving
+from supvisors.plugin.command_line import without_command_line
 from supvisors.plugin.guard import Guard
 from supvisors.plugin.process_health import ProcessHealth
 from supvisors.plugin.rpc.callers import caller, is_local
+from supvisors.shared.log_reading import ProgramLog
 
 ATTRIBUTE = "supvisors"
+CHANNELS = ("stdout", "stderr")
 #: Wait status of a process that is not our child, for whose end nobody could wait: neither an
 #: exit nor a signal.
 UNKNOWN_STATUS = 0x7F
@@ -58,6 +62,7 @@ class ProcessHooks:
     Attributes:
         held_back: why `autostart` must not start it, '' when it may.
         stopped_by: the connection over which it was stopped last, None for none.
+        logs: the log of each output channel that has a log file.
     """
 
     def __init__(
@@ -77,6 +82,11 @@ class ProcessHooks:
         self.held_back = ""
         self.stopped_by: int | None = None
         self.extra_args = ""
+        self.logs = {
+            channel: ProgramLog(path, process.config.uid)
+            for channel in CHANNELS
+            if isinstance(path := getattr(process.config, f"{channel}_logfile"), str)
+        }
         self._starting: tuple[int, int] | None = None  # wall and monotonic ns
         self._starting_with_args = False
         self._spawned_mono_ns = 0
@@ -93,6 +103,7 @@ class ProcessHooks:
         process = self.process
         starts = self._guard.wrap(self.causes.starts, None)
         stays_stopped = self._guard.wrap(self._stays_stopped, False)
+        watch_logs = self._guard.wrap(self._watch_logs, None)
         spawn, finish, get_execv_args = process.spawn, process.finish, process.get_execv_args
 
         def spawn_with_pid() -> Any:
@@ -103,6 +114,7 @@ class ProcessHooks:
                 return spawn()
             finally:
                 self._flush(self)
+                watch_logs()
 
         def finish_with_status(pid: int, status: int) -> Any:
             self._wait_status = status
@@ -123,6 +135,15 @@ class ProcessHooks:
         process.spawn = spawn_with_pid
         process.finish = finish_with_status
         process.get_execv_args = execv_args_with_extra
+
+    def _watch_logs(self) -> None:
+        """Observe the log files that Supervisor has opened for a new run."""
+        for dispatcher in self.process.dispatchers.values():
+            # The standard output of an event listener has only a `childlog`.
+            logger = getattr(dispatcher, "normallog", getattr(dispatcher, "childlog", None))
+            for handler in logger.handlers if logger is not None else ():
+                if isinstance(handler, FileHandler):
+                    self.logs[dispatcher.channel].watch(handler, self._guard.wrap)
 
     def _override_causes(self) -> None:
         process, causes = self.process, self.causes
@@ -256,7 +277,7 @@ class ProcessHooks:
         if self._fatal_reason and self.process.state == ProcessStates.FATAL:
             return {"spawn_error": self._fatal_reason}
         backoff = self.process.state == ProcessStates.BACKOFF
-        spawn_error = self.process.spawnerr or "" if backoff else ""
+        spawn_error = spawn_error_of(self.process) if backoff else ""
         status = self._wait_status
         if status is None:
             return {"spawn_error": spawn_error} if backoff else None
@@ -268,6 +289,11 @@ class ProcessHooks:
             "run_time_ms": max(0, mono_ns - self._spawned_mono_ns) // 1_000_000,
             "spawn_error": spawn_error,
         }
+
+
+def spawn_error_of(process: Any) -> str:
+    """Return why Supervisor could not start a process, without its command line; '' if it could."""
+    return without_command_line(process.spawnerr or "", process.config.command)
 
 
 def hooks_of(process: Any) -> ProcessHooks | None:

@@ -16,7 +16,6 @@ import msgspec
 
 from supvisors.api.desk import UNAVAILABLE, DeskAnswer
 from supvisors.api.results import OutcomeBody
-from supvisors.api.roles import Role
 from supvisors.api.table import CommandSpec
 from supvisors.state.tokens import digest_of
 from supvisors.system.log import Log
@@ -39,9 +38,9 @@ class CommandGateway:
 
     async def ask(self, caller: HttpCaller, spec: CommandSpec, values: Mapping[str, Any]) -> Any:
         """Return the result of a question, as a value for `as_json`."""
-        if spec.name == "why" and not caller.role.includes(Role.VIEW):
-            return {**await self._agent.ask(spec.name, *values.values()), "arguments": ""}
-        return await self._agent.ask(spec.name, *values.values(), shape=msgspec.Raw)
+        return await self._agent.ask(
+            spec.name, *values.values(), shape=msgspec.Raw, role=caller.role
+        )
 
     async def order(
         self, caller: HttpCaller, spec: CommandSpec, values: Mapping[str, Any], key: str = ""
@@ -79,7 +78,7 @@ class CommandGateway:
     ) -> DeskAnswer:
         timeout_s = WAIT_TIMEOUT_S if values.get("wait", True) else CALL_TIMEOUT_S
         answer = await self._agent.call(
-            spec.name, list(values.values()), f"{caller.name} by http", timeout_s
+            spec.name, list(values.values()), f"{caller.name} by http", timeout_s, caller.role
         )
         facts = {
             "by": caller.name,
