@@ -303,6 +303,19 @@ async def test_a_port_that_never_answered_may_refuse_as_a_firewall_does(
 
 
 @story
+async def test_the_warning_names_a_failed_lookup_instead_of_the_firewall(
+    monkeypatch: pytest.MonkeyPatch,
+) -> None:
+    monkeypatch.setattr(module, "UNREACHED_S", 0.0)
+    peer = Peer(internal_port(), "-beta.invalid")  # rejected without a DNS query
+    peer.attend()
+    await peer.until_told(SILENT)
+    peer.attend(ask=False)
+    assert "-beta.invalid does not resolve" in peer.attendant.warning()
+    peer.attendant.close()
+
+
+@story
 async def test_another_life_with_another_secret_says_nothing_of_this_one() -> None:
     async with two() as (_, peer):
         peer.attend(secret="0" * 64)

@@ -85,6 +85,11 @@ def test_a_frozen_server_is_given_up_before_any_peer_could_be_judged(
     hosts.until(lambda: alpha.engine.server)
 
 
+def test_reports_a_server_name_that_does_not_resolve(hosts: HubHosts) -> None:
+    # The C library rejects a leading hyphen without a DNS query.
+    hosts.told(hosts.start("alpha", ["nats://-nats.invalid:4222"]), "does not resolve")
+
+
 @pytest.mark.parametrize(
     ("greeting", "cause"),
     [

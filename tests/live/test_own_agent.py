@@ -7,7 +7,7 @@ from xmlrpc.client import Fault
 import pytest
 
 from tests.cli.harness import check_one_line, run
-from tests.live.harness import Site
+from tests.live.harness import Site, wait_for
 
 AGENT = "supvisors:supvisors"
 
@@ -50,6 +50,14 @@ def test_why_it_does_not_start(site: Site) -> None:
     site.wait_state(AGENT, "FATAL")
     done = run("start", AGENT, "-c", site.conf)
     check_one_line(done, 1, "the agent of this host does not start", "event_port = 'sixty'")
+
+
+def test_start_is_accepted_while_the_agent_waits_for_a_retry(site: Site) -> None:
+    site.write("", f"event_port = {site.event_port}\nrules_file = %(here)s/missing.xml\n")
+    site.start(ready=False)
+    site.wait_state(AGENT, "BACKOFF")
+    # During an attempt, the command correctly reports that the agent is running.
+    wait_for(lambda: run("start", AGENT, "--no-wait", "-c", site.conf).returncode == 0, site.log)
 
 
 @pytest.fixture(scope="module")

@@ -174,6 +174,7 @@ class WitnessAttendant:
         self._connecting: asyncio.Task[None] | None = None
         self._retry: asyncio.TimerHandle | None = None
         self._proven_ip = ""
+        self._lookup_error = ""
         self._refusals = self._tries = self._pause_ticks = 0
         self._is_told_gone = self._has_agent = False
         self._reloads_until_s = self._stand_in_until_s = 0.0
@@ -226,6 +227,12 @@ class WitnessAttendant:
         """Return what an operator should look at, '' when nothing is wrong."""
         if self._attended.ask or self._loop.time() < self._unreached_since_s + UNREACHED_S:
             return ""  # the core tells of a host that is not heard
+        if self._lookup_error:
+            return (
+                f"cannot probe whether {self._address} is alive (retrying automatically): its host "
+                f"name {self._host} does not resolve ({self._lookup_error}); add the name to DNS "
+                "or /etc/hosts"
+            )
         return (
             f"port {self._port} of {self._address} is out of reach here: open it in the firewall "
             "there, else a stopped agent cannot be told from a dead host"
@@ -260,6 +267,7 @@ class WitnessAttendant:
 
         self._resolver.find(self._host, tell)
         ips = await found
+        self._lookup_error = (ips.strerror or str(ips)) if isinstance(ips, OSError) else ""
         return [] if isinstance(ips, OSError) else ips
 
     async def _opened(self, ip: str) -> bool:
