@@ -74,7 +74,7 @@ class Orphans:
         """Let a keeper begin, with the roll as a supervisord that died left it."""
         code = f"""
 from supvisors.shared.process_roll import Roll, RollEntry
-Roll({str(self.roll)!r}).open(({"".join(f"{entry!r}, " for entry in self.entries)}))
+Roll({str(self.roll)!r}, ({"".join(f"{entry!r}, " for entry in self.entries)})).rewrite()
 """
         writer = subprocess.Popen([sys.executable, "-c", code])
         assert writer.wait() == 0

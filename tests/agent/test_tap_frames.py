@@ -90,6 +90,7 @@ def test_hello_is_read() -> None:
         "options": {"event_port": "60002"},
         "problems": {},
         "roll": "a.pid.programs",
+        "instance": "{}",
         "witness": "5e",
         "conf": "supervisord.conf",
         "plugin": "0.1.0",

@@ -9,6 +9,7 @@ from __future__ import annotations
 import functools
 import json
 import os
+import pwd
 import shutil
 import signal
 import subprocess
@@ -29,6 +30,7 @@ from supervisor import supervisorctl
 from supervisor.xmlrpc import SupervisorTransport
 
 import supvisors
+from supvisors.shared import pid_tables
 from tests.forked import run_forked
 from tests.ports import free_port as free_port
 
@@ -330,6 +332,14 @@ class Site:
             return left + [f"file {path}" for path in self.tmpdir.rglob("*")]
         finally:
             shutil.rmtree(self.tmpdir)
+            for directory in self.pid_tables():  # left by a supervisord that was killed
+                shutil.rmtree(directory, ignore_errors=True)
+
+    def pid_tables(self) -> list[Path]:
+        """Return the directories with a PID table of this host, which are outside `directory`."""
+        users = {os.geteuid(), pwd.getpwnam("nobody").pw_uid}
+        found = pid_tables.find(users)
+        return [Path(path) for path, owner in found if str(self.conf) in owner.conf]
 
     def children(self, supervisord_pid: int | None = None) -> list[int]:
         """Return the process ids of supervisord's children."""

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import os
-import shutil
 import signal
 
 import pytest
@@ -67,4 +66,4 @@ def test_a_frozen_agent_is_replaced_too(site: Site, heard: Heard, pids: dict[str
     os.kill(pids["supvisors"], signal.SIGSTOP)
     site.start()
     assert not alive(pids["supvisors"])
-    shutil.rmtree(left)  # it could not do that itself
+    assert not left.exists(), "the next supervisord removes the old sockets"

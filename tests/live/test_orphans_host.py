@@ -13,7 +13,7 @@ import signal
 import pytest
 
 from supvisors.model import BY_AUTORESTART, BY_AUTOSTART, BY_COMMAND, BY_SURVIVAL, ProcessState
-from tests.live.harness import Site, alive, wait_for
+from tests.live.harness import BASE, Site, alive, wait_for
 from tests.live.probe import Probe
 
 RUNNING, STOPPED, EXITED = ProcessState.RUNNING, ProcessState.STOPPED, ProcessState.EXITED
@@ -133,7 +133,7 @@ def test_it_survives_a_second_kill_and_ends_with_a_shutdown(
     assert copies(site) == [again]
     assert site.stop() == 0
     assert copies(site) == []
-    assert not list(site.directory.glob("*.programs"))
+    assert site.pid_tables() == []
 
 
 def test_one_that_does_not_stop_is_killed(site: Site, probe: Probe) -> None:
@@ -208,16 +208,38 @@ def test_what_ended_meanwhile_is_started(site: Site, probe: Probe) -> None:
 def test_a_damaged_roll_is_said_and_starts_everything(
     site: Site, probe: Probe, content: bytes | None, why: str
 ) -> None:
-    roll = site.directory / "supervisord.pid.programs"
+    site.write(SLEEPER)
+    site.start()
+    (directory,) = site.pid_tables()
+    os.kill(site.pid, signal.SIGSTOP)  # so that it does not repair the table
+    roll = directory / "programs"
+    roll.unlink()
     if content is None:
         roll.mkdir()
     else:
         roll.write_bytes(content)
-    site.write(SLEEPER)
+    kill(site)
+    site.end_processes()
     site.start()
     site.wait_state("sleeper", "RUNNING")
     assert f"cannot read {roll}" in site.log()
     assert why in site.log() or content is None
+
+
+def test_programs_are_adopted_whatever_happens_beside_the_pid_file(
+    site: Site, probe: Probe
+) -> None:
+    run = site.directory / "run"
+    (run / "supervisord.pid.programs").mkdir(parents=True)
+    site.write(SLEEPER, base=BASE.replace("/supervisord.pid", "/run/supervisord.pid"))
+    site.start()
+    sleeper = site.wait_state("sleeper", "RUNNING")["pid"]
+    kill(site)
+    shutil.rmtree(run)  # as systemd does with RuntimeDirectory
+    run.mkdir()
+    site.start()
+    assert site.wait_state("sleeper", "RUNNING")["pid"] == sleeper
+    assert copies(site) == [sleeper]
 
 
 def test_an_event_listener_is_replaced(site: Site, probe: Probe) -> None:

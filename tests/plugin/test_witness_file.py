@@ -8,23 +8,22 @@ from pathlib import Path
 import pytest
 
 from supvisors.plugin.guard import Guard
-from supvisors.plugin.witness_file import SUFFIX, WitnessFile
+from supvisors.plugin.witness_file import WitnessFile
 from tests.plugin.tapserver import Loop
 
 PLACE = "5e" * 32, "*", 65005
 
 
 class Beside:
-    """The place of a pid file, and the log of the supervisords that use it."""
+    """The path of the file, and the log of the supervisords that use it."""
 
     def __init__(self, directory: Path) -> None:
-        self.path, self.log = directory / f"a.pid{SUFFIX}", Loop().logger
-        self._pidfile = str(directory / "a.pid")
+        self.path, self.log = directory / "liveness", Loop().logger
 
     def supervisord(self) -> WitnessFile:
         guard = Guard()
         guard.log_to(self.log)
-        return WitnessFile(guard, self._pidfile)
+        return WitnessFile(guard, lambda: str(self.path))
 
 
 def test_the_next_supervisord_reads_it_and_no_other_user(tmp_path: Path) -> None:
@@ -45,7 +44,7 @@ def test_it_follows_the_agent_and_a_cleaner(tmp_path: Path) -> None:
     file.write(PLACE)
     assert file.read() == PLACE
     beside.path.unlink()
-    file.write(PLACE)
+    file.repair()
     assert file.read() == PLACE
     file.write(("", "*", 1))
     assert not beside.path.exists()

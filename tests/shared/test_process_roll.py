@@ -53,7 +53,7 @@ def written_by_the_dead(path: Path, *entries: RollEntry, more: str = "") -> None
     from pathlib import Path
     from supvisors.shared.process_roll import Roll, RollEntry
     roll = Roll({str(path)!r})
-    roll.open()
+    roll.rewrite()
     for entry in [{", ".join(map(repr, entries))}]:
         roll.add(entry)
     {more or "pass"}
@@ -73,9 +73,10 @@ def test_what_lives_survives_its_writer(tmp_path: Path, begin: Begin) -> None:
 
 def test_nothing_survives_a_writer_that_lives(tmp_path: Path, begin: Begin) -> None:
     ours = Roll(str(tmp_path / "roll"))
-    ours.open((entry(begin()),))
+    ours.add(entry(begin()))
     assert survivors(ours.path) == ()
-    ours.delete()
+    ours.close()
+    os.unlink(ours.path)
     assert survivors(ours.path) == ()
 
 
@@ -100,20 +101,10 @@ def test_one_that_is_known_to_be_dead_is_not_looked_for(tmp_path: Path, begin: B
     with pytest.raises(FileNotFoundError):
         survivors(ours.path, os.getpid())
     one = entry(begin())
-    ours.open((one,))
+    ours.add(one)
     assert survivors(ours.path, os.getpid()) == (one,)
     with pytest.raises(PidTableReplacedError):
         survivors(ours.path, os.getpid() + 1)
-    ours.close()
-
-
-def test_a_file_that_was_removed_is_written_again(tmp_path: Path, begin: Begin) -> None:
-    ours = Roll(str(tmp_path / "roll"))
-    one = entry(begin())
-    ours.open((one,))
-    os.unlink(ours.path)
-    ours.renew()
-    assert survivors(ours.path, os.getpid()) == (one,)
     ours.close()
 
 
@@ -161,7 +152,7 @@ def test_what_another_user_may_have_written_is_not_believed(tmp_path: Path, begi
 
 def test_the_file_does_not_grow_for_ever(tmp_path: Path, begin: Begin) -> None:
     ours = Roll(str(tmp_path / "roll"))
-    ours.open()
+    ours.rewrite()
     stays, comes = entry(begin()), entry(begin(), "comes")
     ours.add(stays)
     for _ in range(2 * process_roll.STALE_LINES_MAX):

@@ -34,6 +34,7 @@ from supvisors.agent.peers import PeerBus
 from supvisors.agent.startup import (
     StartupError,
     keys_in,
+    lock_state_dir,
     make_room,
     open_engine,
     open_events,
@@ -179,6 +180,7 @@ class Agent:
         state_dir, name = settings.state_dir, settings.local.name
         self._registers = Registers(state_dir, self._log, self._link.disabled, name)
         written, found = settings, security_of(settings, hello)  # before `state_dir` is believed
+        self._state_lock = lock_state_dir(settings, hello)
         settings, self._roster = read_roster(written, hello, self._registers, self._log)
         self._settings_in_use, name = settings, settings.local.name
         rules = self._read_rules()
@@ -315,6 +317,8 @@ class Agent:
         self._peers.look()
         self._outlet.look()
         self._newcomers.look()
+        if self._state_lock is not None:
+            self._state_lock.refresh_in_background()
         self._turn(LocalTick(settings.local.name, wall_ms, wall_ms, self._troubles()))
         count = None if settings.is_member else len(settings.addresses)
         delay_s = until_next_tick_s(settings.tick_period_s, time.time(), count)
@@ -358,6 +362,7 @@ class Agent:
             *self._outlet.troubles(),
             *self._desk.warnings,
             *self._link.warnings,
+            *(self._state_lock.warnings() if self._state_lock is not None else ()),
         )
 
     def _command_context(self) -> commands.CommandContext:

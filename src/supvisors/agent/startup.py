@@ -26,8 +26,10 @@ from supvisors.keys import Keys
 from supvisors.publisher import HOST, ClientAuth, EventPortInUseError, Port
 from supvisors.publisher.service import EventService
 from supvisors.rules import SiteRules, load_rules
+from supvisors.shared.instance import from_json
 from supvisors.state.credentials import hub_faults
 from supvisors.state.directory_check import StateDir, examine, examine_logfile
+from supvisors.state.directory_lock import StateDirInUseError, StateDirLock
 from supvisors.state.registers import Registers
 from supvisors.state.roster_file import first_roster, overruled, with_roster
 from supvisors.system.atomic_file import make_directory
@@ -143,6 +145,25 @@ def security_of(settings: Settings, hello: HelloFrame) -> StateDir:
     if faults:
         raise _startup_error(faults)
     return found
+
+
+def lock_state_dir(settings: Settings, hello: HelloFrame) -> StateDirLock | None:
+    """Lock `state_dir` and record its owner; return None if there is no such directory.
+
+    Raises:
+        StartupError: another supervisord uses the directory.
+    """
+    instance = from_json(hello.instance)
+    if settings.state_dir is None or instance is None:
+        return None
+    lock = StateDirLock(settings.state_dir, instance)
+    try:
+        lock.acquire()
+    except StateDirInUseError as error:
+        place = _where(hello)("state_dir")
+        text = str(Mistake(*place, "state_dir", settings.state_dir, error.problem, error.fix))
+        raise StartupError(text, is_temporary=error.is_temporary) from error
+    return lock
 
 
 def keys_in(found: StateDir, log: Log) -> Keys | None:

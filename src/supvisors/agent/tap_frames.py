@@ -70,6 +70,7 @@ class HelloFrame(msgspec.Struct, tag="hello"):
     """First frame of a stream: whose it is, and the options of `[supvisors]`.
 
     `roll` is the file in which supervisord keeps what it runs (`shared/process_roll.py`).
+    `instance` identifies that supervisord, as JSON (`shared/instance.py`).
     `witness` is the secret that a predecessor of this agent handed over, '' when none did.
     `conf` is supervisord's main file. It and the three versions are '' of an older plugin.
     """
@@ -82,6 +83,7 @@ class HelloFrame(msgspec.Struct, tag="hello"):
     options: dict[str, str]
     problems: dict[str, str]
     roll: str = ""
+    instance: str = ""
     witness: str = ""
     conf: str = ""
     plugin: str = ""

@@ -23,11 +23,13 @@ from supvisors.plugin.agent_program import AgentProgram, is_ours
 from supvisors.plugin.door_program import DoorProgram
 from supvisors.plugin.group_update import GroupUpdate
 from supvisors.plugin.guard import Guard
+from supvisors.plugin.own_instance import own_instance
+from supvisors.plugin.pid_table import PidTable
 from supvisors.plugin.rpc.access import INET, UNIX, RpcAccess, read_access
 from supvisors.plugin.rpc.callers import note_server
 from supvisors.plugin.rpc.forwarding import PendingCalls
 from supvisors.plugin.runtime_directory import RuntimeDirectory
-from supvisors.plugin.tap.orphans import Takeover, roll_path
+from supvisors.plugin.tap.orphans import Takeover
 from supvisors.plugin.tap.ring import TAP_VERSION
 from supvisors.plugin.tap.server import CommandConnection, StreamOrigin, TapListener
 from supvisors.plugin.tap.tap import Tap
@@ -47,7 +49,9 @@ class Assembly:
         self._program = AgentProgram(guard)
         self._door = DoorProgram(guard)
         self._directory = RuntimeDirectory(guard, self._program.uid)
-        self._orphans = Takeover(guard)
+        self._pid_table = PidTable(guard)
+        self._witness_file = WitnessFile(guard, lambda: self._pid_table.secret_path)
+        self._orphans = Takeover(guard, self._pid_table)
         self._tap = Tap(guard, self._admit_spawn, self._orphans.changed, self._send_newest)
         why_absent = guard.wrap(self._why_absent, "an error of ours: see supervisord's log")
         self._listener: TapListener | None = None
@@ -130,7 +134,9 @@ class Assembly:
         return self._directory.problem or self._program.why_absent()
 
     def _warnings(self) -> list[str]:
-        return [problem for problem in (self._directory.problem,) if problem]
+        return [
+            problem for problem in (self._directory.problem, self._pid_table.problem) if problem
+        ]
 
     def _forward_log_reopening(self) -> None:
         """Make the agent reopen its log whenever supervisord does.
@@ -153,7 +159,6 @@ class Assembly:
             commands.send({"type": "reopen_log"})
 
     def _inherit_witness(self) -> None:
-        self._witness_file = WitnessFile(self._guard, self._supervisord.options.pidfile)
         if self._orphans.has_survivors and (place := self._witness_file.read()) is not None:
             self._witness.inherit(*place)
 
@@ -176,7 +181,11 @@ class Assembly:
 
     def _on_tick(self, _event: Any) -> None:
         self._witness.look()
-        self._directory.repair()
+        self._repair_files()
+
+    def _repair_files(self) -> None:
+        for part in (self._directory, self._pid_table, self._witness_file):
+            self._guard.wrap(part.repair, None)()
 
     def _on_close(self, wakeups: Wakeups) -> None:
         is_last = self._supervisord.options.mood < 0
@@ -184,8 +193,6 @@ class Assembly:
         self._guard.wrap(wakeups.close, None)()
         self._tap.end()
         self._guard.wrap(self._orphans.close, None)(is_last=is_last)
-        if is_last:  # a shutdown: nobody comes back
-            self._guard.wrap(self._witness_file.delete, None)()
         self._guard.wrap(self._directory.close, None)(is_last=is_last)
         self._guard.log_to_nobody()  # it is closed now; after a reload there is another
 
@@ -208,7 +215,8 @@ class Assembly:
             "file": collected.file,
             "options": collected.in_force,
             "problems": collected.problems,
-            "roll": roll_path(supervisor_options),
+            "roll": self._pid_table.path,
+            "instance": own_instance(supervisor_options).to_json(),
             "conf": os.path.abspath(conf) if isinstance(conf, str) else "",
             "plugin": __version__,
             "supervisor": VERSION,
@@ -224,7 +232,7 @@ class Assembly:
             return
         match line.get("type"):
             case "beat":
-                self._guard.wrap(self._directory.repair, None)()
+                self._repair_files()
                 commands.send_warnings(self._warnings())
             case "answer":
                 self.calls.answered(line)

@@ -94,12 +94,14 @@ class ExpandedOptions:
         options: value of each option, expanded.
         problems: for each option whose expansion failed, why; its value is left as written.
         state_dir: the default of that option, None where it is written or there is none.
+        state_dir_option: that option before expansion, or '' if it is not written.
     """
 
     file: str = ""
     options: dict[str, str] = field(default_factory=dict)
     problems: dict[str, str] = field(default_factory=dict)
     state_dir: str | None = field(default=None, compare=False)
+    state_dir_option: str = field(default="", compare=False)
 
     @property
     def in_force(self) -> dict[str, str]:
@@ -133,7 +135,10 @@ def collect(
             value = parser.saneget(section, option, do_expand=False)
             problems[option] = str(error)
         options[option] = str(value)
-    if section != SECTION or "state_dir" in options or not isinstance(configfile, str):
+    if section == SECTION and "state_dir" in options:
+        written = parser.saneget(section, "state_dir", do_expand=False)
+        return ExpandedOptions(file, options, problems, state_dir_option=written)
+    if section != SECTION or not isinstance(configfile, str):
         return ExpandedOptions(file, options, problems)
     state_dir = _default_state_dir(parser, configfile, options.get("user", "").strip(), expansions)
     return ExpandedOptions(file, options, problems, state_dir)

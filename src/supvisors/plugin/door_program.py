@@ -11,8 +11,11 @@ import contextlib
 import os
 from typing import Any
 
+from supervisor.states import ProcessStates
+
 from supvisors.plugin.config_hook import PATHS
 from supvisors.plugin.guard import Guard
+from supvisors.plugin.own_instance import state_dir_conflict
 from supvisors.plugin.own_program import OwnProgram
 from supvisors.shared.files import read_whole
 from supvisors.shared.run_directory import DESK_VARIABLE, DOOR_VARIABLE, REFUSAL_NAME, locate
@@ -25,6 +28,14 @@ class DoorProgram(OwnProgram):
 
     def __init__(self, guard: Guard) -> None:
         super().__init__(guard, "the HTTP door", is_door)
+
+    def admit_spawn(self, process: Any) -> bool:
+        """Also keep the HTTP server away from the tokens and hooks of another supervisord."""
+        if is_door(process) and (conflict := state_dir_conflict(process.config.options)):
+            self.refuse(conflict)
+            if process.state == ProcessStates.FATAL:  # an operator's start
+                return False
+        return super().admit_spawn(process)
 
     def _died(self) -> None:
         super()._died()

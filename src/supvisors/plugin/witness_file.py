@@ -14,29 +14,34 @@ from __future__ import annotations
 import contextlib
 import json
 import os
+from collections.abc import Callable
 from typing import Final
 
 from supvisors.plugin.guard import Guard
 from supvisors.shared.files import read_whole
 from supvisors.shared.witness import WitnessPlace
 
-#: Beside the pid file of supervisord, whose name it has with this at its end.
-SUFFIX: Final = ".witness"
 BYTES_MAX: Final = 4096
 
 
 class WitnessFile:
-    """The file of one supervisord."""
+    """The file of one supervisord.
 
-    def __init__(self, guard: Guard, pidfile: str) -> None:
-        self._guard, self._path = guard, f"{pidfile}{SUFFIX}"
+    Args:
+        path: returns the file's current path, which moves with the PID table.
+    """
+
+    def __init__(self, guard: Guard, path: Callable[[], str]) -> None:
+        self._guard = guard
+        self._path = path
         self._written: WitnessPlace | None = None
+        self._wanted: WitnessPlace | None = None
         self._has_failed = False
 
     def read(self) -> WitnessPlace | None:
         """Return what the supervisord before has written, None without anything to believe."""
         try:
-            match json.loads(read_whole(self._path, BYTES_MAX, {os.geteuid()})):
+            match json.loads(read_whole(self._path(), BYTES_MAX, {os.geteuid()})):
                 case [str(secret), str(host), int(port)]:
                     return secret, host, port
             raise ValueError("it is damaged")
@@ -48,30 +53,36 @@ class WitnessFile:
 
     def write(self, place: WitnessPlace) -> None:
         """Keep what the agent has handed over; also again, after a cleaner of old files."""
+        self._wanted = place if place[0] else None
         if not place[0]:
             self.delete()
-        elif place != self._written or not os.path.exists(self._path):
+        elif place != self._written or not os.path.exists(self._path()):
             self.delete()
             try:
                 flags = os.O_WRONLY | os.O_CREAT | os.O_EXCL | os.O_CLOEXEC
-                with open(os.open(self._path, flags, 0o600), "w", encoding="ascii") as stream:
+                with open(os.open(self._path(), flags, 0o600), "w", encoding="ascii") as stream:
                     json.dump(place, stream)
             except OSError as error:
                 self._say("write", error)
             else:
                 self._written = place
 
+    def repair(self) -> None:
+        """Write the file again if it has been removed or the last write failed."""
+        if self._wanted is not None:
+            self.write(self._wanted)
+
     def delete(self) -> None:
         """Leave nothing for the next supervisord."""
         self._written = None
         with contextlib.suppress(OSError):  # the next write says why
-            os.unlink(self._path)
+            os.unlink(self._path())
 
     def _say(self, verb: str, error: Exception) -> None:
         if not self._has_failed:
             self._guard.say(
                 "warn",
-                f"cannot {verb} {self._path} ({error}): after a kill of supervisord, this host "
+                f"cannot {verb} {self._path()} ({error}): after a kill of supervisord, this host "
                 "counts as lost while its next agent is not heard",
             )
         self._has_failed = True

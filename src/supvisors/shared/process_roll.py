@@ -14,6 +14,7 @@ ended. It need not survive the machine, so that nothing is written through to a 
 from __future__ import annotations
 
 import contextlib
+import errno
 import json
 import os
 import signal
@@ -22,8 +23,6 @@ from typing import Any, Final
 
 from supvisors.shared.files import read_whole
 
-#: Beside the pid file of supervisord, whose name it has with this at its end.
-SUFFIX: Final = ".programs"
 VERSION: Final = 1
 #: A longer file is damaged: it is written anew before it has that many lines.
 FILE_BYTES_MAX: Final = 64 * 1024 * 1024
@@ -108,22 +107,14 @@ class Roll:
 
     Args:
         path: of the file.
+        living: the processes that run already.
     """
 
-    def __init__(self, path: str) -> None:
+    def __init__(self, path: str, living: tuple[RollEntry, ...] = ()) -> None:
         self.path = path
-        self._living: dict[int, RollEntry] = {}
+        self._living: dict[int, RollEntry] = {entry.pid: entry for entry in living}
         self._fd = -1
         self._stale_lines = 0
-
-    def open(self, living: tuple[RollEntry, ...] = ()) -> None:
-        """Begin the file anew.
-
-        Raises:
-            OSError: it cannot be written.
-        """
-        self._living = {entry.pid: entry for entry in living}
-        self._write_anew()
 
     def add(self, entry: RollEntry) -> None:
         """Note that a process runs, or what else is known of it now.
@@ -145,46 +136,43 @@ class Roll:
             self._stale_lines += 2
             self._append({"ended": pid})
 
-    def renew(self) -> None:
-        """Write the file again when somebody has removed it, as cleaners of old files do.
-
-        Raises:
-            OSError: it cannot be written.
-        """
-        if not os.path.exists(self.path):
-            self._write_anew()
-
     def close(self) -> None:
         """Let go of the file; what was written stays."""
         if self._fd != -1:
             os.close(self._fd)
             self._fd = -1
 
-    def delete(self) -> None:
-        """Remove the file: nothing runs any more."""
-        self.close()
-        with contextlib.suppress(FileNotFoundError):
-            os.unlink(self.path)
-
     def _append(self, content: dict[str, Any]) -> None:
         if self._fd == -1 or self._stale_lines > STALE_LINES_MAX + len(self._living):
-            self._write_anew()
-        else:
-            os.write(self._fd, _line(content))
+            self.rewrite()
+            return
+        try:
+            _write_all(self._fd, _line(content))
+        except OSError:
+            self.close()  # a line after an incomplete one would damage the file
+            raise
 
-    def _write_anew(self) -> None:
+    def rewrite(self) -> None:
+        """Replace the file with one that lists the running processes.
+
+        Raises:
+            OSError: it cannot be written.
+        """
         self.close()
+        if not self.path:
+            raise FileNotFoundError(errno.ENOENT, "the PID table has no directory")
         begun = f"{self.path}.new"
         with contextlib.suppress(FileNotFoundError):
             os.unlink(begun)
         own_pid = os.getpid()
-        writer = {"v": VERSION, "boot": _boot_id(), "pid": own_pid, "started": start_time(own_pid)}
+        writer = {"v": VERSION, "boot": boot_id(), "pid": own_pid, "started": start_time(own_pid)}
         lines = [writer, *map(asdict, self._living.values())]
         flags = os.O_WRONLY | os.O_APPEND | os.O_CREAT | os.O_EXCL | os.O_CLOEXEC
         # everybody may read it: the agent may run as another user, and `ps` tells the same
         fd = os.open(begun, flags, 0o644)
         try:
-            os.write(fd, b"".join(map(_line, lines)))
+            os.fchmod(fd, 0o644)  # whatever the umask is
+            _write_all(fd, b"".join(map(_line, lines)))
             os.replace(begun, self.path)
         except OSError:
             os.close(fd)
@@ -230,7 +218,7 @@ def _living(data: bytes, dead_pid: int | None) -> tuple[RollEntry, ...]:
     if dead_pid is not None:
         if writer["pid"] != dead_pid:
             raise PidTableReplacedError
-    elif writer.get("boot") != _boot_id() or start_time(writer["pid"]) == writer["started"]:
+    elif writer.get("boot") != boot_id() or start_time(writer["pid"]) == writer["started"]:
         return ()
     living: dict[int, RollEntry] = {}
     for change in changes:
@@ -241,10 +229,16 @@ def _living(data: bytes, dead_pid: int | None) -> tuple[RollEntry, ...]:
     return tuple(entry for entry in living.values() if entry.lives())
 
 
+def _write_all(fd: int, data: bytes) -> None:
+    if os.write(fd, data) < len(data):
+        raise OSError(errno.ENOSPC, os.strerror(errno.ENOSPC))
+
+
 def _line(content: dict[str, Any]) -> bytes:
     return json.dumps(content).encode("ascii") + b"\n"
 
 
-def _boot_id() -> str:
+def boot_id() -> str:
+    """Return the kernel's identifier of the current boot."""
     with open(_BOOT_ID, encoding="ascii") as stream:
         return stream.read().strip()

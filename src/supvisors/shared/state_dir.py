@@ -1,42 +1,67 @@
-"""The default of `state_dir`: beside the configuration file, else in a directory of the system.
+"""The default of `state_dir`, and which supervisord owns a given directory.
 
-Must not touch: what lies there; it only looks, and makes nothing.
-Invariants: plugin, agent, door and command line find the same directory. The default is never a
-place that other users could change, so it never makes an agent refuse its options.
-Tests: tests/shared/test_state_dir.py.
+The plugin and the command line both use this module. It only reads. A directory that exists is
+chosen whoever asks and whatever its permissions are: silently switching to an empty one would
+forget which programs were stopped, whereas the agent reports a directory that it cannot use.
 """
 
 from __future__ import annotations
 
+import hashlib
 import os
 import re
 import stat
 from typing import Final
 
 from supvisors.shared.exposure import exposed
+from supvisors.shared.instance import OWNER_NAME, Instance, owner_of
+from supvisors.shared.releases import stable_path
 
 SYSTEM_DIRECTORY: Final = "/var/lib/supvisors"
 #: The value that switches the directory off.
 NONE: Final = "none"
+SEPARATE_DIRECTORIES: Final = "Set a different state_dir for each supervisord"
 
 
 def default_state_dir(
     conf_file: str, identifier: str, uid: int, system_directory: str = SYSTEM_DIRECTORY
 ) -> str | None:
-    """Return the first place that is there, else the first that the agent can make; or None.
+    """Return the first candidate that exists, else the first that the agent can create, or None.
 
     Args:
-        conf_file: supervisord's main file. Two of them in one directory get a place each.
+        conf_file: supervisord's main file. Each file has its own candidates.
         identifier: supervisord's.
-        uid: as whom the agent runs.
+        uid: the user that the agent runs as.
     """
-    beside = os.path.splitext(os.path.abspath(conf_file))[0] + ".state"
-    places = (beside, os.path.join(system_directory, re.sub(r"^\.|[^\w.-]", "_", identifier)))
-    usable = [place for place in places if _is_usable(place, uid)]
-    return next(filter(os.path.isdir, usable), usable[0] if usable else None)
+    conf = os.path.abspath(conf_file)
+    places = _candidates(conf, identifier, system_directory)
+    # The file may be a link to the one that supervisord was started with.
+    aliased = _candidates(os.path.realpath(conf), identifier, system_directory)
+    existing = (place for place in (*places, *aliased) if _exists_for(place, conf))
+    return next(existing, None) or next((p for p in places if _can_create(p, uid)), None)
 
 
-def _is_usable(place: str, uid: int) -> bool:
+def _candidates(conf: str, identifier: str, system_directory: str) -> tuple[str, str]:
+    path, link = stable_path(conf)
+    beside = os.path.splitext(path)[0] + ".state"
+    if link:  # outside the release: beside the link, with the rest of the path in the name
+        beside = link + beside.removeprefix(link).replace(os.sep, "-")
+    name = re.sub(r"^\.|[^\w.-]", "_", identifier)
+    digest = hashlib.sha256(os.fsencode(path)).hexdigest()[:8]
+    return beside, os.path.join(system_directory, f"{name}-{digest}")
+
+
+def _exists_for(place: str, conf: str) -> bool:
+    """Return whether the directory exists, unless just any user could have put it there."""
+    try:
+        is_public = os.stat(os.path.dirname(place)).st_mode & stat.S_IWOTH
+        is_planted = is_public and os.lstat(place).st_uid not in (0, os.stat(conf).st_uid)
+    except OSError:
+        return False
+    return os.path.isdir(place) and not is_planted
+
+
+def _can_create(place: str, uid: int) -> bool:
     nearest = place
     while not os.path.lexists(nearest):
         nearest = os.path.dirname(nearest)
@@ -48,3 +73,30 @@ def _is_usable(place: str, uid: int) -> bool:
         return is_writable and is_own and exposed(place, {uid}) is None
     except OSError:
         return False
+
+
+def other_owner(directory: str, instance: Instance) -> tuple[str, str] | None:
+    """Return the problem and its fix if another supervisord owns the directory, otherwise None.
+
+    An owner that is not running and whose configuration file is gone has been moved or removed, so
+    its directory is free.
+    """
+    owner = owner_of(directory)
+    if owner is None or owner.is_same_process(instance):
+        return None
+    problem = f"it belongs to the supervisord of {owner.conf[0]}"
+    is_same = owner.is_same(instance)
+    if owner.is_running() and (instance.pid or not is_same):
+        return f"{problem}, which is running as pid {owner.pid}", SEPARATE_DIRECTORIES
+    if is_same or all(map(_is_gone, owner.conf)):
+        return None
+    record = os.path.join(directory, OWNER_NAME)
+    return problem, f"{SEPARATE_DIRECTORIES}, or remove {record} if this one replaces it"
+
+
+def _is_gone(path: str) -> bool:
+    try:
+        os.stat(path)
+    except OSError as error:
+        return isinstance(error, FileNotFoundError)
+    return False

@@ -12,6 +12,8 @@ from __future__ import annotations
 import contextlib
 import os
 
+from supvisors.shared.state_dir import SYSTEM_DIRECTORY
+
 PRIVATE_FILE = 0o600
 PRIVATE_DIRECTORY = 0o700
 
@@ -28,7 +30,10 @@ def make_directory(path: str) -> None:
         return
     parent = os.path.dirname(path)
     if parent and parent != path:
+        is_shared = parent == SYSTEM_DIRECTORY and not os.path.lexists(parent)
         make_directory(parent)
+        if is_shared:  # the command line of every user must see which defaults exist
+            os.chmod(parent, 0o755)
     with contextlib.suppress(FileExistsError):
         os.mkdir(path, PRIVATE_DIRECTORY)
 

@@ -20,6 +20,8 @@ from supvisors.config import ConfigError, Mistake, Settings, locate_in_files, pa
 from supvisors.model import RunningFailureStrategy
 from supvisors.plugin.config_hook import SECTION, user_problem
 from supvisors.rules import SiteRules, against, load_rules
+from supvisors.shared.releases import stable_path
+from supvisors.shared.state_dir import other_owner
 from supvisors.state import directory_check
 from supvisors.state.credentials import hub_faults
 from supvisors.state.roster_file import first_roster, overruled, saved_roster, with_roster
@@ -96,8 +98,8 @@ def examine_section(reading: ConfReading) -> SectionFindings:
     return SectionFindings(
         settings,
         None if "event_port" in wrong else sound.event_port,
-        (*faults, *log_faults, *state_dir.faults, *ruled.faults),
-        (*told_besides, *state_dir.warnings, *ruled.warnings),
+        (*faults, *log_faults, *state_dir.faults, *_other_owner(reading, sound), *ruled.faults),
+        (*told_besides, *state_dir.warnings, *_moving_state_dir(reading, sound), *ruled.warnings),
         count > 1 and not has_keys and not has_hub,
     )
 
@@ -168,6 +170,30 @@ def _sound_part(reading: ConfReading, error: ConfigError) -> tuple[Settings | No
         except ConfigError as further:
             error = further
     return None, wrong
+
+
+def _other_owner(reading: ConfReading, settings: Settings) -> Iterator[Mistake]:
+    if settings.state_dir and (found := other_owner(settings.state_dir, reading.instance)):
+        yield mistake_at(reading, SECTION, "state_dir", *found, settings.state_dir)
+
+
+def _moving_state_dir(reading: ConfReading, settings: Settings) -> Iterator[Mistake]:
+    """Yield a warning if moving a symbolic link would give the agent an empty `state_dir`."""
+    if settings.state_dir is None:
+        return
+    if "state_dir" in reading.collected.options:
+        link = stable_path(os.path.join(settings.state_dir, "any")).link
+        cause = f"it is inside the release that {link} selects" if link else ""
+    else:
+        conf = os.path.abspath(reading.file)
+        stable = stable_path(conf)
+        may_move = not stable.link and stable.path != conf
+        link = os.path.dirname(conf)
+        cause = f"its default depends on a symbolic link in {link}" if may_move else ""
+    if cause:
+        problem = f"{cause}, so keys and stopped programs are forgotten when that link is moved"
+        fix = "Set state_dir to a directory that stays the same across deployments"
+        yield mistake_at(reading, SECTION, "state_dir", problem, fix, settings.state_dir)
 
 
 def _missing_log_directory(reading: ConfReading, settings: Settings) -> Iterator[Mistake]:

@@ -10,13 +10,15 @@ Tests: tests/cli/test_supervisor_conf.py, tests/cli/test_check.py.
 from __future__ import annotations
 
 import configparser
+import contextlib
 import os
 import re
 import tempfile
 from collections.abc import Callable, Mapping
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from typing import Any
 
+from supervisor.datatypes import name_to_uid
 from supervisor.options import (
     ServerOptions,
     UnhosedConfigParser,
@@ -31,6 +33,8 @@ from supvisors.plugin.config_hook import (
     collect_for_door,
     temporary_directory,
 )
+from supvisors.shared import pid_tables
+from supvisors.shared.instance import Instance, configured
 
 _INCLUDED = re.compile(r'Included extra file "(.*)" during parsing', re.DOTALL)
 _HTTP_SERVERS = ("inet_http_server", "unix_http_server")
@@ -91,13 +95,18 @@ class ConfReading:
     def file(self) -> str:
         return self.files[0]
 
+    @property
+    def instance(self) -> Instance:
+        """The identity of a supervisord that has this configuration."""
+        return configured(self.file, self.pidfile, self.servers)
+
 
 def read(file: str) -> ConfReading:
     """Read a configuration and all that it includes."""
     reader = _Reader(file)
     reader.read()
     minfds = reader.option("minfds", "1024")
-    return ConfReading(
+    reading = ConfReading(
         files=reader.files(),
         parser=reader.parser,
         collected=reader.collected(),
@@ -114,6 +123,32 @@ def read(file: str) -> ConfReading:
         complaints=tuple(reader.complaints),
         warnings=tuple(reader.parse_warnings),
     )
+    return _with_running_state_dir(reading, reader.option("user", ""))
+
+
+def _with_running_state_dir(reading: ConfReading, supervisord_user: str) -> ConfReading:
+    """Use the `state_dir` of the running supervisord, unless the option has been edited since.
+
+    The same text can mean another directory here, because the user, the environment and the path to
+    the configuration file may all differ from supervisord's.
+    """
+    # Any user can claim to run this configuration, so only those who control it are trusted.
+    trusted = {0, os.geteuid()}
+    with contextlib.suppress(OSError, ValueError):
+        trusted.add(os.stat(reading.file).st_uid)
+        trusted.add(name_to_uid(supervisord_user or "0"))
+    collected, own = reading.collected, reading.instance
+    for _, running in pid_tables.find(trusted):
+        is_ours = running.is_same(own) and not set(running.conf).isdisjoint(own.conf)
+        is_unchanged = running.state_dir_option == collected.state_dir_option
+        if not (is_ours and is_unchanged and running.state_dir and running.is_running()):
+            continue
+        if "state_dir" not in collected.options:
+            return replace(reading, collected=replace(collected, state_dir=running.state_dir))
+        options = collected.options | {"state_dir": running.state_dir}
+        problems = {name: why for name, why in collected.problems.items() if name != "state_dir"}
+        return replace(reading, collected=replace(collected, options=options, problems=problems))
+    return reading
 
 
 class _OneSection:

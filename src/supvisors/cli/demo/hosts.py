@@ -27,6 +27,7 @@ from supervisor.xmlrpc import SupervisorTransport
 from supvisors.cli.demo import reaper
 from supvisors.cli.demo.servers import NatsServers, ServerPlace
 from supvisors.plugin.config_hook import TEMPORARY_DIRECTORY_BYTES_MAX, temporary_directory
+from supvisors.shared import pid_tables
 
 NAMES: Final = ("alpha", "beta", "gamma", "delta", "epsilon")
 PREFIX: Final = "supvisors-demo-"
@@ -235,6 +236,7 @@ def hosts(
         if hub is not None:
             hub.kill()
         shutil.rmtree(directory)
+        pid_tables.remove_stale()
         keeper.communicate()
 
 

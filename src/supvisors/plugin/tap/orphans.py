@@ -25,9 +25,11 @@ from supervisor.process import ProcessStates
 from supvisors.plugin.agent_program import is_agent, is_ours
 from supvisors.plugin.causes import BY_RELOAD, BY_SHUTDOWN
 from supvisors.plugin.guard import Guard
+from supvisors.plugin.own_instance import own_instance
+from supvisors.plugin.pid_table import PidTable
 from supvisors.plugin.tap.autostart_hold import is_stopped
 from supvisors.plugin.tap.process_hooks import UNKNOWN_STATUS, ProcessHooks, hooks_of
-from supvisors.shared.process_roll import SUFFIX, Roll, RollEntry, boot_ns, start_time, survivors
+from supvisors.shared.process_roll import RollEntry, boot_ns, start_time
 
 #: How long an agent or an event listener may take to make room for its successor, in s.
 TIED_TIMEOUT_S = 3.0
@@ -37,14 +39,14 @@ class Takeover:
     """The processes of an earlier supervisord in this one, and the roll for the next.
 
     Args:
-        guard: logs the survivors, and a roll that cannot be written.
+        guard: logs the survivors.
+        table: lists the running processes for the next supervisord.
     """
 
-    def __init__(self, guard: Guard) -> None:
+    def __init__(self, guard: Guard, table: PidTable) -> None:
         self._guard = guard
         self._supervisord: Any = None
-        self._roll: Roll | None = None
-        self._is_roll_written = True
+        self._table = table
         self._socket_map: dict[int, Any] = {}
         self._adopted: list[tuple[Any, RollEntry]] = []
         self._tied: dict[str, tuple[RollEntry, float]] = {}
@@ -61,22 +63,11 @@ class Takeover:
         """Take over what runs, before anybody looks at the processes."""
         self._supervisord = supervisord
         self._adopted, self._tied = [], {}
-        path = roll_path(supervisord.options)
-        try:
-            left = survivors(path)
-        except (OSError, ValueError) as error:
-            left = ()
-            self._guard.say(
-                "error",
-                f"cannot read {path} ({error}): if an earlier supervisord was killed, its "
-                "programs may still run, and autostart starts them a second time",
-            )
+        left = self._table.open(own_instance(supervisord.options))
         for entry in left:
             # what was being stopped for a reload or a restart starts again once it has ended
             ends = entry.is_tied or entry.stopping in (BY_RELOAD, BY_SHUTDOWN)
             self._guard.wrap(self._replace if ends else self._take_over, None)(entry)
-        self._roll = Roll(path)
-        self._keep(lambda roll: roll.open(left))
 
     def watch(self, socket_map: dict[int, Any], made_room: Callable[[], None]) -> None:
         """Wait for the ends of what was taken over; its processes are held now.
@@ -105,8 +96,7 @@ class Takeover:
         """
         for watched in [w for w in self._socket_map.values() if isinstance(w, _End)]:
             watched.close()
-        if self._roll is not None:
-            self._keep(Roll.delete if is_last else Roll.close)
+        self._table.close(is_last=is_last)
 
     # --- while it runs ---------------------------------------------------------------------
 
@@ -133,9 +123,9 @@ class Takeover:
             if started is not None:
                 stopping = hooks.causes.cause if state == ProcessStates.STOPPING else ""
                 entry = _entry(hooks, started, stopping)
-                self._keep(lambda roll: roll.add(entry))
+                self._table.change(lambda roll: roll.add(entry))
         elif state != ProcessStates.RUNNING:
-            self._keep(lambda roll: roll.remove(process.pid))
+            self._table.change(lambda roll: roll.remove(process.pid))
 
     # --- one survivor ----------------------------------------------------------------------
 
@@ -189,7 +179,6 @@ class Takeover:
         self._socket_map[end.fd] = end
 
     def _on_tick(self, _event: Any) -> None:
-        self._keep(Roll.renew)
         for process, entry in list(self._adopted):
             if not entry.lives():
                 self._ended(process, entry)
@@ -209,30 +198,6 @@ class Takeover:
         group = process.group.config.name
         if group in self._strays and self._supervisord.remove_process_group(group):
             self._strays.discard(group)
-
-    # --- the file --------------------------------------------------------------------------
-
-    def _keep(self, change: Callable[[Roll], None]) -> None:
-        """Change the roll; say once that it cannot be done."""
-        if self._roll is None:
-            return
-        try:
-            change(self._roll)
-        except OSError as error:
-            if self._is_roll_written:
-                self._guard.say(
-                    "error",
-                    f"cannot write {self._roll.path} ({error}): if this supervisord is killed, the "
-                    "next one starts a second copy of what then still runs",
-                )
-            self._is_roll_written = False
-        else:
-            self._is_roll_written = True
-
-
-def roll_path(options: Any) -> str:
-    """Return where a supervisord of these options keeps its roll."""
-    return f"{options.pidfile}{SUFFIX}"
 
 
 class _End:

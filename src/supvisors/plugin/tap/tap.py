@@ -18,6 +18,7 @@ from supervisor.states import ProcessStates, SupervisorStates
 
 from supvisors.plugin.agent_program import agent_of, is_agent, user_of
 from supvisors.plugin.guard import Guard
+from supvisors.plugin.own_instance import state_dir_conflict
 from supvisors.plugin.rpc.callers import caller
 from supvisors.plugin.tap.autostart_hold import AutostartHold
 from supvisors.plugin.tap.process_hooks import (
@@ -185,6 +186,8 @@ class Tap:
 
     def _read_intents(self) -> None:
         options = self._supervisord.options.supvisors.in_force
+        if self._guard.wrap(state_dir_conflict, "")(self._supervisord.options):
+            options = {}  # the stops in there are those of another supervisord
         agent = user_of(agent_of(self._supervisord))
         self._guard.wrap(self._autostart_hold.read, None)(options, agent)
 

@@ -1,0 +1,43 @@
+"""Describes the supervisord that this plugin runs in."""
+
+from __future__ import annotations
+
+import os
+from dataclasses import replace
+from typing import Any
+
+from supvisors.plugin.config_hook import PATHS
+from supvisors.shared.instance import Instance, configured, owner_of, pid_namespace
+from supvisors.shared.process_roll import boot_id, start_time
+from supvisors.shared.state_dir import other_owner
+
+
+def own_instance(options: Any) -> Instance:
+    """Return the record of this process, given Supervisor's `ServerOptions`."""
+    # A relative path no longer leads to the file once supervisord has changed its directory.
+    name = os.path.basename(options.configfile) if isinstance(options.configfile, str) else ""
+    conf = os.path.join(options.here or "", name)
+    return replace(
+        configured(conf, options.pidfile, options.server_configs),
+        pid=os.getpid(),
+        started=start_time(os.getpid()) or 0,
+        boot=boot_id(),
+        pid_namespace=pid_namespace(),
+        runtime_directory=PATHS.directory,
+        state_dir=options.supvisors.in_force.get("state_dir", "").strip(),
+        state_dir_option=options.supvisors.state_dir_option,
+    )
+
+
+def state_dir_conflict(options: Any) -> str:
+    """Return an error message if `state_dir` belongs to another supervisord, otherwise ''.
+
+    An earlier run of this supervisord that is still exiting is no conflict here: its stopped
+    programs are ours, and the agent waits for the directory.
+    """
+    instance = own_instance(options)
+    owner = owner_of(instance.state_dir) if os.path.isabs(instance.state_dir) else None
+    if owner is None or owner.is_same(instance):
+        return ""
+    found = other_owner(instance.state_dir, instance)
+    return f"state_dir = {instance.state_dir!r}: {found[0]}. {found[1]}." if found else ""

@@ -1,0 +1,154 @@
+"""Keeps this supervisord's PID table written, and reads that of a killed predecessor."""
+
+from __future__ import annotations
+
+import contextlib
+import os
+import secrets
+from collections.abc import Callable
+
+from supvisors.plugin.guard import Guard
+from supvisors.shared import pid_tables, run_directory
+from supvisors.shared.instance import OWNER_NAME, Instance
+from supvisors.shared.process_roll import Roll, RollEntry, survivors
+
+
+class PidTable:
+    """The PID table of one supervisord, across its reloads. No method raises `OSError`.
+
+    Attributes:
+        problem: why the table cannot be written and how to fix that; '' if it is up to date.
+    """
+
+    def __init__(self, guard: Guard) -> None:
+        self.problem = ""
+        self._guard = guard
+        self._directory = ""
+        self._instance: Instance | None = None
+        self._roll = Roll("")
+
+    @property
+    def path(self) -> str:
+        """The file of the table, or '' if it could never be written."""
+        return self._directory and os.path.join(self._directory, pid_tables.TABLE_NAME)
+
+    @property
+    def secret_path(self) -> str:
+        """The file for the liveness secret, or '' if the table could never be written."""
+        return self._directory and os.path.join(self._directory, pid_tables.SECRET_NAME)
+
+    def open(self, instance: Instance) -> tuple[RollEntry, ...]:
+        """Start the table after a start or a reload; return the predecessor's running processes."""
+        self._instance = instance
+        left: list[RollEntry] = []
+        ended: list[Instance] = []
+        obsolete: list[str] = []
+        for directory, owner in pid_tables.find({os.geteuid()}):
+            if not owner.is_same(instance) or owner.is_running():
+                continue
+            ended.append(owner)
+            found = self._read(directory)
+            left += found
+            if found and not self._directory:
+                # It has the liveness secret, and shows the old agent that it has been replaced.
+                self._directory = directory
+            else:
+                obsolete.append(directory)
+        self._roll = Roll(self.path, tuple(left))
+        self._write()
+        for directory in obsolete:
+            pid_tables.remove(directory)
+        for owner in (*ended, *pid_tables.remove_stale()):
+            _remove_sockets(owner, instance)
+        return tuple(left)
+
+    def change(self, apply: Callable[[Roll], None]) -> None:
+        """Apply a change. If the file cannot take it, `repair` writes it later."""
+        if self._instance is None:
+            return
+        try:
+            apply(self._roll)
+        except OSError:
+            if not self.problem:
+                self._write()
+
+    def repair(self) -> None:
+        """Write the table again if it has been removed or the last write failed."""
+        files = (self.path, os.path.join(self._directory, OWNER_NAME))
+        is_intact = self._is_ours(self._directory) and all(map(os.path.exists, files))
+        if self._instance is not None and (self.problem or not is_intact):
+            self._write()
+
+    def close(self, *, is_last: bool) -> None:
+        """Close the file before a reload, or remove the directory if `is_last`."""
+        self._instance = None
+        self._roll.close()
+        if is_last:
+            pid_tables.remove(self._directory)
+
+    def _read(self, directory: str) -> tuple[RollEntry, ...]:
+        path = os.path.join(directory, pid_tables.TABLE_NAME)
+        try:
+            return survivors(path)
+        except (OSError, ValueError) as error:
+            self._guard.say(
+                "error",
+                f"cannot read {path} ({error}): if an earlier supervisord was killed, its "
+                "programs may still run, and autostart starts them a second time",
+            )
+            return ()
+
+    def _write(self) -> None:
+        """Write everything to the current directory, or else to the first new one that works."""
+        name = pid_tables.PREFIX + secrets.token_hex(8)
+        fresh = [os.path.join(parent, name) for parent in pid_tables.PARENTS]
+        errors: dict[str, str | None] = {}
+        for directory in filter(None, (self._directory, *fresh)):
+            try:
+                self._write_to(directory)
+            except OSError as error:
+                errors[os.path.dirname(directory)] = error.strerror
+                if directory != self._directory:
+                    pid_tables.remove(directory)
+                continue
+            if directory != self._directory:
+                pid_tables.remove(self._directory)
+            self._directory = directory
+            self.problem = ""
+            return
+        self._roll.path = self.path
+        is_new = not self.problem
+        causes = "; ".join(f"{parent}: {cause}" for parent, cause in errors.items())
+        self.problem = (
+            f"cannot write the PID table ({causes}), so programs would run twice if supervisord "
+            "were killed and started again: make one of these directories writable for "
+            "supervisord, which keeps retrying"
+        )
+        if is_new:
+            self._guard.say("error", self.problem)
+
+    def _write_to(self, directory: str) -> None:
+        assert self._instance is not None
+        if not self._is_ours(directory):
+            os.mkdir(directory, 0o700)
+            os.chmod(directory, 0o755)  # the agent and the command line may run as other users
+        self._roll.path = os.path.join(directory, pid_tables.TABLE_NAME)
+        self._roll.rewrite()
+        record = os.path.join(directory, OWNER_NAME)
+        with contextlib.suppress(FileNotFoundError):
+            os.unlink(f"{record}.new")
+        flags = os.O_WRONLY | os.O_CREAT | os.O_EXCL | os.O_CLOEXEC
+        with open(os.open(f"{record}.new", flags, 0o600), "w", encoding="ascii") as stream:
+            os.fchmod(stream.fileno(), 0o644)
+            stream.write(self._instance.to_json())
+        os.replace(f"{record}.new", record)
+
+    @staticmethod
+    def _is_ours(directory: str) -> bool:
+        return pid_tables.is_trusted(directory, {os.geteuid()})
+
+
+def _remove_sockets(ended: Instance, own: Instance) -> None:
+    """Remove the runtime directory that a killed supervisord has left beside ours."""
+    if os.path.dirname(ended.runtime_directory) == os.path.dirname(own.runtime_directory):
+        run_directory.remove(ended.runtime_directory)

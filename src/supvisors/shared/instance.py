@@ -1,0 +1,128 @@
+"""Identifies a supervisord across its restarts, so that it finds its own files and no others.
+
+Supervisor has no unique name for an instance: most keep the default `identifier`. Two instances can
+share a configuration file (with different environments), and careless ones share a pid file. An
+operator can also move any of these. So two records describe the same instance if they agree on at
+least two of: the configuration file, the pid file, and the address of an HTTP server.
+"""
+
+from __future__ import annotations
+
+import json
+import os
+from collections.abc import Iterable, Mapping
+from dataclasses import asdict, dataclass
+from typing import Any, Final
+
+from supvisors.shared.files import read_whole
+from supvisors.shared.process_roll import boot_id, start_time
+from supvisors.shared.releases import stable_path
+
+#: The name of the record in `state_dir` and in the directory of a PID table.
+OWNER_NAME: Final = "owner.json"
+_BYTES_MAX: Final = 64 * 1024
+
+
+@dataclass(frozen=True, slots=True)
+class Instance:
+    """One supervisord.
+
+    Attributes:
+        conf, pidfile, servers: all known spellings of each, the one that was given first.
+        pid: 0 if the record comes from a configuration file and not from a process.
+        started: the start time of the process, in clock ticks since boot.
+        boot, pid_namespace: where `pid` is valid.
+        runtime_directory: the directory of its sockets.
+        state_dir: the directory that its agent uses, or '' for none.
+        state_dir_option: the option as written, before expansion; '' for the default.
+    """
+
+    conf: list[str]
+    pidfile: list[str]
+    servers: list[str]
+    pid: int = 0
+    started: int = 0
+    boot: str = ""
+    pid_namespace: int = 0
+    runtime_directory: str = ""
+    state_dir: str = ""
+    state_dir_option: str = ""
+
+    def is_same(self, other: Instance) -> bool:
+        """Return whether both records describe the same instance, possibly in different runs."""
+        pairs = (
+            (self.conf, other.conf),
+            (self.pidfile, other.pidfile),
+            (self.servers, other.servers),
+        )
+        return sum(not set(ours).isdisjoint(theirs) for ours, theirs in pairs) >= 2
+
+    def is_same_process(self, other: Instance) -> bool:
+        """Return whether both records come from one run of supervisord."""
+        ours = (self.pid, self.started, self.boot, self.pid_namespace)
+        return ours == (other.pid, other.started, other.boot, other.pid_namespace)
+
+    def is_visible(self) -> bool:
+        """Return False if the process may be running in another PID namespace."""
+        return self.boot != boot_id() or self.pid_namespace == pid_namespace()
+
+    def is_running(self) -> bool:
+        """Return whether the process is known to be running."""
+        is_here = (self.boot, self.pid_namespace) == (boot_id(), pid_namespace())
+        return is_here and start_time(self.pid) == self.started
+
+    def to_json(self) -> str:
+        return json.dumps(asdict(self))
+
+
+def configured(conf: str, pidfile: str, servers: Iterable[Mapping[str, Any]]) -> Instance:
+    """Return the record for a configuration.
+
+    Args:
+        servers: Supervisor's `server_configs`.
+    """
+    addresses: list[str] = []
+    for server in servers:
+        is_unix = "file" in server
+        addresses += (
+            _spellings(server["file"]) if is_unix else [f"{server['host']}:{server['port']}"]
+        )
+    return Instance(_spellings(conf), _spellings(pidfile), addresses)
+
+
+def _spellings(path: str) -> list[str]:
+    given = os.path.abspath(path)
+    if "\0" in given:  # no file has such a name, and looking it up raises ValueError
+        return [given]
+    real = os.path.realpath(given)
+    return list(dict.fromkeys((given, stable_path(given).path, stable_path(real).path)))
+
+
+def from_json(text: str | bytes) -> Instance | None:
+    """Return the record in a JSON text, or None if the text is not a valid record."""
+    try:
+        instance = Instance(**json.loads(text))
+    except (ValueError, TypeError, RecursionError):
+        return None
+    types = {name: type(value) for name, value in asdict(Instance([], [], [])).items()}
+    if not all(type(getattr(instance, name)) is kind for name, kind in types.items()):
+        return None
+    paths: tuple[object, ...] = (*instance.conf, *instance.pidfile, *instance.servers)
+    is_valid = all(isinstance(path, str) and "\0" not in path for path in paths)
+    return instance if is_valid and instance.conf else None
+
+
+def owner_of(directory: str) -> Instance | None:
+    """Return the recorded owner of a directory, or None if no valid record can be read."""
+    try:
+        return from_json(read_whole(os.path.join(directory, OWNER_NAME), _BYTES_MAX))
+    except (OSError, ValueError):
+        return None
+
+
+def pid_namespace() -> int:
+    """Return the number of this process's PID namespace, or 0 if the kernel has none."""
+    try:
+        return os.stat("/proc/self/ns/pid").st_ino
+    except OSError:
+        return 0

@@ -1,0 +1,51 @@
+"""Two supervisords never share a `state_dir`, and the command line finds that of the agent."""
+
+from __future__ import annotations
+
+from pathlib import Path
+
+import pytest
+
+from tests.cli.harness import run
+from tests.live.harness import Site, wait_for
+from tests.ports import free_port
+
+WEB = "[program:web]\ncommand = sleep 1000\nstartsecs = 0\nstopsignal = KILL\n"
+
+
+@pytest.fixture(scope="module")
+def staging(module_site: Site) -> Site:
+    """A running host in which an operator has disabled `web`."""
+    site = module_site
+    site.environment["STATE"] = str(site.directory)
+    site.write(WEB, f"event_port = {site.event_port}\nstate_dir = %(ENV_STATE)s/state")
+    site.start()
+    site.wait_state("web", "RUNNING")
+    done = run("disable", "web:web", "-c", site.conf, STATE=str(site.directory))
+    assert done.returncode == 0, done.stderr
+    wait_for((site.directory / "state/intents.json").exists)
+    return site
+
+
+def test_second_supervisord_refuses_the_directory_and_ignores_its_stops(
+    staging: Site, site: Site
+) -> None:
+    options = f"event_port = {site.event_port}\nhttp_port = {free_port()}"
+    site.write(WEB, f"{options}\nstate_dir = {staging.directory}/state")
+    site.start(ready=False)
+    site.wait_state("web", "RUNNING")
+    owner = f"it belongs to the supervisord of {staging.conf}"
+    for program in ("supvisors", "supvisors_http"):
+        assert owner in site.wait_state(program, "FATAL")["spawnerr"]
+    checked = run("check", site.conf)
+    assert checked.returncode == 1
+    assert owner in checked.stdout
+
+
+def test_command_line_uses_the_agents_directory_in_another_environment(
+    staging: Site, tmp_path: Path
+) -> None:
+    done = run("tokens", "add", "bot", "-c", staging.conf, cwd=tmp_path, STATE=str(tmp_path))
+    assert done.returncode == 0, done.stderr
+    assert list(tmp_path.iterdir()) == []
+    assert list((staging.directory / "state/tokens").iterdir())
