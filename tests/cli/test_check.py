@@ -76,7 +76,7 @@ def test_all_faults_are_told_at_once(tmp_path: Path) -> None:
     starts = [
         f"{included}:8: [program:web] startsecs = 'soon': invalid literal",
         f"{included}:2: [supvisors] event_port = 'sixty': not a whole number. Write a port",
-        f"{included}:4: [supvisors] logfile = '%(nowhere)s/x': Format string",
+        f"{included}:4: [supvisors] logfile = '%(nowhere)s/x': %(nowhere)s is not defined",
         f"{included}:5: [supvisors] user = 'no-such-user': Invalid user name no-such-user. Write",
         f"{included}:3: [supvisors] evnt_host = 'x': there is no such option. Write event_host",
     ]

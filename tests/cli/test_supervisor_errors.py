@@ -15,13 +15,6 @@ D = "[supervisord]\n"
 P = f"{D}[program:a]\ncommand = sleep\n"
 
 
-def format_error(text: str) -> str:
-    """Return Python's message for an invalid format string, which differs between versions."""
-    with pytest.raises(ValueError, match=r"%|format") as raised:
-        text % {}
-    return str(raised.value)
-
-
 #: configuration -> what the line says behind the name of the file, its end left out
 COMPLAINTS = {
     f"{D}minfds = many\n": ":2: [supervisord] minfds = 'many': invalid literal for int() with "
@@ -38,12 +31,12 @@ COMPLAINTS = {
     "Write an octal number",
     f"{D}nodaemon = perhaps\n": ":2: [supervisord] nodaemon = 'perhaps': not a valid boolean "
     "value: 'perhaps'. Write true or false.",
-    f"{D}environment = A\n": ":2: [supervisord] environment = 'A': Unexpected end of key/value "
-    "pairs in value 'A'. Write pairs",
-    f"{D}logfile = %(foo)s\n": ":2: [supervisord] logfile = '%(foo)s': Format string '%(foo)s' "
-    "for 'supervisord.logfile' contains names ('foo') which cannot be expanded. Write names",
-    f"{D}logfile = 50%\n": ":2: [supervisord] logfile = '50%': Format string '50%' for "
-    f"'supervisord.logfile' is badly formatted: {format_error('50%')}. Write %%",
+    f"{D}environment = A\n": ":2: [supervisord] environment: Unexpected end of key/value "
+    "pairs in the option environment. Write pairs",
+    f"{D}logfile = %(foo)s\n": ":2: [supervisord] logfile = '%(foo)s': %(foo)s is not defined. Use",
+    f"{D}logfile = 50%\n": ":2: [supervisord] logfile = '50%': a % is not part of an expansion "
+    "such as %(here)s. Write %%",
+    f"{P}process_name = %s\n": ":4: [program:a] process_name = '%s': a % is not part of",
     "[x]\na = 1\n": ": .ini file does not include supervisord section. Add a line: [supervisord].",
     "": ": .ini file does not include supervisord section. Add a line: [supervisord].",
     "a = 1\n[x]\n": ":1: the line 'a = 1' stands before the first section. Put a line",
@@ -65,7 +58,7 @@ COMPLAINTS = {
     "'autorestart' value 'sometimes'. Write true, false or unexpected.",
     f"{P}stopasgroup = true\nkillasgroup = false\n": ":4: [program:a] stopasgroup = 'true': Cannot "
     "set stopasgroup=true and killasgroup=false. Correct it",
-    f"{P}environment = A,B\n": ":4: [program:a] environment = 'A,B': Unexpected end",
+    f"{P}environment = A,B\n": ":4: [program:a] environment: Unexpected end",
     f"{P}[program:g h]\ncommand = x\n": ":4: [program:g h]: Invalid name: 'g h' because of "
     "character: ' '. Leave out blanks, colons and slashes.",
     f"{D}[group:g]\nprograms = a,b\n": ":3: [group:g] programs = 'a,b': [group:g] names unknown "

@@ -315,19 +315,6 @@ def test_mistakes_do_not_hide_the_warnings() -> None:
     assert [warning.option for warning in caught.value.warnings] == ["state_dir"]
 
 
-def test_a_failed_expansion_is_told_without_the_whole_environment() -> None:
-    words = (
-        "Format string '%(x)s' for 'supvisors.logfile' contains names ('x') which cannot be "
-        "expanded. Available names: ENV_PASSWORD, ENV_PATH"
-    )
-    (line,) = mistakes({"logfile": "%(x)s"}, {"logfile": words})
-    assert line == (
-        f"{FILE}:25: [supvisors] logfile = '%(x)s': Format string '%(x)s' for "
-        "'supvisors.logfile' contains names ('x') which cannot be expanded. Write names that are "
-        "known, such as %(here)s, %(host_node_name)s and %(ENV_HOME)s, and %% for a percent sign."
-    )
-
-
 def test_another_problem_is_told_with_the_cure_of_the_option() -> None:
     (line,) = mistakes({"user": "nobodyy"}, {"user": "Invalid user name nobodyy"})
     assert line == (

@@ -96,6 +96,8 @@ def test_no_section_is_no_option_and_no_problem() -> None:
         ("%(ENV_SITE)s-1", "north-1"),
         ("%(host_node_name)s", platform.node()),
         ("100%%", "100%"),
+        ("100%% s %%(here)s", "100% s %(here)s"),
+        ("%(ENV_SITE)-7s|%(ENV_SITE).1s", "north  |n"),
         ("65002 ; the port", "65002"),
         ("a,\n b,\n c", "a,\nb,\nc"),
         ("", ""),
@@ -110,9 +112,15 @@ def test_a_value_is_expanded_as_supervisor_does(written: str, expected: str) -> 
     ("written", "why"),
     [
         ("%(ENV_NOWHERE)s", "ENV_NOWHERE"),
-        ("%(here)", "badly formatted"),
-        ("50%", "badly formatted"),
-        ("%(here)d", "badly formatted"),
+        ("%(here)", "Write %%"),
+        ("50%", "Write %%"),
+        ("%(here)d", "Write %(here)s"),
+        ("100% service", "Write %%"),
+        ("%s", "Write %%"),
+        ("5% received", "Write %%"),
+        ("%-10a %(here)s", "Write %%"),
+        ("%%%s", "Write %%"),
+        ("%(here)99999999s", "Write %%"),
     ],
 )
 def test_an_expansion_that_fails_is_a_problem_of_its_option_alone(written: str, why: str) -> None:

@@ -65,7 +65,7 @@ class SectionReading:
     def _read(self, option: Option) -> Any:
         problem = self._problems.get(option.name)
         if problem is not None:
-            self.refuse(option.name, *_explain(option, problem))
+            self.refuse(option.name, problem, option.cure)
             return option.default
         text = self._options.get(option.name)
         if text is None:
@@ -86,17 +86,3 @@ class SectionReading:
     def _mistake(self, name: str, problem: str, cure: str) -> Mistake:
         file, line = self._where(name)
         return Mistake(file, line, name, self._options.get(name, ""), problem, cure, self._section)
-
-
-def _explain(option: Option, problem: str) -> tuple[str, str]:
-    """Return problem and cure of a value that could not be made out.
-
-    Supervisor's words on a failed expansion end with the whole environment.
-    """
-    if not problem.startswith("Format string"):
-        return problem, option.cure
-    words, _, _ = problem.partition(" Available names: ")
-    return words.rstrip("."), (
-        "Write names that are known, such as %(here)s, %(host_node_name)s and %(ENV_HOME)s, "
-        "and %% for a percent sign"
-    )

@@ -35,6 +35,7 @@ from supvisors.plugin.tap.server import CommandConnection, StreamOrigin, TapList
 from supvisors.plugin.tap.tap import Tap
 from supvisors.plugin.wake import Wakeups
 from supvisors.plugin.witness_file import WitnessFile
+from supvisors.shared.expansion import without_environment
 from supvisors.shared.witness import WitnessPort
 
 #: How `TapListener` stands in supervisord's list of HTTP servers: `family` is none of theirs.
@@ -210,7 +211,7 @@ class Assembly:
             "v": TAP_VERSION,
             "boot": config_hook.BOOT,
             "supervisord_pid": os.getpid(),
-            "identifier": supervisor_options.identifier,
+            "identifier": without_environment(supervisor_options.identifier),
             "witness": self._witness.secret,
             "file": collected.file,
             "options": collected.in_force,

@@ -25,6 +25,7 @@ from supervisor.datatypes import name_to_uid
 from supervisor.options import ServerOptions
 
 from supvisors.plugin.guard import Guard
+from supvisors.shared.expansion import ExpansionError, expand
 from supvisors.shared.run_directory import DESK_NAME, DESK_VARIABLE, DOOR_VARIABLE, SOCKET_NAME
 from supvisors.shared.state_dir import default_state_dir
 
@@ -129,14 +130,14 @@ def collect(
     options: dict[str, str] = {}
     problems: dict[str, str] = {}
     for option in parser.options(section) if parser.has_section(section) else ():
+        written = parser.get(section, option)
         try:
-            value = parser.saneget(section, option, expansions=expansions)
-        except Exception as error:  # Supervisor raises what its formatting raises
-            value = parser.saneget(section, option, do_expand=False)
-            problems[option] = str(error)
-        options[option] = str(value)
+            options[option] = expand(written, expansions, option)
+        except ExpansionError as error:
+            options[option] = written
+            problems[option] = f"{error.problem}. {error.fix}"
     if section == SECTION and "state_dir" in options:
-        written = parser.saneget(section, "state_dir", do_expand=False)
+        written = parser.get(section, "state_dir")
         return ExpandedOptions(file, options, problems, state_dir_option=written)
     if section != SECTION or not isinstance(configfile, str):
         return ExpandedOptions(file, options, problems)
@@ -152,7 +153,7 @@ def _default_state_dir(
         return None
     try:
         identifier, own = (
-            parser.saneget("supervisord", option, default, expansions=dict(expansions))
+            expand(parser.get("supervisord", option, fallback=default), expansions, option)
             for option, default in (("identifier", "supervisor"), ("user", ""))
         )
         uid = name_to_uid(user or own) if user or own else os.geteuid()

@@ -17,6 +17,7 @@ from collections.abc import Callable
 from dataclasses import dataclass, field
 from typing import Any, Final
 
+import supervisor.options
 from supervisor.rpcinterface import SupervisorNamespaceRPCInterface
 from supervisor.states import RUNNING_STATES, ProcessStates, SupervisorStates
 from supervisor.xmlrpc import Faults, RPCError
@@ -25,6 +26,7 @@ from supvisors.plugin.config_hook import PATHS, TAP_VARIABLE
 from supvisors.plugin.guard import Guard
 from supvisors.plugin.rpc.callers import own_caller
 from supvisors.plugin.tap.process_hooks import hooks_of, monotonic_ns
+from supvisors.shared.expansion import strict_expansion, without_environment
 
 #: How long after its SIGKILL was due a process may still be there.
 KILL_PATIENCE_S: Final = 30
@@ -136,10 +138,10 @@ class GroupUpdate:
         if self._is_leaving():
             raise RPCError(Faults.SHUTDOWN_STATE, "supervisord is ending or reloading: try again")
         try:
-            SupervisorNamespaceRPCInterface(self._supervisord).reloadConfig()
+            with strict_expansion(supervisor.options):
+                SupervisorNamespaceRPCInterface(self._supervisord).reloadConfig()
         except RPCError as error:
-            # Supervisor's words on a failed expansion end with the whole environment
-            words = error.text.removeprefix("CANT_REREAD: ").partition(" Available names: ")[0]
+            words = without_environment(error.text.removeprefix("CANT_REREAD: "))
             words = " ".join(words.split())[:PROBLEM_LENGTH_MAX]
             cure = "correct it; 'supvisors site check' tells more"
             raise RPCError(Faults.CANT_REREAD, f"{words}: {cure}") from error

@@ -19,6 +19,7 @@ from supervisor.process import ProcessStates
 
 from supvisors.plugin.guard import Guard
 from supvisors.plugin.tap.process_hooks import hooks_of
+from supvisors.shared.expansion import without_environment
 from supvisors.shared.plain_text import printable
 
 #: A program that dies is back at once, after its next death in this time, then twice as late
@@ -152,7 +153,7 @@ class OwnProgram:
         if self.wait_reason:
             process.spawnerr = f"cannot start yet (retrying automatically): {self.wait_reason}"
         elif wait_s > 0:
-            why = process.spawnerr or "exited"
+            why = without_environment(process.spawnerr or "exited")
             process.spawnerr = f"{why}: {self.deaths} times in a row, so again in {wait_s:.1f} s"
             self._guard.say("warn", f"{self._title}: {process.spawnerr}")
 

@@ -25,6 +25,7 @@ from supvisors.bus.invitation import (
 from supvisors.bus.zmq.reception import DirectorUnreachableError, find_way, knock
 from supvisors.cli.conf import conf_file, joined_block, supervisor_conf
 from supvisors.cli.conf.key_target import KeyTarget, site_of, tell
+from supvisors.cli.conf.places import value_of
 from supvisors.cli.conf.supervisor_conf import ConfReading
 from supvisors.cli.errors import CommandError
 from supvisors.cli.remote import server
@@ -177,7 +178,7 @@ def _lines(
 
 def _has_plugin(reading: ConfReading) -> bool:
     sections = (name for name in reading.parser.sections() if name.startswith("rpcinterface:"))
-    return any(reading.parser.saneget(name, _FACTORY_OPTION, "") == FACTORY for name in sections)
+    return any(value_of(reading, name, _FACTORY_OPTION) == FACTORY for name in sections)
 
 
 # --- leaving -------------------------------------------------------------------------------

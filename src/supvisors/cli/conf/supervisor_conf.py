@@ -18,6 +18,7 @@ from collections.abc import Callable, Mapping
 from dataclasses import dataclass, replace
 from typing import Any
 
+import supervisor.options
 from supervisor.datatypes import name_to_uid
 from supervisor.options import (
     ServerOptions,
@@ -34,6 +35,7 @@ from supvisors.plugin.config_hook import (
     temporary_directory,
 )
 from supvisors.shared import pid_tables
+from supvisors.shared.expansion import expand, strict_expansion
 from supvisors.shared.instance import Instance, configured
 
 _INCLUDED = re.compile(r'Included extra file "(.*)" during parsing', re.DOTALL)
@@ -104,7 +106,8 @@ class ConfReading:
 def read(file: str) -> ConfReading:
     """Read a configuration and all that it includes."""
     reader = _Reader(file)
-    reader.read()
+    with strict_expansion(supervisor.options):
+        reader.read()
     minfds = reader.option("minfds", "1024")
     reading = ConfReading(
         files=reader.files(),
@@ -194,8 +197,9 @@ class _Reader(ServerOptions):  # type: ignore[misc]
         """Return an option of `[supervisord]`, whatever else is wrong there."""
         if self.parser is None or not self.parser.has_section("supervisord"):
             return default
+        names = {**self.environ_expansions, "here": self.here}
         try:
-            return str(self.parser.getdefault(name, default, expansions={"here": self.here}))
+            return expand(self.parser.get("supervisord", name, fallback=default), names, name)
         except ValueError:  # complained of already
             return default
 

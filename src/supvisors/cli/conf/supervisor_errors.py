@@ -14,11 +14,12 @@ import configparser
 import os
 import re
 from dataclasses import dataclass
-from typing import Final
+from typing import Final, TypeVar
 
 from supvisors.cli.conf.supervisor_conf import ConfReading, SupervisorComplaint
 from supvisors.config import Mistake, locate_in_files
 from supvisors.plugin.config_hook import FACTORY
+from supvisors.shared.expansion import ExpansionError, expand, without_environment
 
 FACTORY_OPTION: Final = "supervisor.rpcinterface_factory"
 CTL_OPTION: Final = "supervisor.ctl_factory"
@@ -52,14 +53,12 @@ CURES: Final = (
     Cure("not a valid boolean", "Write true or false"),
     Cure("'autorestart'", "Write true, false or unexpected"),
     Cure("logging level", "Write critical, error, warn, info, debug, trace or blather"),
-    Cure("contains names", "Write names that are known, such as %(here)s or %(ENV_HOME)s"),
-    Cure("badly formatted", "Write %% for a percent sign"),
     Cure("directory", "Make that directory, or correct the path"),
     Cure("Invalid user", "Write a user that exists on this host, or make that one"),
     Cure("Invalid name", "Leave out blanks, colons and slashes"),
     Cure("signal", "Write the name of a signal, such as TERM"),
     Cure("exit codes", "Write numbers from 0 to 255, separated by commas"),
-    Cure("key/value", 'Write pairs such as NAME="value", separated by commas'),
+    Cure("key/value", 'Write pairs such as NAME="value", separated by commas', "environment"),
     Cure("octal|chmod", "Write an octal number, such as 0700"),
     Cure("sockchown", "Write user:group", "chown"),
     Cure("port number|port value", "Write a port, such as 127.0.0.1:9001", "port"),
@@ -75,32 +74,51 @@ CURES: Final = (
 )
 
 _QUOTED = re.compile(r"""(['"])(.+?)\1""")
-_DOTTED = re.compile(r"' for '(?P<section>.+)\.(?P<option>[^.']+)' (contains|is badly)")
 _BRACKETED = re.compile(r"\[(?P<section>[^\[\]]+)\]")
 _UNITS = ("", "kb", "mb", "gb")
+#: Options whose values are never shown.
+_SECRET_OPTIONS = ("environment", "password")
+
+_Error = TypeVar("_Error", bound=Exception)
 
 
 def as_mistakes(complaint: SupervisorComplaint, reading: ConfReading) -> list[Mistake]:
     """Return a complaint of Supervisor as lines for the operator, mostly one."""
-    parsing = _parsing_error(complaint.error)
+    parsing = _cause(complaint.error, configparser.ParsingError)
     if parsing is not None:
         return _unreadable_lines(parsing)
-    words = " ".join(map(str, complaint.error.args)).partition(" Available names: ")[0]
-    cure = next(cure for cure in CURES if re.search(cure.words, words))
-    section, option = _blamed(words, cure, _sections(words, complaint, reading), reading)
+    if (expansion := _cause(complaint.error, ExpansionError)) is not None:
+        words, fix = expansion.problem, expansion.fix
+        section, option = _unexpanded_option(expansion, complaint, reading)
+    else:
+        words = without_environment(" ".join(map(str, complaint.error.args)))
+        cure = next(cure for cure in CURES if re.search(cure.words, words))
+        fix = cure.text
+        section, option = _blamed(words, cure, _sections(words, complaint, reading), reading)
     where = locate_in_files(*reading.files, section=section)
     file, line = where(option)
     if line is None:
         file, line = where("")  # the option is missing there
-    value = dict(_items(section, reading)).get(option, "")
-    return [Mistake(file, line, option, value, words.rstrip(" ."), cure.text, section)]
+    value = "" if option in _SECRET_OPTIONS else dict(_items(section, reading)).get(option, "")
+    return [Mistake(file, line, option, value, words.rstrip(" ."), fix, section)]
 
 
-def _parsing_error(error: BaseException | None) -> configparser.ParsingError | None:
-    """Return the parser's error behind the one that Supervisor made of its text."""
-    while error is not None and not isinstance(error, configparser.ParsingError):
+def _cause(error: BaseException | None, kind: type[_Error]) -> _Error | None:
+    """Return the original error of this kind, which Supervisor may have wrapped in another."""
+    while error is not None and not isinstance(error, kind):
         error = error.__context__
     return error
+
+
+def _unexpanded_option(
+    error: ExpansionError, complaint: SupervisorComplaint, reading: ConfReading
+) -> tuple[str, str]:
+    """Return the section and the option that failed to expand; the section may be ''."""
+    for section in _sections("", complaint, reading):
+        for option in reading.parser.options(section):
+            if error.option in (option, f"{section}.{option}"):
+                return section, option
+    return "", error.option
 
 
 def _unreadable_lines(error: configparser.ParsingError) -> list[Mistake]:
@@ -134,16 +152,14 @@ def _sections(words: str, complaint: SupervisorComplaint, reading: ConfReading) 
     """Return the sections that a complaint may be about: those it names, if it does."""
     if reading.parser is None:
         return []
-    dotted = [match["section"] for match in _DOTTED.finditer(words)]
-    named = dotted or [match["section"] for match in _BRACKETED.finditer(words)]
+    named = [match["section"] for match in _BRACKETED.finditer(words)]
     known = [name for name in reading.parser.sections() if name.startswith(complaint.sections)]
     return [name for name in known if name in named] or known
 
 
 def _blamed(words: str, cure: Cure, sections: list[str], reading: ConfReading) -> tuple[str, str]:
     """Return section and option that the words are about, '' for what they do not tell."""
-    dotted = _DOTTED.search(words)
-    option = dotted["option"] if dotted else cure.option
+    option = cure.option
     if len(sections) == 1 and option:
         return sections[0], option
     for is_meant in (_is_value, _is_name):
@@ -175,11 +191,11 @@ def _items(section: str, reading: ConfReading) -> list[tuple[str, str]]:
     """Return the options of a section with their values, expanded where that can be done."""
     if reading.parser is None or not reading.parser.has_section(section):
         return []
-    here = {"here": os.path.abspath(os.path.dirname(reading.file))}
+    names = {**reading.parser.expansions, "here": os.path.abspath(os.path.dirname(reading.file))}
     items = []
     for option, raw in reading.parser.items(section):
         try:
-            items.append((option, str(reading.parser.saneget(section, option, expansions=here))))
+            items.append((option, expand(raw, names, option)))
         except ValueError:
             items.append((option, raw))
     return items

@@ -25,6 +25,7 @@ from supervisor.xmlrpc import Faults, SupervisorTransport, UnixStreamHTTPConnect
 
 from supvisors.cli.conf import conf_file
 from supvisors.cli.errors import CommandError
+from supvisors.shared.expansion import expand
 from supvisors.shared.plain_text import in_xml
 
 #: Above what the plugin gives its agent to answer, so that its words are heard and not ours.
@@ -193,18 +194,16 @@ def server_of(file: str, parser: Any) -> Server:
             "add [unix_http_server] with a line such as: file = %(here)s/supervisor.sock",
         )
     section = found[0]
-    here = {"here": os.path.dirname(os.path.abspath(file))}
+    names = {**parser.expansions, "here": os.path.dirname(os.path.abspath(file))}
 
     def get(option: str) -> str | None:
-        text: str | None = parser.saneget(section, option, None, expansions=here)
-        return text
+        text: str | None = parser.get(section, option, fallback=None)
+        return None if text is None else expand(text, names, option)
 
     try:
         return Server(_url(section, get), get("username"), get("password"), file)
     except ValueError as error:
-        # Supervisor's words on a failed expansion end with the whole environment
-        words, _, _ = str(error).partition(" Available names: ")
-        raise CommandError(f"{file}: [{section}]: {words}", "correct it") from error
+        raise CommandError(f"{file}: [{section}]: {error}", "correct it") from error
 
 
 def _url(section: str, get: Callable[[str], str | None]) -> str:

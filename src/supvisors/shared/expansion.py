@@ -1,0 +1,90 @@
+"""Expansion of `%(name)s` in configuration values, without revealing the environment.
+
+Supervisor expands a value with `text % names`, where `names` contains the whole environment.
+Python reads the `% s` in `100% service` as a conversion without a name and replaces it with that
+entire dictionary. Supervisor's error messages also list all names and quote the value.
+"""
+
+from __future__ import annotations
+
+import contextlib
+import re
+from collections.abc import Iterator, Mapping
+from typing import Any, Final
+
+#: Matches every `%`. Width and precision have at most three digits, to bound the result's size.
+_PERCENT: Final = re.compile(
+    r"%(?:%|\((?P<name>[^()]+)\)[-+ #0]*[0-9]{0,3}(?:\.[0-9]{0,3})?[hlL]?[diouxXeEfFgGcrsa])?"
+)
+#: The start of Supervisor's dictionary of names. Its quotes may have been escaped or removed.
+_DICTIONARY: Final = re.compile(r"(?<!\$)\{\\?'?(?:here|ENV_[^\s:']+)\\?'?:.*", re.DOTALL)
+_KEY_VALUE_PAIRS: Final = re.compile(
+    r"(?<=key/value pairs) in value '.*?'(?= in section '|\Z)", re.DOTALL
+)
+
+
+class ExpansionError(ValueError):
+    """A value cannot be expanded. The message never quotes the value, which may be a secret.
+
+    Attributes:
+        option: `section.option`, or only the option where Supervisor does not give the section.
+        problem: the cause.
+        fix: the remedy, as a sentence without its full stop.
+    """
+
+    def __init__(self, option: str, problem: str, fix: str) -> None:
+        super().__init__(f"{option}: {problem}. {fix}")
+        self.option = option
+        self.problem = problem
+        self.fix = fix
+
+
+def expand(text: str, names: Mapping[str, object], option: str) -> str:
+    """Return `text` with `%%` and forms such as `%(name)s` or `%(name)02d` replaced.
+
+    Raises:
+        ExpansionError: `text` has any other `%`, an undefined name or an unsuitable conversion.
+    """
+
+    def replace(match: re.Match[str]) -> str:
+        form, name = match[0], match["name"]
+        if form == "%%":
+            return "%"
+        if name is None:
+            problem = "a % is not part of an expansion such as %(here)s"
+            raise ExpansionError(option, problem, "Write %% for a percent sign")
+        if name not in names:
+            fix = "Use a defined name, such as %(here)s, or %(ENV_X)s for an environment variable X"
+            raise ExpansionError(option, f"{form} is not defined", fix)
+        try:
+            return form % {name: names[name]}
+        except (TypeError, ValueError, OverflowError):
+            problem = f"{form} does not fit the type of its value"
+            raise ExpansionError(option, problem, f"Write %({name})s") from None
+
+    return _PERCENT.sub(replace, text)
+
+
+@contextlib.contextmanager
+def strict_expansion(supervisor_options: Any) -> Iterator[None]:
+    """Make the module `supervisor.options` use our `expand` for the duration of the block.
+
+    Use this when we report the outcome of Supervisor's parser. Its messages quote expanded values
+    in too many forms to remove the environment afterwards, and it has no setting for this.
+    """
+    original = supervisor_options.expand
+    supervisor_options.expand = expand
+    try:
+        yield
+    finally:
+        supervisor_options.expand = original
+
+
+def without_environment(text: str) -> str:
+    """Return a message or value from Supervisor without the environment variables in it.
+
+    supervisord reads its own options at startup, where `strict_expansion` does not apply, so a
+    command that it quotes may contain the environment. It also quotes an invalid `environment`.
+    """
+    text = _KEY_VALUE_PAIRS.sub(" in the option environment", text)
+    return _DICTIONARY.sub("[environment omitted: write %% for % in supervisord.conf]", text)
