@@ -266,6 +266,7 @@ class Receiver(ThreadingHTTPServer):
 
     Attributes:
         script: by path, the statuses of its next answers; 0 hangs, and 1 trickles.
+        responses: complete raw responses, which are sent before those of `script`.
         posts: path, headers and body of each request.
     """
 
@@ -273,6 +274,7 @@ class Receiver(ThreadingHTTPServer):
         super().__init__(("127.0.0.1", port), _Handler)
         self.url = f"http://127.0.0.1:{port}"
         self.script: dict[str, list[int]] = {}
+        self.responses: list[bytes] = []
         self.posts: list[tuple[str, Any, bytes]] = []
         self.is_over = threading.Event()
 
@@ -294,6 +296,10 @@ class _Handler(BaseHTTPRequestHandler):
         status = (self.server.script.get(self.path) or [200]).pop(0)
         self.server.posts.append((self.path, self.headers, body))
         with suppress(OSError):
+            if self.server.responses:
+                self.wfile.write(self.server.responses.pop(0))
+                self.rfile.read()  # the client decides when the connection ends
+                return
             while status <= 1 and not self.server.is_over.wait(0.2):
                 self.wfile.write(b"H" * status)
             self.send_response(status)

@@ -15,6 +15,7 @@ from supvisors.system.log import Log
 from supvisors.web.feed.messages import Subject
 from supvisors.web.hooks.happening import Happening, render
 from supvisors.web.hooks.queue import HookBacklog, HookQueue
+from supvisors.web.hooks.rejection import DeliveryFailure
 from supvisors.web.hooks.site_watch import SiteWatch
 from supvisors.web.hooks.store import HookStore
 from supvisors.web.routes.streaming import race
@@ -118,9 +119,9 @@ def tried(hook: HookSettings, count: int, fails: str = "") -> list[tuple[str, in
     """Return text, count and dropped of each try, until so many happenings are through."""
     tries: list[tuple[str, int, int]] = []
 
-    async def deliver(happening: Happening, dropped: int) -> str:
+    async def deliver(happening: Happening, dropped: int) -> DeliveryFailure | None:
         tries.append((happening.text, happening.count, dropped))
-        return "no" if happening.text == fails else ""
+        return DeliveryFailure("no") if happening.text == fails else None
 
     async def until_empty() -> None:
         while queue.backlog.waiting:

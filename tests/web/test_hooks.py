@@ -32,6 +32,7 @@ def test_a_crash_is_one_signed_message_and_a_broken_hook_is_alone(fresh: Host) -
         fresh.write(
             PROGRAMS
             + hook("chat", url, "state = FATAL", "secret_file = %(here)s/secret", "timeout = 100")
+            + "headers = X-Key: 100%%\n  user-agent: ours\n"
             + hook("typo", url, "stat = FATAL")
             + hook("scheme", "htps://a/SECRET")
             + f"[supvisors_hook:run]\ncommand = {script}\ntemplate = $process\nstate = FATAL"
@@ -47,6 +48,7 @@ def test_a_crash_is_one_signed_message_and_a_broken_hook_is_alone(fresh: Host) -
             == f"sha256={hmac.digest(b'sesame', body, 'sha256').hex()}"
         )
         assert (headers["supvisors-id"], headers["authorization"]) == (told["id"], "Basic YW5uOnB3")
+        assert (headers["x-key"], headers.get_all("user-agent")) == ("100%", ["ours"])
         assert run("hooks", "test", "chat", "-c", conf).returncode == 0
         assert [each["on"] for each in server.told("/chat")] == ["event", "test"]
     check_one_line(run("hooks", "test", "chat", "-c", conf), 1, "refused")

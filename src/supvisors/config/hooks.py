@@ -7,10 +7,11 @@ Tests: tests/config/test_http.py.
 
 from __future__ import annotations
 
+import json
 import re
 import shlex
 from collections.abc import Mapping
-from dataclasses import dataclass
+from dataclasses import dataclass, field, replace
 from string import Template
 from typing import Final
 from urllib.parse import urlsplit
@@ -40,6 +41,12 @@ _SUBJECTS: Final = {
     "address": {"event", "process", "address"},
 }
 _PERIODS_S: Final = {"s": 1, "min": 60, "h": 3600}
+FORM_TYPE: Final = "application/x-www-form-urlencoded"
+#: The request headers that depend on the message, in lower case.
+_RESERVED_HEADERS: Final = frozenset(
+    "connection content-length content-type supvisors-id supvisors-signature "
+    "transfer-encoding".split()
+)
 
 
 @dataclass(frozen=True, slots=True)
@@ -47,6 +54,7 @@ class HookSettings:
     """One hook. An empty filter lets everything pass.
 
     Attributes:
+        headers: name and value of each additional request header. The values may be secrets.
         rate: so many messages in so many seconds.
     """
 
@@ -58,6 +66,7 @@ class HookSettings:
     process: tuple[str, ...]
     address: tuple[str, ...]
     url: str
+    headers: tuple[tuple[str, str], ...] = field(repr=False)
     command: tuple[str, ...]
     template: str
     content_type: str
@@ -70,6 +79,11 @@ class HookSettings:
     def target(self) -> str:
         """The receiver, without the path or the arguments, which may be secrets."""
         return self.command[0] if self.command else str(urlsplit(self.url).hostname)
+
+    @property
+    def media_type(self) -> str:
+        """`content_type` in lower case and without parameters such as `charset`."""
+        return self.content_type.partition(";")[0].strip().lower()
 
 
 def _read_on(text: str) -> tuple[str, ...]:
@@ -88,6 +102,23 @@ def _read_url(text: str) -> str:
     if not re.fullmatch(r"https?://[!-~]+", text) or not parts.hostname or parts.port == 0:
         raise ValueError("not such a URL")
     return text
+
+
+def _read_headers(text: str) -> tuple[tuple[str, str], ...]:
+    """Parse one header per line. Errors give the position, because any text may be a secret."""
+    headers: dict[str, str] = {}
+    for number, line in enumerate(filter(None, text.split("\n")), start=1):
+        match = re.fullmatch(r"([A-Za-z0-9!#$%&'*+.^_`|~-]+):[ \t]*([!-~][ -~]*)", line.strip())
+        if match is None:
+            raise ValueError(f"header {number} is not 'Name: value' in printable ASCII")
+        name = match[1].title()
+        if name.lower() in _RESERVED_HEADERS:
+            hint = ", from the option content_type" if name == "Content-Type" else ""
+            raise ValueError(f"Supvisors sets {name} itself{hint}")
+        if name in headers:
+            raise ValueError(f"header {number} repeats the name of an earlier header")
+        headers[name] = match[2]
+    return tuple(headers.items())
 
 
 def _read_command(text: str) -> tuple[str, ...]:
@@ -128,6 +159,9 @@ _STATES = OptionKind(lambda text: read_names(text.upper()), "names of states", "
 _NAMES = OptionKind(read_names, "names, separated by commas", "one, other")
 _NAMESPECS = OptionKind(_read_namespecs, "namespecs, separated by commas", "shop:web, camera:*")
 _URL = OptionKind(_read_url, "an http or https URL", "https://chat.example.org/hooks/1")
+_HEADERS = OptionKind(
+    _read_headers, "one header on each indented line", "Authorization: Bearer %(ENV_TOKEN)s"
+)
 _COMMAND = OptionKind(_read_command, "a program with its arguments", "logger -t supvisors")
 _TEMPLATE = OptionKind(
     _read_template, f"a text with ${', $'.join(HOOK_VARIABLES)}, and $$ for a $", "$text"
@@ -143,6 +177,7 @@ HOOK_OPTIONS: Final = (
     Option("process", _NAMESPECS, (), "Only these processes."),
     Option("address", _NAMES, (), "Only these addresses."),
     Option("url", _URL, "", "Where the message is posted."),
+    Option("headers", _HEADERS, (), "Additional request headers, one on each line."),
     Option("command", _COMMAND, (), "The program that gets the message on standard input."),
     Option("template", _TEMPLATE, "", "The body; without it, all facts as JSON."),
     Option("content_type", _MEDIA_TYPE, "application/json", "The media type of the body."),
@@ -167,9 +202,48 @@ def parse_hook(
         reading.refuse("url", "a hook has one receiver", "Write either url or command")
     if not reading.is_wrong("on"):
         _check_filters(reading, hook)
+    _check_headers(reading, hook)
+    if not reading.is_wrong("content_type"):
+        _check_json_template(reading, hook)
     if reading.mistakes:
-        raise ConfigError(reading.sorted_mistakes())
+        # An unknown option may be a misspelt `headers`, or a header that is not indented.
+        shown = {option.name for option in HOOK_OPTIONS} - {"headers"}
+        errors = reading.sorted_mistakes()
+        raise ConfigError(tuple(e if e.option in shown else replace(e, value="") for e in errors))
     return hook
+
+
+def _check_headers(reading: SectionReading, hook: HookSettings) -> None:
+    if hook.headers and hook.command:
+        reading.refuse("headers", "a command receives no headers", "Remove it, or use url")
+    if "Authorization" in dict(hook.headers) and "@" in urlsplit(hook.url).netloc:
+        problem = "the user and password in url also set Authorization"
+        reading.refuse("headers", problem, "Remove one of the two")
+
+
+def _check_json_template(reading: SectionReading, hook: HookSettings) -> None:
+    """Report a template that is sent as JSON but does not produce valid JSON."""
+    if not hook.template or not hook.media_type.endswith(("/json", "+json")):
+        return
+    # A command never sees the media type, so the default says nothing about its template.
+    if not (hook.url or reading.is_written("content_type") or hook.template.startswith("{")):
+        return
+    # This sample is valid only inside a string, like the real values.
+    body = Template(hook.template).substitute(dict.fromkeys(HOOK_VARIABLES, "x"))
+    try:
+        json.loads(body, parse_constant=_reject_constant)
+    except (ValueError, RecursionError) as error:
+        reason = error.msg if isinstance(error, json.JSONDecodeError) else error
+        reading.refuse(
+            "template",
+            f"not valid JSON ({str(reason).removesuffix(' at').removesuffix(' starting')})",
+            "Put variables in double quotes. A # or ; after a space starts a comment, so write "
+            "\\u0023 or \\u003b. If the body is not JSON, set content_type",
+        )
+
+
+def _reject_constant(name: str) -> None:
+    raise ValueError(f"JSON has no {name}")
 
 
 def _check_filters(reading: SectionReading, hook: HookSettings) -> None:

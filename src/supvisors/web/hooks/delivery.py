@@ -22,48 +22,70 @@ from supvisors import __version__
 from supvisors.config.hooks import HookSettings
 from supvisors.shared.plain_text import printable
 from supvisors.web.hooks.happening import Happening, render
+from supvisors.web.hooks.rejection import DeliveryFailure, describe_rejection, safe_excerpt
 
 _POST: Final = (sys.executable, "-P", "-m", "supvisors.web.hooks.post")
 #: The end of standard error that a failure quotes.
 QUOTED_BYTES_MAX: Final = 200
 
 
-async def deliver(hook: HookSettings, secret: bytes, happening: Happening, dropped: int) -> str:
-    """Try once; return why it failed, '' when it did not."""
+async def deliver(
+    hook: HookSettings, secret: bytes, happening: Happening, dropped: int
+) -> DeliveryFailure | None:
+    """Make one attempt to deliver a message; return None if it succeeded."""
     body, variables = render(hook, happening, dropped)
     signed = {"Signature": f"sha256={hmac.digest(secret, body, 'sha256').hex()}"} if secret else {}
     if hook.command:
         facts = {f"SUPVISORS_{name.upper()}": value for name, value in (variables | signed).items()}
-        return await _run(hook.command, body, facts, hook.timeout_s)
+        reason = await _run(hook.command, body, facts, hook.timeout_s)
+        return DeliveryFailure(reason) if reason else None
     headers = {f"Supvisors-{name}": value for name, value in {"Id": happening.id, **signed}.items()}
     headers |= {"Content-Type": hook.content_type, "User-Agent": f"supvisors/{__version__}"}
-    order = json.dumps([hook.url, headers, body.decode(), hook.timeout_s])
-    return await _run(_POST, order.encode(), {}, hook.timeout_s)
+    request = json.dumps([hook.url, headers | dict(hook.headers), body.decode(), hook.timeout_s])
+    output = bytearray()
+    reason = await _run(_POST, request.encode(), {}, hook.timeout_s, output)
+    if not reason:
+        return None
+    head, _, response_body = output.decode(errors="replace").partition("\n")
+    try:
+        status, retry_after, date = json.loads(head)
+    except (ValueError, TypeError):  # there was no response
+        return DeliveryFailure(safe_excerpt(hook, reason))
+    return describe_rejection(hook, status, retry_after, date, response_body)
 
 
 class _Child(asyncio.SubprocessProtocol):
     """Waits for the exit, and not for the pipes: a mailer leaves a child behind that holds them."""
 
-    def __init__(self) -> None:
+    def __init__(self, output: bytearray | None) -> None:
+        self._output = output
         self.said = b""
         self.exited = asyncio.Event()
 
-    def pipe_data_received(self, _fd: int, data: bytes) -> None:
-        self.said = (self.said + data)[-QUOTED_BYTES_MAX:]
+    def pipe_data_received(self, fd: int, data: bytes) -> None:
+        if fd == 1 and self._output is not None:
+            self._output += data
+        else:
+            self.said = (self.said + data)[-QUOTED_BYTES_MAX:]
 
     def process_exited(self) -> None:
         self.exited.set()
 
 
 async def _run(
-    command: Sequence[str], data: bytes, facts: Mapping[str, str], timeout_s: int
+    command: Sequence[str],
+    data: bytes,
+    facts: Mapping[str, str],
+    timeout_s: int,
+    output: bytearray | None = None,
 ) -> str:
+    """Run a command and return why it failed, or ''. Append its standard output to `output`."""
     try:
         transport, child = await asyncio.get_running_loop().subprocess_exec(
-            _Child,
+            lambda: _Child(output),
             *command,
             stdin=subprocess.PIPE,
-            stdout=subprocess.DEVNULL,
+            stdout=subprocess.DEVNULL if output is None else subprocess.PIPE,
             env={**os.environ, **facts},
             process_group=0,
         )

@@ -1,23 +1,26 @@
 """A happening as a hook tells it: its id, its sentence, and the body of its message.
 
 Must not touch: which host tells it; delivery.
-Invariants: no value breaks out of a template: it has no control character, and is escaped in JSON.
+Invariants: no value breaks out of a template: it has no control character, and is escaped
+for the media type.
 Tests: tests/web/test_hook_rules.py, tests/web/test_hooks.py.
 """
 
 from __future__ import annotations
 
 import hashlib
+import html
 import json
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from datetime import UTC, datetime
 from string import Template
 from typing import Annotated, Any, Final
+from urllib.parse import quote_plus, unquote_plus, urlencode
 
 import msgspec
 
 from supvisors.api.desk import as_json
-from supvisors.config.hooks import HookSettings
+from supvisors.config.hooks import FORM_TYPE, HookSettings
 from supvisors.shared.plain_text import printable
 from supvisors.web.feed.messages import StreamMessage, Subject
 from supvisors.web.feed.selection import StreamFilter, now_ms
@@ -112,11 +115,27 @@ def render(hook: HookSettings, happening: Happening, dropped: int) -> tuple[byte
         "time": datetime.fromtimestamp(happening.t // 1000, UTC).isoformat(),
     }
     variables = {name: printable(value) for name, value in values.items()}
+    counts = {"count": happening.count, "dropped": dropped}
+    if hook.media_type == FORM_TYPE:  # no final newline, which would be a part of the last value
+        fields = [_form_field(each, variables) for each in hook.template.split("&")]
+        text = "&".join(fields) if hook.template else urlencode({**variables, **counts})
+        return text.encode(errors="replace"), variables
     if not hook.template:
-        counts = {"count": happening.count, "dropped": dropped}
         return as_json({**variables, **counts, "data": happening.data}) + b"\n", variables
-    escaped = {
-        name: json.dumps(value, ensure_ascii=False)[1:-1] for name, value in variables.items()
-    }
-    text = Template(hook.template).substitute(escaped if "json" in hook.content_type else variables)
-    return f"{text}\n".encode(errors="replace"), variables
+    escaped = {name: _escape(value, hook.media_type) for name, value in variables.items()}
+    return f"{Template(hook.template).substitute(escaped)}\n".encode(errors="replace"), variables
+
+
+def _escape(value: str, media_type: str) -> str:
+    if "json" in media_type:
+        return json.dumps(value, ensure_ascii=False)[1:-1]
+    return html.escape(value) if media_type.endswith(("xml", "html")) else value
+
+
+def _form_field(template: str, variables: Mapping[str, str]) -> str:
+    """Fill in one `name=value` of a form. Some chat servers expect `payload={"text": "…"}`."""
+    is_json = unquote_plus(template.partition("=")[2]).startswith("{")
+    inner_type = "application/json" if is_json else "text/plain"
+    return Template(template).substitute(
+        {name: quote_plus(_escape(value, inner_type)) for name, value in variables.items()}
+    )

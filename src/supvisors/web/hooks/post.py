@@ -1,15 +1,19 @@
 """The program that posts one message: URL, headers and body come as JSON on standard input.
 
 Must not touch: anything but the standard library, so that it starts quickly.
-Invariants: no redirect is followed; a failure is one line on standard error, without the URL.
+Invariants: no redirect is followed; a connection error is one line on standard error.
 Tests: tests/web/test_hooks.py.
 
 It is a process of its own, since only a process can be ended whatever a server or a resolver does.
+
+If the receiver rejects the message, standard output has one line of JSON with the status and the
+headers `Retry-After` and `Date`, followed by the start of the response body.
 """
 
 from __future__ import annotations
 
 import base64
+import contextlib
 import json
 import signal
 import sys
@@ -18,10 +22,28 @@ from urllib.error import HTTPError
 from urllib.parse import unquote_to_bytes, urlsplit
 from urllib.request import HTTPRedirectHandler, Request, build_opener
 
+BODY_BYTES_MAX = 16 * 1024
+
 
 class _NoRedirect(HTTPRedirectHandler):
     def redirect_request(self, *_arguments: object, **_options: object) -> None:
         return None
+
+
+def _report_rejection(response: HTTPError) -> None:
+    """Write each piece at once, so that a body that never ends does not hide the status."""
+    headers = [response.headers.get(name, "")[:100] for name in ("Retry-After", "Date")]
+    _write(json.dumps([response.code, *headers]).encode() + b"\n")
+    left = BODY_BYTES_MAX
+    with contextlib.suppress(OSError, HTTPException):
+        while left and (piece := response.read1(left)):
+            left -= len(piece)
+            _write(piece)
+
+
+def _write(data: bytes) -> None:
+    sys.stdout.buffer.write(data)
+    sys.stdout.buffer.flush()
 
 
 def main() -> str | None:
@@ -38,6 +60,7 @@ def main() -> str | None:
     try:
         build_opener(_NoRedirect).open(request).close()
     except HTTPError as error:
+        _report_rejection(error)
         return f"HTTP status {error.code}"
     except (OSError, HTTPException) as error:
         return str(getattr(error, "reason", error)) or type(error).__name__

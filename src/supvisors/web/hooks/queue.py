@@ -19,6 +19,7 @@ import msgspec
 from supvisors.config.hooks import HookSettings
 from supvisors.system.log import Log
 from supvisors.web.hooks.happening import Happening, summary_of
+from supvisors.web.hooks.rejection import DeliveryFailure
 
 WAITING_MAX: Final = 1000
 #: The pauses between tries are 1, 2, 4 … s, up to this one.
@@ -52,7 +53,7 @@ class HookQueue:
         self,
         hook: HookSettings,
         backlog: HookBacklog,
-        deliver: Callable[[Happening, int], Awaitable[str]],
+        deliver: Callable[[Happening, int], Awaitable[DeliveryFailure | None]],
         changed: Callable[[], None],
         log: Log,
     ) -> None:
@@ -60,6 +61,7 @@ class HookQueue:
         self._deliver, self._changed, self._log = deliver, changed, log
         self._news = asyncio.Event()
         self._sent_s: deque[float] = deque(maxlen=hook.rate[0])
+        self._paused_until_s = 0.0
         self.counts: Counter[str] = Counter()
         self.problem = ""
 
@@ -86,7 +88,10 @@ class HookQueue:
     async def try_once(self, happening: Happening) -> str:
         """Deliver a message now; return why that failed."""
         dropped = self.backlog.dropped
-        self.problem = problem = await self._deliver(happening, dropped)
+        failure = await self._deliver(happening, dropped)
+        self.problem = problem = failure.reason if failure else ""
+        if failure and failure.retry_after_s:
+            self._paused_until_s = time.monotonic() + failure.retry_after_s
         self.counts["failed" if problem else "sent"] += 1
         if problem:
             self._log.write("warn", "a hook failed", [("hook", self.hook.name), ("why", problem)])
@@ -109,6 +114,9 @@ class HookQueue:
         pause_s = 0
         for _ in range(1 + self.hook.retries):
             await asyncio.sleep(pause_s)
+            # Retry-After applies to the receiver, so it also delays the following messages.
+            while (wait_s := self._paused_until_s - time.monotonic()) > 0:
+                await asyncio.sleep(wait_s)
             if not await self.try_once(happening):
                 return
             pause_s = min(2 * pause_s or 1, PAUSE_MAX_S)
