@@ -34,6 +34,8 @@ def found(directory: Path, text: str, severity: str = "fault") -> list[str]:
         ("http_prot = 1", "Write http_port"),
         ("http_anonymous = admin", "watch, none"),
         ("http_names = https://a", "without scheme and port"),
+        ("http_path = /ops", "Set http_proxy = true and http_names"),
+        ("http_path = https://a/ops", "http_path = /supvisors"),
         ("http_key = /k", "Add http_certificate"),
         pytest.param(f"{TLS}none.key", "cannot be read", marks=pytest.mark.needs("openssl")),
         pytest.param(f"{TLS}open.key", "chmod 600", marks=pytest.mark.needs("openssl")),
@@ -47,6 +49,22 @@ def found(directory: Path, text: str, severity: str = "fault") -> list[str]:
         (f"{HOOK}on = warnings\nprocess = a:b", "does not apply"),
         (f"{HOOK}template = $colour", "there is no $colour"),
         (f"{HOOK}template = 5 %", "%% for a percent sign"),
+        (HOOK + 'template = {"text": "$text, see #ops"}', "\\u0023"),
+        (HOOK + 'template = {"text": "$text ; $id"}', "not valid JSON"),
+        (HOOK + 'template = {"text": $text}', "not valid JSON"),
+        (HOOK + 'template = {"value": NaN}', "not valid JSON"),
+        (HOOK + "template = {\ncontent_type = application/ld+JSON; a=b", "not valid JSON"),
+        (f"{HOOK}template = $text", "set content_type"),
+        ('[supvisors_hook:h]\ncommand = cat\ntemplate = {"a": "b #c"}', "not valid JSON"),
+        (f"{HOOK}headers = A: sesame\n  sesame", "header 2 is not"),
+        (f"{HOOK}headers = A: sesame\u20ac", "ASCII"),
+        (f"{HOOK}headers = A: sesame\n  a: sesame", "header 2 repeats"),
+        (f"{HOOK}headers = A: sesame%s", "%% for a percent sign"),
+        (f"{HOOK}headers = A: sesame\n  content-type: a/b", "content_type"),
+        (f"{HOOK}header = A: sesame", "Write headers"),
+        (f"{HOOK}headers = A: b\nAuthorization: sesame", "no such option"),
+        (f"{HOOK}url = http://a:b@c/\nheaders = authorization: sesame", "Remove one"),
+        ("[supvisors_hook:h]\ncommand = cat\nheaders = A: sesame", "use url"),
         (f"{HOOK}rate = 0/s", "10/min"),
         (f"{HOOK}secret_file = %(here)s/open.key", "chmod 600"),
         ("[supvisors_hook:h]\ncommand = no-such-program", "whole path"),
@@ -59,6 +77,7 @@ def test_a_mistake_has_its_line_and_its_cure(tmp_path: Path, text: str, words: s
     write(tmp_path, "secret", "open.key").chmod(0o644)
     (fault,) = found(tmp_path, f"http_port = {free_port()}\n{text}")
     assert words in fault
+    assert "sesame" not in fault
     assert fault.split(":")[1].isdigit()
 
 

@@ -10,7 +10,9 @@ from xmlrpc.client import Fault, ServerProxy
 import pytest
 
 from supvisors.api.roles import Role
-from supvisors.web.http.access import REFUSAL_S
+from supvisors.config.http import parse_http
+from supvisors.system.log import Log
+from supvisors.web.http.access import REFUSAL_S, AccessControl
 from tests.cli.harness import run
 from tests.ports import free_port
 from tests.web.harness import Host, until
@@ -104,6 +106,22 @@ def test_only_the_unix_socket_gives_links(fresh: Host) -> None:
 )
 def test_a_foreign_host_is_misdirected(host: Host, name: str) -> None:
     host.alice.get("status", Host=name).refuses(421, f"'{name}'", "127.0.0.1", "http_names")
+
+
+@pytest.mark.parametrize("method", ["GET", "HEAD", "OPTIONS"])
+@pytest.mark.parametrize("ending", ["HTTP/1.0", "HTTP/1.1\r\nHost: supvisors.default.svc:80"])
+def test_only_health_checks_accept_any_host(host: Host, method: str, ending: str) -> None:
+    host.anonymous.wait_ready()
+    for path, status in {"/healthz": 200, "/readyz": 200, "/metrics": 421, "/": 421}.items():
+        with host.anonymous.connect() as sock:
+            sock.sendall(f"{method} {path} {ending}\r\n\r\n".encode())
+            assert int(sock.recv(1000).split()[1]) == status, path
+
+
+def test_the_sign_in_link_includes_the_sub_path_of_the_proxy() -> None:
+    options = {"http_proxy": "true", "http_names": "ops.example.org", "http_path": "/a/b/"}
+    access = AccessControl(parse_http(options, {}, lambda _: ("", None)), None, Log())
+    assert access.make_link("ann", Role.WATCH).startswith("https://ops.example.org/a/b/#t=")
 
 
 @pytest.mark.parametrize("origin", ["https://evil.example", "null", "http://127.0.0.1:1"])

@@ -95,6 +95,7 @@ def test_without_its_agent_the_door_shows_nothing_stale(host: Host) -> None:
             answer.refuses(503, "agent")
             assert answer.headers["retry-after"] == "1"
         assert host.alice.get("/healthz").status == 200
+        assert host.anonymous.call("OPTIONS", "/readyz").status == 503
         assert (host.alice.metric("agent_up"), host.alice.metric("is_master")) == (0, None)
         host.alice.post("processes/radio/stop", Idempotency_Key="k").refuses(503)
         supervisor.startProcess("radio")

@@ -8,6 +8,7 @@ import re
 import signal
 import time
 from typing import Any
+from urllib.parse import urljoin
 
 import pytest
 
@@ -119,6 +120,15 @@ def test_the_pages_of_the_history_add_up(host: Host) -> None:
     assert states(radio)[-4:] == POKED
     assert all("radio" in str(each) for each in radio)
     assert host.anonymous.get("history?until=1h").json["items"] == []
+
+
+def test_links_stay_below_the_sub_path_of_a_proxy(host: Host) -> None:
+    host.poke()
+    base = "https://ops.example.org/sub/path/"
+    link = wait_for(lambda: host.anonymous.get("history?limit=1").json["next"])
+    assert urljoin(f"{base}api/v1/history?limit=1", link).startswith(f"{base}api/v1/history?")
+    (server,) = host.anonymous.get("openapi.json").json["servers"]
+    assert urljoin(f"{base}api/v1/openapi.json", server["url"]) == base
 
 
 def test_what_comes_with_the_stop_of_the_agent_is_told_by_the_next_one(host: Host) -> None:

@@ -1,9 +1,12 @@
 // Values in the local storage of the browser. All tabs of one door share them.
 import { type Signal, signal } from "@preact/signals";
 
+/** "" or a sub-path such as "alpha/". A proxy may publish several hosts under one origin. */
+const BASE = new URL(".", location.href).pathname.slice(1);
+
 /** Returns a signal that outlives the tab; "" stands for no value. */
 export function stored(name: string): Signal<string> {
-  const key = `supvisors.${name}`;
+  const key = `${BASE}supvisors.${name}`;
   const value = signal("");
   try {
     value.value = localStorage.getItem(key) ?? "";

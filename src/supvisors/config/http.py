@@ -38,6 +38,7 @@ class HttpSettings:
 
     Attributes:
         port: None for no door.
+        path: the sub-path at the proxy, such as `/supvisors`; '' for none.
         anonymous: callers on loopback may watch without a token; never behind a proxy.
     """
 
@@ -47,11 +48,12 @@ class HttpSettings:
     key: str | None
     proxy: bool
     names: tuple[str, ...]
+    path: str
     anonymous: bool
 
     @property
     def url(self) -> str:
-        """Where a browser finds the door."""
+        """The origin at which a browser finds the HTTP server, without `path`."""
         if self.proxy and self.names:
             return f"https://{_in_url(self.names[0])}"
         host = LOOPBACK if ipaddress.ip_address(self.host).is_unspecified else self.host
@@ -79,6 +81,13 @@ def _read_host_names(text: str) -> tuple[str, ...]:
     return names
 
 
+def _read_url_path(text: str) -> str:
+    if not re.fullmatch(r"(/[A-Za-z0-9_~-][A-Za-z0-9_.~-]*)+/?|/", text):
+        raise ValueError("not the path of a URL")
+    return text.rstrip("/")
+
+
+_PATH = OptionKind(_read_url_path, "a path of letters, digits and _.~-", "/supvisors")
 _HOST = OptionKind(_read_host, "one IP address of this host, or 0.0.0.0 for all", "192.0.2.1")
 _NAMES = OptionKind(
     _read_host_names, "host names without scheme and port, separated by commas", "ops.example.org"
@@ -92,6 +101,7 @@ HTTP_OPTIONS: Final = (
     Option("http_key", path_kind("door.key"), None, "Private key of that certificate, PEM."),
     Option("http_proxy", BOOLEAN, False, "A reverse proxy does TLS; every caller needs a token."),
     Option("http_names", _NAMES, (), "Host names by which the door is reached."),
+    Option("http_path", _PATH, "", "Sub-path at the reverse proxy, for sign-in links."),
     Option("http_anonymous", _ANONYMOUS, True, "Role of a caller on loopback without a token."),
 )
 
@@ -114,6 +124,9 @@ def parse_http(
             reading.refuse(one, f"TLS needs {other} too", f"Add {other}, or remove {one}")
     if settings.port in _ports_of_agents(options, where):
         reading.refuse("http_port", "agents use this port", "Choose another one, for example 65080")
+    if settings.path and not (settings.proxy and settings.names):
+        problem = "it applies only to the URL of a reverse proxy"
+        reading.refuse("http_path", problem, "Set http_proxy = true and http_names, or remove it")
     is_private = settings.proxy or "http_certificate" in ours
     if not is_private and not ipaddress.ip_address(settings.host).is_loopback:
         reading.refuse(

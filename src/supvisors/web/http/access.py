@@ -143,7 +143,7 @@ class AccessControl:
         """Return a link with a new ticket. It is in the fragment, which reaches no log."""
         ticket = secrets.token_urlsafe(16)
         self._tickets.put(digest_of(ticket), (user, role))
-        return f"{self._settings.url}/#t={ticket}"
+        return f"{self._settings.url}{self._settings.path}/#t={ticket}"
 
     def open_session(self, request: HTTPConnection, ticket: str) -> HttpCaller:
         """Swap a ticket for a session; raise `HttpError` for a used or an old one."""

@@ -25,7 +25,7 @@ from supvisors.api.table import PREFIX
 from supvisors.config.http import HttpSettings
 from supvisors.system.log import Log
 from supvisors.web.http.access import AccessControl, HttpCaller
-from supvisors.web.http.origins import check_origin
+from supvisors.web.http.origins import check_host, check_origin
 from supvisors.web.problems import MEDIA_TYPE, HttpError
 
 SECURITY_HEADERS: Final = (
@@ -41,6 +41,9 @@ SECURITY_HEADERS: Final = (
     (b"cache-control", b"no-store"),
 )
 
+#: Load balancers request these without `Host` or with a name of their own, and HAProxy uses the
+#: method OPTIONS by default. The responses show nothing but availability, so any name will do.
+HEALTH_PATHS: Final = ("/healthz", "/readyz")
 
 Handler = Callable[[Request], Awaitable[ASGIApp]]
 
@@ -73,9 +76,10 @@ class _Path:
 
     async def __call__(self, scope: Scope, receive: Receive, send: Send) -> None:
         request = Request(scope, receive)
-        route = self._routes.get("GET" if request.method == "HEAD" else request.method)
+        like_get = ("HEAD", "OPTIONS") if scope["path"] in HEALTH_PATHS else ("HEAD",)
+        route = self._routes.get("GET" if request.method in like_get else request.method)
         if route is None:
-            allowed = ", ".join([*self._routes, *(["HEAD"] if "GET" in self._routes else [])])
+            allowed = ", ".join([*self._routes, *(like_get if "GET" in self._routes else ())])
             text = f"{scope['path']} takes {allowed}, not {request.method}"
             raise HttpError("METHOD_NOT_ALLOWED", text, {"Allow": allowed})
         if route.role is None:
@@ -121,7 +125,10 @@ class HttpApp:
             await send(message)
 
         try:
-            check_origin(HTTPConnection(scope), self._settings)
+            request = HTTPConnection(scope)
+            if scope["path"] not in HEALTH_PATHS:
+                check_host(request, self._settings)
+            check_origin(request, self._settings)
             await self._router(scope, receive, send_safely)
             return
         except (ClientDisconnect, asyncio.CancelledError):  # the caller has left, or the door ends
@@ -147,4 +154,5 @@ def _bearer(request: Request) -> str | None:
 
 
 async def _not_found(scope: Scope, _receive: Receive, _send: Send) -> None:
-    raise HttpError("NOT_FOUND", f"no route is {scope['path']}: see {PREFIX}/openapi.json")
+    fix = f"see {PREFIX}/openapi.json; a proxy must remove its sub-path from requests"
+    raise HttpError("NOT_FOUND", f"no route is {scope['path']}: {fix}")

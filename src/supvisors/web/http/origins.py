@@ -25,18 +25,23 @@ def is_loopback(address: str) -> bool:
     return bool(address) and ipaddress.ip_address(address.removeprefix(_MAPPED)).is_loopback
 
 
-def check_origin(request: HTTPConnection, settings: HttpSettings) -> None:
-    """Raise `HttpError` for a request that a page of another site may have made.
+def check_host(request: HTTPConnection, settings: HttpSettings) -> None:
+    """Raise `HttpError` unless `Host` is a name of this server, to prevent DNS rebinding.
 
     The port in `Host` does not count: a tunnel changes it, and rebinding needs a foreign name.
     """
-    headers, scope = request.headers, request.scope
-    host = headers.get("host", "").lower()
-    reached = (scope.get("server") or (settings.host,))[0].removeprefix(_MAPPED)
+    host = request.headers.get("host", "").lower()
+    reached = (request.scope.get("server") or (settings.host,))[0].removeprefix(_MAPPED)
     names = dict.fromkeys([*settings.names, reached, "127.0.0.1", "localhost", "::1"])
     if _name_in(host) not in names:
         problem = f"this door is called {', '.join(names)}, not '{host}'"
         raise HttpError("MISDIRECTED_REQUEST", f"{problem}: add a name of yours to http_names")
+
+
+def check_origin(request: HTTPConnection, settings: HttpSettings) -> None:
+    """Raise `HttpError` for a request that a page of another site may have made."""
+    headers, scope = request.headers, request.scope
+    host = headers.get("host", "").lower()
     ours = f"{'https' if settings.proxy or settings.certificate else 'http'}://{host}"
     allowed = {
         ours,

@@ -16,7 +16,6 @@ from starlette.requests import Request
 from starlette.types import ASGIApp
 
 from supvisors.api.desk import as_json
-from supvisors.api.table import PREFIX
 from supvisors.web.agent_link import AgentLink
 from supvisors.web.feed import selection
 from supvisors.web.feed.feed import Feed
@@ -75,7 +74,8 @@ class EventRoutes:
         link = None
         if rest is not None:
             further = {**query, "after": str(rest[0]), "since": rest[1] + 1, "until": until_ms}
-            link, until_ms = f"{PREFIX}/history?{urlencode(further, doseq=True)}", rest[1]
+            # The link is relative, because a proxy may publish the API below any path.
+            link, until_ms = f"history?{urlencode(further, doseq=True)}", rest[1]
         entries += await self._happenings(wanted.filter, since_ms, until_ms)
         items = [item for _, item in sorted(entries, key=lambda entry: entry[0])]
         return compressed(request, as_json({"items": items, "next": link}) + b"\n")

@@ -54,6 +54,8 @@ def document() -> _Json:
     return {
         "openapi": "3.1.0",
         "info": {"title": "Supvisors", "version": API_VERSION, "description": _DESCRIPTION},
+        # Relative to this document, because a proxy may publish the API below any path.
+        "servers": [{"url": "../.."}],
         "paths": paths,
         "components": {"schemas": schemas, "securitySchemes": {"token": bearer}},
     }

@@ -46,7 +46,7 @@ class HistoryItem(_Item, total=False):
 
 
 class HistoryPage(TypedDict):
-    """A page of the past, the oldest first. `next` is the URL of the next page."""
+    """A page of history, oldest first. `next` is the next page's URL, relative to the request."""
 
     items: list[HistoryItem]
     next: str | None

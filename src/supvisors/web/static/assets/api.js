@@ -1,5 +1,5 @@
 // Shows the routes, and calls them with the token of the page. Every text becomes a text node.
-const SESSION = "supvisors.session";
+const SESSION = `${new URL(".", location.href).pathname.slice(1)}supvisors.session`;
 
 async function get(path) {
   const headers = { Accept: "application/json" };
