@@ -39,3 +39,19 @@ def test_endless_work_and_too_much_work_are_refused() -> None:
     *endless, last = asyncio.run(flood())
     assert all("no result within 0.1 s" in text for text in endless)
     assert "try again later" in last
+
+
+def test_a_caller_with_a_full_queue_delays_another_caller_by_one_computation() -> None:
+    finished: list[str] = []
+
+    async def compute(worker: ForkedWorker, caller: str) -> None:
+        await worker.compute(int, caller)
+        finished.append(caller)
+
+    async def flood() -> None:
+        worker = ForkedWorker(timeout_s=600)
+        callers = ["anonymous"] * WAITING_MAX + ["alice"]
+        await asyncio.gather(*(compute(worker, caller) for caller in callers))
+
+    asyncio.run(flood())
+    assert finished.index("alice") == 1

@@ -6,13 +6,16 @@ import asyncio
 import re
 import select
 import socket
+import threading
 import time
+from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack, suppress
 from pathlib import Path
 
 import pytest
 from starlette.requests import Request
 
+from supvisors.agent.forked import WAITING_MAX
 from supvisors.web import limits
 from supvisors.web.problems import HttpError
 from supvisors.web.routes.service import asset_routes
@@ -157,6 +160,23 @@ def test_callers_without_a_token_leave_room_for_the_others(host: Host) -> None:
         assert host.alice.get("me").status == 200
     wait_for(lambda: host.alice.metric("readers", kind="ndjson") == 0)
     wait_for(lambda: host.anonymous.get("me").status == 200)
+
+
+def test_anonymous_dry_runs_leave_room_for_a_caller_with_a_token(host: Host) -> None:
+    path, statuses, is_over = "addresses/alpha/loss", set[int](), threading.Event()
+
+    def flood() -> None:
+        while not is_over.is_set():
+            statuses.add(host.anonymous.get(path).status)
+
+    with ThreadPoolExecutor(3 * WAITING_MAX) as pool:
+        for _ in range(3 * WAITING_MAX):
+            pool.submit(flood)
+        try:
+            wait_for(lambda: 503 in statuses, "the anonymous queue is full")
+            assert [host.alice.get(path).status for _ in range(5)] == [200] * 5
+        finally:
+            is_over.set()
 
 
 def test_strangers_that_never_read_make_room(host: Host) -> None:

@@ -81,7 +81,7 @@ class CommandRunner:
             case commands.Deferred():
                 self.defer(call, result)
             case commands.Computation():
-                task = asyncio.create_task(self._compute(result, call.reply))
+                task = asyncio.create_task(self._compute(result, call.reply, call.by))
                 self._computing.add(task)
                 task.add_done_callback(self._computing.discard)
             case commands.ForDoor():
@@ -106,8 +106,8 @@ class CommandRunner:
         except commands.CommandRejectedError as refused:
             reply(fault=refused.fault, text=refused.text)
 
-    async def _compute(self, command: commands.Computation, reply: Reply) -> None:
+    async def _compute(self, command: commands.Computation, reply: Reply, by: str) -> None:
         try:
-            reply(result=await self._worker.compute(command.work))
+            reply(result=await self._worker.compute(command.work, by))
         except commands.CommandRejectedError as refused:
             reply(fault=refused.fault, text=refused.text)

@@ -17,6 +17,7 @@ import os
 import signal
 import socket
 import traceback
+from collections import Counter
 from collections.abc import Callable
 from typing import Final, NoReturn
 
@@ -25,30 +26,37 @@ from supvisors.commands import CommandRejectedError
 
 #: Below the time that supervisord gives a call.
 TIMEOUT_S: Final = 9
+#: Computations of one caller that may wait or run at the same time.
 WAITING_MAX: Final = 8
 NICENESS: Final = 5
 _FIRST_OWN_FD: Final = 3
 
 
 class ForkedWorker:
-    """Computes one result after the other."""
+    """Computes one result after the other. Callers take turns, so none can starve the others."""
 
     def __init__(self, timeout_s: float = TIMEOUT_S) -> None:
         self._timeout_s = timeout_s
         self._turn = asyncio.Lock()
-        self._waiting_count = 0
+        self._caller_turns: dict[str, asyncio.Lock] = {}
+        self._waiting_counts: Counter[str] = Counter()
 
-    async def compute(self, work: Callable[[], object]) -> object:
+    async def compute(self, work: Callable[[], object], caller: str = "") -> object:
         """Return the result of a function, in values that JSON has.
+
+        Args:
+            caller: the name of the caller. All callers without a name share one queue.
 
         Raises:
             CommandRejectedError: by the function; or it failed, took too long, or could not begin.
         """
-        if self._waiting_count >= WAITING_MAX:
-            raise CommandRejectedError(UNAVAILABLE, f"{WAITING_MAX} dry runs wait: try again later")
-        self._waiting_count += 1
+        if self._waiting_counts[caller] >= WAITING_MAX:
+            text = f"{WAITING_MAX} dry runs of this caller are already waiting: try again later"
+            raise CommandRejectedError(UNAVAILABLE, text)
+        self._waiting_counts[caller] += 1
+        caller_turn = self._caller_turns.setdefault(caller, asyncio.Lock())
         try:
-            async with asyncio.timeout(self._timeout_s), self._turn:
+            async with asyncio.timeout(self._timeout_s), caller_turn, self._turn:
                 refusal, result = json.loads(await _in_fork(work))
         except TimeoutError:
             text = f"the dry run has no result within {self._timeout_s:g} s: try a smaller part"
@@ -57,7 +65,9 @@ class ForkedWorker:
             text = f"the dry run failed ({error}): see 'supervisorctl tail supvisors'"
             raise CommandRejectedError("FAILED", text) from error
         finally:
-            self._waiting_count -= 1
+            self._waiting_counts[caller] -= 1
+            if not self._waiting_counts[caller]:
+                del self._waiting_counts[caller], self._caller_turns[caller]
         if refusal:
             raise CommandRejectedError(*refusal)
         return result

@@ -92,14 +92,14 @@ class AgentLink:
         return answer.result() if answer.done() else _unanswered(number)
 
     async def ask(
-        self, method: str, *params: Any, shape: Any = Any, role: Role = Role.WATCH
+        self, method: str, *params: Any, shape: Any = Any, role: Role = Role.WATCH, by: str = ""
     ) -> Any:
         """Return the result of a query, as far as the role may see it.
 
         Raises:
             HttpError: with its fault.
         """
-        answer = await self.call(method, params, role=role)
+        answer = await self.call(method, params, by, role=role)
         if answer.fault:
             raise HttpError(answer.fault, answer.text)
         return msgspec.json.decode(answer.result, type=shape)

@@ -38,8 +38,9 @@ class CommandGateway:
 
     async def ask(self, caller: HttpCaller, spec: CommandSpec, values: Mapping[str, Any]) -> Any:
         """Return the result of a question, as a value for `as_json`."""
+        by = f"{caller.name} by http"
         return await self._agent.ask(
-            spec.name, *values.values(), shape=msgspec.Raw, role=caller.role
+            spec.name, *values.values(), shape=msgspec.Raw, role=caller.role, by=by
         )
 
     async def order(
