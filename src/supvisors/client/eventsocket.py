@@ -122,12 +122,18 @@ def endpoint_of(host: str, event_port: int) -> str:
 
 
 def connected(
-    context: zmq.Context[Any], endpoint: str, curve: Curve | None = None, kind: int = zmq.SUB
+    context: zmq.Context[Any],
+    endpoint: str,
+    curve: Curve | None = None,
+    kind: int = zmq.SUB,
+    queue_length: int | None = None,
 ) -> zmq.Socket[bytes]:
     """A socket that is being connected; its owner closes it.
 
     Args:
         kind: SUB, or XSUB for dialect 2: see `set_topic`.
+        queue_length: the most messages that ZeroMQ receives ahead of the reader; None for the
+            default in `SOCKET_OPTIONS`.
 
     Raises:
         ValueError: the keys are none.
@@ -136,6 +142,8 @@ def connected(
     try:
         for option, value in SOCKET_OPTIONS.items():
             sub.setsockopt(option, value)
+        if queue_length is not None:
+            sub.setsockopt(zmq.RCVHWM, queue_length)
         sub.setsockopt(zmq.IPV6, "[" in endpoint)
         if curve is not None:
             curve.apply(sub)

@@ -33,6 +33,9 @@ IDEMPOTENCY_KEYS_MAX: Final = 10_000
 #: The ring from which a reader resumes without a snapshot.
 RING_MESSAGES_MAX: Final = 20_000
 RING_BYTES_MAX: Final = 16_000_000
+#: Events that were received from the agent and not processed yet: of the mirror, and of a replay.
+EVENT_QUEUE_BYTES_MAX: Final = 16 * 1024 * 1024
+REPLAY_QUEUE_BYTES_MAX: Final = 256 * 1024
 #: A reader that falls behind by so much is ended.
 BEHIND_MESSAGES_MAX: Final = 10_000
 BEHIND_BYTES_MAX: Final = 4 * 1024 * 1024

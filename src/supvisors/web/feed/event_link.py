@@ -1,7 +1,7 @@
 """A synchroniser on the agent's event port, read one message at a time.
 
 Must not touch: what a notification means.
-Invariants: nothing is read before somebody asks, so a slow reader fills no memory. The
+Invariants: unprocessed messages are limited in bytes, and the rest waits in the agent. The
 synchroniser outlives the socket, and repairs what it missed in between.
 Tests: tests/web/test_feed.py, tests/web/test_streams.py.
 """
@@ -10,6 +10,7 @@ from __future__ import annotations
 
 import asyncio
 import time
+from collections import deque
 from collections.abc import Iterable
 from typing import Any, Final
 
@@ -23,16 +24,27 @@ from supvisors.wire.sync.synchroniser import Synchroniser
 
 #: How long messages are read in a row before the loop may do something else.
 TURN_S: Final = 0.005
+#: ZeroMQ's own queue counts messages of any size, so it is kept short.
+SOCKET_QUEUE_LENGTH: Final = 32
+#: The memory of a queued frame, apart from its data.
+FRAME_BYTES: Final = 64
 
 
 class EventLink:
     """One client of the event port.
 
+    Args:
+        queue_bytes_max: how much is received ahead of the reader, to absorb a burst.
+
     Attributes:
         heard_s: when the last message came, on `time.monotonic`.
     """
 
-    def __init__(self, context: zmq.Context[Any], machine: Synchroniser, log: Log) -> None:
+    def __init__(
+        self, context: zmq.Context[Any], machine: Synchroniser, log: Log, queue_bytes_max: int
+    ) -> None:
+        self._queue: deque[list[bytes]] = deque()
+        self._free_bytes = queue_bytes_max
         self._context, self._machine, self._log = context, machine, log
         self._socket: zmq.Socket[bytes] | None = None
         self._fd = -1
@@ -43,7 +55,8 @@ class EventLink:
 
     def connect(self, port: int) -> None:
         """Connect, with all subscriptions of before."""
-        self._socket = connected(self._context, endpoint_of(LOCALHOST, port), kind=zmq.XSUB)
+        endpoint = endpoint_of(LOCALHOST, port)
+        self._socket = connected(self._context, endpoint, None, zmq.XSUB, SOCKET_QUEUE_LENGTH)
         self._fd = int(self._socket.getsockopt(zmq.FD))
         for topic in self._topics:
             set_topic(self._socket, zmq.SUBSCRIBE, topic)
@@ -58,6 +71,8 @@ class EventLink:
             asyncio.get_running_loop().remove_reader(self._fd)
             self._socket.close()
             self._socket = None
+        while self._queue:
+            self._free_bytes += _size_of(self._queue.pop())
 
     async def read(self) -> list[Notification]:
         """Wait for the next message; return what it tells, which may be nothing."""
@@ -71,14 +86,25 @@ class EventLink:
 
     def read_now(self) -> list[Notification] | None:
         """Return what the next message tells, None when none is there."""
-        if self._socket is None or not int(self._socket.getsockopt(zmq.EVENTS)) & zmq.POLLIN.value:
+        self._receive()
+        if not self._queue:
             return None
-        frames, self.heard_s = self._socket.recv_multipart(zmq.NOBLOCK), time.monotonic()
+        frames, self.heard_s = self._queue.popleft(), time.monotonic()
+        self._free_bytes += _size_of(frames)
         try:
             return self._perform(self._machine.receive(self.heard_s, frames))
         except WireError as error:
             self._log.write("warn", "a message of the event port is dropped", [("why", error)])
             return []
+
+    def _receive(self) -> None:
+        for _ in range(SOCKET_QUEUE_LENGTH):
+            if self._socket is None or self._free_bytes <= 0:
+                return
+            if not int(self._socket.getsockopt(zmq.EVENTS)) & zmq.POLLIN.value:
+                return
+            self._queue.append(self._socket.recv_multipart(zmq.NOBLOCK))
+            self._free_bytes -= _size_of(self._queue[-1])
 
     async def _wait(self) -> None:
         self._news.clear()
@@ -112,3 +138,7 @@ class EventLink:
                 case _:
                     news.append(output)
         return news
+
+
+def _size_of(frames: list[bytes]) -> int:
+    return sum(len(frame) + FRAME_BYTES for frame in frames)

@@ -58,7 +58,7 @@ class Feed:
         self._log, self._observe = log, observe
         self._context = zmq.Context()
         self._machine = Synchroniser(secrets.token_hex(8))
-        self._link = EventLink(self._context, self._machine, log)
+        self._link = EventLink(self._context, self._machine, log, limits.EVENT_QUEUE_BYTES_MAX)
         self._port: int | None = None
         self._replays = defaultdict[str, asyncio.Semaphore](
             lambda: asyncio.Semaphore(limits.REPLAYS_MAX)
@@ -131,7 +131,8 @@ class Feed:
         try:
             self.check_joined()
             assert self._port is not None, "a joined feed has its port"
-            with contextlib.closing(EventLink(self._context, machine, self._log)) as link:
+            link = EventLink(self._context, machine, self._log, limits.REPLAY_QUEUE_BYTES_MAX)
+            with contextlib.closing(link):
                 link.connect(self._port)
                 yield link
         finally:
