@@ -24,7 +24,7 @@ from supvisors.core.outputs import Publish
 from supvisors.journal import Journal, JournalLimits
 from supvisors.keys import KeyKind, Keys, KeyStore
 from supvisors.model import ProcessEvent, ProcessFacts, ProcessState
-from supvisors.publisher import HOST, ClientAuth, Port
+from supvisors.publisher import HOST, ClientAuth, CurvePort, Port
 from supvisors.publisher.service import EventService
 from supvisors.system.log import Log
 from supvisors.wire.requests import TOPICS
@@ -140,7 +140,7 @@ def _opened(
     port = probe.bind_to_random_port(f"tcp://{HOST}")
     probe.close(linger=0)
     time.sleep(0.1)
-    opened = Port(door.context if door else context, HOST, port, door)
+    opened = CurvePort(HOST, port, door) if door else Port(HOST, port)
     journal = None
     if "journal" in words:
         deliver = asyncio.get_running_loop().call_soon_threadsafe
@@ -167,7 +167,9 @@ async def _joined(bare: Any, events: EventService | None, words: list[str], clie
         return
     assert events is not None
     topics = _topics(words[0])
-    registrations = events._publisher.ports[0]._registrations
+    (opened,) = events._publisher.ports
+    assert isinstance(opened, Port | CurvePort)
+    registrations = opened._registrations
     while not all(registrations._counts[topic] == clients for topic in topics):
         await asyncio.sleep(0.01)
 

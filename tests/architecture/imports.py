@@ -108,7 +108,7 @@ ALLOWED = {
         "api client config model shared state.tokens system wire",
         "h11 msgspec prometheus_client starlette uvicorn wsproto zmq",
     ),
-    "recording": _allow("core.outputs journal model publisher system wire", "msgspec zmq"),
+    "recording": _allow("core.outputs journal model publisher system wire", "msgspec"),
     "top": _allow(
         "api cli.commands.plans cli.commands.why cli.errors cli.remote cli.show client model "
         "shared utils wire",

@@ -327,10 +327,10 @@ def test_it_hints_otherwise_when_there_is_only_silence(publisher: Publisher) -> 
 
 
 def cut_late(it: Stage) -> None:
-    """Turn as a publisher that is busy: who is too many has subscribed before he is cut."""
-    connections = it.port._connections
-    has_subscribed = len(connections._named.keys() - connections._ending) > port.CONNECTIONS_MAX
-    connections._places = port.CONNECTIONS_MAX + (not has_subscribed)
+    """Disconnect the surplus client only after it has subscribed, as the CURVE port may do."""
+    for client in list(it.port._connections.values())[3:]:
+        if client.fd in it.port._registrations._topics:
+            it.port._disconnect(client)
     it.turn()
 
 
@@ -338,6 +338,7 @@ def cut_early(it: Stage, door: socket.socket) -> None:
     """Lead who is at the door to the publisher, which cuts before any word of his arrives."""
     if select.select([door], [], [], 0)[0]:
         with door.accept()[0] as here, socket.create_connection((HOST, it.port_number)) as there:
+            it.until(lambda: select.select([there], [], [], 0)[0])
             while said := there.recv(4096):
                 with suppress(ConnectionError):  # the command has ended
                     here.sendall(said)
@@ -347,7 +348,7 @@ def cut_early(it: Stage, door: socket.socket) -> None:
 @pytest.mark.parametrize("is_let_in_first", [True, False])
 def test_it_says_that_it_is_cut(monkeypatch: pytest.MonkeyPatch, is_let_in_first: bool) -> None:
     """This user has all places: whoever is the latest of his goes."""
-    monkeypatch.setattr(port, "CONNECTIONS_MAX", 3)
+    monkeypatch.setattr(port, "CONNECTIONS_MAX", 3 + is_let_in_first)
     with stage() as it, socket.create_server((HOST, 0)) as door:
         for _ in range(3):
             it.client(b"event")

@@ -11,8 +11,6 @@ from collections.abc import Callable
 from pathlib import Path
 from typing import Any, Final
 
-import zmq
-
 from supvisors.core.outputs import EventGap, Publish
 from supvisors.journal import Journal, JournalLimits
 from supvisors.model import (
@@ -117,17 +115,15 @@ class Site:
     async def _serve(self) -> None:
         self._loop = asyncio.get_running_loop()
         self._end = asyncio.Event()
-        context: zmq.Context[Any] = zmq.Context()
         log = Log()
         journal = None
         if self._state_dir is not None:
             deliver = self._loop.call_soon_threadsafe
             journal = Journal(str(self._state_dir), LIMITS, log, deliver)
-        self._events = EventService([Port(context, HOST, self.port)], journal, None, log)
+        self._events = EventService([Port(HOST, self.port)], journal, None, log)
         self._is_ready.set()
         await self._end.wait()
         self._events.close()
-        context.term()
 
 
 async def _as_coroutine(step: Callable[[], Any]) -> None:

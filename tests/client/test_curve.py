@@ -15,7 +15,7 @@ from supvisors.client import Curve, connect
 from supvisors.client.subscriber import SupvisorsEventInterface
 from supvisors.core.outputs import Publish
 from supvisors.keys import KeyKind, KeyStore, make_pair_file
-from supvisors.publisher import HOST, ClientAuth, Port
+from supvisors.publisher import HOST, ClientAuth, CurvePort
 from supvisors.publisher.service import EventService
 from supvisors.system.log import Log
 from tests.client.harness import BODIES, TIMEOUT_S
@@ -42,7 +42,7 @@ def test_who_has_a_key_comes_in_and_nobody_else(tmp_path: Path, context: zmq.Con
     async def story() -> None:
         log = Log()
         door = ClientAuth(str(state_dir), store.load(), "alpha", log)
-        events = EventService([Port(door.context, HOST, port, door)], None, door, log)
+        events = EventService([CurvePort(HOST, port, door)], None, door, log)
         try:
             events.publish(Publish(BODIES["supvisors"]))
             async with connect(port=port, curve=curve) as stream:

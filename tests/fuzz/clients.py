@@ -14,7 +14,7 @@ from typing import Final
 import zmq
 
 from supvisors.publisher import HOST
-from supvisors.publisher.port import MESSAGE_BYTES_MAX
+from supvisors.publisher.zmtp import MESSAGE_BYTES_MAX
 from supvisors.wire import encode
 from supvisors.wire.requests import BEAT, TOPICS, ReplayRequest, SnapshotRequest
 from tests.fuzz.door import Door, bend

@@ -5,7 +5,8 @@ from __future__ import annotations
 import contextlib
 import time
 from collections.abc import Callable, Iterator
-from typing import Any
+from concurrent.futures import ThreadPoolExecutor
+from typing import Any, TypeVar
 
 import zmq
 
@@ -26,11 +27,13 @@ from supvisors.publisher import HOST, Port, Publisher
 from supvisors.utils import PROCESS_EVENT_HEADER
 from supvisors.wire import header_of
 from tests.ports import free_port
+from tests.soak.peers import zmtp30
 
 #: Far above what any message takes, since the machine is shared.
 TIMEOUT_S = 120.0
 
 Socket = zmq.Socket[Any]
+T = TypeVar("T")
 
 
 def event(pid: int) -> ProcessEvent:
@@ -51,13 +54,12 @@ BODIES: list[Body] = [
 
 
 class Stage:
-    """A publisher, and the contexts of its side and of its clients."""
+    """A publisher, and the context of its clients."""
 
     def __init__(self, journal: Journal | None = None) -> None:
-        self.context: zmq.Context[Any] = zmq.Context()
         self.clients: zmq.Context[Any] = zmq.Context()
         self.port_number = free_port()
-        self.port = Port(self.context, HOST, self.port_number)
+        self.port = Port(HOST, self.port_number)
         self.publisher = Publisher([self.port], journal)
         self.meanwhile: Callable[[], None] = lambda: None
         self._seq = 0
@@ -101,6 +103,17 @@ class Stage:
             self.turn()
             time.sleep(0.001)
 
+    def during(self, blocking: Callable[[], T]) -> T:
+        """Return the result of a call that blocks until the publisher has done some work."""
+        with ThreadPoolExecutor(1) as pool:
+            result = pool.submit(blocking)
+            self.until(result.done)
+            return result.result()
+
+    def raw_client(self, *topics: bytes) -> zmtp30.Stream:
+        """Return a ZMTP 3.0 connection that has sent its subscriptions."""
+        return self.during(lambda: zmtp30.connected(self.port_number, *topics))
+
     def until_wanted(self, *topics: bytes) -> None:
         """Turn until clients have subscribed to each topic."""
         self.until(lambda: all(self.port.wants(topic) for topic in topics))
@@ -113,7 +126,6 @@ class Stage:
         for client in self._sockets:
             client.close()
         self.publisher.close()
-        self.context.term()
         self.clients.term()
 
 

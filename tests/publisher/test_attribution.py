@@ -26,7 +26,7 @@ class Peer:
     """A subscriber, and the first frames of all that it should be sent."""
 
     def __init__(self, it: Stage, number: int) -> None:
-        self.stream = zmtp30.connected(it.port_number)
+        self.stream = it.raw_client()
         self.topics: set[bytes] = set()
         self.expected: list[str] = []
         self.mark = b"mark %d" % number
@@ -70,7 +70,7 @@ class Peer:
 
 def say_what_is_no_subscription(it: Stage, chance: random.Random) -> None:
     if chance.random() < 0.5:
-        with zmtp30.connected(it.port_number) as stream:
+        with it.raw_client() as stream:
             for _ in range(chance.randrange(1, 4)):
                 stream.write(zmtp30.frame(b"hello"))
     else:
@@ -111,4 +111,4 @@ def test_each_is_sent_what_it_asked_for(seed: int) -> None:
         cut = [peer for peer in peers if not peer.has_all()]
         for peer in peers:
             peer.stream.close()
-    assert len(cut) < len(peers) / 2
+    assert not cut

@@ -16,9 +16,11 @@ import zmq
 
 from supvisors.keys import KeyKind, KeyStore
 from supvisors.model import SupvisorsState, SupvisorsStatus
-from supvisors.publisher import HOST, ClientAuth, Port, Publisher
-from supvisors.publisher.port import CONNECTIONS_MAX
+from supvisors.publisher import HOST, ClientAuth, CurvePort, Publisher
+from supvisors.publisher.port import CONNECTIONS_MAX, MESSAGES_PER_S_MAX
+from supvisors.publisher.zmtp import Violation
 from supvisors.wire import encode
+from supvisors.wire.requests import SnapshotRequest
 from tests.journal.harness import Heard
 from tests.ports import free_port
 from tests.publisher.harness import BODIES, TIMEOUT_S, Socket
@@ -47,19 +49,23 @@ class Site:
         directory = str(Path(self.store.directory).parent)
         self.auth = ClientAuth(directory, self.store.load(), "alpha", self.log)
         self.port_number = free_port()
-        self.port = Port(self.auth.context, HOST, self.port_number, self.auth)
+        self.port = CurvePort(HOST, self.port_number, self.auth)
         self.publisher = Publisher([self.port])
         self._clients: zmq.Context[zmq.Socket[bytes]] = zmq.Context()
         self._sockets: list[Socket] = []
 
-    def client(self, keys: Pair | None, server: str = "") -> Socket:
-        client: Socket = self._clients.socket(zmq.SUB)
+    def client(self, keys: Pair | None, server: str = "", kind: int = zmq.SUB) -> Socket:
+        client: Socket = self._clients.socket(kind)
         self._sockets.append(client)
         client.setsockopt(zmq.LINGER, 0)
         if keys is not None:
             client.curve_publickey, client.curve_secretkey = (key.encode() for key in keys)
             client.curve_serverkey = (server or self.public).encode()
-        client.subscribe(b"supvisors")
+        if kind == zmq.SUB:
+            client.subscribe(b"supvisors")
+        else:  # an XSUB client floods, and reads nothing
+            client.setsockopt(zmq.SNDHWM, 0)
+            client.setsockopt(zmq.RCVHWM, 1)
         client.connect(f"tcp://{HOST}:{self.port_number}")
         return client
 
@@ -135,6 +141,46 @@ def test_one_key_cannot_take_the_places_of_others(tmp_path: Path) -> None:
             for client in clients:
                 assert await site.hears(client)
             assert any(client.poll(0) for client in held)
+
+    asyncio.run(run())
+
+
+@pytest.mark.parametrize(
+    ("messages", "violation"),
+    [
+        ([b"hello"] * 2, Violation.NO_SUBSCRIPTION),
+        ([b"\x01%d" % number for number in range(300)], Violation.SUBSCRIPTIONS),
+        ([b"\x01%250d" % number for number in range(10)], Violation.SUBSCRIPTIONS),
+        ([b"\x01event"] * (MESSAGES_PER_S_MAX + 1), Violation.MESSAGE_RATE),
+    ],
+)
+def test_a_client_with_a_key_is_disconnected_for_a_flood(
+    tmp_path: Path, messages: list[bytes], violation: Violation
+) -> None:
+    async def run() -> None:
+        mine = pair()
+        async with opened(tmp_path, ("viewer", mine)) as site:
+            hostile = site.client(mine, kind=zmq.XSUB)
+            for message in messages:
+                hostile.send(message)
+            beside = site.client(mine)  # it may subscribe while the registrations are shifted
+            await site.until(lambda: site.port.cut_counts[violation])
+            assert await site.hears(beside)
+
+    asyncio.run(run())
+
+
+def test_a_client_with_a_key_is_disconnected_if_it_reads_no_responses(tmp_path: Path) -> None:
+    async def run() -> None:
+        mine, data = pair(), bytes(1_000_000)
+        async with opened(tmp_path, ("viewer", mine)) as site:
+            hostile = site.client(mine, kind=zmq.XSUB)
+            for number in range(60):
+                topic = SnapshotRequest(f"h{number}", 0, ("process",)).topic
+                hostile.send(b"\x01" + topic)
+                await site.until(lambda: site.port._requesters or site.port.cut_counts)
+                site.port.send((topic, b"{}", data), copy=False)
+            assert site.port.cut_counts[Violation.UNREAD]
 
     asyncio.run(run())
 

@@ -202,11 +202,13 @@ def test_200_clients_that_join_a_stream_miss_nothing() -> None:
 
         for number in range(200):
             joiners.append(Joiner(it, f"c{number}"))
+            it.publisher.batch()  # as the event service does
             for step in range(10):
                 it.publish(process(f"p{(number + step) % 500}", ProcessState.FATAL))
             published += 10
             it.turn()
             all_read()
+        it.publisher.batch()
         for _ in range(200):
             it.publish(process("p0"))
         published += 200

@@ -103,13 +103,11 @@ class Source:
 
 @contextmanager
 def opened(port: int, journal: Journal | None) -> Iterator[EventService]:
-    context: zmq.Context[Any] = zmq.Context()
-    events = EventService([Port(context, HOST, port)], journal, None, Heard())
+    events = EventService([Port(HOST, port)], journal, None, Heard())
     try:
         yield events
     finally:
         events.close()
-        context.term()
 
 
 async def until(condition: Any, client: Client) -> None:

@@ -12,7 +12,6 @@ import pytest
 from supvisors.publisher import port
 from supvisors.wire import encode
 from tests.publisher.harness import Stage, event, received, stage
-from tests.soak.peers import zmtp30
 
 
 @pytest.fixture
@@ -25,7 +24,7 @@ def it(monkeypatch: pytest.MonkeyPatch) -> Iterator[Stage]:
 def test_who_takes_nothing_of_what_waits_for_him_is_cut(it: Stage) -> None:
     good = it.client(b"event", hwm=0)
     it.until_wanted(b"event")
-    frozen = zmtp30.connected(it.port_number, b"event")
+    frozen = it.raw_client(b"event")
     it.until(lambda: it.port._registrations._counts[b"event"] == 2)
     count = 0
 
@@ -38,4 +37,7 @@ def test_who_takes_nothing_of_what_waits_for_him_is_cut(it: Stage) -> None:
     it.meanwhile = publish
     it.until(lambda: len(it.port._connections) == 1)
     frozen.close()
-    assert received(good, count) == [encode(event(number)) for number in range(1, count + 1)]
+    it.meanwhile = lambda: None
+    assert it.during(lambda: received(good, count)) == [
+        encode(event(number)) for number in range(1, count + 1)
+    ]

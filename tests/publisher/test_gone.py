@@ -20,7 +20,6 @@ def test_clients_of_a_host_that_is_gone_are_cut(monkeypatch: pytest.MonkeyPatch)
     monkeypatch.setattr(port, "STANDSTILL_MS", 3_000)  # instead of 40 s
     monkeypatch.setattr(port, "KEEPALIVE_S", 1)  # instead of 10 s
     net = Net(("alpha", "beta"))
-    ours: zmq.Context[Any] = zmq.Context()
     theirs: zmq.Context[Any] = zmq.Context()
     url = f"tcp://{net.ip('alpha')}:{EVENT_PORT}"
 
@@ -38,7 +37,7 @@ def test_clients_of_a_host_that_is_gone_are_cut(monkeypatch: pytest.MonkeyPatch)
 
     try:
         net.open()
-        opened = net.inside("alpha", lambda: Port(ours, net.ip("alpha"), EVENT_PORT))
+        opened = net.inside("alpha", lambda: Port(net.ip("alpha"), EVENT_PORT))
         busy = net.inside("beta", lambda: subscribed(b"event"))
         idle = net.inside("beta", lambda: subscribed(b"idle"))
         wait_for(lambda: turn() == 2 and busy.poll(0), "both are there")
@@ -49,5 +48,4 @@ def test_clients_of_a_host_that_is_gone_are_cut(monkeypatch: pytest.MonkeyPatch)
         opened.close()
     finally:
         net.close()
-        ours.destroy(0)
         theirs.destroy(0)

@@ -7,6 +7,7 @@ meanwhile.
 from __future__ import annotations
 
 import contextlib
+import os
 import resource
 import socket
 from collections.abc import Iterator
@@ -15,8 +16,9 @@ import pytest
 import zmq
 
 from supvisors.publisher import HOST
-from supvisors.publisher.port import CONNECTIONS_MAX, MESSAGE_BYTES_MAX
-from supvisors.publisher.registrations import NAMELESS_MAX, SUBSCRIPTIONS_MAX
+from supvisors.publisher.port import CONNECTIONS_MAX, MESSAGES_PER_S_MAX, QUEUED_BYTES_MAX
+from supvisors.publisher.registrations import SUBSCRIPTIONS_MAX
+from supvisors.publisher.zmtp import MESSAGE_BYTES_MAX, Violation
 from supvisors.wire import encode
 from supvisors.wire.requests import BEAT, TOPICS, SnapshotRequest
 from tests.intruder import NOBODY, connected_as_nobody
@@ -73,7 +75,9 @@ def old_client(it: Stage, *topics: bytes) -> socket.socket:
     raw.settimeout(30)
     raw.sendall(b"\xff" + b"\0" * 7 + b"\x01\x7f")
     raw.sendall(b"\x01\x02")
-    read_old(raw, b"\x7f\x03\x09")  # the end of the greeting, without which none goes on
+    it.during(
+        lambda: read_old(raw, b"\x7f\x03\x09")
+    )  # the end of the greeting, without which none goes on
     raw.sendall(b"\0\0")
     for topic in topics:
         raw.sendall(bytes([0, len(topic) + 1]) + b"\x01" + topic)
@@ -91,7 +95,7 @@ def read_old(raw: socket.socket, data: bytes) -> None:
 
 def test_old_clients_hear_what_they_want(it: Stage, good: Socket) -> None:
     everything, one = old_client(it, b"", b"event"), old_client(it, b"event")
-    it.until(lambda: it.port._registrations._nameless == 3)
+    it.until(lambda: it.port._registrations._counts[b"event"] == 2)
     one.sendall(b"\0\x06\x00event\0\x06\x01event")  # away and back
     everything.sendall(b"\0\x06\x00event")
     it.until(lambda: not it.publisher.has_messages())
@@ -101,15 +105,14 @@ def test_old_clients_hear_what_they_want(it: Stage, good: Socket) -> None:
     everything.close()
     one.close()
     it.until(lambda: len(it.port._connections) == 1)
-    it.port.age()
-    assert not it.port._registrations._nameless_topics
+    assert not it.holds(b"event")
     check(it, good)
 
 
 def test_old_clients_with_too_many_subscriptions_are_cut(it: Stage, good: Socket) -> None:
     raw = old_client(it)
     with contextlib.suppress(OSError):
-        for number in range(NAMELESS_MAX + 10):
+        for number in range(SUBSCRIPTIONS_MAX + 10):
             topic = b"%05d" % number
             raw.sendall(bytes([0, 6]) + b"\x01" + topic)
             it.turn()
@@ -119,22 +122,16 @@ def test_old_clients_with_too_many_subscriptions_are_cut(it: Stage, good: Socket
 
 
 def test_an_old_client_that_repeats_itself_locks_nobody_out(it: Stage, good: Socket) -> None:
-    """ZeroMQ tells the end of a subscription once, however often it was made."""
     raw = old_client(it)
-    with contextlib.suppress(OSError):
-        for _ in range(NAMELESS_MAX + 10):
-            raw.sendall(b"\0\x06\x01event")
-            it.turn()
-    it.until(lambda: it.port.cut_counts[CUT_MANY])
+    raw.sendall(b"\0\x06\x01event" * (MESSAGES_PER_S_MAX + 10))
+    it.until(lambda: it.port.cut_counts[Violation.MESSAGE_RATE])
     raw.close()
-    it.until(lambda: len(it.port._connections) == 1)
-    cuts = it.port.cut_counts[CUT_MANY]
     late = old_client(it, b"address")
-    it.until(lambda: b"address" in it.port._registrations._nameless_topics)
+    it.until(lambda: it.holds(b"address"))
     check(it, good)
     read_old(late, encode(BODIES[1])[1])
     late.close()
-    assert it.port.cut_counts[CUT_MANY] == cuts
+    assert it.port.cut_counts.total() == 1
 
 
 def test_what_an_old_client_takes_back_is_nobody_elses(it: Stage) -> None:
@@ -181,7 +178,7 @@ def test_a_message_that_is_no_subscription_gives_nobody_more(it: Stage, good: So
     """ZeroMQ registers for whoever subscribed last: here, the good one."""
     it.client(*TOPICS.values(), BEAT)
     it.until_wanted(*TOPICS.values(), BEAT)
-    one = zmtp30.connected(it.port_number, b"event")
+    one = it.raw_client(b"event")
     it.until(lambda: it.port._registrations._counts[b"event"] == 1)
     hostile = it.client(kind=zmq.XSUB)
     hostile.send(b"hello")
@@ -194,27 +191,51 @@ def test_a_message_that_is_no_subscription_gives_nobody_more(it: Stage, good: So
     one.close()
 
 
-def test_who_subscribes_beside_it_is_heard_and_gets_nothing_else(it: Stage, good: Socket) -> None:
-    """Such a message shifts whom ZeroMQ registers, until the publisher has heard everybody."""
-    for _ in range(20):
-        hostile = it.client(kind=zmq.XSUB)
-        hostile.send(b"hello")
-        hostile.send(b"hello")
-        headers = (b"event", b"process", b"application")
-        victims = [it.client(header) for header in headers]
-        for client in (hostile, *victims):
-            client.poll(10)  # all of it arrives before the publisher looks
-        for victim, header in zip(victims, headers, strict=True):
-            while not victim.poll(1):
-                it.turn()
-                for body in BODIES:
-                    it.publish(body)
-            assert victim.recv_multipart()[0] == header
-            victim.close()
-        hostile.close()
-        while good.poll(0):
-            good.recv_multipart()
-    assert it.port.cut_counts[CUT_ALIEN]
+@pytest.mark.parametrize("is_old", [False, True])
+@pytest.mark.parametrize(
+    ("data", "violation"),
+    [
+        (b"\x01\x00" * 100, Violation.MULTIPART),
+        (b"\x01\x06\x01event", Violation.MULTIPART),
+        (b"\x05\x07\x04PING\0\0", Violation.MULTIPART),
+        (b"\x02" + b"\xff" * 8, Violation.TOO_LONG),
+        (b"\0\0", Violation.NO_SUBSCRIPTION),
+        (b"\x04\x07\x04PING\0\0" * 3000, Violation.MESSAGE_RATE),
+        (b"\0\x02\x01a\0\x02\x00a" * 3000, Violation.MESSAGE_RATE),
+        (b"".join(zmtp30.frame(b"\x01%250d" % n) for n in range(10)), Violation.SUBSCRIPTIONS),
+    ],
+    ids=["empty parts", "one part", "command", "long", "empty", "pings", "churn", "long topics"],
+)
+def test_a_flood_is_disconnected_and_counted(
+    it: Stage, good: Socket, data: bytes, violation: Violation, is_old: bool
+) -> None:
+    with old_client(it) if is_old else it.raw_client() as hostile:
+        assert os.write(hostile.fileno(), data) == len(data)
+        it.until(lambda: it.port.cut_counts)
+        assert it.port.cut_counts == {violation: 1}
+        assert len(it.port._connections) == 1
+    check(it, good)
+
+
+def test_a_ping_is_answered_with_its_context(it: Stage) -> None:
+    with it.raw_client() as client:
+        client.write(zmtp30.frame(b"\x04PING\0\0hello", zmtp30.COMMAND))
+        assert it.during(lambda: zmtp30.read_frame(client)) == (zmtp30.COMMAND, b"\x04PONGhello")
+
+
+def test_clients_that_do_not_read_share_one_memory_limit(it: Stage, good: Socket) -> None:
+    topics = [SnapshotRequest(f"h{number}", 0, ("process",)).topic for number in range(8)]
+    with contextlib.ExitStack() as stack:
+        for topic in topics:
+            stack.enter_context(it.raw_client(topic))
+        it.until_wanted(*topics)
+        for topic in topics * 12:
+            it.port.send((topic, b"{}", bytes(1_000_000)), copy=False)
+            assert it.port._queued_bytes <= QUEUED_BYTES_MAX + 1_000_000
+        assert 0 < it.port.cut_counts[Violation.UNREAD] < len(topics)
+        check(it, good)
+    it.until(lambda: len(it.port._connections) == 1)
+    assert it.port._queued_bytes == 0
 
 
 @pytest.fixture

@@ -7,14 +7,14 @@ import errno
 import socket
 from collections.abc import Iterator
 from pathlib import Path
-from typing import Any
 
 import pytest
 import zmq
 
 from supvisors.model import Body, SupvisorsState, SupvisorsStatus
 from supvisors.publisher import HOST, EventPortInUseError, Port
-from supvisors.publisher.port import MESSAGE_BYTES_MAX, MESSAGES_MAX
+from supvisors.publisher.port import MESSAGES_MAX
+from supvisors.publisher.zmtp import MESSAGE_BYTES_MAX
 from supvisors.wire import encode
 from tests.ports import free_port
 from tests.publisher.harness import BODIES, Socket, Stage, event, received, stage
@@ -69,7 +69,6 @@ def test_what_was_published_last_arrives_though_the_publisher_closes(
         for _ in range(500):
             it.publish(BODIES[4])
         it.publisher.close()
-        it.context.term()
         assert {frames[0] for frames in received(client, 500)} == {b"event"}
 
 
@@ -99,42 +98,33 @@ def test_it_listens_on_loopback_alone(it: Stage) -> None:
 def test_a_successor_gets_the_port_when_the_last_one_is_gone() -> None:
     port = free_port()
     for _ in range(10):
-        context: zmq.Context[Any] = zmq.Context()
-        opened = Port(context, HOST, port)
+        opened = Port(HOST, port)
         assert listening(port) == [LOOPBACK]
         opened.close()
-        context.term()
         assert listening(port) == []
 
 
 @pytest.mark.parametrize("host", ["127.0.0.1", "0.0.0.0"])
-def test_a_port_that_another_listens_on_is_taken(it: Stage, host: str) -> None:
+def test_a_port_that_another_listens_on_is_taken(host: str) -> None:
     port = free_port()
     with socket.socket() as other:
         other.bind((host, port))
         other.listen()
         with pytest.raises(EventPortInUseError):
-            Port(it.context, HOST, port)
-    opened = Port(it.context, HOST, port)
+            Port(HOST, port)
+    opened = Port(HOST, port)
     opened.close()
 
 
 def test_a_port_of_another_publisher_is_taken(it: Stage) -> None:
     with pytest.raises(EventPortInUseError):
-        Port(it.context, HOST, it.port_number)
-
-
-def test_a_taken_port_may_be_tried_again_at_once(it: Stage) -> None:
-    """ZeroMQ gives the name of a closed monitor free a moment later."""
-    for _ in range(200):
-        with pytest.raises(EventPortInUseError):
-            Port(it.context, HOST, it.port_number)
+        Port(HOST, it.port_number)
 
 
 def test_another_error_is_not_called_taken(it: Stage) -> None:
-    with pytest.raises(zmq.ZMQError) as error:
-        Port(it.context, HOST, 65536)
-    assert error.value.errno == errno.EINVAL
+    with pytest.raises(OSError, match="assign") as error:
+        Port("192.0.2.1", it.port_number)
+    assert error.value.errno == errno.EADDRNOTAVAIL
 
 
 # --- difficult subscribers -----------------------------------------------------------------

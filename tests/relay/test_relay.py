@@ -8,7 +8,6 @@ from collections.abc import Awaitable, Callable
 from pathlib import Path
 
 import pytest
-import zmq
 
 from supvisors.agent.command_runner import Invocation
 from supvisors.agent.relay_service import RelayService, RelayServices
@@ -53,10 +52,10 @@ def application(name: str, state: ApplicationState = ApplicationState.RUNNING) -
 class Source:
     """The relay of one agent, with a real journal behind it."""
 
-    def __init__(self, name: str, directory: Path, context: zmq.Context[zmq.Socket[bytes]]) -> None:
+    def __init__(self, name: str, directory: Path) -> None:
         deliver = asyncio.get_running_loop().call_soon_threadsafe
         journal = Journal(str(directory / name), JournalLimits(1 << 24, 1), Log(), deliver)
-        self.events = EventService([Port(context, HOST, free_port())], journal, None, Log())
+        self.events = EventService([Port(HOST, free_port())], journal, None, Log())
         self.calls: list[Invocation] = []
         self.name = name
         self.relay = self.new_relay()
@@ -75,8 +74,8 @@ class Source:
 class Site:
     """Two directors and a member, whose requests the test carries."""
 
-    def __init__(self, directory: Path, context: zmq.Context[zmq.Socket[bytes]]) -> None:
-        self.sources = {name: Source(name or "m", directory, context) for name in ("d1", "d2", "")}
+    def __init__(self, directory: Path) -> None:
+        self.sources = {name: Source(name or "m", directory) for name in ("d1", "d2", "")}
         self.heard = ["d1"]
         self.told: list[EventOutput] = []
         self.has_clients, self.requests, self.lose = True, 0, 0
@@ -125,15 +124,14 @@ Story = Callable[[Site], Awaitable[None]]
 
 def play(story: Story, directory: Path) -> None:
     async def run() -> None:
-        with zmq.Context[zmq.Socket[bytes]]() as context:
-            site = Site(directory, context)
-            try:
-                await story(site)
-            finally:
-                site.follower.close()
-                for source in site.sources.values():
-                    source.relay.close()
-                    source.events.close()
+        site = Site(directory)
+        try:
+            await story(site)
+        finally:
+            site.follower.close()
+            for source in site.sources.values():
+                source.relay.close()
+                source.events.close()
 
     asyncio.run(run())
 

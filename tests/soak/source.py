@@ -20,9 +20,7 @@ import sys
 import time
 from collections.abc import Mapping
 from pathlib import Path
-from typing import Any, Final
-
-import zmq
+from typing import Final
 
 from supvisors.core.outputs import Publish
 from supvisors.journal import Journal, JournalLimits
@@ -94,20 +92,18 @@ async def flow(source: Source, count: int, per_s: float) -> None:
 
 
 async def serve(port_number: int, directory: Path, bytes_max: int, processes: int) -> None:
-    context: zmq.Context[Any] = zmq.Context()
     log = Log()
     journal = None
     if bytes_max:
         deliver = asyncio.get_running_loop().call_soon_threadsafe
         journal = Journal(str(directory), JournalLimits(bytes_max, 7), log, deliver)
-    events = EventService([Port(context, HOST, port_number)], journal, None, log)
+    events = EventService([Port(HOST, port_number)], journal, None, log)
     source = Source(events, directory, processes)
     say(source.number)
     while words := (await asyncio.to_thread(sys.stdin.readline)).split():
         await flow(source, int(words[1]), float(words[2]) if words[2:] else 0.0)
         say(source.number)
     events.close()
-    context.term()
 
 
 def say(line: object) -> None:

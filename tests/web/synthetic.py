@@ -15,8 +15,6 @@ from collections.abc import Iterator
 from contextlib import ExitStack, contextmanager
 from pathlib import Path
 
-import zmq
-
 from supvisors.agent.command_runner import Invocation
 from supvisors.agent.desk import Desk, DeskServices
 from supvisors.api.desk import AgentMetrics, Board, BoardUpdate
@@ -61,20 +59,19 @@ class SyntheticAgent:
         journal = None
         if self._journal_bytes:
             journal = Journal(str(self.directory), limits, log, self._loop.call_soon_threadsafe)
-        with zmq.Context() as context:
-            self._events = EventService([Port(context, HOST, self.event_port)], journal, None, log)
-            services = DeskServices(
-                lambda: "alpha",
-                _answer,
-                lambda: BoardUpdate(Board("alpha", master="alpha"), self.event_port),
-                lambda: AgentMetrics(self._processes, self._events.journal_counts()),
-                lambda _note: None,
-            )
-            desk = Desk(services)
-            await desk.open(str(self.directory / "desk"))
-            await self._is_over.wait()
-            desk.close()
-            self._events.close()
+        self._events = EventService([Port(HOST, self.event_port)], journal, None, log)
+        services = DeskServices(
+            lambda: "alpha",
+            _answer,
+            lambda: BoardUpdate(Board("alpha", master="alpha"), self.event_port),
+            lambda: AgentMetrics(self._processes, self._events.journal_counts()),
+            lambda _note: None,
+        )
+        desk = Desk(services)
+        await desk.open(str(self.directory / "desk"))
+        await self._is_over.wait()
+        desk.close()
+        self._events.close()
 
     def start_door(self) -> None:
         """Start a door, in the place of the one before."""

@@ -25,6 +25,7 @@ from supvisors import __version__, commands
 from supvisors.agent.command_runner import CommandRunner, Invocation
 from supvisors.agent.desk import Desk, DeskServices, order_facts
 from supvisors.agent.engines import interest_of, make_engine
+from supvisors.agent.input_limits import input_limit
 from supvisors.agent.input_trace import InputTrace
 from supvisors.agent.local_actions import LocalActions
 from supvisors.agent.newcomer import NewcomerDesk
@@ -89,6 +90,7 @@ from supvisors.state.roster_file import with_roster
 from supvisors.system.file_limit import near_limits
 from supvisors.system.log import Log
 from supvisors.system.mapped_position import MappedPosition
+from supvisors.system.receive_guard import ReceiveGuard
 
 #: From binding the event port to the first publication, so that subscribers that wait for
 #: the port hear INITIALIZATION.
@@ -183,6 +185,7 @@ class Agent:
         self._state_lock = lock_state_dir(settings, hello)
         settings, self._roster = read_roster(written, hello, self._registers, self._log)
         self._settings_in_use, name = settings, settings.local.name
+        self._start_guard()
         rules = self._read_rules()
         measure = LocalStatistics(name, settings.statistics, self._local_infos).read
         self._actions = LocalActions(
@@ -210,7 +213,7 @@ class Agent:
             rules=rules,
             witness=witnesses.secret,
         )
-        self._events = events = await open_events(settings, hello, self._context, keys, self._log)
+        self._events = events = await open_events(settings, hello, keys, self._log)
         agent = LocalAgent(
             incarnation,
             self._core.peer_list,
@@ -239,11 +242,20 @@ class Agent:
 
             self._outlet = RelayOutlet(settings, services, self._peers, store, self._log)
 
+    def _start_guard(self) -> None:
+        self._guard = ReceiveGuard(lambda *ends: input_limit(self._settings_in_use, *ends))
+        self._guard.start(self._guard_failed)
+
+    def _guard_failed(self, error: Exception) -> None:
+        context = {"message": "the receive guard failed", "exception": error}
+        self._loop.call_soon_threadsafe(self._loop.call_exception_handler, context)
+
     def _read_rules(self) -> SiteRules:
         return read_rules(self._settings_in_use, self._hello, self._log)
 
     async def close(self) -> None:
         """Let the last messages leave and close everything."""
+        self._guard.close()
         self._link.close()
         self._newcomers.close()
         self._outlet.close()
@@ -358,6 +370,7 @@ class Agent:
         found = (*self._registers.warnings(), *self._events.warnings(), *near_limits())
         return (
             *found,
+            *self._guard.warnings(),
             *self._peers.engine.troubles(),
             *self._outlet.troubles(),
             *self._desk.warnings,

@@ -23,7 +23,7 @@ from supvisors.config import ConfigError, Mistake, Settings, Where, locate_in_fi
 from supvisors.core.messages import RosterEntry
 from supvisors.journal import Journal, JournalLimits
 from supvisors.keys import Keys
-from supvisors.publisher import HOST, ClientAuth, EventPortInUseError, Port
+from supvisors.publisher import HOST, ClientAuth, CurvePort, EventPort, EventPortInUseError, Port
 from supvisors.publisher.service import EventService
 from supvisors.rules import SiteRules, load_rules
 from supvisors.shared.instance import from_json
@@ -193,7 +193,7 @@ def make_room(
 
 
 async def open_events(
-    settings: Settings, hello: HelloFrame, context: zmq.Context[Any], keys: Keys | None, log: Log
+    settings: Settings, hello: HelloFrame, keys: Keys | None, log: Log
 ) -> EventService:
     """Return the event interface: its ports and, where there is a place for it, the journal.
 
@@ -204,7 +204,7 @@ async def open_events(
     deadline = loop.time() + BIND_TIMEOUT_S
     while True:
         try:
-            port = _open_port(settings, hello, context, HOST)
+            port = _open_port(settings, hello, HOST)
             break
         except ConfigError as error:
             if loop.time() > deadline or not error.is_temporary:
@@ -218,27 +218,23 @@ async def open_events(
     auth = ClientAuth(settings.state_dir, keys, settings.local.name, log)
     events = EventService([port], journal, auth, log)
     # Only remote event clients need this address, so the cluster does not wait for it.
-    events.add_port(partial(_open_port, settings, hello, auth.context, settings.event_host, auth))
+    events.add_port(partial(_open_port, settings, hello, settings.event_host, auth))
     return events
 
 
 def _open_port(
-    settings: Settings,
-    hello: HelloFrame,
-    context: zmq.Context[Any],
-    host: str,
-    auth: ClientAuth | None = None,
-) -> Port:
+    settings: Settings, hello: HelloFrame, host: str, auth: ClientAuth | None = None
+) -> EventPort:
     """Bind `event_port` on `host`, or raise `ConfigError`."""
     port = settings.event_port
     option, value = ("event_port", str(port)) if host == HOST else ("event_host", host)
     is_temporary = True
     try:
-        return Port(context, host, port, auth)
+        return Port(host, port) if auth is None else CurvePort(host, port, auth)
     except EventPortInUseError:
         problem = f"another process listens on {host}:{port}"
         cure = f"Choose another port, or end that process: 'ss -ltnp sport = :{port}'"
-    except zmq.ZMQError as error:
+    except (OSError, zmq.ZMQError) as error:
         problem = f"the agent cannot listen on {host}:{port} ({os.strerror(error.errno or 0)})"
         cure = "Assign that address to this host: 'ip address' shows the current ones"
         if error.errno == errno.EACCES:

@@ -7,7 +7,16 @@ Tests: tests/publisher/, tests/live/test_event_clients.py, tests/live/test_event
 """
 
 from supvisors.publisher.client_auth import ClientAuth
-from supvisors.publisher.port import HOST, EventPortInUseError, Port
+from supvisors.publisher.curve_port import CurvePort
+from supvisors.publisher.port import HOST, EventPort, EventPortInUseError, Port
 from supvisors.publisher.publisher import Publisher
 
-__all__ = ["HOST", "ClientAuth", "EventPortInUseError", "Port", "Publisher"]
+__all__ = [
+    "HOST",
+    "ClientAuth",
+    "CurvePort",
+    "EventPort",
+    "EventPortInUseError",
+    "Port",
+    "Publisher",
+]

@@ -1,14 +1,8 @@
-"""The connections to a socket of the event port, and the way to cut one.
+"""The connections to the encrypted event port, and the way to cut one.
 
 Must not touch: what is sent and received; why somebody is cut.
 Invariants: nobody can take the places of others: when all are taken, who has the most makes room.
-Tests: tests/publisher/test_hostile.py, tests/publisher/test_greetings.py.
-
-**Strangers.** A browser, a probe or TLS does not begin as ZMTP 2 or later does. ZeroMQ takes it for
-a client of its version 2, and subscribes it to everything. It tells nobody, and its messages name
-no connection. But it answers each greeting by its version, and the system counts the bytes that
-were sent. So the socket has a name: a stranger is sent the signature and the name, and nothing
-else; a client of ZMTP 2 was sent more than a signature before it can subscribe.
+Tests: tests/publisher/test_client_auth.py.
 """
 
 from __future__ import annotations
@@ -21,16 +15,8 @@ from typing import Any, Final
 
 import zmq
 
+from supvisors.publisher.zmtp import Violation
 from supvisors.system.far_ends import FarEnds, surplus
-
-#: Why who finds no place is cut.
-TOO_MANY: Final = "too many connections"
-#: What the socket is called; old clients are told it, and have no use for it.
-NAME: Final = b"supvisors"
-#: Bytes of ZMTP's signature, which ZeroMQ sends first, to anybody.
-SIGNATURE_BYTES: Final = 10
-#: What it sent before a client of ZMTP 2 goes on: the same, its version and the kind of socket.
-GREETING_BYTES: Final = 12
 
 #: Bytes sent, and those of them that were sent again: two numbers in `tcp_info` of Linux 4.19.
 _SENT: Final = struct.Struct("=200xQQ")
@@ -61,7 +47,6 @@ class Connections:
         self._ending: set[int] = set()
         self._named: dict[int, str] = {}
         self._socket = socket
-        socket.setsockopt(zmq.ROUTING_ID, NAME)
         self._monitor = _monitor(context, socket)
 
     def __len__(self) -> int:
@@ -94,11 +79,7 @@ class Connections:
         return connection in self._open
 
     def heard(self, connection: int, key: str) -> None:
-        """Take note that a message named its connection, which speaks ZMTP 3 then.
-
-        Args:
-            key: that it was opened with, '' in the clear.
-        """
+        """Record the key that a connection was opened with."""
         self._named[connection] = key
 
     def close(self) -> None:
@@ -110,10 +91,11 @@ class Connections:
     # --- ends ------------------------------------------------------------------------------
 
     def cut(self, connection: int, why: str) -> None:
-        """End a connection."""
+        """End a connection, unless it is already ending."""
+        if connection not in self._open or connection in self._ending:
+            return
         self.cut_counts[why] += 1
-        if connection in self._open:
-            self._ending.add(connection)
+        self._ending.add(connection)
         self._far.end(connection, (self._port,))
 
     def cut_keys(self, keys: frozenset[str]) -> None:
@@ -122,27 +104,7 @@ class Connections:
             if self._named.get(connection, "") in keys:
                 self.cut(connection, "the keys changed")
 
-    def cut_nameless(self, why: str) -> None:
-        """End all whose messages name no connection: which of them it was is not known."""
-        for connection in self._open.keys() - self._named.keys():
-            self.cut(connection, why)
-
-    def cut_strangers(self) -> bool:
-        """End those that did not greet as ZMTP 2 or later does.
-
-        Returns:
-            Whether anybody else is there whose messages name no connection.
-        """
-        are_others = False
-        for connection in self._open.keys() - self._named.keys():
-            sent = self._sent_bytes(connection)
-            if sent == SIGNATURE_BYTES + len(NAME):
-                self.cut(connection, "no greeting of ZMTP 2 or later")
-            elif sent is None or sent >= GREETING_BYTES:
-                are_others = True
-        return are_others
-
-    def _sent_bytes(self, connection: int) -> int | None:
+    def sent_bytes(self, connection: int) -> int | None:
         """Return how much was sent to a connection, None when it is gone or cannot be known."""
         with self._far.borrow(connection) as sock:
             if sock is None or sock.getsockname()[1] != self._port:
@@ -163,7 +125,7 @@ class Connections:
         """End who is too many: of whoever has the most, the latest."""
         staying = self._staying()
         for connection in surplus(staying, self._places):
-            self.cut(connection, TOO_MANY)
+            self.cut(connection, Violation.CONNECTIONS)
 
     def _staying(self) -> dict[int, str]:
         """Return the uncut connections, each with its owner: a key, else a user or a host."""
@@ -173,9 +135,9 @@ class Connections:
             if connection not in self._ending
         }
 
-    def most(self) -> tuple[str, int]:
-        """Return the owner of the most connections, and their number."""
-        return next(iter(Counter(self._staying().values()).most_common(1)), ("", 0))
+    def owners(self) -> list[str]:
+        """Return the owner of each connection."""
+        return list(self._staying().values())
 
 
 def _monitor(context: zmq.Context[Any], socket: Socket) -> Socket:

@@ -1,71 +1,64 @@
-"""A socket of the event port: registers subscriptions, sends, and cuts clients that misbehave.
+"""The unencrypted event port: a ZeroMQ publisher on plain sockets, with bounded memory.
 
-Must not touch: what is sent, and what a request is answered.
-Invariants: after `drain` whatever has arrived counts. A subscription is registered for its own
-client alone. A client is cut if it sends anything but subscriptions, or holds too many.
-Tests: tests/publisher/test_port.py, tests/publisher/test_hostile.py,
-tests/publisher/test_attribution.py.
+Every local user can connect to this port. It does not use libzmq, because libzmq cannot limit what
+a connection costs: it buffers an unfinished multi-part message without a bound and without
+reporting it, and it limits outgoing queues in messages instead of bytes. Here a connection holds
+at most one incoming frame (`zmtp.py`), and all outgoing queues share `QUEUED_BYTES_MAX`.
 
-With `XPUB_MANUAL` the socket registers a topic for whoever sent the subscription that was
-received last. A message that is none shifts this by one until the queue is empty, since ZeroMQ
-notes senders of subscriptions only. Until then nothing is registered, for it might be for somebody
-else: who subscribes at that instant is cut, connects again and is heard.
-
-Clients of ZMTP 2 (ZeroMQ 3, JeroMQ 0.3) have no descriptor in their messages, and nor has the
-notice that a connection ended. Of these nothing is unregistered before they are gone, and they are
-bounded together.
-
-No heartbeats of ZMTP are sent. ZeroMQ would send them to clients of ZMTP 3.0 too (4.0, 4.1,
-go-zeromq), which hand them to their users and do not answer. The system finds who is frozen or
-gone.
+No ZMTP heartbeats are sent, because clients of ZMTP 3.0 pass them to the application and do not
+respond. TCP timeouts detect clients that are frozen or gone.
 """
 
 from __future__ import annotations
 
-from collections import Counter
-from collections.abc import Callable, Sequence
+import contextlib
+import errno
+import select
+import socket
+import time
+from collections import Counter, deque
+from collections.abc import Sequence
 from dataclasses import dataclass
-from typing import Any, Final
+from itertools import islice
+from typing import Final, Protocol
 
-import zmq
-
-from supvisors.publisher.client_auth import ClientAuth
-from supvisors.publisher.connections import Connections
-from supvisors.publisher.registrations import Registrations, SubscriptionChange
+from supvisors.publisher.registrations import LIVE_TOPICS, Registrations
+from supvisors.publisher.zmtp import GREETING_START, Decoder, ProtocolError, Violation, frame_header
+from supvisors.system.far_ends import FarEnds, surplus
 from supvisors.system.file_limit import FULL
 from supvisors.wire.requests import ReplayRequest, SnapshotRequest
 
-#: Where events are told in the clear.
+#: The only address on which events are published without encryption.
 HOST: Final = "127.0.0.1"
-#: Messages that wait for one client that does not read; then ZeroMQ drops. The queue of one
-#: takes 5 MB (64 bytes for each frame); the messages are shared by all.
+#: Messages queued for one client that does not read. Further ones are dropped, as ZeroMQ does.
 MESSAGES_MAX: Final = 25_000
+#: Memory for the queues of all clients, in addition to the latest snapshot.
+QUEUED_BYTES_MAX: Final = 20 * 1024 * 1024
+#: Messages that one client may send in a second. A replay at full speed needs 800.
+MESSAGES_PER_S_MAX: Final = 2_000
 #: Connections at once.
 CONNECTIONS_MAX: Final = 256
 #: Connections that the system accepts before we do.
 BACKLOG: Final = 100
-#: Longest message that a client may send. Its subscriptions are shorter (`TOPIC_BYTES_MAX`), the
-#: handshake of CURVE is not.
-MESSAGE_BYTES_MAX: Final = 512
-#: How long the last messages may take to leave when the agent ends.
+#: How long the last messages may take to leave when the agent exits.
 LINGER_MS: Final = 500
-#: Who does not finish the handshake in this time is cut.
+#: A client that does not finish the handshake in this time is disconnected.
 HANDSHAKE_MS: Final = 5_000
-#: A client that takes none of its messages for so long is cut: it is frozen, or its host is gone.
+#: A client that reads none of its messages for this long is disconnected.
 STANDSTILL_MS: Final = 40_000
-#: When nothing waits for a client, the system asks this often whether its host is there.
+#: Interval of TCP keepalive probes on an idle connection.
 KEEPALIVE_S: Final = 10
-#: Messages of clients that are taken at once.
-BATCH: Final = 1_000
 
-# As plain integers: operations of the enumerations cost more than what they ask for.
-_MORE: Final = int(zmq.SNDMORE | zmq.NOBLOCK)
-_LAST: Final = int(zmq.NOBLOCK)
-#: Without the wrapper of `zmq.Socket`, which costs as much as the sending.
-_send: Final[Callable[..., object]] = zmq.backend.Socket.send
-_READABLE: Final = int(zmq.POLLIN)
-
-Socket = zmq.Socket[Any]
+# One `drain` is limited to this much work, so that a flood cannot delay the event loop.
+_SOCKETS_PER_DRAIN: Final = 16
+_READ_BYTES: Final = 1024
+_CHUNKS_PER_WRITE: Final = 512
+_BATCH_MESSAGES_PER_CLIENT: Final = 16
+# The memory of a `_Chunk` apart from its data, and of one entry in a queue.
+_CHUNK_BYTES: Final = 128
+_ENTRY_BYTES: Final = 9
+# Some Python builds lack this name.
+_TCP_USER_TIMEOUT: Final = getattr(socket, "TCP_USER_TIMEOUT", 18)
 
 
 class EventPortInUseError(Exception):
@@ -74,11 +67,11 @@ class EventPortInUseError(Exception):
 
 @dataclass(frozen=True, slots=True)
 class ClientRequest:
-    """A request of a client, or the end of one.
+    """A request of a client, or its cancellation.
 
     Attributes:
-        connection: descriptor of the connection, -1 when it is not known any more.
-        withdrawn: topic of a request that nobody waits for any more, b"" for none.
+        connection: descriptor of the connection, -1 if it is closed.
+        withdrawn: topic of a request that was cancelled, b"" for none.
     """
 
     connection: int
@@ -86,215 +79,373 @@ class ClientRequest:
     withdrawn: bytes = b""
 
 
-class Port:
-    """One bound socket.
-
-    Args:
-        context: ZeroMQ context; the caller ends it.
-        host, port: where to listen.
-        auth: says by their keys who is let in; None in the clear.
-
-    Raises:
-        EventPortInUseError: another process listens there.
-        zmq.ZMQError: it cannot be bound for another reason.
-    """
-
-    def __init__(
-        self,
-        context: zmq.Context[Any],
-        host: str,
-        port: int,
-        auth: ClientAuth | None = None,
-    ) -> None:
-        self._place = host, port
-        self._auth = auth
-        self._registrations = Registrations()
-        self._wanted: dict[bytes, bool] = {}
-        self._is_shifted = False
-        self._socket = _made(context)
-        self._socket.setsockopt(zmq.IPV6, int(":" in host))
-        self._connections = Connections(context, self._socket, port, CONNECTIONS_MAX)
-        if auth is not None:
-            auth.arm(self._socket)
-        try:
-            self._socket.bind(f"tcp://{f'[{host}]' if ':' in host else host}:{port}")
-        except zmq.ZMQError as error:
-            self.close()
-            if error.errno == zmq.EADDRINUSE:
-                raise EventPortInUseError(port) from error
-            raise
-
-    def filenos(self) -> tuple[int, int]:
-        """Return what becomes readable when `look` and `drain` are to be called."""
-        return self._connections.fileno(), int(self._socket.getsockopt(zmq.FD))
+class EventPort(Protocol):
+    """The interface of `Port` and `CurvePort`."""
 
     @property
     def cut_counts(self) -> Counter[str]:
-        """Why how many connections were cut; the caller may clear it."""
-        return self._connections.cut_counts
+        """The number of disconnected clients, by reason. The caller may clear it."""
+
+    def filenos(self) -> tuple[int, ...]:
+        """Return the descriptors that become readable when `look` and `drain` are due."""
 
     def crowd(self) -> str:
-        """Return what to do about places that are nearly all taken, '' when they are not."""
-        count, (host, port) = len(self._connections), self._place
-        if count < FULL * CONNECTIONS_MAX:
-            return ""
-        whose, most = self._connections.most()
-        return (
-            f"{count} of {CONNECTIONS_MAX} places for clients of {host}:{port} are taken, {most} "
-            f"by {whose}, and who has the most is cut when there are more: "
-            f"'ss -tnp sport = :{port}' shows the programs"
-        )
-
-    # --- out -------------------------------------------------------------------------------
+        """Return a warning if the connection limit is nearly reached, and '' otherwise."""
 
     def has_clients(self) -> bool:
-        """Tell whether anybody has subscribed to anything."""
+        """Return whether any client has a subscription."""
+
+    def wants(self, topic: bytes) -> bool:
+        """Return whether any client subscribes to a topic."""
+
+    def send(self, frames: Sequence[bytes], *, copy: bool = True) -> None:
+        """Send a message to the subscribers of its first frame, without blocking.
+
+        Args:
+            copy: False for a response, whose large last frame is shared instead of copied.
+        """
+
+    def batch(self) -> None:
+        """Allow messages to be held back until the next `look`, to save system calls."""
+
+    def look(self) -> None:
+        """Do the pending work that yields no requests."""
+
+    def has_messages(self) -> bool:
+        """Return whether `drain` has work to do."""
+
+    def drain(self) -> list[ClientRequest]:
+        """Process a limited amount of client input. Repeat it while `has_messages` is true."""
+
+    def cut_keys(self, keys: frozenset[str]) -> None:
+        """Disconnect the clients that authenticated with one of these keys."""
+
+    def age(self) -> None:
+        """Apply the timeouts and renew the rate limits. Call it once a second."""
+
+    def close(self) -> None:
+        """Stop listening. Queued messages are still sent, for at most `LINGER_MS`."""
+
+
+def crowd_warning(owners: Sequence[str], host: str, port: int) -> str:
+    """Return the text for `EventPort.crowd`, given the owner of each connection."""
+    if len(owners) < FULL * CONNECTIONS_MAX:
+        return ""
+    whose, most = Counter(owners).most_common(1)[0]
+    return (
+        f"{len(owners)} of {CONNECTIONS_MAX} places for clients of {host}:{port} are taken, {most} "
+        f"by {whose}, and who has the most is cut when there are more: "
+        f"'ss -tnp sport = :{port}' shows the programs"
+    )
+
+
+@dataclass(slots=True)
+class _Chunk:
+    """Bytes to send, shared by the queues of `holders` clients."""
+
+    data: bytes
+    holders: int = 0
+
+
+@dataclass(slots=True, eq=False)
+class _Client:
+    """One connection.
+
+    Attributes:
+        owner: the user or host at the other end.
+        offset: the bytes of the first chunk in `queue` that are already sent.
+        blocked_s: since when the socket has been full, on `time.monotonic`; None if it is not.
+    """
+
+    sock: socket.socket
+    fd: int
+    owner: str
+    decoder: Decoder
+    queue: deque[_Chunk]
+    accepted_s: float
+    offset: int = 0
+    blocked_s: float | None = None
+
+
+class Port:
+    """An `EventPort` without encryption. Its methods are described there.
+
+    Raises:
+        EventPortInUseError: another process listens on the port.
+        OSError: the port cannot be bound for another reason.
+    """
+
+    def __init__(self, host: str, port: int) -> None:
+        self.cut_counts: Counter[str] = Counter()
+        self._place = host, port
+        self._listener = _listen(host, port)
+        self._poll = select.epoll()
+        self._poll.register(self._listener, select.EPOLLIN)
+        self._far = FarEnds()
+        self._registrations = Registrations()
+        #: by descriptor, the oldest first
+        self._connections: dict[int, _Client] = {}
+        self._subscribers: dict[bytes, set[_Client]] = {}
+        self._requests: list[ClientRequest] = []
+        self._unflushed: set[_Client] = set()
+        self._is_batching = False
+        self._batched_count = 0
+        self._queued_bytes = 0
+        self._response = _Chunk(b"")
+
+    def filenos(self) -> tuple[int, ...]:
+        return (self._poll.fileno(),)
+
+    def crowd(self) -> str:
+        return crowd_warning([each.owner for each in self._connections.values()], *self._place)
+
+    def has_clients(self) -> bool:
         return not self._registrations.is_empty
 
     def wants(self, topic: bytes) -> bool:
-        """Tell whether anybody wants what is sent under a topic."""
-        wanted = self._wanted.get(topic)
-        if wanted is None:
-            wanted = self._wanted[topic] = self._registrations.wants(topic)
-        return wanted
-
-    def send(self, frames: Sequence[bytes], *, copy: bool = True) -> None:
-        """Send a message to whoever is registered for its first frame.
-
-        Args:
-            copy: False shares the frames with ZeroMQ, which pays for large ones.
-        """
-        socket = self._socket
-        for frame in frames[:-1]:
-            _send(socket, frame, _MORE, copy)
-        _send(socket, frames[-1], _LAST, copy)
-
-    def close(self) -> None:
-        """Stop listening; what is on its way still leaves, for `LINGER_MS` at the most."""
-        self._connections.close()
-        self._socket.close()
-
-    # --- in --------------------------------------------------------------------------------
-
-    def has_messages(self) -> bool:
-        """Tell whether clients sent anything that was not taken yet."""
-        return int(self._socket.getsockopt(zmq.EVENTS)) & _READABLE != 0
-
-    def drain(self) -> list[ClientRequest]:
-        """Take what clients sent, `BATCH` messages at the most, and register it.
-
-        The descriptor tells once that something came: call this until `has_messages` is false.
-        """
-        asked: list[ClientRequest] = []
-        for _ in range(BATCH):
-            try:
-                frame = self._socket.recv(zmq.NOBLOCK, copy=False)
-            except zmq.Again:
-                self._is_shifted = False
-                break
-            # a connection is opened before it sends: so is what its descriptor meant before
-            self.look()
-            asked += self._hear(frame)
-        return asked
+        return topic in self._subscribers
 
     def cut_keys(self, keys: frozenset[str]) -> None:
-        """End the connections with one of these keys, as `ClientAuth.look` returns them."""
-        if self._auth is not None:
-            self._connections.cut_keys(keys)
+        """Do nothing, because clients of this port have no keys."""
 
     def age(self) -> None:
-        """To be called once a second, not more often."""
-        if not self._connections.cut_strangers():
-            self._registrations.forget_nameless()
         self._registrations.age()
-        self._wanted.clear()
+        self._poll.modify(self._listener, select.EPOLLIN)
+        expired_s = time.monotonic() - HANDSHAKE_MS / 1000
+        for client in list(self._connections.values()):
+            client.decoder.frame_count = 0
+            if not client.decoder.is_ready and client.accepted_s < expired_s:
+                self._disconnect(client, Violation.HANDSHAKE)
 
-    def _hear(self, frame: zmq.Frame) -> list[ClientRequest]:
-        data = frame.bytes
-        connection = _connection_of(frame)
-        if data[:1] not in (b"\x00", b"\x01"):
-            self._is_shifted = True
-            if connection >= 0:
-                self._connections.cut(connection, "a message that is no subscription")
-            return []
-        is_subscription, topic = data[:1] == b"\x01", data[1:]
-        if connection >= 0 and not self._admit(connection, frame):
-            return []
-        if connection < 0 and is_subscription and not self._connections.cut_strangers():
-            return []  # nobody is there who can have sent it: ZeroMQ subscribed for a stranger
-        self._wanted.clear()
-        change = self._change(connection, is_subscription, topic)
-        if change.cut:
-            self._cut(connection, "too many subscriptions")
-        if is_subscription and self._is_shifted:
-            self._cut(connection, "a subscription behind a message that is none")
-            return []
-        if not self._is_shifted:
-            self._apply(change)
-        if change.request is None and not change.withdrawn:
-            return []
-        return [ClientRequest(connection, change.request, change.withdrawn)]
+    def close(self) -> None:
+        self._poll.unregister(self._listener)
+        self._listener.close()
+        self.look()
+        deadline_s = time.monotonic() + LINGER_MS / 1000
+        while self._queued_bytes and (left_s := deadline_s - time.monotonic()) > 0:
+            self._serve(left_s)
+        for client in list(self._connections.values()):
+            with contextlib.suppress(OSError):  # unread input would turn the close into a reset
+                client.sock.recv(64 * _READ_BYTES)
+            self._disconnect(client)
+        self._poll.close()
+        self._far.close()
 
-    def _admit(self, connection: int, frame: zmq.Frame) -> bool:
-        if connection not in self._connections:
-            return False  # it is gone
-        key = self._auth.key_of(frame) if self._auth is not None else ""
-        if key is None:
-            self._connections.cut(connection, "a key that is not in force")
-            return False
-        self._connections.heard(connection, key)
-        return True
+    # --- output ----------------------------------------------------------------------------
 
-    def _change(self, connection: int, is_subscription: bool, topic: bytes) -> SubscriptionChange:
-        if connection >= 0 and is_subscription:
-            return self._registrations.subscribe(connection, topic)
-        if connection >= 0:
-            return self._registrations.unsubscribe(connection, topic)
-        if is_subscription:
-            return self._registrations.subscribe_nameless(topic)
-        return self._registrations.end_topic(topic)  # the end of any connection, or an old client
+    def send(self, frames: Sequence[bytes], *, copy: bool = True) -> None:
+        subscribers = self._subscribers.get(frames[0], ())
+        clients = [client for client in subscribers if len(client.queue) < MESSAGES_MAX]
+        if not clients:
+            return
+        last = frames[-1]
+        start = b"".join([frame_header(len(frame), 1) + frame for frame in frames[:-1]])
+        start += frame_header(len(last))
+        if copy or not last:
+            self._enqueue(_Chunk(start + last), clients)
+        else:
+            if self._response.data is not last:
+                self._response = _Chunk(last)
+            self._enqueue(_Chunk(start), clients)
+            self._enqueue(self._response, clients)
+        self._batched_count += 1
+        # A flush costs one system call for each client, so more clients get larger batches.
+        is_full = self._batched_count >= _BATCH_MESSAGES_PER_CLIENT * len(self._unflushed)
+        if is_full or not (self._is_batching and copy):
+            self._flush()
 
-    def _apply(self, change: SubscriptionChange) -> None:
-        for topic in change.remove:
-            self._socket.setsockopt(zmq.UNSUBSCRIBE, topic)
-        for topic in change.add:
-            self._socket.setsockopt(zmq.SUBSCRIBE, topic)
-
-    # --- connections -----------------------------------------------------------------------
+    def batch(self) -> None:
+        self._is_batching = True
 
     def look(self) -> None:
-        """Take note of connections that came and went."""
-        for connection in self._connections.look():
-            self._registrations.forget(connection)
+        self._is_batching = False
+        self._flush()
 
-    def _cut(self, connection: int, why: str) -> None:
-        if connection >= 0:
-            self._connections.cut(connection, why)
-        else:
-            self._connections.cut_nameless(why)
+    def _enqueue(self, chunk: _Chunk, clients: Sequence[_Client]) -> None:
+        if not chunk.holders:
+            self._queued_bytes += _CHUNK_BYTES + len(chunk.data)
+        chunk.holders += len(clients)
+        self._queued_bytes += _ENTRY_BYTES * len(clients)
+        for client in clients:
+            client.queue.append(chunk)
+        self._unflushed.update(clients)
+
+    def _release(self, chunk: _Chunk) -> None:
+        chunk.holders -= 1
+        self._queued_bytes -= _ENTRY_BYTES
+        if not chunk.holders:
+            self._queued_bytes -= _CHUNK_BYTES + len(chunk.data)
+
+    def _flush(self) -> None:
+        self._batched_count = 0
+        while self._unflushed:
+            client = self._unflushed.pop()
+            if client.blocked_s is None:
+                self._write(client)
+        self._evict()
+
+    def _evict(self) -> None:
+        while self._queued_bytes > QUEUED_BYTES_MAX + len(self._response.data):
+            self._disconnect(self._slowest(), Violation.UNREAD)
+
+    def _slowest(self) -> _Client:
+        """Return the longest blocked client of the owner with the most queued data.
+
+        The owner is chosen first, so that one user cannot have another user's clients evicted.
+        """
+        blocked = [client for client in self._connections.values() if client.queue]
+        shares: Counter[str] = Counter()
+        for client in blocked:  # an estimate from the ends, because queues can be long
+            size = len(client.queue[0].data) + len(client.queue[-1].data)
+            shares[client.owner] += size * len(client.queue)
+        owner = shares.most_common(1)[0][0]
+        owned = (client for client in blocked if client.owner == owner)
+        return min(owned, key=lambda client: client.blocked_s or 0.0)
+
+    def _write(self, client: _Client) -> None:
+        queue = client.queue
+        while queue:
+            buffers = [memoryview(chunk.data) for chunk in islice(queue, _CHUNKS_PER_WRITE)]
+            buffers[0] = buffers[0][client.offset :]
+            try:
+                client.offset += client.sock.sendmsg(buffers, (), socket.MSG_NOSIGNAL)
+            except BlockingIOError:
+                if client.blocked_s is None:
+                    client.blocked_s = time.monotonic()
+                    self._poll.modify(client.fd, select.EPOLLIN | select.EPOLLOUT)
+                return
+            except OSError:
+                self._disconnect(client)
+                return
+            while queue and client.offset >= len(queue[0].data):
+                client.offset -= len(queue[0].data)
+                self._release(queue.popleft())
+        if client.blocked_s is not None:
+            client.blocked_s = None
+            self._poll.modify(client.fd, select.EPOLLIN)
+
+    # --- input -----------------------------------------------------------------------------
+
+    def has_messages(self) -> bool:
+        return bool(self._requests or self._poll.poll(0, 1))
+
+    def drain(self) -> list[ClientRequest]:
+        self._serve(0)
+        requests, self._requests = self._requests, []
+        return requests
+
+    def _serve(self, timeout_s: float) -> None:
+        for fd, events in self._poll.poll(timeout_s, _SOCKETS_PER_DRAIN):
+            if fd == self._listener.fileno():
+                self._accept()
+            if events & select.EPOLLOUT and fd in self._connections:
+                self._write(self._connections[fd])
+            if events & ~select.EPOLLOUT and fd in self._connections:
+                self._read(self._connections[fd])
+        self._evict()
+
+    def _accept(self) -> None:
+        for _ in range(_SOCKETS_PER_DRAIN):
+            try:
+                sock, _address = self._listener.accept()
+            except (BlockingIOError, ConnectionError):
+                break
+            except OSError:  # no descriptor or no memory: `age` resumes accepting
+                self._poll.modify(self._listener, 0)
+                break
+            self._add(sock)
+        if len(self._connections) > CONNECTIONS_MAX:
+            owners = {fd: client.owner for fd, client in self._connections.items()}
+            for fd in surplus(owners, CONNECTIONS_MAX):
+                self._disconnect(self._connections[fd], Violation.CONNECTIONS)
+
+    def _add(self, sock: socket.socket) -> None:
+        sock.setblocking(False)
+        fd = sock.fileno()
+
+        def reply(data: bytes) -> None:
+            if len(self._connections[fd].queue) < MESSAGES_MAX:
+                self._enqueue(_Chunk(data), [self._connections[fd]])
+
+        owner = self._far.whose(sock)
+        self._connections[fd] = _Client(sock, fd, owner, Decoder(reply), deque(), time.monotonic())
+        self._poll.register(fd, select.EPOLLIN)
+        reply(GREETING_START)
+        self._write(self._connections[fd])
+
+    def _read(self, client: _Client) -> None:
+        try:
+            data = client.sock.recv(_READ_BYTES)
+        except BlockingIOError:
+            return
+        except OSError:
+            data = b""
+        if not data:
+            self._disconnect(client)
+            return
+        try:
+            for is_subscription, topic in client.decoder.feed(data):
+                self._change(client, is_subscription, topic)
+        except ProtocolError as error:
+            self._write(client)  # our greeting shows a client why its handshake failed
+            self._disconnect(client, error.violation)
+            return
+        if client.decoder.frame_count > MESSAGES_PER_S_MAX:
+            self._disconnect(client, Violation.MESSAGE_RATE)
+        elif client.blocked_s is None:
+            self._write(client)
+
+    def _change(self, client: _Client, is_subscription: bool, topic: bytes) -> None:
+        apply = (
+            self._registrations.subscribe if is_subscription else self._registrations.unsubscribe
+        )
+        change = apply(client.fd, topic)
+        if change.cut:
+            raise ProtocolError(Violation.SUBSCRIPTIONS)
+        for added in change.add:
+            self._subscribers.setdefault(added, set()).add(client)
+        for removed in change.remove:
+            self._unsubscribe(client, removed)
+        if change.request is not None:
+            self._requests.append(ClientRequest(client.fd, change.request))
+
+    def _unsubscribe(self, client: _Client, topic: bytes) -> None:
+        subscribers = self._subscribers.get(topic, set())
+        subscribers.discard(client)
+        if not subscribers and self._subscribers.pop(topic, None) is not None:
+            self._requests.append(ClientRequest(client.fd, withdrawn=topic))
+
+    def _disconnect(self, client: _Client, violation: Violation | None = None) -> None:
+        if self._connections.pop(client.fd, None) is None:
+            return
+        if violation is not None:
+            self.cut_counts[violation] += 1
+        # A forked child may hold the socket too, so closing it would not unregister it.
+        self._poll.unregister(client.fd)
+        client.sock.close()
+        self._unflushed.discard(client)
+        while client.queue:
+            self._release(client.queue.pop())
+        for topic in (*self._registrations.forget(client.fd), *LIVE_TOPICS):
+            self._unsubscribe(client, topic)
 
 
-def _made(context: zmq.Context[Any]) -> Socket:
-    socket: Socket = context.socket(zmq.XPUB)
-    for option, value in (
-        (zmq.XPUB_MANUAL, 1),
-        (zmq.SNDHWM, MESSAGES_MAX),
-        (zmq.MAXMSGSIZE, MESSAGE_BYTES_MAX),
-        (zmq.BACKLOG, BACKLOG),
-        (zmq.HANDSHAKE_IVL, HANDSHAKE_MS),
-        (zmq.TCP_MAXRT, STANDSTILL_MS),
-        (zmq.TCP_KEEPALIVE, 1),
-        (zmq.TCP_KEEPALIVE_IDLE, KEEPALIVE_S),
-        (zmq.TCP_KEEPALIVE_INTVL, KEEPALIVE_S),
-        (zmq.LINGER, LINGER_MS),
-    ):
-        socket.setsockopt(option, value)
-    return socket
-
-
-def _connection_of(frame: zmq.Frame) -> int:
-    """Return the descriptor of the connection that sent a frame, -1 when it is gone."""
+def _listen(host: str, port: int) -> socket.socket:
+    """Return a listening socket whose options the accepted connections inherit."""
+    family = socket.AF_INET6 if ":" in host else socket.AF_INET
     try:
-        return int(frame.get(zmq.SRCFD))
-    except zmq.ZMQError:
-        return -1
+        listener = socket.create_server((host, port), family=family, backlog=BACKLOG)
+    except OSError as error:
+        if error.errno == errno.EADDRINUSE:
+            raise EventPortInUseError(port) from error
+        raise
+    listener.setblocking(False)
+    listener.setsockopt(socket.SOL_SOCKET, socket.SO_KEEPALIVE, 1)
+    for option, value in (
+        (socket.TCP_NODELAY, 1),
+        (socket.TCP_KEEPIDLE, KEEPALIVE_S),
+        (socket.TCP_KEEPINTVL, KEEPALIVE_S),
+        (_TCP_USER_TIMEOUT, STANDSTILL_MS),
+    ):
+        listener.setsockopt(socket.IPPROTO_TCP, option, value)
+    return listener

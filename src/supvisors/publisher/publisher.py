@@ -21,7 +21,7 @@ from typing import Final, Protocol
 from supvisors import wire
 from supvisors.journal import Journal, PageRead
 from supvisors.model import AddressStatus, ApplicationStatus, Body, ProcessFacts, ProcessStatus
-from supvisors.publisher.port import ClientRequest, Port
+from supvisors.publisher.port import ClientRequest, EventPort
 from supvisors.publisher.request_queue import PendingRequest, RequestQueue
 from supvisors.publisher.snapshot_cache import SnapshotCache
 from supvisors.publisher.sources import SourcePositions
@@ -92,7 +92,7 @@ class Publisher:
         journal: what replays are read from; None for none. Its owner fills it.
     """
 
-    def __init__(self, ports: Sequence[Port], journal: Journal | None = None) -> None:
+    def __init__(self, ports: Sequence[EventPort], journal: Journal | None = None) -> None:
         self.is_closed = False
         self._published = 0
         self.stream = secrets.token_hex(8)
@@ -103,7 +103,7 @@ class Publisher:
         self._sources = SourcePositions(journal.lives() if journal is not None else None)
         self._waiting = RequestQueue(time.monotonic())
 
-    def add_port(self, port: Port) -> None:
+    def add_port(self, port: EventPort) -> None:
         """Publish on one more port, which this object closes."""
         self.ports = (*self.ports, port)
 
@@ -190,6 +190,11 @@ class Publisher:
 
     # --- what clients ask ------------------------------------------------------------------
 
+    def batch(self) -> None:
+        """Allow the ports to hold messages back until the next `drain`."""
+        for port in self.ports:
+            port.batch()
+
     def drain(self) -> None:
         """Take what clients sent, and note who came and went."""
         for port in self.ports:
@@ -237,13 +242,12 @@ class Publisher:
         for port in self.ports:
             port.cut_keys(keys)
 
-    def take_cuts(self, is_due: bool) -> Counter[str]:
-        """Return why how many connections were cut since the last time, nothing unless due."""
+    def take_cuts(self) -> Counter[str]:
+        """Return the number of clients disconnected since the last call, by reason."""
         counts: Counter[str] = Counter()
-        if is_due:
-            for port in self.ports:
-                counts += port.cut_counts
-                port.cut_counts.clear()
+        for port in self.ports:
+            counts += port.cut_counts
+            port.cut_counts.clear()
         return counts
 
     def warnings(self) -> list[str]:

@@ -3,17 +3,14 @@
 Must not touch: sockets; what a request is answered.
 Invariants: a subscriber of a header or of its prefix is registered for it, whatever else subscribes
 and unsubscribes; `wants` is true of every topic that anybody subscribed to and still may want. One
-connection changes nothing of another one, except among old clients. Memory is bounded by the
-numbers below and that of connections.
+connection changes nothing of another one. Memory is bounded by the numbers below and that of
+connections.
 Tests: tests/publisher/test_registrations.py.
 
 ZeroMQ registers one pipe at most once for one topic and does not count. So a prefix is registered
 as the headers that it matches. A header is only removed when none of the connection's topics
 matches it any more. A connection is known by its descriptor, which another one may have later.
 Until it is forgotten, that one may get more topics than it asked for, never fewer.
-
-Old clients (ZMTP 2) cannot be told apart, and nor can what they take back from what ZeroMQ says
-when any connection ends. So what they want is held until none of them is there.
 """
 
 from __future__ import annotations
@@ -36,10 +33,12 @@ from supvisors.wire.schema import HEADERS
 
 #: Subscriptions that one connection may hold at once; ours need 16.
 SUBSCRIPTIONS_MAX: Final = 256
-#: The same of all old clients together, whose connections cannot be told apart.
-NAMELESS_MAX: Final = 4096
+#: Total length of these subscriptions. libzmq needs about 32 bytes of memory for each byte.
+SUBSCRIBED_BYTES_MAX: Final = 2048
 
 _NAMES: Final = tuple(header.encode() for header in HEADERS)
+#: The topics that a connection can be registered for without subscribing to exactly that topic.
+LIVE_TOPICS: Final = (*_NAMES, *TOPICS.values(), REMOVED)
 
 
 @dataclass(frozen=True, slots=True)
@@ -71,15 +70,13 @@ class Registrations:
     def __init__(self) -> None:
         self._topics: dict[int, set[bytes]] = {}
         self._counts: Counter[bytes] = Counter()
-        self._nameless = 0
-        self._nameless_topics: set[bytes] = set()
         self._lent: set[bytes] = set()
         self._lent_before: set[bytes] = set()
 
     @property
     def is_empty(self) -> bool:
         """Whether nobody wants anything."""
-        return not self._counts and not self._nameless_topics
+        return not self._counts
 
     def wants(self, topic: bytes) -> bool:
         """Tell whether anybody wants what is published under a topic."""
@@ -87,33 +84,18 @@ class Registrations:
             return True
         lengths = [len(topic)] if topic.startswith(MARK) else range(len(topic) + 1)
         prefixes = [topic[:length] for length in lengths]
-        return any(prefix in self._counts or prefix in self._nameless_topics for prefix in prefixes)
+        return any(prefix in self._counts for prefix in prefixes)
 
     def subscribe(self, connection: int, topic: bytes) -> SubscriptionChange:
         """Take note of a subscription."""
         subscribed = self._topics.setdefault(connection, set())
         if topic not in subscribed:
-            if len(subscribed) >= SUBSCRIPTIONS_MAX:
+            size = len(topic) + sum(map(len, subscribed))
+            if len(subscribed) >= SUBSCRIPTIONS_MAX or size > SUBSCRIBED_BYTES_MAX:
                 return _CUT
             subscribed.add(topic)
             self._counts[topic] += 1
         return self._register(topic)
-
-    def subscribe_nameless(self, topic: bytes) -> SubscriptionChange:
-        """Take note of a subscription of a connection that is not known."""
-        self._nameless += 1
-        if self._nameless > NAMELESS_MAX:
-            self.forget_nameless()
-            return _CUT
-        change = self._register(topic)
-        if change.add and change.request is None:
-            self._nameless_topics.add(topic)
-        return change
-
-    def forget_nameless(self) -> None:
-        """Forget what old clients wanted: none is there any more, or all are cut."""
-        self._nameless = 0
-        self._nameless_topics.clear()
 
     def _register(self, topic: bytes) -> SubscriptionChange:
         if not topic.startswith(MARK):
@@ -149,13 +131,14 @@ class Registrations:
 
     def end_topic(self, topic: bytes) -> SubscriptionChange:
         """Take note of the end of a topic; ZeroMQ does not say of which connection."""
-        self._nameless = max(0, self._nameless - 1)
         return SubscriptionChange(withdrawn=topic) if topic.startswith(MARK) else _NOTHING
 
-    def forget(self, connection: int) -> None:
-        """Forget what a connection had that is gone."""
-        for topic in self._topics.pop(connection, ()):
+    def forget(self, connection: int) -> set[bytes]:
+        """Remove the subscriptions of a closed connection, and return their topics."""
+        topics = self._topics.pop(connection, set())
+        for topic in topics:
             self._uncount(topic)
+        return topics
 
     def age(self) -> None:
         """Forget what was wanted for a request only, the second time.

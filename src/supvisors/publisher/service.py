@@ -10,6 +10,7 @@ from __future__ import annotations
 
 import asyncio
 import functools
+from collections import Counter
 from collections.abc import Callable, Mapping, Sequence
 from typing import Final, Protocol
 
@@ -21,8 +22,9 @@ from supvisors.journal.directory import size_of
 from supvisors.journal.recall import EventRing, recall
 from supvisors.journal.system_history import SystemHistory
 from supvisors.model import AddressState, AddressStatus, ProcessFacts
-from supvisors.publisher import ClientAuth, Port, Publisher
+from supvisors.publisher import ClientAuth, EventPort, Publisher
 from supvisors.publisher.publisher import ReplaySource
+from supvisors.publisher.zmtp import Violation
 from supvisors.system.clock import wall_clock_ms
 from supvisors.system.log import Log
 from supvisors.system.retry import Retry
@@ -33,8 +35,8 @@ from supvisors.wire.dialect2 import encode_record
 BEAT_PERIOD_S: Final = 1.0
 #: How long the log is silent about clients that are cut, after it has told of some.
 TELL_PERIOD_S: Final = 60.0
-#: How a reason begins that a client has reached a limit; others are nothing to look at.
-LIMIT: Final = "too many"
+#: The reasons for a warning in `status`. Port scans and health checks cause the other two.
+_WARNED: Final = frozenset(Violation) - {Violation.NO_GREETING, Violation.HANDSHAKE}
 
 
 class Relayed(ReplaySource, Protocol):
@@ -59,7 +61,7 @@ class EventService:
     """
 
     def __init__(
-        self, ports: Sequence[Port], journal: Journal | None, auth: ClientAuth | None, log: Log
+        self, ports: Sequence[EventPort], journal: Journal | None, auth: ClientAuth | None, log: Log
     ) -> None:
         self._loop = asyncio.get_running_loop()
         self._journal = journal
@@ -73,8 +75,9 @@ class EventService:
         self._is_due = False
         self._serving: asyncio.TimerHandle | None = None
         self._reported_s = self._loop.time() - TELL_PERIOD_S
-        #: what was cut for a limit, as it was told last
-        self._cuts: list[str] = []
+        self._unlogged_cuts: Counter[str] = Counter()
+        #: by reason: the number of disconnected clients, and the time of the latest one
+        self._cuts: dict[str, tuple[int, float]] = {}
         self._filenos = [fileno for port in ports for fileno in port.filenos()]
         for fileno in self._filenos:
             self._loop.add_reader(fileno, self._drain)
@@ -82,11 +85,11 @@ class EventService:
         self._retry = Retry("event clients on other hosts cannot connect", log)
         self._adding: asyncio.Task[None] | None = None
 
-    def add_port(self, open_port: Callable[[], Port]) -> None:
+    def add_port(self, open_port: Callable[[], EventPort]) -> None:
         """Open the port for other hosts in the background, retrying after each `ConfigError`."""
         self._adding = start_task(self._add_port(open_port))
 
-    async def _add_port(self, open_port: Callable[[], Port]) -> None:
+    async def _add_port(self, open_port: Callable[[], EventPort]) -> None:
         port = await self._retry.run(open_port)
         self._publisher.add_port(port)
         for fileno in port.filenos():
@@ -207,7 +210,12 @@ class EventService:
     def warnings(self) -> list[str]:
         """Return what an operator should look at."""
         found = self._journal.warnings() if self._journal is not None else []
-        return [*self._retry.warnings, *found, *self._publisher.warnings(), *self._cuts]
+        cuts = (
+            f"{count} connections of event clients were cut: {why}; "
+            "'ss -tnp' shows the programs that connect to event_port"
+            for why, (count, _) in sorted(self._cuts.items())
+        )
+        return [*self._retry.warnings, *found, *self._publisher.warnings(), *cuts]
 
     def close(self) -> None:
         """Let the last messages leave and the last events be kept, and close everything."""
@@ -227,9 +235,13 @@ class EventService:
     # --- the loop --------------------------------------------------------------------------
 
     def _drain_soon(self) -> None:
-        """Look for messages of clients in this turn: sending may have taken note of them."""
+        """Look for messages of clients in this turn: sending may have taken note of them.
+
+        The first message of a loop iteration is sent at once, and the others in batches.
+        """
         if not self._is_due:
             self._is_due = True
+            self._publisher.batch()
             self._loop.call_soon(self._drain_due)
 
     def _drain_due(self) -> None:
@@ -271,18 +283,17 @@ class EventService:
         self._beating = self._loop.call_later(BEAT_PERIOD_S, self._beat)
 
     def _tell_of_cuts(self) -> None:
-        is_due = self._loop.time() - self._reported_s >= TELL_PERIOD_S
-        counts = self._publisher.take_cuts(is_due)
-        if is_due:
-            self._cuts = [
-                f"{count} connections of event clients were cut: {why}"
-                for why, count in sorted(counts.items())
-                if why.startswith(LIMIT)
-            ]
-        if counts:
-            self._reported_s = self._loop.time()
-            for why, count in sorted(counts.items()):
-                self._log.write("warn", "clients were cut", [("why", why), ("count", count)])
+        now_s = self._loop.time()
+        counts = self._publisher.take_cuts()
+        self._cuts = {why: cut for why, cut in self._cuts.items() if now_s - cut[1] < TELL_PERIOD_S}
+        for why in counts.keys() & _WARNED:
+            self._cuts[why] = self._cuts.get(why, (0, 0.0))[0] + counts[why], now_s
+        self._unlogged_cuts += counts
+        if self._unlogged_cuts and now_s - self._reported_s >= TELL_PERIOD_S:
+            self._reported_s = now_s
+            for why, count in sorted(self._unlogged_cuts.items()):
+                self._log.write("warn", "clients were cut", [("why", str(why)), ("count", count)])
+            self._unlogged_cuts.clear()
 
 
 def _keep(

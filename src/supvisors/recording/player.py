@@ -13,9 +13,7 @@ import random
 import tempfile
 from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import dataclass, field
-from typing import Any, Final
-
-import zmq
+from typing import Final
 
 from supvisors.core.outputs import Publish
 from supvisors.journal import Journal, JournalLimits
@@ -63,8 +61,8 @@ class FaultRates:
 class FaultyPort(Port):
     """A port that loses, doubles and swaps what it sends, snapshots and pages included."""
 
-    def __init__(self, context: zmq.Context[Any], port: int, faults: FaultRates) -> None:
-        super().__init__(context, HOST, port)
+    def __init__(self, port: int, faults: FaultRates) -> None:
+        super().__init__(HOST, port)
         self._faults = faults
         self._held: list[bytes] | None = None
 
@@ -93,21 +91,17 @@ async def play(
 
     Raises:
         PortTaken: another process listens there.
-        zmq.ZMQError: the port cannot be bound for another reason.
+        OSError: the port cannot be bound for another reason.
     """
-    context: zmq.Context[Any] = zmq.Context()
     with tempfile.TemporaryDirectory(prefix="supvisors-replay-") as directory:
+        socket = FaultyPort(port, faults)
+        deliver = asyncio.get_running_loop().call_soon_threadsafe
+        log = Log()
+        events = EventService([socket], Journal(directory, LIMITS, log, deliver), None, log)
         try:
-            socket = FaultyPort(context, port, faults)
-            deliver = asyncio.get_running_loop().call_soon_threadsafe
-            log = Log()
-            events = EventService([socket], Journal(directory, LIMITS, log, deliver), None, log)
-            try:
-                return await _play(moments, socket, events, speed, stay_s)
-            finally:
-                events.close()
+            return await _play(moments, socket, events, speed, stay_s)
         finally:
-            context.term()
+            events.close()
 
 
 async def _play(

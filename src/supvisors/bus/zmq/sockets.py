@@ -19,14 +19,18 @@ import zmq
 
 from supvisors.bus.endpoint import url
 from supvisors.system.log import Log
+from supvisors.system.receive_guard import count_delivered
 
 #: Messages taken from one socket in one turn of the loop.
 BATCH: Final = 100
 # Every beat of every peer passes here: enumerations and wrappers cost more than the work.
 _EVENTS: Final = int(zmq.EVENTS)
 _READABLE: Final = int(zmq.POLLIN)
+_SOURCE: Final = int(zmq.SRCFD)
 _NOW: Final = int(zmq.NOBLOCK)
 _get: Final[Callable[[Any, int], Any]] = zmq.backend.Socket.get
+#: Frames of one message that are kept. ZAP requests have the most, and no valid one has this many.
+FRAMES_MAX: Final = 16
 #: How long what was sent last may take to leave.
 LINGER_MS: Final = 500
 #: A peer whose host does not answer this long is connected anew; the core has judged it before.
@@ -158,13 +162,22 @@ class SocketReader:
             if self.socket.closed or not _get(self.socket, _EVENTS) & _READABLE:
                 return
             try:
-                frames = [self.socket.recv(_NOW, False)]
+                frames = [self._receive()]
             except zmq.Again:  # a ROUTER has dropped what was there
                 return
             while frames[-1].more:
-                frames.append(self.socket.recv(_NOW, False))
+                frames[FRAMES_MAX - 1 :] = [self._receive()]
             self._take(frames)
         self.wake()
+
+    def _receive(self) -> zmq.Frame:
+        frame: zmq.Frame = self.socket.recv(_NOW, False)
+        try:
+            connection = int(frame.get(_SOURCE))
+        except zmq.ZMQError:  # it did not come over TCP
+            return frame
+        count_delivered(connection, len(frame))
+        return frame
 
     def close(self) -> None:
         """Read no more, and let go of the socket."""

@@ -39,7 +39,9 @@ _TOPICS: Final = {Interest.ALL: b"", Interest.DIRECTOR: b"{", Interest.MEMBER: _
 #: Answers that wait for one member: it may have some commands under way beside its events.
 MEMBER_ANSWER_QUEUE: Final = 16
 #: Longest thing that a subscriber of our PUB says; its handshake counts as well.
-SUBSCRIPTION_BYTES_MAX: Final = 4096
+SUBSCRIPTION_BYTES_MAX: Final = 512
+#: Subscriptions of one connection that wait for libzmq to store them. A peer sends one.
+SUBSCRIPTION_QUEUE: Final = 2
 #: Links are opened so many at a time, and so far apart: a handshake takes more descriptors.
 LINKS_AT_ONCE: Final = 16
 LINKS_PAUSE_S: Final = 0.05
@@ -228,6 +230,7 @@ class ZmqTransport(NetworkTransport):
 
     def _make_publisher(self) -> Socket:
         socket = made(self._local.context, zmq.PUB, STREAM_QUEUE, SUBSCRIPTION_BYTES_MAX)
+        socket.setsockopt(zmq.RCVHWM, SUBSCRIPTION_QUEUE)
         socket.setsockopt(zmq.LINGER, LINGER_MS)  # for the good-bye
         if self._security is not None:
             self._security.server(socket)

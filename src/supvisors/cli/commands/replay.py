@@ -10,7 +10,6 @@ from __future__ import annotations
 from typing import Annotated, Final
 
 import typer
-import zmq
 
 from supvisors.cli.conf.event_port import default_port, tell
 from supvisors.cli.errors import CommandError
@@ -77,5 +76,5 @@ def replay(
         streaming(publish, None)
     except EventPortInUseError:
         raise CommandError(f"port {event_port} is taken", "name another one with --port") from None
-    except zmq.ZMQError as error:
+    except OSError as error:
         raise CommandError(f"port {event_port}: {error}", "name another with --port") from None

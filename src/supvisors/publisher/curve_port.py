@@ -1,0 +1,279 @@
+"""The event port for clients on other hosts: a libzmq XPUB socket with CURVE encryption.
+
+A subscription is registered for its own client alone. A client is disconnected if it sends anything
+but subscriptions, exceeds a limit, or requests responses that it does not read. This class cannot
+see the input that libzmq still buffers; `system/receive_guard.py` limits that.
+
+With `XPUB_MANUAL` the socket registers a topic for whoever sent the subscription that was
+received last. A message that is none shifts this by one until the queue is empty, since ZeroMQ
+notes senders of subscriptions only. Until then nothing is registered, for it might be for somebody
+else: who subscribes at that instant is cut, connects again and is heard.
+
+No heartbeats of ZMTP are sent. ZeroMQ would send them to clients of ZMTP 3.0 too (4.0, 4.1,
+go-zeromq), which hand them to their users and do not answer. The system finds who is frozen or
+gone.
+"""
+
+from __future__ import annotations
+
+from collections import Counter, deque
+from collections.abc import Callable, Sequence
+from typing import Any, Final
+
+import zmq
+
+from supvisors.publisher.client_auth import ClientAuth
+from supvisors.publisher.connections import Connections
+from supvisors.publisher.port import (
+    BACKLOG,
+    CONNECTIONS_MAX,
+    HANDSHAKE_MS,
+    KEEPALIVE_S,
+    LINGER_MS,
+    MESSAGES_MAX,
+    MESSAGES_PER_S_MAX,
+    STANDSTILL_MS,
+    ClientRequest,
+    EventPortInUseError,
+    crowd_warning,
+)
+from supvisors.publisher.registrations import Registrations, SubscriptionChange
+from supvisors.publisher.zmtp import MESSAGE_BYTES_MAX, Violation
+from supvisors.system.receive_guard import count_delivered
+from supvisors.wire.requests import SLOTS
+
+#: Messages of one client that libzmq queues for us. The rest waits in the kernel.
+RECEIVE_QUEUE: Final = 16
+#: Responses that may wait for one client. A client has at most `SLOTS` open requests.
+UNREAD_RESPONSES_MAX: Final = 2 * SLOTS
+#: Messages of clients that are taken at once.
+BATCH: Final = 1_000
+
+# As plain integers: operations of the enumerations cost more than what they ask for.
+_MORE: Final = int(zmq.SNDMORE | zmq.NOBLOCK)
+_LAST: Final = int(zmq.NOBLOCK)
+#: Without the wrapper of `zmq.Socket`, which costs as much as the sending.
+_send: Final[Callable[..., object]] = zmq.backend.Socket.send
+_READABLE: Final = int(zmq.POLLIN)
+
+Socket = zmq.Socket[Any]
+
+
+class CurvePort:
+    """An `EventPort` with encryption.
+
+    Args:
+        host, port: where to listen.
+        auth: decides by their keys which clients may connect. The caller closes it.
+
+    Raises:
+        EventPortInUseError: another process listens there.
+        zmq.ZMQError: it cannot be bound for another reason.
+    """
+
+    def __init__(self, host: str, port: int, auth: ClientAuth) -> None:
+        self._place = host, port
+        self._auth = auth
+        self._registrations = Registrations()
+        self._wanted: dict[bytes, bool] = {}
+        self._is_shifted = False
+        #: by connection: the messages received since the last `age`
+        self._message_counts: Counter[int] = Counter()
+        #: by topic of a request: the connection that sent it
+        self._requesters: dict[bytes, int] = {}
+        #: by connection: for each unsent response, the count of sent bytes at which it has left
+        self._response_ends: dict[int, deque[int]] = {}
+        self._socket = _made(auth.context)
+        self._socket.setsockopt(zmq.IPV6, int(":" in host))
+        self._connections = Connections(auth.context, self._socket, port, CONNECTIONS_MAX)
+        auth.arm(self._socket)
+        try:
+            self._socket.bind(f"tcp://{f'[{host}]' if ':' in host else host}:{port}")
+        except zmq.ZMQError as error:
+            self.close()
+            if error.errno == zmq.EADDRINUSE:
+                raise EventPortInUseError(port) from error
+            raise
+
+    def filenos(self) -> tuple[int, int]:
+        """Return what becomes readable when `look` and `drain` are to be called."""
+        return self._connections.fileno(), int(self._socket.getsockopt(zmq.FD))
+
+    @property
+    def cut_counts(self) -> Counter[str]:
+        """Why how many connections were cut; the caller may clear it."""
+        return self._connections.cut_counts
+
+    def crowd(self) -> str:
+        """Return what to do about places that are nearly all taken, '' when they are not."""
+        return crowd_warning(self._connections.owners(), *self._place)
+
+    # --- out -------------------------------------------------------------------------------
+
+    def has_clients(self) -> bool:
+        """Tell whether anybody has subscribed to anything."""
+        return not self._registrations.is_empty
+
+    def wants(self, topic: bytes) -> bool:
+        """Tell whether anybody wants what is sent under a topic."""
+        wanted = self._wanted.get(topic)
+        if wanted is None:
+            wanted = self._wanted[topic] = self._registrations.wants(topic)
+        return wanted
+
+    def send(self, frames: Sequence[bytes], *, copy: bool = True) -> None:
+        """Send a message to whoever is registered for its first frame.
+
+        Args:
+            copy: False shares the frames with ZeroMQ, which pays for large ones.
+        """
+        socket = self._socket
+        for frame in frames[:-1]:
+            _send(socket, frame, _MORE, copy)
+        _send(socket, frames[-1], _LAST, copy)
+        if not copy and frames[0] in self._requesters:
+            self._count_response(self._requesters.pop(frames[0]), len(frames[-1]))
+
+    def _count_response(self, connection: int, size: int) -> None:
+        """Disconnect a client that lets responses pile up, because libzmq only counts messages."""
+        sent = self._connections.sent_bytes(connection)
+        if sent is None:
+            return
+        ends = self._response_ends.setdefault(connection, deque())
+        while ends and ends[0] <= sent:
+            ends.popleft()
+        ends.append((ends[-1] if ends else sent) + size)
+        if len(ends) > UNREAD_RESPONSES_MAX:
+            self._connections.cut(connection, Violation.UNREAD)
+
+    def batch(self) -> None:
+        """Do nothing, because libzmq batches messages in its own thread."""
+
+    def close(self) -> None:
+        """Stop listening; what is on its way still leaves, for `LINGER_MS` at the most."""
+        self._connections.close()
+        self._socket.close()
+
+    # --- in --------------------------------------------------------------------------------
+
+    def has_messages(self) -> bool:
+        """Tell whether clients sent anything that was not taken yet."""
+        return int(self._socket.getsockopt(zmq.EVENTS)) & _READABLE != 0
+
+    def drain(self) -> list[ClientRequest]:
+        """Take what clients sent, `BATCH` messages at the most, and register it.
+
+        The descriptor tells once that something came: call this until `has_messages` is false.
+        """
+        asked: list[ClientRequest] = []
+        for _ in range(BATCH):
+            try:
+                frame = self._socket.recv(zmq.NOBLOCK, copy=False)
+            except zmq.Again:
+                self._is_shifted = False
+                break
+            # a connection is opened before it sends: so is what its descriptor meant before
+            self.look()
+            asked += self._hear(frame)
+        return asked
+
+    def cut_keys(self, keys: frozenset[str]) -> None:
+        """End the connections with one of these keys, as `ClientAuth.look` returns them."""
+        self._connections.cut_keys(keys)
+
+    def age(self) -> None:
+        """To be called once a second, not more often."""
+        self._message_counts.clear()
+        self._registrations.age()
+        self._wanted.clear()
+
+    def _hear(self, frame: zmq.Frame) -> list[ClientRequest]:
+        data = frame.bytes
+        connection = _connection_of(frame)
+        count_delivered(connection, len(data))
+        if data[:1] not in (b"\x00", b"\x01"):
+            self._is_shifted = True
+            self._connections.cut(connection, Violation.NO_SUBSCRIPTION)
+            return []
+        is_subscription, topic = data[:1] == b"\x01", data[1:]
+        if connection >= 0 and not self._admit(connection, frame):
+            return []
+        self._wanted.clear()
+        change = self._change(connection, is_subscription, topic)
+        if change.cut:
+            self._connections.cut(connection, Violation.SUBSCRIPTIONS)
+        if is_subscription and self._is_shifted:
+            self._connections.cut(connection, "a subscription behind a message that is none")
+            return []
+        if not self._is_shifted:
+            self._apply(change)
+        self._requesters.pop(change.withdrawn, None)
+        if change.request is not None:
+            self._requesters[topic] = connection
+        if change.request is None and not change.withdrawn:
+            return []
+        return [ClientRequest(connection, change.request, change.withdrawn)]
+
+    def _admit(self, connection: int, frame: zmq.Frame) -> bool:
+        if connection not in self._connections:
+            return False  # it is gone
+        key = self._auth.key_of(frame)
+        if key is None:
+            self._connections.cut(connection, "a key that is not in force")
+            return False
+        self._connections.heard(connection, key)
+        self._message_counts[connection] += 1
+        if self._message_counts[connection] > MESSAGES_PER_S_MAX:
+            self._connections.cut(connection, Violation.MESSAGE_RATE)
+            return False
+        return True
+
+    def _change(self, connection: int, is_subscription: bool, topic: bytes) -> SubscriptionChange:
+        if connection >= 0 and is_subscription:
+            return self._registrations.subscribe(connection, topic)
+        if connection >= 0:
+            return self._registrations.unsubscribe(connection, topic)
+        return self._registrations.end_topic(topic)  # the end of any connection
+
+    def _apply(self, change: SubscriptionChange) -> None:
+        for topic in change.remove:
+            self._socket.setsockopt(zmq.UNSUBSCRIBE, topic)
+        for topic in change.add:
+            self._socket.setsockopt(zmq.SUBSCRIBE, topic)
+
+    # --- connections -----------------------------------------------------------------------
+
+    def look(self) -> None:
+        """Take note of connections that came and went."""
+        for connection in self._connections.look():
+            for topic in self._registrations.forget(connection):
+                self._requesters.pop(topic, None)
+            self._response_ends.pop(connection, None)
+            self._message_counts.pop(connection, None)
+
+
+def _made(context: zmq.Context[Any]) -> Socket:
+    socket: Socket = context.socket(zmq.XPUB)
+    for option, value in (
+        (zmq.XPUB_MANUAL, 1),
+        (zmq.SNDHWM, MESSAGES_MAX),
+        (zmq.RCVHWM, RECEIVE_QUEUE),
+        (zmq.MAXMSGSIZE, MESSAGE_BYTES_MAX),
+        (zmq.BACKLOG, BACKLOG),
+        (zmq.HANDSHAKE_IVL, HANDSHAKE_MS),
+        (zmq.TCP_MAXRT, STANDSTILL_MS),
+        (zmq.TCP_KEEPALIVE, 1),
+        (zmq.TCP_KEEPALIVE_IDLE, KEEPALIVE_S),
+        (zmq.TCP_KEEPALIVE_INTVL, KEEPALIVE_S),
+        (zmq.LINGER, LINGER_MS),
+    ):
+        socket.setsockopt(option, value)
+    return socket
+
+
+def _connection_of(frame: zmq.Frame) -> int:
+    """Return the descriptor of the connection that sent a frame, -1 when it is gone."""
+    try:
+        return int(frame.get(zmq.SRCFD))
+    except zmq.ZMQError:
+        return -1
