@@ -11,6 +11,8 @@ would stumble over has all but ASCII escaped. So a line stays a line.
 
 from __future__ import annotations
 
+import contextlib
+import errno
 import logging
 import logging.handlers
 import os
@@ -34,6 +36,8 @@ _NAMES = {number: name for name, number in LEVELS.items()}
 
 #: Of a new log file.
 _MODE: Final = 0o640
+#: Errors that a fault of the disk causes. Any other error in opening is one of the configuration.
+_DISK_ERRORS: Final = frozenset({errno.ENOSPC, errno.EDQUOT, errno.EROFS, errno.EIO})
 
 Facts = Iterable[tuple[str, object]]
 
@@ -43,6 +47,7 @@ class Log:
 
     def __init__(self) -> None:
         self._level = logging.NOTSET
+        self._file: _RotatingFileHandler | None = None
         # its own level stays open: a logger remembers what was enabled when it was asked first
         self._logger = logging.Logger("supvisors.agent")
         self._logger.addHandler(_formatted(logging.StreamHandler(sys.stdout)))
@@ -54,11 +59,10 @@ class Log:
         With `max_bytes` 0 it is one file without bounds.
 
         Raises:
-            OSError: the file cannot be opened for writing.
+            OSError: the file cannot be opened for writing. A full, read-only or failing disk is
+                not an error here; see `warnings`.
         """
-        self._file = _RotatingFileHandler(
-            path, maxBytes=max_bytes, backupCount=backups, encoding="utf-8"
-        )
+        self._file = _RotatingFileHandler(path, max_bytes, backups)
         self._logger.addHandler(_formatted(self._file))
 
     def reopen(self) -> None:
@@ -77,6 +81,20 @@ class Log:
             self.write("error", "cannot reopen the log file, keeping the previous one", facts)
         else:
             self.write("info", "log file reopened", [("file", path)])
+
+    def retry(self) -> None:
+        """Try to write to the file again after a failure, even if there is no new line."""
+        if self._file is not None:
+            self._file.recover()
+
+    def warnings(self) -> list[str]:
+        """Return why the file cannot be written, if that is so."""
+        if self._file is None or (error := self._file.error) is None:
+            return []
+        return [
+            f"the log file {self._file.baseFilename} cannot be written ({error.strerror}): free "
+            "space on its disk, or make it writable; the agent keeps retrying"
+        ]
 
     def set_level(self, level: str) -> None:
         """Write lines of `level` (a key of `LEVELS`) and above."""
@@ -121,6 +139,59 @@ class _Formatter(logging.Formatter):
 
 
 class _RotatingFileHandler(logging.handlers.RotatingFileHandler):
+    """A log file that counts the lines that it cannot write, and logs the count afterwards."""
+
+    def __init__(self, path: str, max_bytes: int, backups: int) -> None:
+        super().__init__(
+            path, maxBytes=max_bytes, backupCount=backups, encoding="utf-8", delay=True
+        )
+        self.error: OSError | None = None
+        self._lost_count = 0
+        try:
+            self.stream = self._open()
+        except OSError as error:
+            if error.errno not in _DISK_ERRORS:
+                raise
+            self.error = error
+
+    def emit(self, record: logging.LogRecord) -> None:
+        self.recover()
+        if self.error is None:
+            super().emit(record)
+        if self.error is not None:
+            self._lost_count += 1
+
+    def recover(self) -> None:
+        """After a failure, try to write a line with the number of lost lines."""
+        assert self.lock is not None
+        with self.lock:
+            if self.error is None:
+                return
+            facts = [("lost_lines", self._lost_count), ("why", self.error.strerror)]
+            text = line("the log file can be written again", facts)
+            record = logging.makeLogRecord({"levelno": logging.WARNING, "msg": text})
+            try:
+                if self.stream is None:
+                    self.stream = self._open()
+                self.stream.write(f"\n{self.format(record)}\n")  # the last line may be incomplete
+                self.stream.flush()
+            except OSError:
+                self.handleError(record)
+            else:
+                self.error = None
+                self._lost_count = 0
+
+    def handleError(self, record: logging.LogRecord) -> None:  # noqa: N802
+        error = sys.exception()
+        if not isinstance(error, OSError):
+            super().handleError(record)
+            return
+        self.error = error
+        if self.stream is not None:
+            with contextlib.suppress(OSError):  # closing discards the text that is still buffered
+                self.stream.close()
+        self.stream = None  # the base class reopens the file then
+
     def doRollover(self) -> None:  # noqa: N802
         if self.backupCount == 0 and self.stream is not None:
             # nothing is moved away: begin anew, as Supervisor does
