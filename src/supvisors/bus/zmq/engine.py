@@ -10,7 +10,8 @@ from __future__ import annotations
 
 import asyncio
 import os
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
+from functools import partial
 from typing import Any, Final
 
 import zmq
@@ -83,6 +84,8 @@ class ZmqEngine:
         self._unlinked: dict[str, str] = {}
         #: new peers that are not linked yet because our own port is in use
         self._pending: dict[str, Endpoint] = {}
+        #: by address, the change of its key that has failed and is retried, and the error
+        self._unsaved_keys: dict[str, tuple[Callable[[], None], str]] = {}
         self._security = CurveSecurity(context, keys[0], own.name, log) if keys else None
         self._own_users: OwnUsers | None = None
         self._checks_users = keys is None and knows_users()
@@ -132,9 +135,11 @@ class ZmqEngine:
         """Put the keys in force that are there now."""
         if self._store is None or self._keys is None or self._security is None:
             return
+        for name, (write, _) in list(self._unsaved_keys.items()):
+            self._write_key(name, write)
+        for name, key in self._security.changed_over().items():
+            self._write_key(name, partial(self._store.settle, name, key))
         try:
-            for name, key in self._security.changed_over().items():
-                self._store.settle(name, key)
             keys = self._store.reload(self._keys)
         except KeysError as error:
             self._log.write("warn", "the keys stay as they were", [("why", error)])
@@ -151,6 +156,17 @@ class ZmqEngine:
         elif gone:
             self.bus.rebind_publisher()
 
+    def _write_key(self, name: str, write: Callable[[], None]) -> None:
+        """Change the stored key of an address. A failure is retried after each heartbeat."""
+        has_failed = self._unsaved_keys.pop(name, None) is not None
+        try:
+            write()
+        except KeysError as error:
+            self._unsaved_keys[name] = write, str(error)
+            if not has_failed:
+                facts = [("address", name), ("why", error)]
+                self._log.write("warn", "a key cannot be updated; retrying", facts)
+
     # --- addresses that come and go --------------------------------------------------------
 
     def change(self, entries: Sequence[RosterEntry]) -> None:
@@ -159,6 +175,7 @@ class ZmqEngine:
         for entry in others:
             self._unlinked.pop(entry.name, None)
             self._pending.pop(entry.name, None)
+            self._unsaved_keys.pop(entry.name, None)
             if (farewell := self._farewells.pop(entry.name, None)) is not None:
                 farewell.cancel()
                 self.bus.remove(entry.name)
@@ -167,7 +184,7 @@ class ZmqEngine:
                 farewell = self._loop.call_later(FAREWELL_S, self._let_go, entry.name)
                 self._farewells[entry.name] = farewell
             elif entry.key and self._store is not None:
-                self._take_key(entry, self._store)
+                self._write_key(entry.name, partial(self._take_key, entry, self._store))
         self._look_at_keys()
         for entry in others:
             if not entry.removed:
@@ -175,11 +192,8 @@ class ZmqEngine:
 
     def _take_key(self, entry: RosterEntry, store: KeyStore) -> None:
         """An entry has the key of its day: one that was stored much later has replaced it."""
-        try:
-            if store.stored_ns(entry.name) < entry.stamp + CLOCKS_APART_NS:
-                store.add(entry.name, entry.key)
-        except KeysError as error:
-            self._fail(entry.name, str(error))
+        if store.stored_ns(entry.name) < entry.stamp + CLOCKS_APART_NS:
+            store.add(entry.name, entry.key)
 
     def _link(self, peer: Endpoint) -> None:
         self._peers[peer.name] = None
@@ -205,11 +219,11 @@ class ZmqEngine:
     def _let_go(self, name: str) -> None:
         del self._farewells[name]
         self.bus.remove(name)
-        if self._store is not None and self._keys is not None and name in self._keys.peers:
-            try:
-                self._store.remove(name)
-            except KeysError as error:
-                self._log.write("warn", "the key of a removed address stays", [("why", error)])
+        self._write_key(name, partial(self._remove_key, name))
+
+    def _remove_key(self, name: str) -> None:
+        if self._store is not None and name in self._store.peers():
+            self._store.remove(name)
 
     # --- for operators ---------------------------------------------------------------------
 
@@ -222,7 +236,11 @@ class ZmqEngine:
             for name in self._peers
             if name not in known
         )
-        return [*self.bus.bind_warnings(), *lacking, *self._unlinked.values()]
+        unsaved = (
+            f"the key of {name} is not updated yet, and the agent keeps retrying: {error}"
+            for name, (_, error) in self._unsaved_keys.items()
+        )
+        return [*self.bus.bind_warnings(), *unsaved, *lacking, *self._unlinked.values()]
 
     def peer_warnings(self) -> dict[str, str]:
         """Return, by address, a warning about each peer whose host name does not resolve."""
