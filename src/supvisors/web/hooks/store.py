@@ -17,7 +17,7 @@ import msgspec
 
 from supvisors.api.desk import as_json
 from supvisors.shared.files import read_whole
-from supvisors.system.atomic_file import write_file
+from supvisors.system.atomic_file import make_directory, write_file
 from supvisors.system.log import Log
 from supvisors.web.feed.messages import StreamId, parse_id
 from supvisors.web.hooks.queue import HookBacklog
@@ -73,6 +73,8 @@ class HookStore:
                 self._is_changed.clear()
                 await asyncio.to_thread(self._save, as_json(self.state))
                 await asyncio.sleep(SAVE_PERIOD_S)
+                if self.warnings:  # retry, even if nothing else changes
+                    self._is_changed.set()
         finally:
             self._save(as_json(self.state))
 
@@ -90,12 +92,16 @@ class HookStore:
 
     def _save(self, data: bytes) -> None:
         with self._writing:
-            if self._path is None or data == self._saved:
+            if self._path is None or (data == self._saved and not self.warnings):
                 return
             try:
+                make_directory(os.path.dirname(self._path))
                 write_file(self._path, data)
             except OSError as error:
-                cost = "a restart of the door repeats or loses messages of hooks"
-                self.warnings = (f"{self._path} cannot be written ({error.strerror}): {cost}",)
+                cost = "until it is saved, a restart of the HTTP server repeats or loses messages"
+                self.warnings = (
+                    f"{self._path} cannot be written ({error.strerror}): free space on its disk, "
+                    f"or make it writable; {cost}",
+                )
             else:
                 self._saved, self.warnings = data, ()
