@@ -23,7 +23,7 @@ from supvisors.journal.outbox import EventOutbox, read_past
 from supvisors.journal.recall import EventRing
 from supvisors.model import ProcessEvent, ProcessState
 from supvisors.system.log import Log
-from supvisors.system.mapped_position import MappedPosition
+from supvisors.system.position_file import PositionFile
 from tests.journal.harness import Heard
 from tests.live.hub import servers
 
@@ -45,7 +45,7 @@ class Host:
             self.store,
             lambda: self.ring.lives,
             lambda wanted, answer: answer(self.ring.answer(wanted)),
-            MappedPosition(str(self._mark)),
+            PositionFile(str(self._mark)),
             self.log,
         )
 

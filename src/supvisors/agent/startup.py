@@ -10,7 +10,6 @@ import asyncio
 import contextlib
 import errno
 import os
-import sqlite3
 from collections.abc import Callable, Sequence
 from functools import partial
 from typing import Any, TypeVar
@@ -22,6 +21,8 @@ from supvisors.bus.zmq.sockets import BusPortInUseError, allow_peers
 from supvisors.config import ConfigError, Mistake, Settings, Where, locate_in_files, parse_settings
 from supvisors.core.messages import RosterEntry
 from supvisors.journal import Journal, JournalLimits
+from supvisors.journal.journal import DIRECTORY
+from supvisors.journal.pending_journal import OPEN_ERRORS, PendingJournal
 from supvisors.keys import Keys
 from supvisors.publisher import HOST, ClientAuth, CurvePort, EventPort, EventPortInUseError, Port
 from supvisors.publisher.service import EventService
@@ -243,20 +244,20 @@ def _open_port(
     raise ConfigError((Mistake(*place, option, value, problem, cure, is_temporary=is_temporary),))
 
 
-def open_journal(settings: Settings, log: Log) -> Journal | None:
-    """Return the journal, None where none is kept, which the log then says."""
+def open_journal(settings: Settings, log: Log) -> Journal | PendingJournal | None:
+    """Return the journal, a buffer if it cannot be opened yet, or None if it is turned off."""
     if settings.journal_max_mb == 0 or settings.state_dir is None:
         option = "journal_max_mb is 0" if settings.journal_max_mb == 0 else "state_dir is none"
         log.write("info", "no journal of events is kept", [("why", option)])
         return None
     limits = JournalLimits(settings.journal_max_mb * _BYTES_PER_MB, settings.journal_max_days)
     deliver = asyncio.get_running_loop().call_soon_threadsafe
+    open_now = partial(Journal, settings.state_dir, limits, log, deliver)
     try:
-        return Journal(settings.state_dir, limits, log, deliver)
-    except (OSError, sqlite3.Error) as error:
-        facts = [("state_dir", settings.state_dir), ("why", error)]
-        log.write("warn", "no journal of events can be kept", facts)
-        return None
+        return open_now()
+    except OPEN_ERRORS as error:
+        directory = os.path.join(settings.state_dir, DIRECTORY)
+        return PendingJournal(directory, open_now, error, log, deliver)
 
 
 async def open_engine(settings: Settings, hello: HelloFrame, make: Callable[[], Made]) -> Made:

@@ -16,6 +16,7 @@ import sqlite3
 import threading
 import time
 from collections.abc import Callable
+from contextlib import ExitStack
 from functools import partial
 from operator import itemgetter
 from typing import Final
@@ -30,7 +31,7 @@ from supvisors.journal.records import CorruptJournalError, HistoryEntry
 from supvisors.journal.spool import Spool, SpoolItem, item_of
 from supvisors.journal.write_buffer import WriteBuffer
 from supvisors.system.log import Log
-from supvisors.system.mapped_position import MappedPosition
+from supvisors.system.position_file import PositionFile
 from supvisors.wire.requests import NUMBER_MAX
 from supvisors.wire.sync.watermarks import HighWatermarks
 
@@ -69,18 +70,14 @@ class Journal:
         self._deliver = deliver
         prepare(self.directory, log)
         self._database, self._high = self._opened()
-        self._spool = Spool(self.directory)
-        self._mark = MappedPosition(os.path.join(self.directory, MARK))
+        self._mark = PositionFile(os.path.join(self.directory, MARK))
         self._buffer = WriteBuffer()
         self._untrimmed = 0
-        #: as the file was opened; later ones are its user's to remember
-        self.history = tuple(self._database.history())
         self._pending_history = PendingHistory()
         #: of each address, the latest event and its number
         self._latest: dict[str, tuple[tuple[str, str, int], int]] = {}
         self._seq = self._t_ms = 0
-        self._recover()
-        self._safe = (self._database.identity, self._database.last)
+        self._load()
         self.lost_count = 0
         self._lost_told = 0
         self._trouble = ""
@@ -133,10 +130,18 @@ class Journal:
                 self._buffer.add(row)
             else:
                 self.lost_count += 1
-        self._mark.write(self._safe[0], self._seq)
+            self._mark.write(self._safe[0], self._seq)
         self._latest[source[0]] = source, self._seq
         self._wake()
         return self._seq
+
+    def skip(self, count: int) -> None:
+        """Count events as lost, and leave a gap for them in the numbers."""
+        with self._lock:
+            self._seq += count
+            self.lost_count += count
+            self._mark.write(self._safe[0], self._seq)
+        self._wake()
 
     def pass_over(self, source: tuple[str, str, int]) -> None:
         """Take note that events up to this one were taken, or never will be."""
@@ -197,7 +202,10 @@ class Journal:
         """Return what an operator should look at."""
         found = self._pages.warnings()
         if self._trouble:
-            found.append(f"the journal in {self.directory} cannot be written: {self._trouble}")
+            found.append(
+                f"the journal in {self.directory} cannot be written ({self._trouble}): free space "
+                "on its disk, or make it writable; the agent keeps retrying"
+            )
         if self.lost_count:
             found.append(f"{self.lost_count} events are missing in the journal in {self.directory}")
         return found
@@ -238,12 +246,25 @@ class Journal:
             database = Database(self.directory)
             try:
                 return database, HighWatermarks(database.look())
-            except CorruptJournalError:
+            except BaseException:
                 database.close()
                 raise
         except CorruptJournalError as error:
             self._set_aside(error)
             return Database(self.directory), HighWatermarks()
+
+    def _load(self) -> None:
+        """Open the spool and read the saved state. A failure closes all files, for a retry."""
+        with ExitStack() as on_error:
+            on_error.callback(self._database.close)
+            self._spool = Spool(self.directory)
+            on_error.callback(self._spool.close)
+            #: as the file was opened; later ones are its user's to remember
+            self.history: tuple[HistoryEntry, ...] = tuple(self._database.history())
+            self._recover()
+            self._safe: tuple[str, int] = (self._database.identity, self._database.last)
+            on_error.pop_all()
+        self._mark.write(self._safe[0], self._seq)  # allocates its block while there is space
 
     def _set_aside(self, error: CorruptJournalError) -> None:
         aside = set_aside(self.directory)
@@ -295,11 +316,17 @@ class Journal:
             self._is_told = False
             is_written = self._guarded(self._write)
             if is_closing:
+                if self._buffer.gathered:  # they arrived behind a batch that had to be retried
+                    self._guarded(self._write)
                 return
-            if is_written and (time.monotonic() > trim_s or self._untrimmed > TRIM_BYTES):
+            # A failed step may have been the trim, so it has to succeed before the warning ends.
+            is_due = self._trouble or time.monotonic() > trim_s or self._untrimmed > TRIM_BYTES
+            if is_written and is_due:
                 trim_s = time.monotonic() + TRIM_S
-                self._guarded(self._trim)
-            elif not is_written:
+                is_written = self._guarded(self._trim)
+            if is_written:
+                self._say_no_trouble()
+            else:
                 self._closing.wait(RETRY_S)
                 self._work.set()
 
@@ -335,6 +362,7 @@ class Journal:
             raise spoiled[1]  # a page has shown it
         buffer = self._buffer
         with self._lock:
+            self._mark.retry()
             is_due = bool(buffer.gathered) or self._spool.is_long
             if is_due and not buffer.writing:
                 buffer.begin()
@@ -346,10 +374,9 @@ class Journal:
             with self._lock:
                 self._safe = (self._database.identity, buffer.writing[-1].seq)
                 self._untrimmed += buffer.end()
-        elif not is_due:
+        elif not is_due and not self._trouble:
             return
         self._spool.empty_other()
-        self._say_no_trouble()
 
     def _trim(self) -> None:
         self._untrimmed = 0

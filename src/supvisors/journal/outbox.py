@@ -26,7 +26,8 @@ from supvisors.bus.recent import RECENT_S
 from supvisors.core.messages import Past, PastEvent, PastWanted
 from supvisors.journal.recall import PAGE_EVENTS, event_of
 from supvisors.system.log import Log
-from supvisors.system.mapped_position import BOOT_BYTES, MappedPosition
+from supvisors.system.mapped_position import BOOT_BYTES
+from supvisors.system.position_file import PositionFile
 from supvisors.system.tasks import start_task
 from supvisors.wire.dialect2 import encode_record
 from supvisors.wire.dialect2_decode import decode_records
@@ -54,7 +55,7 @@ class EventOutbox:
         store: EventStore,
         lives: Callable[[], Mapping[str, Sequence[tuple[str, int]]]],
         recall: Recall,
-        mark: MappedPosition | None,
+        mark: PositionFile | None,
         log: Log,
     ) -> None:
         self._log, self._is_logged = log, False

@@ -14,6 +14,7 @@ from __future__ import annotations
 
 import os
 from collections.abc import Iterator
+from contextlib import ExitStack
 from typing import Annotated, Final
 
 import msgspec
@@ -68,7 +69,12 @@ class Spool:
 
     def __init__(self, directory: str) -> None:
         flags = os.O_RDWR | os.O_CREAT | os.O_APPEND | os.O_CLOEXEC
-        self._files = [os.open(os.path.join(directory, name), flags, _MODE) for name in NAMES]
+        self._files: list[int] = []
+        with ExitStack() as on_error:
+            on_error.callback(self.close)
+            for name in NAMES:
+                self._files.append(os.open(os.path.join(directory, name), flags, _MODE))
+            on_error.pop_all()
         self._growing = 0
         self._is_torn = False
         self._size = 0

@@ -87,6 +87,13 @@ class SystemHistory:
         found = journal.history if journal is not None else ()
         self._entries: deque[HistoryEntry] = deque(found, HISTORY_ENTRIES_MAX)
 
+    def attach(self, journal: Journal) -> None:
+        """Save the entries in a journal that was opened late, and add its older entries."""
+        for entry in self._entries:
+            journal.keep(entry)
+        self._entries = deque((*journal.history, *self._entries), HISTORY_ENTRIES_MAX)
+        self._journal = journal
+
     def take(self, note: LogEntry) -> None:
         """Keep a log entry of the core, if it belongs in the history."""
         words = TEXTS.get(note.reason)

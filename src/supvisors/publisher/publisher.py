@@ -111,6 +111,11 @@ class Publisher:
         """Read replays from another journal than our own, before anything is published."""
         self._journal, self._sources = source, SourcePositions()
 
+    def attach(self, journal: Journal) -> None:
+        """Read replays from a journal that was opened late, unless there is another source."""
+        if self._journal is None:
+            self._journal = journal
+
     def begin_stream(self) -> None:
         """Have synchronised clients take a snapshot: no message says that an address is gone.
 

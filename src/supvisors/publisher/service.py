@@ -19,9 +19,10 @@ from supvisors.core.messages import Past, PastWanted
 from supvisors.core.outputs import EventGap, EventOutput, EventsBegin, Publish, PublishRemoval
 from supvisors.journal import Journal, PageRead
 from supvisors.journal.directory import size_of
+from supvisors.journal.pending_journal import PendingJournal
 from supvisors.journal.recall import EventRing, recall
 from supvisors.journal.system_history import SystemHistory
-from supvisors.model import AddressState, AddressStatus, ProcessFacts
+from supvisors.model import AddressState, AddressStatus
 from supvisors.publisher import ClientAuth, EventPort, Publisher
 from supvisors.publisher.publisher import ReplaySource
 from supvisors.publisher.zmtp import Violation
@@ -61,15 +62,20 @@ class EventService:
     """
 
     def __init__(
-        self, ports: Sequence[EventPort], journal: Journal | None, auth: ClientAuth | None, log: Log
+        self,
+        ports: Sequence[EventPort],
+        journal: Journal | PendingJournal | None,
+        auth: ClientAuth | None,
+        log: Log,
     ) -> None:
         self._loop = asyncio.get_running_loop()
-        self._journal = journal
+        self._journal = journal if isinstance(journal, Journal) else None
+        self._pending = journal if isinstance(journal, PendingJournal) else None
         self._auth = auth
         self._log = log
         self._ring = EventRing()
-        self.history = SystemHistory(journal)
-        self._publisher = Publisher(ports, journal)
+        self.history = SystemHistory(self._journal)
+        self._publisher = Publisher(ports, self._journal)
         self._relayed: Relayed | None = None
         self._has_lost_address = False
         self._is_due = False
@@ -84,6 +90,8 @@ class EventService:
         self._beating = self._loop.call_soon(self._beat)
         self._retry = Retry("event clients on other hosts cannot connect", log)
         self._adding: asyncio.Task[None] | None = None
+        if self._pending is not None:
+            self._pending.start(self._attach)
 
     def add_port(self, open_port: Callable[[], EventPort]) -> None:
         """Open the port for other hosts in the background, retrying after each `ConfigError`."""
@@ -95,6 +103,11 @@ class EventService:
         for fileno in port.filenos():
             self._filenos.append(fileno)
             self._loop.add_reader(fileno, self._drain)
+
+    def _attach(self, journal: Journal) -> None:
+        self._journal, self._pending, self._ring = journal, None, EventRing()
+        self.history.attach(journal)
+        self._publisher.attach(journal)
 
     @property
     def stream(self) -> str:
@@ -115,18 +128,33 @@ class EventService:
 
     def _pass_over(self, source: tuple[str, str, int]) -> None:
         """Take note that events up to this one were told, or never will be; clients hear of it."""
-        (self._journal or self._ring).pass_over(source)
+        self._store_gap(source)
         self._publisher.pass_over(source)
 
     def _publish(self, output: Publish) -> None:
-        facts = output.facts
-        keep = None
-        if output.source is not None and self._journal is not None:
-            keep = functools.partial(_keep, self._journal, output.source, facts)
-        elif output.source is not None:
-            self._ring.take(output)
-        self._publisher.publish(output.body, output.source, facts, output.gone, keep)
+        keep = functools.partial(self._store, output) if output.source is not None else None
+        self._publisher.publish(output.body, output.source, output.facts, output.gone, keep)
         self._drain_soon()
+
+    def _store(self, event: Publish, t_ms: int, data: bytes) -> int | None:
+        """Store a process event; return its number in the journal, or None if it has none yet."""
+        source, facts = event.source, event.facts
+        assert source is not None, f"{event.body} has no number"
+
+        def record(seq: int, record_ms: int) -> bytes:
+            return encode_record(seq, record_ms, source, facts, data)
+
+        if self._journal is not None:
+            return self._journal.take(source, t_ms, record)
+        self._ring.take(event)
+        if self._pending is not None:
+            self._pending.take(source, t_ms, record)
+        return None
+
+    def _store_gap(self, source: tuple[str, str, int]) -> None:
+        (self._journal or self._ring).pass_over(source)
+        if self._pending is not None:
+            self._pending.pass_over(source)
 
     # --- at a member: the journal has our own events, and clients hear those of a director -----
 
@@ -139,11 +167,9 @@ class EventService:
         """Tell the journal alone."""
         match output:
             case EventsBegin(address, boot, number) | EventGap(address, boot, _, number):
-                (self._journal or self._ring).pass_over((address, boot, number))
-            case Publish(body, tuple(source), facts) if self._journal is not None:
-                _keep(self._journal, source, facts, wall_clock_ms(), wire.encode(body)[1])
-            case Publish(source=tuple()):
-                self._ring.take(output)
+                self._store_gap((address, boot, number))
+            case Publish(body, tuple()):
+                self._store(output, wall_clock_ms(), wire.encode(body)[1])
 
     def tell(self, output: EventOutput) -> None:
         """Tell the clients alone."""
@@ -209,7 +235,8 @@ class EventService:
 
     def warnings(self) -> list[str]:
         """Return what an operator should look at."""
-        found = self._journal.warnings() if self._journal is not None else []
+        journal = self._journal or self._pending
+        found = journal.warnings() if journal is not None else []
         cuts = (
             f"{count} connections of event clients were cut: {why}; "
             "'ss -tnp' shows the programs that connect to event_port"
@@ -229,6 +256,8 @@ class EventService:
         self._publisher.close()
         if self._auth is not None:
             self._auth.close()
+        if self._pending is not None:
+            self._pending.close()
         if self._journal is not None:
             self._journal.close()
 
@@ -294,13 +323,3 @@ class EventService:
             for why, count in sorted(self._unlogged_cuts.items()):
                 self._log.write("warn", "clients were cut", [("why", str(why)), ("count", count)])
             self._unlogged_cuts.clear()
-
-
-def _keep(
-    journal: Journal,
-    source: tuple[str, str, int],
-    facts: ProcessFacts | None,
-    t_ms: int,
-    data: bytes,
-) -> int | None:
-    return journal.take(source, t_ms, lambda seq, t: encode_record(seq, t, source, facts, data))

@@ -9,6 +9,7 @@ Tests: tests/system/test_mapped_position.py, tests/live/test_agent_killed.py.
 
 from __future__ import annotations
 
+import errno
 import mmap
 import os
 
@@ -21,19 +22,20 @@ class MappedPosition:
     """The last record that an agent has handled completely.
 
     Args:
-        path: file beside the socket of the tap; made when it is not there.
+        path: file beside the socket of the tap; made when it is not there. If the disk is full,
+            the position stays in memory, and the next agent reports a gap for what it has missed.
 
     Raises:
         OSError: the file cannot be made.
     """
 
     def __init__(self, path: str) -> None:
-        fd = os.open(path, os.O_RDWR | os.O_CREAT | os.O_CLOEXEC, 0o600)
         try:
-            os.ftruncate(fd, FILE_BYTES)
-            self._memory = mmap.mmap(fd, FILE_BYTES)
-        finally:
-            os.close(fd)
+            self._memory = _map(path)
+        except OSError as error:
+            if error.errno not in (errno.ENOSPC, errno.EDQUOT):
+                raise
+            self._memory = mmap.mmap(-1, FILE_BYTES)
         # `struct` would clear the bytes first and fill them one by one: a kill in between
         # would leave a number that nobody wrote. An aligned integer is stored at once.
         self._number = memoryview(self._memory)[BOOT_BYTES:].cast("Q")
@@ -56,3 +58,14 @@ class MappedPosition:
         """Let go of the file; what was written stays."""
         self._number.release()
         self._memory.close()
+
+
+def _map(path: str) -> mmap.mmap:
+    fd = os.open(path, os.O_RDWR | os.O_CREAT | os.O_CLOEXEC, 0o600)
+    try:
+        # A write allocates the block. Access to a sparse mapping causes SIGBUS on a full disk.
+        if (size := os.fstat(fd).st_size) < FILE_BYTES:
+            os.pwrite(fd, bytes(FILE_BYTES - size), size)
+        return mmap.mmap(fd, FILE_BYTES)
+    finally:
+        os.close(fd)

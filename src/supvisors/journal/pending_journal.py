@@ -1,0 +1,163 @@
+"""Opens the journal later if the disk is full or read-only when the agent starts."""
+
+from __future__ import annotations
+
+import sqlite3
+import threading
+from collections.abc import Callable
+from functools import partial
+from typing import Final, NamedTuple
+
+from supvisors.journal import write_buffer
+from supvisors.journal.journal import CLOSE_TIMEOUT_S, RETRY_S, Journal
+from supvisors.journal.pages import Deliver, throw
+from supvisors.journal.records import CorruptJournalError
+from supvisors.system.log import Log
+from supvisors.wire.sync.watermarks import HighWatermarks
+
+#: What `Journal()` raises if the disk does not allow it to be opened now.
+OPEN_ERRORS: Final = (OSError, sqlite3.Error, CorruptJournalError)
+
+Source = tuple[str, str, int]
+
+
+class _Buffered(NamedTuple):
+    """The arguments of `Journal.take`. Without `record`, the argument of `Journal.pass_over`."""
+
+    source: Source
+    t_ms: int = 0
+    record: Callable[[int, int], bytes] | None = None
+
+
+class PendingJournal:
+    """Buffers events while a thread retries opening the journal, and then adds them to it.
+
+    The buffer has the same limits as that of an open journal. Later events are counted as lost and
+    leave a gap in the journal's numbers, which a replay reports.
+
+    Args:
+        open_journal: opens the journal, or raises one of `OPEN_ERRORS`.
+        error: the error of the first attempt.
+        deliver: schedules a function in the event loop.
+
+    Attributes:
+        lost_count: the number of events that did not fit into the buffer.
+    """
+
+    def __init__(
+        self,
+        directory: str,
+        open_journal: Callable[[], Journal],
+        error: Exception,
+        log: Log,
+        deliver: Deliver,
+    ) -> None:
+        self.directory = directory
+        self.lost_count = 0
+        self._open_journal = open_journal
+        self._error = error
+        self._log = log
+        self._deliver = deliver
+        self._buffer: list[_Buffered] = []
+        self._buffer_bytes = 0
+        self._copied_count = 0
+        self._seen = HighWatermarks()
+        self._journal: Journal | None = None
+        self._closing = threading.Event()
+        self._thread = threading.Thread(target=self._run, name="journal-open", daemon=True)
+        self._on_open: Callable[[Journal], None] | None = None
+
+    def start(self, on_open: Callable[[Journal], None]) -> None:
+        """Begin to retry. `on_open` is called in the event loop, and owns the journal from then."""
+        self._on_open = on_open
+        self._log.write("warn", "the journal cannot be opened; retrying", self._facts())
+        self._thread.start()
+
+    def take(self, source: Source, t_ms: int, record: Callable[[int, int], bytes]) -> None:
+        """Buffer an event; the arguments are those of `Journal.take`."""
+        if not self._seen.take(source):
+            return
+        if self._has_room():
+            self._buffer.append(_Buffered(source, t_ms, record))
+            self._buffer_bytes += len(record(0, t_ms))
+        else:
+            self.lost_count += 1
+
+    def pass_over(self, source: Source) -> None:
+        """Record that the events up to this one will not be added."""
+        if self._seen.take(source) and self._has_room():
+            self._buffer.append(_Buffered(source))
+
+    def warnings(self) -> list[str]:
+        """Return why the journal is not open, and how many events it will lack."""
+        found = [
+            f"the journal in {self.directory} cannot be opened ({self._error}), so events cannot "
+            "be replayed: free space on its disk, or make it writable; the agent keeps retrying"
+        ]
+        if self.lost_count:
+            found.append(f"{self.lost_count} events are missing in the journal in {self.directory}")
+        return found
+
+    def close(self) -> None:
+        """Make a last attempt, and call `on_open` at once if it succeeds."""
+        self._closing.set()
+        self._thread.join(CLOSE_TIMEOUT_S)
+        if self._thread.is_alive() or self._journal is None:
+            count = self.lost_count + sum(each.record is not None for each in self._buffer)
+            facts = [*self._facts(), ("lost", count)]
+            self._log.write("warn", "the agent exits before its journal could be opened", facts)
+            self._on_open = None
+        self._hand_over()
+
+    def _has_room(self) -> bool:
+        is_short = len(self._buffer) < write_buffer.COUNT_MAX
+        return is_short and self._buffer_bytes < write_buffer.LENGTH_MAX
+
+    def _facts(self) -> list[tuple[str, object]]:
+        return [("directory", self.directory), ("why", self._error)]
+
+    def _run(self) -> None:
+        try:
+            self._retry()
+        except BaseException as error:
+            self._deliver(partial(throw, error))  # an internal error ends the agent
+            raise
+
+    def _retry(self) -> None:
+        is_closing = False
+        while not is_closing:
+            is_closing = self._closing.wait(RETRY_S)
+            try:
+                journal = self._open_journal()
+            except OPEN_ERRORS as error:
+                self._error = error
+                continue
+            self._copy_to(journal)  # here, because a full buffer would stall the event loop
+            self._journal = journal
+            if not self._closing.is_set():
+                self._deliver(self._hand_over)
+            return
+
+    def _copy_to(self, journal: Journal) -> None:
+        """Add the events that were buffered since the previous call."""
+        for source, t_ms, record in self._buffer[self._copied_count :]:
+            if record is None:
+                journal.pass_over(source)
+            else:
+                journal.take(source, t_ms, record)
+            self._copied_count += 1
+
+    def _hand_over(self) -> None:
+        on_open, self._on_open = self._on_open, None
+        if on_open is None:
+            return
+        journal = self._journal
+        assert journal is not None, "the thread has opened it"
+        self._copy_to(journal)
+        journal.skip(self.lost_count)
+        for address, lives in self._seen.lives().items():
+            for boot, number in reversed(lives):
+                journal.pass_over((address, boot, number))
+        facts = [("directory", self.directory), ("lost", self.lost_count)]
+        self._log.write("warn" if self.lost_count else "info", "the journal is open now", facts)
+        on_open(journal)
