@@ -106,13 +106,13 @@ def test_a_fence_acts_though_the_disk_is_full(tmp_path: Path) -> None:
     with full_disk(tmp_path / "disk"), cluster(tmp_path, options=QUICK) as hosts:
         hosts.write("alpha", hosts.names, f"{QUICK}\nstate_dir = {tmp_path}/disk/state")
         hosts.start()
-        _order(hosts, "alpha", "fence", "beta")
+        assert "applied, but not saved" in _refused(hosts, "alpha", "fence", "beta")
         for name in ("alpha", "gamma"):
             _wait_isolated(hosts, name, "beta")
         wait_for(lambda: "cannot be written" in hosts.sites["alpha"].agent_log(), hosts.logs)
         wait_for(lambda: "cannot be written" in str(hosts.status("alpha")["warnings"]), hosts.logs)
         warnings = "\n".join(hosts.status("alpha")["warnings"])
         assert "Make room on its disk" in warnings
-        _order(hosts, "alpha", "unfence", "beta")
+        assert "applied, but not saved" in _refused(hosts, "alpha", "unfence", "beta")
         hosts.wait_operation()
         hosts.wait_true()

@@ -128,7 +128,9 @@ class Agent:
         self._desk = Desk(
             DeskServices(self._name, self._run, self._board, self._metrics, self._perform)
         )
-        self._commands = CommandRunner(self._command_context, self._turn, self._desk.ask_door)
+        self._commands = CommandRunner(
+            self._command_context, self._turn, self._desk.ask_door, lambda: self._registers
+        )
 
     async def serve(self, desk: str | None) -> None:
         """Connect, check the options, open the ports, and let the ring turn.
@@ -260,6 +262,7 @@ class Agent:
         self._newcomers.close()
         self._outlet.close()
         await self._peers.close()
+        self._registers.close()
         self._events.close()
         self._context.term()
         self._desk.close()
@@ -331,6 +334,7 @@ class Agent:
         self._newcomers.look()
         if self._state_lock is not None:
             self._state_lock.refresh_in_background()
+        self._log.retry()
         self._turn(LocalTick(settings.local.name, wall_ms, wall_ms, self._troubles()))
         count = None if settings.is_member else len(settings.addresses)
         delay_s = until_next_tick_s(settings.tick_period_s, time.time(), count)
@@ -371,6 +375,7 @@ class Agent:
         return (
             *found,
             *self._guard.warnings(),
+            *self._log.warnings(),
             *self._peers.engine.troubles(),
             *self._outlet.troubles(),
             *self._desk.warnings,

@@ -9,13 +9,20 @@ from __future__ import annotations
 import asyncio
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass, replace
-from typing import Protocol
+from functools import partial
+from typing import Final, Protocol
 
 from supvisors import commands
 from supvisors.agent.forked import ForkedWorker
+from supvisors.api.desk import NOT_SAVED
 from supvisors.api.roles import Role, redact
 from supvisors.core.inputs import Input, RemoteQuery, RequestId
 from supvisors.core.outputs import CompleteRequest
+from supvisors.state.registers import Registers
+
+#: How long a reply waits for a slow disk. This is well below the timeout of a call.
+SAVE_TIMEOUT_S: Final = 4.0
+SAVE_POLL_S: Final = 0.05
 
 
 class Reply(Protocol):
@@ -54,6 +61,7 @@ class CommandRunner:
         context: returns what a command sees now.
         turn: takes an input of the core.
         ask_door: passes a command on to the door, with its parameters.
+        registers: returns the state that commands change and that has to be saved.
     """
 
     def __init__(
@@ -61,7 +69,9 @@ class CommandRunner:
         context: Callable[[], commands.CommandContext],
         turn: Callable[[Input], None],
         ask_door: Callable[[str, Sequence[str], Reply], None],
+        registers: Callable[[], Registers],
     ) -> None:
+        self._registers = registers
         self._context, self._turn, self._ask_door = context, turn, ask_door
         self._waiting: dict[RequestId, tuple[commands.Deferred, Reply]] = {}
         self._worker = ForkedWorker()
@@ -74,6 +84,9 @@ class CommandRunner:
         except commands.CommandRejectedError as refused:
             call.reply(fault=refused.fault, text=refused.text)
             return
+        if isinstance(result, commands.Immediate | commands.Deferred):
+            send = partial(self._reply, call.send, self._registers().save_counts())
+            call = replace(call, send=send)
         match result:
             case commands.Immediate():
                 self._turn(result.input_)
@@ -105,6 +118,34 @@ class CommandRunner:
             reply(result=command.answer(outcome.result))
         except commands.CommandRejectedError as refused:
             reply(fault=refused.fault, text=refused.text)
+
+    def _reply(
+        self,
+        reply: Reply,
+        save_counts: Sequence[int],
+        *,
+        result: object = None,
+        fault: str = "",
+        text: str = "",
+    ) -> None:
+        """Send the outcome of a command. Its confirmation also means that it was saved."""
+        if result is True:
+            deadline_s = asyncio.get_running_loop().time() + SAVE_TIMEOUT_S
+            self._confirm(reply, save_counts, deadline_s)
+        else:
+            reply(result=result, fault=fault, text=text)
+
+    def _confirm(self, reply: Reply, save_counts: Sequence[int], deadline_s: float) -> None:
+        loop = asyncio.get_running_loop()
+        unsaved = self._registers().unsaved_since(save_counts)
+        if not unsaved:
+            reply(result=True)
+        elif any(saver.is_writing for saver in unsaved) and loop.time() < deadline_s:
+            loop.call_later(SAVE_POLL_S, self._confirm, reply, save_counts, deadline_s)
+        else:
+            causes = " ".join(line for saver in unsaved for line in saver.warnings())
+            text = f"the command was applied, but not saved on {self._context().view.local}"
+            reply(fault=NOT_SAVED, text=f"{text}: {causes} The agent keeps retrying.")
 
     async def _compute(self, command: commands.Computation, reply: Reply, by: str) -> None:
         try:

@@ -30,7 +30,7 @@ from supvisors.relay.follower import FeedFollower, RelayHost
 from supvisors.state.background_save import RegisterSaver
 from supvisors.state.register_file import CHECKPOINTS
 from supvisors.system.log import Log
-from supvisors.system.mapped_position import MappedPosition
+from supvisors.system.position_file import PositionFile
 
 #: In `state_dir`: the last event that the durable stream has taken.
 STREAM_MARK: Final = "stream.mark"
@@ -58,13 +58,16 @@ class RelayOutlet(Outlet):
         self._follower: FeedFollower | None = None
         self._member: MemberCommands | None = None
         self._outbox: EventOutbox | None = None
+        self._mark: PositionFile | None = None
         self._saver = RegisterSaver(settings.state_dir, CHECKPOINTS, log)
         if settings.is_member:
             self._be_member(log)
         if store is not None:
-            events, mark = self._events, _open_mark(settings, log)
+            events = self._events
+            if settings.state_dir is not None:
+                self._mark = PositionFile(os.path.join(settings.state_dir, STREAM_MARK))
             self._outbox = EventOutbox(
-                self._address, store, lambda: events.told, events.recall, mark, log
+                self._address, store, lambda: events.told, events.recall, self._mark, log
             )
 
     def _be_member(self, log: Log) -> None:
@@ -137,7 +140,13 @@ class RelayOutlet(Outlet):
     def troubles(self) -> Sequence[str]:
         """Return what is wrong on this host, for the operators of all."""
         behind = self._outbox.warnings() if self._outbox and self._peers.engine.server else ()
-        return (*behind, *self._saver.warnings())
+        found = [*behind, *self._saver.warnings()]
+        if self._mark is not None and self._mark.error is not None:
+            found.append(
+                f"{self._mark.path} cannot be written ({self._mark.error.strerror}): free space on "
+                "its disk, or make it writable; the agent keeps retrying"
+            )
+        return found
 
     def warnings(self) -> Sequence[str]:
         """Return why a member shows no more than its own host, if it does."""
@@ -152,10 +161,12 @@ class RelayOutlet(Outlet):
         """Do what is due at each beat."""
         if self._member is not None:
             self._member.look()
+        if self._mark is not None:
+            self._mark.retry()
 
     def close(self) -> None:
         """Let go of everything but the event port."""
-        for part in (self._outbox, self._follower, self._relay):
+        for part in (self._outbox, self._follower, self._relay, self._mark, self._saver):
             if part is not None:
                 part.close()
 
@@ -164,14 +175,3 @@ class RelayOutlet(Outlet):
             self._peers.engine.bus.request(director, request, answered)
         else:
             self._relay.serve(self._address, request, answered)
-
-
-def _open_mark(settings: Settings, log: Log) -> MappedPosition | None:
-    """Return the mark; without it the stream is asked, which may have let go of old events."""
-    if settings.state_dir is None:
-        return None
-    try:
-        return MappedPosition(os.path.join(settings.state_dir, STREAM_MARK))
-    except OSError as error:
-        log.write("warn", "the position in the durable stream is not kept", [("why", error)])
-        return None

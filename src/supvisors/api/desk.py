@@ -16,6 +16,9 @@ from supvisors.wire.dialect1 import utf8_able
 
 #: The fault of a call that nobody could take, so that nothing was done.
 UNAVAILABLE: Final = "UNAVAILABLE"
+#: The fault of a command that was applied but could not be saved. It is Supervisor's code for
+#: "no error", because an XML-RPC result of `true` has no place for a warning.
+NOT_SAVED: Final = "SUCCESS"
 #: The one call that is no command; its result is `AgentMetrics`.
 GET_METRICS: Final = "get_metrics"
 

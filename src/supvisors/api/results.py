@@ -408,9 +408,11 @@ class OutcomeBody(_Order, total=False):
 
     `done` is missing when the work has only begun. It is false when a start or a stop failed.
     `result` is that of a command which returns a struct.
+    `saved` is false when the command was applied but is not on disk yet, and missing otherwise.
     """
 
     done: bool
+    saved: bool
     fault: str
     detail: str
     result: dict[str, Any]

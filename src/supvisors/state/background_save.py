@@ -3,7 +3,7 @@
 Must not touch: what a register means; files (`state/register_file.py`).
 Invariants: a disk that works has the registers before `save` returns. One that hangs holds up the
 loop once, for `PATIENCE_S`. Heartbeats must not wait for it, or the peers would take the host for
-lost. In the end the disk gets the registers that were saved last.
+lost. A failed write is retried until the disk has the registers that were saved last.
 Tests: tests/state/test_background_save.py.
 """
 
@@ -17,6 +17,8 @@ from supvisors.system.log import Log
 
 #: How long a save waits for the disk; a good one takes some ms.
 PATIENCE_S: Final = 0.5
+#: The time from a failed write to the next attempt.
+RETRY_S: Final = 1.0
 
 
 class RegisterSaver(Generic[Register]):
@@ -28,6 +30,9 @@ class RegisterSaver(Generic[Register]):
     Args:
         state_dir: the option, None without one.
         address: as in `StateFile`.
+
+    Attributes:
+        save_count: how often `save` was called.
     """
 
     def __init__(
@@ -41,6 +46,9 @@ class RegisterSaver(Generic[Register]):
         self._trouble = ""
         self._changed = threading.Condition()
         self._wanted: tuple[Register, ...] | None = None
+        #: the registers of the last write, if that write failed
+        self._failed: tuple[Register, ...] | None = None
+        self.save_count = 0
         self._is_busy = False
         self._is_hanging = False
         self._has_thread = False
@@ -62,12 +70,37 @@ class RegisterSaver(Generic[Register]):
             name = f"kept-{self._kind.name}"
             threading.Thread(target=self._run, args=(self._file,), name=name, daemon=True).start()
         with self._changed:
+            self.save_count += 1
             self._wanted = registers
             self._changed.notify_all()
-            if not self._is_hanging and not self._changed.wait_for(self._is_saved, PATIENCE_S):
+            if not self._is_hanging and not self._changed.wait_for(self._is_idle, PATIENCE_S):
                 self._is_hanging = True
                 words = f"the disk has not taken the {self._kind.name} yet, and they are in force"
                 self._log.write("error", words, [("directory", self._file.directory)])
+
+    @property
+    def is_writing(self) -> bool:
+        """Whether the first attempt to write the latest registers has not finished yet."""
+        with self._changed:
+            return self._is_hanging
+
+    @property
+    def is_saved(self) -> bool:
+        """Whether the latest registers are on disk."""
+        with self._changed:
+            return self._is_idle() and self._failed is None
+
+    def close(self) -> None:
+        """Retry a failed write once more, because space may have been freed just now."""
+        with self._changed:
+            if self._failed is not None and self._is_idle():
+                self._wanted = self._failed
+                self._changed.notify_all()
+            self._changed.wait_for(self._is_idle, PATIENCE_S)
+            is_saved = self.is_saved
+        if not is_saved:
+            facts = [("file", self._kind.file_name)]
+            self._log.write("error", "the agent exits with changes that are not saved", facts)
 
     def warnings(self) -> list[str]:
         """Return what an operator should look at."""
@@ -79,29 +112,38 @@ class RegisterSaver(Generic[Register]):
                 ]
             return [self._trouble] if self._trouble else []
 
-    def _is_saved(self) -> bool:
+    def _is_idle(self) -> bool:
         return self._wanted is None and not self._is_busy
 
     def _run(self, file: StateFile[Register]) -> None:
         while True:
             with self._changed:
-                while (registers := self._wanted) is None:
-                    self._changed.wait()
+                timeout_s = None if self._failed is None else RETRY_S
+                self._changed.wait_for(lambda: self._wanted is not None, timeout_s)
+                registers = self._failed if self._wanted is None else self._wanted
+                assert registers is not None, "the wait ends for new registers or for a retry"
                 self._wanted = None
                 self._is_busy = True
+            failed = None
             try:
                 file.save(registers)
                 self._trouble = ""
             except StateError as error:
+                failed = registers
                 self._refused(error)
-            finally:
-                with self._changed:
-                    was_hanging = self._is_hanging
-                    self._is_busy = self._is_hanging = False
-                    self._changed.notify_all()
-            if was_hanging:
+            with self._changed:
+                was_hanging, had_failed = self._is_hanging, self._failed is not None
+                self._failed = failed
+                self._is_busy = False
+                self._is_hanging = was_hanging and self._wanted is not None
+                is_responding = was_hanging and not self._is_hanging
+                self._changed.notify_all()
+            if is_responding:
                 self._log.write("info", "the disk answers again", [("directory", file.directory)])
+            if had_failed and failed is None:
+                self._log.write("info", "state saved on retry", [("file", self._kind.file_name)])
 
     def _refused(self, error: StateError) -> None:
-        self._trouble = str(error)
-        self._log.write("error", "state", [("why", error)])
+        is_new, self._trouble = str(error) != self._trouble, str(error)
+        if is_new:
+            self._log.write("error", "state", [("why", error)])

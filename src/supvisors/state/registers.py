@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import time
 from collections.abc import Callable, Mapping, Sequence
-from typing import TypeVar
+from typing import Any, TypeVar
 
 from supvisors.core.inputs import Started
 from supvisors.core.messages import Absence, Fence, Intent, RosterEntry
@@ -49,6 +49,12 @@ class Registers:
         self._intents = RegisterSaver(state_dir, INTENTS, log, address)
         self._absences = RegisterSaver(state_dir, ABSENCES, log)
         self._roster = RegisterSaver(state_dir, ROSTER, log)
+        self._savers: tuple[RegisterSaver[Any], ...] = (
+            self._fences,
+            self._intents,
+            self._absences,
+            self._roster,
+        )
 
     def load_roster(self) -> tuple[RosterEntry, ...]:
         """Return the roster that was kept; the core is made with its names."""
@@ -93,5 +99,18 @@ class Registers:
 
     def warnings(self) -> tuple[str, ...]:
         """Return what an operator should look at."""
-        savers = (self._fences, self._intents, self._absences, self._roster)
-        return tuple(line for each in savers for line in each.warnings())
+        return tuple(line for each in self._savers for line in each.warnings())
+
+    def save_counts(self) -> tuple[int, ...]:
+        """Return a snapshot for `unsaved_since`."""
+        return tuple(each.save_count for each in self._savers)
+
+    def unsaved_since(self, counts: Sequence[int]) -> list[RegisterSaver[Any]]:
+        """Return the savers whose registers changed after `save_counts`, and are not on disk."""
+        pairs = zip(self._savers, counts, strict=True)
+        return [saver for saver, count in pairs if saver.save_count > count and not saver.is_saved]
+
+    def close(self) -> None:
+        """Make a last attempt to save the registers that are not on disk."""
+        for saver in self._savers:
+            saver.close()

@@ -89,6 +89,9 @@ class SupvisorsControllerPlugin(ControllerPluginBase):  # type: ignore[misc]  # 
                 f"this supervisord does not know supvisors.{method}: add [rpcinterface:supvisors] "
                 "to its configuration, or restart it after an upgrade"
             )
+        if fault.faultCode == Faults.SUCCESS:  # the command was applied, but not saved
+            self._say(f"{about}: WARNING ({text.removeprefix('SUCCESS: ')})")
+            return
         self._say(f"{about}: ERROR ({text})")
         if fault.faultCode == Faults.UNKNOWN_METHOD:
             self.ctl.exitstatus = LSBInitExitStatuses.UNIMPLEMENTED_FEATURE

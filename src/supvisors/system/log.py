@@ -11,7 +11,6 @@ would stumble over has all but ASCII escaped. So a line stays a line.
 
 from __future__ import annotations
 
-import contextlib
 import errno
 import logging
 import logging.handlers
@@ -47,7 +46,6 @@ class Log:
 
     def __init__(self) -> None:
         self._level = logging.NOTSET
-        self._file: _RotatingFileHandler | None = None
         # its own level stays open: a logger remembers what was enabled when it was asked first
         self._logger = logging.Logger("supvisors.agent")
         self._logger.addHandler(_formatted(logging.StreamHandler(sys.stdout)))
@@ -188,7 +186,7 @@ class _RotatingFileHandler(logging.handlers.RotatingFileHandler):
             return
         self.error = error
         if self.stream is not None:
-            with contextlib.suppress(OSError):  # closing discards the text that is still buffered
+            with suppress(OSError):  # closing discards the text that is still buffered
                 self.stream.close()
         self.stream = None  # the base class reopens the file then
 

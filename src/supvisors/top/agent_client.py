@@ -107,11 +107,13 @@ class AgentClient:
             return f"not sent: {error}"
         kind, arguments = ("process", [""]) if is_process(name) else ("application", [])
         params = [name] if verb == "stop" else ["", name, *arguments]
+        method = f"{verb}_{kind}"
+        warnings: list[str] = []
         try:
-            ask(self._server, f"{verb}_{kind}", *params, True, timeout_s=WAIT_TIMEOUT_S)
+            ask(self._server, method, *params, True, timeout_s=WAIT_TIMEOUT_S, warn=warnings.append)
         except CommandError as error:
             return str(error)
-        return ""
+        return " ".join(warnings)
 
     def _poll(self) -> float:
         began_s, stream = now_s(), self._reader.stream

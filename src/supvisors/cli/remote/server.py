@@ -24,7 +24,7 @@ from supervisor.options import normalize_path
 from supervisor.xmlrpc import Faults, SupervisorTransport, UnixStreamHTTPConnection
 
 from supvisors.cli.conf import conf_file
-from supvisors.cli.errors import CommandError
+from supvisors.cli.errors import CommandError, complain
 from supvisors.shared.expansion import expand
 from supvisors.shared.plain_text import in_xml
 
@@ -143,8 +143,17 @@ def _parse_past_faults(file: str) -> Any:
     return reading.parser
 
 
-def ask(server: Server, method: str, *params: object, timeout_s: float = ANSWER_TIMEOUT_S) -> Any:
+def ask(
+    server: Server,
+    method: str,
+    *params: object,
+    timeout_s: float = ANSWER_TIMEOUT_S,
+    warn: Callable[[str], None] = complain,
+) -> Any:
     """Call `supvisors.METHOD` at a server, or a method of another namespace; return its result.
+
+    Args:
+        warn: receives the message if the command was applied but not saved.
 
     Raises:
         CommandError: there is no answer within `timeout_s`, or it is a fault; or a parameter has
@@ -163,6 +172,9 @@ def ask(server: Server, method: str, *params: object, timeout_s: float = ANSWER_
         finally:
             transport.close()
     except Fault as fault:
+        if fault.faultCode == Faults.SUCCESS:
+            warn(str(_as_error(fault, method, server)))
+            return True
         raise _as_error(fault, method, server) from fault
     except ProtocolError as error:
         raise _refused(error, server, transport) from error

@@ -9,6 +9,7 @@ from __future__ import annotations
 
 import json
 import ssl
+import warnings
 from collections.abc import Callable, Sequence
 from contextlib import closing
 from http.client import HTTPConnection, HTTPException, HTTPSConnection
@@ -84,7 +85,7 @@ def over_xmlrpc(conf: str | None) -> Send:
         pairs = zip(spec.parameters, params, strict=True)
         sent = [str(value) if each.name == "offset" else value for each, value in pairs]
         try:
-            result = server.ask(where, spec.name, *sent, timeout_s=_timeout_s(spec))
+            result = server.ask(where, spec.name, *sent, timeout_s=_timeout_s(spec), warn=_warn)
         except CommandError as error:
             cause = error.__cause__
             is_unsent = isinstance(
@@ -98,6 +99,10 @@ def over_xmlrpc(conf: str | None) -> Send:
         return result
 
     return send
+
+
+def _warn(text: str) -> None:
+    warnings.warn(text, RuntimeWarning, stacklevel=2)
 
 
 def _timeout_s(spec: CommandSpec) -> float:
@@ -120,6 +125,8 @@ def _result(spec: CommandSpec, status: int, answer: Any) -> Any:
     match answer:
         case {"fault": str(fault), "detail": str(detail)}:
             raise CommandFailed(fault, detail)
+        case {"saved": False, "detail": str(detail)}:
+            _warn(detail)
     if status not in (200, 202):
         raise CommandFailed("NO_ANSWER", f"HTTP status {status} of another server: check the URL")
     return answer.get("result", answer.get("detail")) if spec.acts else answer

@@ -14,7 +14,7 @@ from typing import Any
 
 import msgspec
 
-from supvisors.api.desk import UNAVAILABLE, DeskAnswer
+from supvisors.api.desk import NOT_SAVED, UNAVAILABLE, DeskAnswer
 from supvisors.api.results import OutcomeBody
 from supvisors.api.table import CommandSpec
 from supvisors.state.tokens import digest_of
@@ -63,12 +63,15 @@ class CommandGateway:
             return OutcomeBody(
                 request=answer.request, done=False, fault=answer.fault, detail=answer.text
             )
-        if answer.fault:
+        if answer.fault not in ("", NOT_SAVED):
             raise HttpError(answer.fault, answer.text)
         outcome = OutcomeBody(request=answer.request)
         if values.get("wait", not spec.only_begins):
             outcome["done"] = True
-        if spec.result is str:
+        if answer.fault == NOT_SAVED:
+            outcome["saved"] = False
+            outcome["detail"] = answer.text
+        elif spec.result is str:
             outcome["detail"] = msgspec.json.decode(answer.result)
         elif spec.result is not None:
             outcome["result"] = msgspec.json.decode(answer.result)

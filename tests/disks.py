@@ -1,0 +1,48 @@
+"""A small file system that tests can fill up or make read-only. Requires `mount`."""
+
+from __future__ import annotations
+
+import errno
+import subprocess
+from collections.abc import Iterator
+from contextlib import contextmanager
+from pathlib import Path
+
+
+class Disk:
+    """A mounted tmpfs."""
+
+    def __init__(self, path: Path) -> None:
+        self.path = path
+        self._filler = path / "filler"
+
+    def fill(self) -> None:
+        """Use up all free blocks. Existing files can still be overwritten in place."""
+        with self._filler.open("ab", buffering=0) as file:
+            try:
+                while True:
+                    file.write(bytes(2**20))
+            except OSError as error:
+                if error.errno != errno.ENOSPC:
+                    raise
+
+    def make_read_only(self) -> None:
+        """Remount it read-only, which fails if a file is open for writing."""
+        subprocess.run(["mount", "-o", "remount,ro", str(self.path)], check=True)
+
+    def repair(self) -> None:
+        """Undo `fill` and `make_read_only`."""
+        subprocess.run(["mount", "-o", "remount,rw", str(self.path)], check=True)
+        self._filler.unlink(missing_ok=True)
+
+
+@contextmanager
+def mounted_disk(path: Path, size_mb: int = 8) -> Iterator[Disk]:
+    """Mount an empty disk at a directory, which is created if it is missing."""
+    path.mkdir(exist_ok=True)
+    options = f"size={size_mb}m,mode=700"
+    subprocess.run(["mount", "-t", "tmpfs", "-o", options, "tmpfs", str(path)], check=True)
+    try:
+        yield Disk(path)
+    finally:
+        subprocess.run(["umount", "--lazy", str(path)], check=True)
