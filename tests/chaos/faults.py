@@ -42,6 +42,10 @@ class Kind(StrEnum):
     GROUPS_REMOVED = "groups-removed"
     RULES_CHANGED = "rules-changed"  # its rules file differs from that of the other hosts
     CLOCK_STEP = "clock-step"  # its wall clock stays wrong until the next storm
+    DISK_FULL = "disk-full"  # of `state_dir`: when its agent starts, and again while it runs
+    TEMP_FILES_CLEANED = "temp-files-cleaned"  # and its agent is restarted afterwards
+    PORT_TAKEN = "port-taken"  # another process listens on `event_port` when its agent starts
+    LATE_ADDRESS = "late-address"  # after a power cut, it boots without its IP address
 
 
 NETWORK_KINDS: Final = frozenset(

@@ -62,6 +62,18 @@ def agent_pids(site: Site) -> list[int]:
     return [pid for pid, words in site.processes().items() if "supvisors.agent" in words]
 
 
+def runtime_directories(site: Site) -> set[Path]:
+    """Return the directories with the sockets of a host's agents, wherever the plugin put them."""
+    prefix = b"SUPVISORS_TAP="
+    found = set()
+    for pid in agent_pids(site):
+        with suppress(OSError):  # it has exited
+            for variable in Path(f"/proc/{pid}/environ").read_bytes().split(b"\0"):
+                if variable.startswith(prefix):
+                    found.add(Path(variable.removeprefix(prefix).decode()).parent)
+    return found
+
+
 def usage_of(site: Site) -> Usage | None:
     """Return the resources that a host's agent uses, or None if it does not run."""
     with suppress(OSError, IndexError, StopIteration):

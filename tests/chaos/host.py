@@ -3,7 +3,9 @@
 from __future__ import annotations
 
 import os
+import shutil
 import signal
+import socket
 import subprocess
 import sys
 import threading
@@ -16,14 +18,18 @@ from xmlrpc.client import Fault as RpcFault
 
 from supervisor.xmlrpc import Faults
 
+from supvisors.cli.errors import CommandError
+from supvisors.cli.remote.server import Server, ask
 from tests.chaos import clocks, recorder
-from tests.chaos.health import agent_pids
+from tests.chaos.health import agent_pids, runtime_directories
 from tests.chaos.operators import CONNECTION_ERRORS
 from tests.chaos.program import BROKEN_NAME
 from tests.chaos.workload import RULES, supervisor_sections
 from tests.checker.history import NEVER, Fault, FaultKind
+from tests.disks import Disk
 from tests.live.cluster import Cluster, pause
 from tests.live.harness import alive, wait_for
+from tests.live.netns import Net
 
 ROOT: Final = Path(__file__).parents[2]
 #: What a call raises while supervisord or its agent is not available.
@@ -53,6 +59,8 @@ class Host:
         self.deaths_s: list[float] = []
         self._cluster = cluster
         self._lock = threading.RLock()
+        #: two faults of the disk, the port or the address would undo each other
+        self._resource_lock = threading.Lock()
         self._outage = Fault(FaultKind.HOST_DOWN, (name,), 0.0)
         self._faults = [self._outage]
         #: the number of faults that keep supervisord down; the first boot counts as one
@@ -205,6 +213,101 @@ class Host:
         with self._recorded(FaultKind.AGENT_DOWN):
             yield
             self._wait_for_agent()
+
+    # --- resources of the machine ----------------------------------------------------------
+    #
+    # Each of these faults lasts until the host reports it, which proves that it had an effect.
+    # The fault then only removes the cause. It starts no process to help the host recover.
+
+    def fill_disk(self, disk: Disk, duration_s: float) -> None:
+        """Start the agent on a full disk. After it has recovered, fill the disk under it."""
+        journal = str(disk.path / "journal")
+        url = f"unix://{self.site.directory}/supervisor.sock"
+        server = Server(url, None, None, str(self.site.conf), caller="chaos")
+
+        def fails_to_write() -> bool:
+            disk.fill()
+            with suppress(CommandError):  # it is rejected, but the journal records the attempt
+                ask(server, "undrain", "no-such-host")
+            return journal in self._problems()
+
+        with self._resource_lock:
+            with self._agent_down():
+                self._stop_agent()
+                disk.fill()
+                self._start_agent()
+            for _ in range(2):
+                wait_for(fails_to_write, f"{self.name} reports its full disk", every_s=0.3)
+                pause(duration_s / 2)
+                disk.repair()
+                self._wait_for_recovery(journal)
+
+    def clean_temporary_files(self, duration_s: float) -> None:
+        """Delete the runtime directory and all temporary files, and later restart the agent."""
+
+        def has_deleted_a_socket() -> bool:
+            with self._lock:
+                directories = {*self.site.tmpdir.iterdir(), *runtime_directories(self.site)}
+                paths = [path for directory in directories for path in directory.glob("*")]
+                had_socket = any(path.is_socket() for path in paths)
+                for directory in directories:
+                    shutil.rmtree(directory, ignore_errors=True)
+                return had_socket
+
+        wait_for(has_deleted_a_socket, f"{self.name} has a socket to delete", every_s=0.2)
+        pause(duration_s)
+        self.stop_agent(0)
+
+    def take_port(self, net: Net, duration_s: float) -> None:
+        """Start the agent while another process listens on its event port."""
+        port = self.site.event_port
+
+        def is_taken() -> bool:  # another fault may start the agent in between
+            self._stop_agent()
+            with suppress(OSError):
+                listener.bind(("127.0.0.1", port))
+                listener.listen()
+                return True
+            return False
+
+        with (
+            self._resource_lock,
+            self._agent_down(),
+            net.inside(self.name, socket.socket) as listener,
+        ):
+            listener.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
+            wait_for(is_taken, f"the event port of {self.name} is free", every_s=0.2)
+            self._start_agent()
+            self._wait_for_report(f"127.0.0.1:{port}")
+            pause(duration_s)
+
+    def delay_address(self, net: Net, duration_s: float) -> None:
+        """Cut the power, and boot while the IP address is not assigned yet."""
+        event_host = f"{net.ip(self.name)}:{self.site.event_port}"
+        with self._resource_lock:
+            with self._recorded(FaultKind.UNREACHABLE):
+                self.power_off()
+                net.remove_address(self.name)
+                self.boot()
+                self._wait_for_report(event_host)
+                pause(duration_s)
+                net.add_address(self.name)
+            self._wait_for_recovery(event_host)
+
+    def _problems(self) -> str:
+        """Return the warnings of this host, or the reason why it has none to give."""
+        try:
+            return "\n".join(self.site.rpc().supvisors.get_warnings())
+        except UNAVAILABLE as error:
+            return str(error)
+
+    def _wait_for_report(self, subject: str) -> None:
+        what = f"{self.name} reports a problem with {subject}"
+        wait_for(lambda: subject in self._problems(), what, every_s=0.3)
+
+    def _wait_for_recovery(self, subject: str) -> None:
+        what = f"{self.name} no longer reports a problem with {subject}"
+        wait_for(lambda: subject not in self._problems(), what, every_s=0.3)
 
     # --- programs and files ----------------------------------------------------------------
 

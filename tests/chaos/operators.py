@@ -11,7 +11,7 @@ from typing import Any, Final
 from xml.parsers.expat import ExpatError
 from xmlrpc.client import Fault, ProtocolError
 
-from supervisor.xmlrpc import getFaultDescription
+from supervisor.xmlrpc import Faults, getFaultDescription
 
 from tests.chaos.commands import PlannedCommand, Verb
 from tests.chaos.processes import ProcessMonitor
@@ -121,6 +121,8 @@ def _call(site: Site, planned: PlannedCommand) -> tuple[Result | None, str]:
     try:
         _invoke(site.rpc(), planned)
     except Fault as fault:
+        if fault.faultCode == Faults.SUCCESS:  # it was applied, so it must have its full effect
+            return Result.SUCCEEDED, f"succeeded ({fault.faultString})"
         return Result.FAILED, f"{getFaultDescription(fault.faultCode)} ({fault.faultString})"
     except (ConnectionRefusedError, FileNotFoundError):
         return None, "not sent, because supervisord is not running"

@@ -19,7 +19,7 @@ from tests.chaos.testbed import Layout, Testbed
 from tests.checker.history import NEVER, Run
 from tests.live.harness import wait_for
 
-pytestmark = [pytest.mark.slow, pytest.mark.timeout(900), pytest.mark.needs("netns")]
+pytestmark = [pytest.mark.slow, pytest.mark.timeout(900), pytest.mark.needs("netns", "mount")]
 
 STORM: Final = Storm(
     seed=1,

@@ -3,12 +3,13 @@
 from __future__ import annotations
 
 import os
+import shutil
 import signal
 import subprocess
 import sys
 import threading
 import time
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack, contextmanager, suppress
 from dataclasses import dataclass, replace
@@ -18,6 +19,7 @@ from typing import Final
 
 from supvisors.cli.demo.servers import NatsServers
 from tests.chaos import recorder
+from tests.chaos.checks import DISK_MB_MAX
 from tests.chaos.faults import NETWORK_KINDS, Kind, PlannedFault
 from tests.chaos.host import ROOT, UNAVAILABLE, Host, freeze, send
 from tests.chaos.operators import Operators
@@ -25,6 +27,7 @@ from tests.chaos.processes import ProcessMonitor
 from tests.chaos.runs import add_runs
 from tests.chaos.workload import CONCILIATION, configuration
 from tests.checker.history import Fault, FaultKind, History, HostLoss
+from tests.disks import Disk, mounted_disk
 from tests.live.cluster import Cluster, pause
 from tests.live.harness import wait_for
 from tests.live.nethub import SERVERS, are_routed, net_servers
@@ -44,6 +47,8 @@ JITTER_S: Final = 0.3
 #: A NATS lease that is older has missed a renewal.
 _LEASE_AGE_MS: Final = 3500
 _PRIORITY_BOOST: Final = 10
+#: The size of each host's `state_dir`. It is above the limit, so that the check of that can fail.
+_DISK_MB: Final = DISK_MB_MAX + 8
 
 
 class Engine(StrEnum):
@@ -90,6 +95,7 @@ class Testbed:
 
     Args:
         net: None for hosts on loopback, which cannot have network faults.
+        disks: for each host whose disk can be filled, the file system of its `state_dir`.
     """
 
     __test__ = False
@@ -101,6 +107,8 @@ class Testbed:
         monitor: ProcessMonitor,
         net: Net | None = None,
         servers: NatsServers | None = None,
+        *,
+        disks: Mapping[str, Disk] | None = None,
     ) -> None:
         self.layout = layout
         self.directory = cluster.directory
@@ -109,6 +117,7 @@ class Testbed:
         self.operators = Operators(cluster.sites, monitor)
         self._net = net
         self._servers = servers
+        self._disks = disks or {}
         self._configuration = configuration(layout.hosts, layout.directors)
         self._lock = threading.Lock()
         self._faults: list[Fault] = []
@@ -234,6 +243,10 @@ class Testbed:
             Kind.GROUPS_REMOVED: host.remove_groups,
             Kind.RULES_CHANGED: host.change_rules,
             Kind.CLOCK_STEP: lambda _: host.clock.set(fault.ahead_s),
+            Kind.DISK_FULL: lambda duration_s: host.fill_disk(self._disks[host.name], duration_s),
+            Kind.TEMP_FILES_CLEANED: host.clean_temporary_files,
+            Kind.PORT_TAKEN: lambda duration_s: host.take_port(self.net, duration_s),
+            Kind.LATE_ADDRESS: lambda duration_s: host.delay_address(self.net, duration_s),
         }
         injectors[fault.kind](fault.duration_s)
 
@@ -300,6 +313,20 @@ def _raised_priority() -> Iterator[None]:
 
 
 @contextmanager
+def _own_disk(state_dir: Path) -> Iterator[Disk]:
+    """Move a directory to a file system of its own, and back afterwards for inspection."""
+    saved = state_dir.rename(state_dir.with_suffix(".saved"))
+    with mounted_disk(state_dir, _DISK_MB) as disk:
+        shutil.copytree(saved, state_dir, dirs_exist_ok=True)
+        try:
+            yield disk
+        finally:
+            disk.repair()
+            shutil.copytree(state_dir, saved, dirs_exist_ok=True)
+    saved.replace(state_dir)
+
+
+@contextmanager
 def testbed_in_namespaces(directory: Path, layout: Layout) -> Iterator[Testbed]:
     """Boot a cluster in which each host has its own network namespace, and remove it afterwards."""
     members = (*layout.hosts, HOSTILE) if layout.is_hostile else layout.hosts
@@ -322,7 +349,12 @@ def testbed_in_namespaces(directory: Path, layout: Layout) -> Iterator[Testbed]:
             cluster.places[HOSTILE] = f"{cluster.net.ip(HOSTILE)}:{INTERNAL_PORT}"
             for name in layout.hosts:
                 cluster.write(name, members)
-        testbed = Testbed(cluster, layout, monitor, cluster.net, servers)
+        disks = {}
+        for name, site in cluster.sites.items():
+            disks[name] = stack.enter_context(_own_disk(site.directory / "state"))
+            event_host = f"[supvisors]\nevent_host = {cluster.net.ip(name)}\n"
+            site.conf.write_text(site.conf.read_text().replace("[supvisors]\n", event_host))
+        testbed = Testbed(cluster, layout, monitor, cluster.net, servers, disks=disks)
         try:
             testbed.boot()
             yield testbed

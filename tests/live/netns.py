@@ -108,10 +108,22 @@ class Net:
         fcntl.ioctl(fd, _TUNSETIFF, struct.pack("16sH", device.encode(), _IFF_TUN | _IFF_NO_PI))
         self._fds[name] = fd
         _ip("link", "set", device, "netns", space)
-        _ip("-n", space, "address", "add", f"{self.ip(name)}/24", "dev", device)
+        self.add_address(name)
         _ip("-n", space, "link", "set", device, "up")
         self._selector.register(fd, selectors.EVENT_READ, name)
         os.write(self._waker, b".")
+
+    def add_address(self, name: str) -> None:
+        """Assign a host's IP address to its interface."""
+        self._change_address(name, "add")
+
+    def remove_address(self, name: str) -> None:
+        """Take a host's IP address away, as it is before DHCP has assigned one."""
+        self._change_address(name, "del")
+
+    def _change_address(self, name: str, action: str) -> None:
+        address = f"{self.ip(name)}/24"
+        _ip("-n", self._spaces[name], "address", action, address, "dev", self._devices[name])
 
     def close(self) -> None:
         """Remove it all."""
