@@ -60,3 +60,13 @@ def test_a_listener_that_is_older_than_the_plugin_sees_no_failure_of_the_agent(s
     site.ctl("update")
     site.wait_state("supvisors", "FATAL")
     assert groups_seen(site) == {"all", "broken"}
+
+
+def test_a_typo_that_leaves_a_section_of_ours_unused_reaches_no_listener(site: Site) -> None:
+    """Without `http_port`, a section that the user wrote for the HTTP server cannot run."""
+    section = f"[program:{DOOR}]\ncommand = {sys.executable} -m supvisors.web\n"
+    section += "startsecs = 1000\nstartretries = 0\n"
+    site.write(f"{PROGRAMS}\n{section}", f"event_port = {site.event_port}\nhttp_prot = 8080")
+    site.start(ready=False)
+    site.wait_state(DOOR, "FATAL")
+    assert groups_seen(site) == {"all", "broken"}
