@@ -85,3 +85,14 @@ def test_a_spawn_error_still_names_its_cause(servers: tuple[Host, Any]) -> None:
     assert "'/no/such/program'" in inet.get_process_facts("missing")[0]["spawn_error"]
     assert "No closing quotation" in inet.get_process_facts("unbalanced")[0]["spawn_error"]
     assert SECRET in host.site.info("unbalanced")["spawnerr"], "Supervisor's own text is unchanged"
+
+
+def test_the_report_of_an_update_does_not_contain_the_secret(servers: tuple[Host, Any]) -> None:
+    host, _ = servers
+    section = f"\n[program:added]\ncommand = {BROKEN_COMMANDS['variable']}\nstartretries = 0\n"
+    host.site.conf.write_text(host.site.conf.read_text() + section)
+    rpc = host.site.rpc().supvisors
+    rpc.update_groups("alpha", rpc.reread_configuration("alpha")["digest"])
+    (failure,) = wait_for(lambda: rpc.get_update("alpha")["failed"])
+    assert "added:added is FATAL" in failure
+    assert SECRET not in failure

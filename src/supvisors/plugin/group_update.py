@@ -25,7 +25,7 @@ from supervisor.xmlrpc import Faults, RPCError
 from supvisors.plugin.config_hook import PATHS, TAP_VARIABLE
 from supvisors.plugin.guard import Guard
 from supvisors.plugin.rpc.callers import own_caller
-from supvisors.plugin.tap.process_hooks import hooks_of, monotonic_ns
+from supvisors.plugin.tap.process_hooks import hooks_of, monotonic_ns, spawn_error_of
 from supvisors.shared.expansion import strict_expansion, without_environment
 
 #: How long after its SIGKILL was due a process may still be there.
@@ -234,7 +234,7 @@ def _facts(value: Any) -> Any:
 
 def _failure(process: Any) -> str:
     if process.state == ProcessStates.FATAL:
-        return f"is FATAL ({process.spawnerr})"
+        return f"is FATAL ({spawn_error_of(process)})"
     hooks = hooks_of(process)
     if process.state == ProcessStates.EXITED and hooks is not None and not hooks.reported.expected:
         return f"has ended with status {process.exitstatus}"
