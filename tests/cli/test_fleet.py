@@ -209,3 +209,20 @@ def test_another_attempt_begins_with_the_broken_host_alone(tmp_path: Path, capsy
     stub = rollout("abc", lambda name, _: broken if name == "c" else HEALTHY)
     assert list(run_update(stub, tmp_path, capsys, rolling=2)["failed"]) == ["c"]
     assert begun(stub) == ["c"]
+
+
+def test_a_retry_checks_an_updated_group_that_the_remaining_hosts_do_not_have(
+    tmp_path: Path, capsys: Capture
+) -> None:
+    broken = {**HEALTHY, "failed": ["shop:web is not running"]}
+    stub = site(
+        ["a", "b"],
+        reread_configuration=lambda name: {
+            **READING,
+            "changed": ["mail"] if name == "b" else [],
+            "digest": name,
+        },
+        get_update=lambda name: {**DONE, "digest": name, "groups": [broken] * (name == "a")},
+    )
+    assert list(run_update(stub, tmp_path, capsys)["failed"]) == ["a"]
+    assert begun(stub) == []

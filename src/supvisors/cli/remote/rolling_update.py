@@ -145,11 +145,10 @@ def roll(
     pending = [name for name, reading in readings.items() if has_changes(reading)]
     groups = {group for reading in readings.values() for group in _new_groups(reading)}
     hosts = {name: _Host(each, groups - _new_groups(each)) for name, each in readings.items()}
-    if not pending:
-        # The previous command may have failed on its last host. Its retry must not report success.
-        for name, said in reports.items():
-            hosts[name].watched.update(said["done"])
     for name, said in reports.items():
+        if name not in pending:
+            # The previous command may have failed here, in a group that no remaining host has.
+            hosts[name].watched.update(said["done"])
         hosts[name].crashes = {group["name"]: group["crashes"] for group in said["groups"]}
 
     # Another attempt begins with the hosts that are already broken, so that it breaks no others.
