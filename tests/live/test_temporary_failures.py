@@ -64,6 +64,25 @@ def test_the_agent_starts_once_its_files_exist_and_its_ports_are_free(site: Site
     assert "event_port" in site.log()
 
 
+@pytest.mark.long("live-long")
+@pytest.mark.parametrize("has_run_before", [False, True])
+def test_a_wait_that_is_over_is_not_reported_as_a_crash_loop(
+    site: Site, has_run_before: bool
+) -> None:
+    site.write()
+    if has_run_before:
+        site.start()
+        site.ctl("stop", "supvisors")
+    with socket.create_server(("127.0.0.1", site.event_port)):
+        if has_run_before:
+            site.rpc().supervisor.startProcess("supvisors", False)
+        else:
+            site.start(ready=False)
+        wait_for(lambda: site.agent_log().count("cannot start yet") >= 3, site.agent_log)
+    site.wait_ready()
+    assert "crash loop" not in status_check(site)[1]
+
+
 def test_the_http_server_listens_once_its_port_is_free(tmp_path: Path) -> None:
     with hosted(tmp_path) as host:
         host.write("")

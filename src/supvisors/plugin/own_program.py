@@ -76,6 +76,8 @@ class OwnProgram:
             self._guard.say("warn", f"{self._title} cannot start yet, retrying: {reason}")
         self.wait_reason = printable(reason)
         self._has_reported_wait = True
+        if (hooks := hooks_of(self.process())) is not None:
+            hooks.causes.restarts = 0  # or the attempts would be reported as a crash loop
 
     def refuse(self, text: str) -> None:
         """Note why the program does not serve, and say it in supervisord's log."""

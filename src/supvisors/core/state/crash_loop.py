@@ -18,6 +18,9 @@ LOOP_CRASHES: Final = 3
 SHORT_RUN_S: Final = 120.0
 #: A process has to stay up for at least this long to end a crash loop.
 RECOVERY_MIN_S: Final = 10.0
+#: The program name and exit code of an agent that cannot start, such as while its port is in use.
+#: That has a message of its own, and is over once the agent runs.
+_AGENT_CANNOT_START: Final = ("supvisors", 3)
 
 Crashes = tuple[float, ...]
 
@@ -28,6 +31,8 @@ _STOPPED_STATES: Final = frozenset(
 
 def after_change(crashes: Crashes, info: ProcessInfo) -> Crashes:
     """Return the record of a process after a state change."""
+    if info.exit is not None and (info.name, info.exit.code) == _AGENT_CANNOT_START:
+        return ()
     if info.state is ProcessState.BACKOFF:
         return (*crashes, _last_run_s(info))[-LOOP_CRASHES:]
     if info.state is not ProcessState.EXITED:
