@@ -77,7 +77,7 @@ def test_a_server_takes_the_users_that_are_printed(tmp_path: Path) -> None:
 @pytest.mark.parametrize(
     ("lines", "words"),
     [
-        ("", "- has no key"),
+        ("", "standard input has no key"),
         ("alpha\n", "line 1: this is not the name of an address and its key"),
         (f"a*b {KEY}\n", "line 1: this is not the name"),
         (f"alpha {KEY[:-1]}\n", "line 1: this key is cut or mistyped"),

@@ -238,9 +238,9 @@ def test_an_unknown_key_is_refused_and_told_on_both_sides() -> None:
                         ("door", "bus"),
                         (
                             "cure",
-                            "if you know that host: supvisors keys add ADDRESS "
-                            f"'{beta.keys.public}'; while it changes its key: supvisors keys "
-                            "import --replace, with what 'supvisors keys export' prints there",
+                            "if 'supvisors keys show' prints this key on one of your hosts: "
+                            f"supvisors keys add ADDRESS '{beta.keys.public}'; during a key "
+                            "rotation, follow 'supvisors keys rotate --help' instead",
                         ),
                     ],
                 )
@@ -582,9 +582,9 @@ def test_a_crowd_of_keys_does_not_fill_the_log() -> None:
                 ("door", "bus"),
                 (
                     "cure",
-                    "if you know that host: supvisors keys add ADDRESS 'one key'; while it "
-                    "changes its key: supvisors keys import --replace, with what "
-                    "'supvisors keys export' prints there",
+                    "if 'supvisors keys show' prints this key on one of your hosts: supvisors "
+                    "keys add ADDRESS 'one key'; during a key rotation, follow "
+                    "'supvisors keys rotate --help' instead",
                 ),
             ],
         ),

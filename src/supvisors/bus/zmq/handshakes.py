@@ -28,8 +28,8 @@ _LEFT: Final = (errno.EPIPE, errno.ECONNRESET)
 
 #: The cure for a refused key, for each kind of port.
 _ADD_PEER: Final = (
-    "if you know that host: supvisors keys add ADDRESS '{key}'; while it changes its key: "
-    "supvisors keys import --replace, with what 'supvisors keys export' prints there"
+    "if 'supvisors keys show' prints this key on one of your hosts: supvisors keys add ADDRESS "
+    "'{key}'; during a key rotation, follow 'supvisors keys rotate --help' instead"
 )
 _ADD: Final = {"events": "if you know that client: supvisors keys client add NAME '{key}'"}
 

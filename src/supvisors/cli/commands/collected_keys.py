@@ -62,6 +62,11 @@ def collect_hint(command: str) -> str:
     )
 
 
+def file_label(file: str) -> str:
+    """Return the name of a key file for error messages."""
+    return "standard input" if file == "-" else file
+
+
 def read_key_file(file: str, known_names: Collection[str], hint: str) -> KeyFile:
     """Read a key file, or standard input if `file` is `-`.
 
@@ -72,15 +77,16 @@ def read_key_file(file: str, known_names: Collection[str], hint: str) -> KeyFile
     Raises:
         CommandError: the file is unreadable or empty, or a line may be forged.
     """
+    label = file_label(file)
     try:
         data = sys.stdin.buffer.read() if file == "-" else Path(file).read_bytes()
     except OSError as error:
-        raise CommandError(f"{file} cannot be read: {error.strerror}", hint) from error
+        raise CommandError(f"{label} cannot be read: {error.strerror}", hint) from error
     # Split only where awk does. With splitlines(), a host could begin an unprefixed line with "\r".
     texts = enumerate(data.decode(errors="replace").split("\n"), 1)
-    rows = {f"{file}, line {number}": text.strip() for number, text in texts if text.strip()}
+    rows = {f"{label}, line {number}": text.strip() for number, text in texts if text.strip()}
     if not rows:
-        raise CommandError(f"{file} has no key", hint)
+        raise CommandError(f"{label} has no key", hint)
     if any(text.startswith(_PREFIX) for text in rows.values()):
         return KeyFile([_bound_line(where, text, hint) for where, text in rows.items()], True)
     lines = [_line(where, text, hint) for where, text in rows.items()]

@@ -59,7 +59,13 @@ def update(
         int, typer.Option("--rolling", metavar="K", min=1, help="Update K hosts at a time.")
     ] = 1,
     timeout_s: Annotated[
-        int, typer.Option("--timeout", metavar="SECONDS", min=1, help="How long a host may take.")
+        int,
+        typer.Option(
+            "--timeout",
+            metavar="SECONDS",
+            min=1,
+            help="How long a host may take, in addition to --healthy-time.",
+        ),
     ] = 300,
     healthy_time_s: Annotated[
         int,

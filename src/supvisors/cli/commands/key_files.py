@@ -18,6 +18,7 @@ from supvisors.cli.commands.collected_keys import (
     UNBOUND_WARNING,
     KeyFile,
     collect_hint,
+    file_label,
     read_key_file,
 )
 from supvisors.cli.conf.conf_file import ConfOption
@@ -72,10 +73,10 @@ def take(
     """
     site = site_of(conf)
     collected = read_key_file(file, site.names, _AGAIN)
-    keys = _checked(site, file, collected)
+    keys = _checked(site, file_label(file), collected)
     with site.open(makes=True) as store:
         held = _held(store)
-        _check_changes(file, keys, held, is_bound=collected.is_bound, replace=replace)
+        _check_changes(file_label(file), keys, held, is_bound=collected.is_bound, replace=replace)
         allowed = {n: line for n, line in keys.items() if collected.is_bound or n not in held}
         for name, line in allowed.items():  # before the first write
             for key in set(line) - set(held.get(name, ())):
