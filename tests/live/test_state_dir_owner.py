@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import json
 from pathlib import Path
 
 import pytest
@@ -49,3 +50,20 @@ def test_command_line_uses_the_agents_directory_in_another_environment(
     assert done.returncode == 0, done.stderr
     assert list(tmp_path.iterdir()) == []
     assert list((staging.directory / "state/tokens").iterdir())
+
+
+def test_stops_survive_moving_both_the_pid_file_and_the_socket(site: Site) -> None:
+    site.write(WEB)
+    site.start()
+    site.wait_state("web", "RUNNING")
+    done = run("disable", "web:web", "-c", site.conf)
+    assert done.returncode == 0, done.stderr
+    site.stop()
+    # The harness needs the usual paths, so the record is given the old ones.
+    record = site.directory / "supervisord.state/owner.json"
+    moved = {"pidfile": ["/old/supervisord.pid"], "servers": ["/old/supervisor.sock"]}
+    record.write_text(json.dumps(json.loads(record.read_text()) | moved))
+    checked = run("check", site.conf)
+    assert checked.returncode == 0, checked.stdout
+    site.start()
+    assert site.info("web")["description"] == "Not started"

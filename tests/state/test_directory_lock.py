@@ -10,7 +10,9 @@ from dataclasses import replace
 from pathlib import Path
 
 import pytest
+from supervisor.options import UnhosedConfigParser
 
+from supvisors.plugin.config_hook import collect
 from supvisors.shared.instance import Instance, configured, owner_of, pid_namespace
 from supvisors.shared.process_roll import boot_id, start_time
 from supvisors.state.directory_lock import StateDirInUseError, StateDirLock
@@ -93,3 +95,28 @@ def test_directory_is_acquired_again_after_it_was_missing(tmp_path: Path, state:
     lock.refresh()
     assert owner_of(state) == instance
     assert Path(state, "lock").stat().st_mode & 0o077 == 0
+
+
+@pytest.mark.parametrize(
+    ("text", "is_same"),
+    [
+        ("[unix_http_server]\nfile = %(here)s/s.sock", True),
+        ("[inet_http_server]\nport = 127.0.0.1:9001", True),
+        ("[unix_http_server]\nfile = s.sock", False),
+        ("[unix_http_server]\nfile = /run/%(ENV_STAGE)s.sock", False),
+        ("[unix_http_server]\nfile = %(here)s/%(host_node_name)s.sock", False),
+        ("[inet_http_server]\nport = 127.0.0.1:%(ENV_PORT)s", False),
+        ("[include]\nfiles = %(ENV_STAGE)s/*.conf", False),
+    ],
+)
+def test_file_alone_identifies_a_supervisord_only_if_its_addresses_are_fixed(
+    text: str, is_same: bool
+) -> None:
+    parser = UnhosedConfigParser()
+    parser.read_string(text)
+    is_fixed = collect(parser, "/s.conf", "/", {}).has_fixed_addresses
+    old, new = (
+        configured("/s.conf", f"/{n}.pid", [{"file": f"/{n}.sock"}], has_fixed_addresses=is_fixed)
+        for n in ("old", "new")
+    )
+    assert old.is_same(new) == is_same

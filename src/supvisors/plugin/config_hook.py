@@ -18,7 +18,7 @@ import sys
 import tempfile
 import zlib
 from collections.abc import Callable, Mapping
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from typing import Any
 
 from supervisor.datatypes import name_to_uid
@@ -96,6 +96,7 @@ class ExpandedOptions:
         problems: for each option whose expansion failed, why; its value is left as written.
         state_dir: the default of that option, None where it is written or there is none.
         state_dir_option: that option before expansion, or '' if it is not written.
+        has_fixed_addresses: the addresses of supervisord's HTTP servers depend only on the file.
     """
 
     file: str = ""
@@ -103,6 +104,7 @@ class ExpandedOptions:
     problems: dict[str, str] = field(default_factory=dict)
     state_dir: str | None = field(default=None, compare=False)
     state_dir_option: str = field(default="", compare=False)
+    has_fixed_addresses: bool = field(default=False, compare=False)
 
     @property
     def in_force(self) -> dict[str, str]:
@@ -136,13 +138,28 @@ def collect(
         except ExpansionError as error:
             options[option] = written
             problems[option] = f"{error.problem}. {error.fix}"
-    if section == SECTION and "state_dir" in options:
-        written = parser.get(section, "state_dir")
-        return ExpandedOptions(file, options, problems, state_dir_option=written)
-    if section != SECTION or not isinstance(configfile, str):
-        return ExpandedOptions(file, options, problems)
+    found = ExpandedOptions(file, options, problems)
+    if section != SECTION:
+        return found
+    found = replace(found, has_fixed_addresses=_has_fixed_addresses(parser))
+    if "state_dir" in options:
+        return replace(found, state_dir_option=parser.get(section, "state_dir"))
+    if not isinstance(configfile, str):
+        return found
     state_dir = _default_state_dir(parser, configfile, options.get("user", "").strip(), expansions)
-    return ExpandedOptions(file, options, problems, state_dir)
+    return replace(found, state_dir=state_dir)
+
+
+def _has_fixed_addresses(parser: Any) -> bool:
+    """Return whether no variable and no working directory can change supervisord's addresses."""
+
+    def written(prefix: str, option: str) -> list[str]:
+        sections = (name for name in parser.sections() if name.startswith(prefix))
+        return [parser.get(name, option, fallback="").replace("%(here)s", "/") for name in sections]
+
+    sockets = written("unix_http_server", "file")
+    values = (*sockets, *written("inet_http_server", "port"), *written("include", "files"))
+    return all(map(os.path.isabs, sockets)) and not any("%(" in value for value in values)
 
 
 def _default_state_dir(

@@ -18,7 +18,12 @@ def own_instance(options: Any) -> Instance:
     name = os.path.basename(options.configfile) if isinstance(options.configfile, str) else ""
     conf = os.path.join(options.here or "", name)
     return replace(
-        configured(conf, options.pidfile, options.server_configs),
+        configured(
+            conf,
+            options.pidfile,
+            options.server_configs,
+            has_fixed_addresses=options.supvisors.has_fixed_addresses,
+        ),
         pid=os.getpid(),
         started=start_time(os.getpid()) or 0,
         boot=boot_id(),

@@ -3,7 +3,8 @@
 Supervisor has no unique name for an instance: most keep the default `identifier`. Two instances can
 share a configuration file (with different environments), and careless ones share a pid file. An
 operator can also move any of these. So two records describe the same instance if they agree on at
-least two of: the configuration file, the pid file, and the address of an HTTP server.
+least two of: the configuration file, the pid file, and the address of an HTTP server. The
+file alone is enough if its addresses are fixed, because two instances could not share them.
 """
 
 from __future__ import annotations
@@ -35,6 +36,7 @@ class Instance:
         runtime_directory: the directory of its sockets.
         state_dir: the directory that its agent uses, or '' for none.
         state_dir_option: the option as written, before expansion; '' for the default.
+        has_fixed_addresses: the addresses in `servers` depend on nothing but the file.
     """
 
     conf: list[str]
@@ -47,9 +49,13 @@ class Instance:
     runtime_directory: str = ""
     state_dir: str = ""
     state_dir_option: str = ""
+    has_fixed_addresses: bool = False
 
     def is_same(self, other: Instance) -> bool:
         """Return whether both records describe the same instance, possibly in different runs."""
+        is_same_file = self.conf[-1] == other.conf[-1]  # the last spelling has links resolved
+        if is_same_file and self.has_fixed_addresses and other.has_fixed_addresses:
+            return True
         pairs = (
             (self.conf, other.conf),
             (self.pidfile, other.pidfile),
@@ -75,7 +81,13 @@ class Instance:
         return json.dumps(asdict(self))
 
 
-def configured(conf: str, pidfile: str, servers: Iterable[Mapping[str, Any]]) -> Instance:
+def configured(
+    conf: str,
+    pidfile: str,
+    servers: Iterable[Mapping[str, Any]],
+    *,
+    has_fixed_addresses: bool = False,
+) -> Instance:
     """Return the record for a configuration.
 
     Args:
@@ -87,7 +99,9 @@ def configured(conf: str, pidfile: str, servers: Iterable[Mapping[str, Any]]) ->
         addresses += (
             _spellings(server["file"]) if is_unix else [f"{server['host']}:{server['port']}"]
         )
-    return Instance(_spellings(conf), _spellings(pidfile), addresses)
+    return Instance(
+        _spellings(conf), _spellings(pidfile), addresses, has_fixed_addresses=has_fixed_addresses
+    )
 
 
 def _spellings(path: str) -> list[str]:

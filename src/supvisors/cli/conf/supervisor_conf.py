@@ -100,7 +100,8 @@ class ConfReading:
     @property
     def instance(self) -> Instance:
         """The identity of a supervisord that has this configuration."""
-        return configured(self.file, self.pidfile, self.servers)
+        is_fixed = self.collected.has_fixed_addresses
+        return configured(self.file, self.pidfile, self.servers, has_fixed_addresses=is_fixed)
 
 
 def read(file: str) -> ConfReading:
