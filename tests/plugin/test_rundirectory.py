@@ -120,3 +120,13 @@ def test_a_directory_that_another_user_created_after_a_cleanup_is_not_used(commo
 
 def test_a_removed_parent_directory_is_recreated(common: Path) -> None:
     assert Path(claim(str(common / "tmp/run"), 0)).is_dir()
+
+
+def test_recreated_parents_admit_the_agents_user_whatever_the_umask(tmp_path: Path) -> None:
+    parent = tmp_path / "tmp" / "app"
+    umask = os.umask(0o077)
+    try:
+        claim(str(parent / "supvisors-1"), os.geteuid())
+    finally:
+        os.umask(umask)
+    assert [path.stat().st_mode & 0o777 for path in (parent.parent, parent)] == [0o755, 0o755]

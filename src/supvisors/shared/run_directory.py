@@ -68,7 +68,11 @@ def claim(directory: str, uid: int) -> str:
     """
     if (found := _find(directory, uid)) is not None:
         return found
-    os.makedirs(os.path.dirname(directory), 0o755, exist_ok=True)
+    umask = os.umask(0o022)  # supervisord's own could keep the agent's user out
+    try:
+        os.makedirs(os.path.dirname(directory), 0o755, exist_ok=True)
+    finally:
+        os.umask(umask)
     try:
         with _of_user(directory, uid):
             return directory
