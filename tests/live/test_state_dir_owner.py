@@ -3,12 +3,16 @@
 from __future__ import annotations
 
 import json
+import os
+from dataclasses import replace
 from pathlib import Path
 
 import pytest
 
+from supvisors.shared.instance import configured, pid_namespace
+from supvisors.shared.process_roll import boot_id, start_time
 from tests.cli.harness import run
-from tests.live.harness import Site, wait_for
+from tests.live.harness import BASE, Site, wait_for
 from tests.ports import free_port
 
 WEB = "[program:web]\ncommand = sleep 1000\nstartsecs = 0\nstopsignal = KILL\n"
@@ -67,3 +71,26 @@ def test_stops_survive_moving_both_the_pid_file_and_the_socket(site: Site) -> No
     assert checked.returncode == 0, checked.stdout
     site.start()
     assert site.info("web")["description"] == "Not started"
+
+
+def test_supervisords_with_one_file_and_one_pid_file_do_not_share_stops(site: Site) -> None:
+    base = BASE.replace("file = %(here)s/supervisor.sock", "file = %(ENV_SOCKET)s")
+    site.write(WEB, base=base)
+    site.environment["SOCKET"] = str(site.directory / "supervisor.sock")
+    # This process stands for a staging supervisord that runs the same file on another socket.
+    staging = replace(
+        configured(str(site.conf), f"{site.directory}/supervisord.pid", [{"file": "/staging"}]),
+        pid=os.getpid(),
+        started=start_time(os.getpid()) or 0,
+        boot=boot_id(),
+        pid_namespace=pid_namespace(),
+    )
+    state = site.directory / "supervisord.state"
+    state.mkdir(0o700)
+    (state / "owner.json").write_text(staging.to_json())
+    stop = {"kind": "process", "name": "web:web", "wanted": "stopped", "stamp": 1, "by": "alpha"}
+    (state / "intents.json").write_text(json.dumps({"v": 1, "intents": [stop]}))
+    site.start(ready=False)
+    wait_for(lambda: "it belongs to the supervisord of" in site.log(), site.log)
+    assert site.info("web")["pid"]
+    site.wait_state("supvisors", "FATAL")

@@ -42,7 +42,7 @@ def state_dir_conflict(options: Any) -> str:
     """
     instance = own_instance(options)
     owner = owner_of(instance.state_dir) if os.path.isabs(instance.state_dir) else None
-    if owner is None or owner.is_same(instance):
+    if owner is None or owner.is_earlier_run_of(instance):
         return ""
     found = other_owner(instance.state_dir, instance)
     return f"state_dir = {instance.state_dir!r}: {found[0]}. {found[1]}." if found else ""

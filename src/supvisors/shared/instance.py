@@ -63,6 +63,11 @@ class Instance:
         )
         return sum(not set(ours).isdisjoint(theirs) for ours, theirs in pairs) >= 2
 
+    def is_earlier_run_of(self, other: Instance) -> bool:
+        """Return whether this is the same instance as `other`, and does not serve beside it."""
+        can_coexist = not self.has_fixed_addresses and set(self.servers).isdisjoint(other.servers)
+        return self.is_same(other) and not (can_coexist and self.is_running())
+
     def is_same_process(self, other: Instance) -> bool:
         """Return whether both records come from one run of supervisord."""
         ours = (self.pid, self.started, self.boot, self.pid_namespace)

@@ -85,7 +85,7 @@ class StateDirLock:
     def _check_owner(self) -> None:
         if (found := other_owner(self._directory, self._instance)) is not None:
             owner = owner_of(self._directory)
-            is_predecessor = owner is not None and owner.is_same(self._instance)
+            is_predecessor = owner is not None and owner.is_earlier_run_of(self._instance)
             raise StateDirInUseError(*found, is_temporary=is_predecessor)
 
     def _lock(self) -> None:
