@@ -35,6 +35,8 @@ BUFFERS: Final = 100
 #: Far less than a flood, in bytes.
 JOURNAL_BYTES: Final = 600_000
 FLOOD: Final = 6_000
+#: About twice the number of changes that fit in the default socket buffers of Linux.
+OVERFLOW: Final = 12_000
 #: So many a second can be heard while they come.
 FLOW_PER_S: Final = 1_000
 
@@ -271,6 +273,15 @@ def pause_in_a_flood(source: Source, directory: Path, followers: Followers) -> N
     lost = [told.lost for told in followers.told()]
     assert all(each == list(range(each[0], each[-1] + 1)) for each in lost)
     assert len({each[-1] for each in lost}) == 1, "it ends where the journal begins"
+
+
+def overflow_in_a_pause(source: Source, directory: Path, followers: Followers) -> None:
+    """Publish more than the socket buffers hold, so that statuses are dropped as well."""
+    followers.send(signal.SIGSTOP)
+    source.change(OVERFLOW)
+    wait_settled(source, directory)
+    followers.send(signal.SIGCONT)
+    check_all(source, followers)
     headers = [{header for header, *_ in told.gaps} for told in followers.told()]
     assert headers == [{PROCESS_EVENT_HEADER, PROCESS_STATUS_HEADER}] * 3
 
@@ -325,5 +336,6 @@ def test_a_flood_at_clients_that_pause_and_are_killed(
     source.change(10)
     check_all(source, followers)
     pause_in_a_flood(source, directory, followers)
+    overflow_in_a_pause(source, directory, followers)
     be_away_in_a_flood(source, directory, followers)
     be_killed_in_a_flow(source, followers)
