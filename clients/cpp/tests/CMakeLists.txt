@@ -4,9 +4,9 @@ add_executable(
   event_tests main.cpp complete_test.cpp subscriber_test.cpp sync_subscriber_test.cpp sync_test.cpp
               vectors_test.cpp)
 target_link_libraries(event_tests PRIVATE supvisors::event supvisors_strict doctest::doctest)
-# Most of the time of a build goes into these.
-target_precompile_headers(event_tests PRIVATE <doctest/doctest.h> <supvisors/event.hpp>)
-set_source_files_properties(main.cpp PROPERTIES SKIP_PRECOMPILE_HEADERS ON)
+# Compile the tests as one file, so that the client's templates are instantiated only once.
+set_target_properties(event_tests PROPERTIES UNITY_BUILD ON)
+set_source_files_properties(main.cpp PROPERTIES SKIP_UNITY_BUILD_INCLUSION ON)
 get_filename_component(wire_dir ../../../wire ABSOLUTE)
 target_compile_definitions(event_tests PRIVATE SUPVISORS_WIRE="${wire_dir}"
                                                DOCTEST_CONFIG_SUPER_FAST_ASSERTS)

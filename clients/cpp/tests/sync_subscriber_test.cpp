@@ -24,7 +24,7 @@ using nlohmann::json;
 using namespace supvisors::event;
 using namespace sync_json;
 
-constexpr auto patience = 30s;
+constexpr auto sync_timeout = 30s;
 
 // What an agent publishes, with numbers of its own.
 class Agent {
@@ -126,7 +126,7 @@ Options options_for(const Agent& agent) {
 }
 
 json next(SyncSubscriber& subscriber) {
-    const auto happening = subscriber.receive(patience);
+    const auto happening = subscriber.receive(sync_timeout);
     REQUIRE(happening);
     return json::parse(to_line(*happening));
 }
@@ -167,7 +167,7 @@ TEST_CASE("at another connection nothing is asked for but the last request") {
     publisher.reset();
     Publisher successor(options.port);
     int snapshots = 0;
-    const auto end = std::chrono::steady_clock::now() + patience;
+    const auto end = std::chrono::steady_clock::now() + sync_timeout;
     // a socket subscribes in the order of the bytes
     for (std::string last; last != "\1\1supvisors" && std::chrono::steady_clock::now() < end;) {
         CHECK_FALSE(subscriber.receive(10ms));
