@@ -113,6 +113,19 @@ def test_print_events_under_valgrind(publisher: Publisher, plain: Path) -> None:
         assert program.errors == ""
 
 
+def test_cmake_finds_the_installed_package(plain: Path, tmp_path: Path) -> None:
+    prefix = tmp_path / "prefix"
+    run("cmake", "--install", plain, "--prefix", prefix)
+    (tmp_path / "CMakeLists.txt").write_text(
+        "cmake_minimum_required(VERSION 3.16)\nproject(watch CXX)\n"
+        f"find_package(supvisors {__version__} REQUIRED)\n"
+        f"add_executable(watch {SOURCE}/examples/print_events.cpp)\n"
+        "target_link_libraries(watch PRIVATE supvisors::event)\n"
+    )
+    run("cmake", "-S", tmp_path, "-B", tmp_path / "build", f"-DCMAKE_PREFIX_PATH={prefix}")
+    assert (prefix / "include/supvisors/event.hpp").exists()
+
+
 def bent(frames: Sequence[bytes], chance: random.Random) -> list[bytes]:
     """Return frames with some bytes of the body changed, cut or put in."""
     raw = bytearray(frames[-1])

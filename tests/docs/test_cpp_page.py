@@ -14,7 +14,7 @@ from supvisors import __version__
 from tests.client.program import running
 from tests.live.harness import Site, serving
 
-pytestmark = [pytest.mark.slow, pytest.mark.needs("cpp")]
+pytestmark = [pytest.mark.slow, pytest.mark.needs("cpp"), pytest.mark.long("live-long")]
 
 ROOT = Path(__file__).parents[2]
 PAGE = (ROOT / "docs" / "cpp-client.md").read_text()
@@ -76,16 +76,7 @@ def built(source: str, prefix: Path, folder: Path) -> Path:
     return folder / "build" / "watch"
 
 
-FIRST_PROGRAM, *OTHER_PROGRAMS = (block for block in blocks("cpp") if "int main" in block)
-
-
-@pytest.mark.parametrize(
-    "source",
-    [
-        FIRST_PROGRAM,
-        *(pytest.param(each, marks=pytest.mark.long("live-long")) for each in OTHER_PROGRAMS),
-    ],
-)
+@pytest.mark.parametrize("source", [block for block in blocks("cpp") if "int main" in block])
 def test_a_program_hears_events(site: Site, prefix: Path, tmp_path: Path, source: str) -> None:
     with running(str(built(source, prefix, tmp_path)), str(site.event_port)) as program:
         while "camera" not in program.next_line():
@@ -93,6 +84,5 @@ def test_a_program_hears_events(site: Site, prefix: Path, tmp_path: Path, source
 
 
 @pytest.mark.parametrize("source", [block for block in blocks("cpp") if "int main" not in block])
-@pytest.mark.long("live-long")
 def test_a_function_compiles(prefix: Path, tmp_path: Path, source: str) -> None:
     built(f"{source}\nint main() {{}}\n", prefix, tmp_path)

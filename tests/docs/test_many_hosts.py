@@ -151,6 +151,7 @@ def test_the_playbook_does_not_let_a_host_supply_the_key_of_another(
     assert stores["beta"].peers() == {}
 
 
+@pytest.mark.long("live-long")
 def test_the_playbook(stores: dict[str, KeyStore], tmp_path: Path) -> None:
     (book,) = blocks("yaml")
     words = playbook_command(tmp_path, book)

@@ -79,6 +79,7 @@ def test_a_key_that_is_removed_acts_at_once_and_so_does_its_return(
 
 
 @pytest.mark.parametrize("wrong", [True, False])
+@pytest.mark.long("live-long")
 def test_a_wrong_and_a_missing_key_are_told_with_their_cure(
     tmp_path: Path, keys: Path, wrong: bool
 ) -> None:

@@ -22,6 +22,7 @@ LIST_BYTES = 7_500
 SLOW_BYTE_S = 10.0 / 40 / LIST_BYTES
 
 
+@pytest.mark.long("soak")
 def test_a_start_on_busy_machines_sends_each_list_three_times_at_most() -> None:
     crowd = Crowd(SIZE)
     crowd.network.byte_s = dict.fromkeys(crowd.names, SLOW_BYTE_S)
@@ -30,6 +31,7 @@ def test_a_start_on_busy_machines_sends_each_list_three_times_at_most() -> None:
     assert max(crowd.counts.list_bytes.values()) <= 3 * SIZE * LIST_BYTES
 
 
+@pytest.mark.long("soak")
 def test_three_that_were_frozen_come_back_slowly_and_take_nobody_with_them() -> None:
     crowd = Crowd(SIZE)
     crowd.run_until_all_run(limit_s=10)
