@@ -8,7 +8,7 @@ import pytest
 
 from supvisors.core.cluster.reachability import ONE_AGAINST_TWO_S
 from supvisors.core.inputs import WitnessReport
-from supvisors.core.messages import Away, HostLost, Vote
+from supvisors.core.messages import Away, Fence, HostLost, Vote
 from supvisors.core.outputs import AppendRecord, AttendedWitness, AttendWitnesses, SendHeartbeat
 from supvisors.model import AddressState as A
 from supvisors.model import ProcessState as S
@@ -139,3 +139,23 @@ def test_a_witness_that_only_a_peer_reaches_counts_for_a_time(goes_on: bool) -> 
     beta.beat = replace(beta.beat, away=beta.beat.away if goes_on else ())
     it.seconds(int(ONE_AGAINST_TWO_S) if goes_on else 1)
     assert lost(it) == ["gamma"]
+
+
+@pytest.mark.parametrize("cause", ["supervisord died", "agent is orphaned", "host left"])
+def test_follower_applies_an_early_automatic_fence_once_the_host_is_silent(cause: str) -> None:
+    it = third_in_line()
+    master, gamma = it.peers["beta"], it.peers["gamma"]
+    master.beat = replace(master.beat, fences=(Fence("gamma", 0, True, "beta", auto=True),))
+    it.seconds(1)
+    assert it.state("gamma") is A.RUNNING
+    fall_silent(it, "gamma")
+    if cause == "supervisord died":
+        master.beat = replace(master.beat, heard=(LOCAL,))
+        it.seconds(1)
+        it.turn(WitnessReport("gamma", "gone"))
+    elif cause == "agent is orphaned":
+        it.turn(gamma.ticked(1, orphaned=True))
+    else:
+        it.turn(gamma.ticked(1, leaving="supervisord"))
+    it.seconds(3)
+    assert it.state("gamma") is A.ISOLATING

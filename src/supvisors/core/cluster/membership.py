@@ -187,6 +187,8 @@ class Membership(Reachability):
             ("because", trigger.value),
         )
         self._publisher.address(address)
+        if before is AddressState.RUNNING and address.state is AddressState.SILENT:
+            self._merge_ignored_fences()
         return True
 
     def drop(self, name: str, why: str) -> None:
@@ -441,6 +443,15 @@ class Membership(Reachability):
             self._outbox.note(reason, ("address", fence.address), ("by", fence.by), *heard)
             self._obey(fence)
 
+    def _merge_ignored_fences(self) -> None:
+        """Merge the peers' fences again, because `_believes` ignores some for RUNNING hosts.
+
+        A later heartbeat would not apply them, because unchanged heartbeats are not processed.
+        """
+        for peer in self._addresses.of(self.usable & self._fencing):
+            assert peer.beat is not None, f"{peer.name} is usable but has sent no heartbeat"
+            self._merge(peer, peer.beat.fences)
+
     def _believes(self, fence: Fence) -> bool:
         """Tell whether another agent's fence counts here.
 
@@ -491,10 +502,6 @@ class Membership(Reachability):
         else:
             peer.liveness.relay = None
             self.step(peer, AddressTrigger.INACTIVE)
-            # a fence of the master did not count while the address was RUNNING here
-            for other in self._addresses.of(self.usable & self._fencing):
-                assert other.beat is not None, f"{other.name} is usable and was never heard"
-                self._merge(other, other.beat.fences)
 
     def _judge_death(self, peer: Address) -> None:
         """Its supervisord is dead: whether its agent beats on is known after two ticks."""
