@@ -30,7 +30,7 @@ def sbom(lock: str, version: str) -> dict[str, Any]:
         lock: text of `requirements.lock`.
         version: of the release.
     """
-    refs = {"supvisors": f"pkg:pypi/supvisors@{version}"}
+    refs = {"supvisors-ng": f"pkg:pypi/supvisors-ng@{version}"}
     components, needs = [], dict[str, list[str]]()
     for name, its, marker, rest in _ENTRY.findall(lock):
         refs[name] = f"pkg:pypi/{name}@{its}"
@@ -44,7 +44,7 @@ def sbom(lock: str, version: str) -> dict[str, Any]:
         "bomFormat": "CycloneDX",
         "specVersion": "1.6",
         "version": 1,
-        "metadata": {"component": _component("application", "supvisors", version)},
+        "metadata": {"component": _component("application", "supvisors-ng", version)},
         "components": components,
         "dependencies": [
             {"ref": ref, "dependsOn": [refs[need] for need in needs.get(name, [])]}

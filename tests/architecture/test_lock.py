@@ -71,8 +71,10 @@ def test_a_release_tells_what_it_runs_with() -> None:
         assert entry.startswith(f"{name}=={components[name]['version']} ")
     needs = {each["ref"]: each["dependsOn"] for each in told["dependencies"]}
     direct = {components[requirement.name]["bom-ref"] for requirement in needed()}
-    assert set(needs["pkg:pypi/supvisors@1.2.3"]) == direct
-    assert needs.keys() - {"pkg:pypi/supvisors@1.2.3"} == {c["bom-ref"] for c in told["components"]}
+    assert set(needs["pkg:pypi/supvisors-ng@1.2.3"]) == direct
+    assert needs.keys() - {"pkg:pypi/supvisors-ng@1.2.3"} == {
+        c["bom-ref"] for c in told["components"]
+    }
     assert "://" not in str(told), "packages may come from any registry"
 
 

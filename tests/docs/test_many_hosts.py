@@ -102,7 +102,7 @@ def test_the_loop_does_not_let_a_host_supply_the_key_of_another(
     assert stores["alpha"].peers() == {}
 
 
-@pytest.mark.parametrize("page", ["large-sites.md", "command-line.md"])
+@pytest.mark.parametrize("page", ["large-clusters.md", "command-line.md"])
 def test_the_nats_loop_rejects_a_changed_or_forged_key(page: str, tmp_path: Path) -> None:
     found = blocks("", PAGE.parent / page) + blocks("text", PAGE.parent / page)
     (script,) = (text.replace("ssh d1 ", "") for text in found if "keys nats --init" in text)

@@ -25,7 +25,7 @@ from tests.live.harness import Site, serving, wait_for
 ROOT = Path(__file__).parents[2]
 ALL_PAGES = [ROOT / "README.md", *sorted((ROOT / "docs").glob("*.md"))]
 #: They need a door: tests/web/test_pages.py runs them.
-DOOR_PAGES = ("http.md", "http-api.md", "prometheus.md", "hooks.md")
+DOOR_PAGES = ("http-server.md", "http-api.md", "prometheus.md", "hooks.md")
 PAGES = [page for page in ALL_PAGES if page.name not in DOOR_PAGES]
 BLOCK = re.compile(r"^```(\w+)\n(.*?)^```$", re.M | re.S)
 #: Words a shell block may begin with: what these pages are about. `make` runs in CI itself.

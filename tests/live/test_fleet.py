@@ -1,4 +1,4 @@
-"""`supvisors site reread`, `update`, `versions` and `check` on three real hosts."""
+"""`supvisors cluster reread`, `update`, `versions` and `check` on three real hosts."""
 
 from __future__ import annotations
 

@@ -73,7 +73,7 @@ def test_an_entry_that_only_address_list_has_does_not_count_but_rules_may_name_i
     assert "omega" not in names(found)
     assert "omega" in (found.rule_names or ())
     (warning,) = overruled(begun, roster, where)
-    assert "'supvisors site add omega omega:65001 KEY'" in str(warning)
+    assert "'supvisors cluster add omega omega:65001 KEY'" in str(warning)
 
 
 def test_an_address_that_is_back_is_removed_no_more() -> None:

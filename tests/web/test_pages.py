@@ -56,7 +56,7 @@ def run_shell(host: Host, page: str) -> str:
 
 def test_every_block_is_run_and_every_name_is_explained() -> None:
     assert {page: {m[1] for m in BLOCK.finditer(text)} for page, text in TEXTS.items()} == {
-        "http.md": {"sh", "ini", "nginx", "caddyfile"},
+        "http-server.md": {"sh", "ini", "nginx", "caddyfile"},
         "http-api.md": {"sh", "text", "python", "js"},
         "prometheus.md": {"sh", "yaml"},
         "hooks.md": {"sh", "ini"},
@@ -66,7 +66,7 @@ def test_every_block_is_run_and_every_name_is_explained() -> None:
         assert shown == (EXAMPLES / name).read_text()
         assert shown.count("\n") <= 20
     names = {
-        "http.md": [option.name for option in HTTP_OPTIONS],
+        "http-server.md": [option.name for option in HTTP_OPTIONS],
         "hooks.md": [*(o.name for o in HOOK_OPTIONS), *(f"${name}" for name in HOOK_VARIABLES)],
         "prometheus.md": [f"supvisors_{name}" for name in METRICS],
     }
@@ -76,14 +76,14 @@ def test_every_block_is_run_and_every_name_is_explained() -> None:
 @pytest.mark.needs("openssl")
 def test_the_options_are_accepted(tmp_path: Path) -> None:
     make_certificate(tmp_path)
-    for text in blocks("http.md", "ini"):
+    for text in blocks("http-server.md", "ini"):
         done = run("check", write(tmp_path, BASE + text.replace("65080", str(free_port()))))
         assert done.returncode == 0, done.stdout
 
 
 @pytest.mark.needs("curl")
 def test_the_shell_lines(host: Host) -> None:
-    assert '{"name":"deploy","role":"operate"}' in run_shell(host, "http.md")
+    assert '{"name":"deploy","role":"operate"}' in run_shell(host, "http-server.md")
     assert "(script by http): stop camera:camera" in run_shell(host, "http-api.md")
 
 
@@ -111,7 +111,7 @@ def test_the_chat_and_the_mail(fresh: Host, tmp_path: Path) -> None:
 @pytest.fixture(scope="module")
 def proxied(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Host]:
     with hosted(tmp_path_factory.mktemp("proxied")) as host:
-        host.write(options=blocks("http.md", "ini")[-1].partition("65080")[2])
+        host.write(options=blocks("http-server.md", "ini")[-1].partition("65080")[2])
         host.start()
         yield host
 
@@ -132,7 +132,9 @@ def test_behind_a_proxy(proxied: Host, tmp_path: Path, language: str) -> None:
         "443": caller.port,
         "listen ": "listen 127.0.0.1:",
     }
-    text = re.sub("|".join(ours), lambda match: str(ours[match[0]]), blocks("http.md", language)[0])
+    text = re.sub(
+        "|".join(ours), lambda match: str(ours[match[0]]), blocks("http-server.md", language)[0]
+    )
     if language == "nginx":
         text += "".join(f"{k}_temp_path t;" for k in "client_body proxy fastcgi uwsgi scgi".split())
         words = [

@@ -45,7 +45,7 @@ INVITATIONS_MAX: Final = 1000
 SECRET_BYTES: Final = 16
 #: So many refusals are logged and shown in a minute; each host is told its own.
 REFUSALS_MAX: Final = 8
-_AGAIN: Final = "run 'supvisors site invite' for another one"
+_AGAIN: Final = "run 'supvisors cluster invite' for another one"
 
 
 @dataclass(frozen=True, slots=True)

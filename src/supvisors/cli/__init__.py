@@ -18,7 +18,7 @@ import typer
 from typer.core import TyperCommand, TyperGroup
 
 from supvisors import __version__
-from supvisors.cli.command_table import COMMANDS, command_of
+from supvisors.cli.command_table import ALIASES, COMMANDS, command_of
 from supvisors.cli.errors import FAILURE, SUCCESS, CommandError, complain, until_reader_leaves
 from supvisors.cli.remote.names import rejoin_colons
 from supvisors.cli.show.output import prepare
@@ -41,7 +41,7 @@ class _Group(TyperGroup):
         super().__init__(**{**arguments, "commands": stubs})
 
     def resolve_command(self, ctx: Any, args: list[str]) -> tuple[Any, Any, list[str]]:
-        name, _, rest = super().resolve_command(ctx, args)
+        name, _, rest = super().resolve_command(ctx, [ALIASES.get(args[0], args[0]), *args[1:]])
         if name is None:  # completion of a word that is no command yet
             return name, None, rest
         command = command_of(name)

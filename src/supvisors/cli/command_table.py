@@ -74,7 +74,9 @@ COMMANDS: Final = {
     "absent": CommandRow(
         "commands.fence", "Say that a host is switched off, so that nobody waits for it."
     ),
-    "site": CommandRow("commands.hosts", "Add, remove, update, check, restart or shut down hosts."),
+    "cluster": CommandRow(
+        "commands.hosts", "Add, remove, update, check, restart or shut down hosts."
+    ),
     "keys": CommandRow("commands.keys", "Say by their keys who may join the system."),
     "page": CommandRow("commands.door", "Open the HTTP door in a browser, signed in."),
     "tokens": CommandRow("commands.tokens", "Say by tokens who may call the HTTP door."),
@@ -82,6 +84,8 @@ COMMANDS: Final = {
     "record": CommandRow("commands.record", "Record what clients are told."),
     "replay": CommandRow("commands.replay", "Publish a recording, to test a client with."),
 }
+#: Other names that are accepted for a command. The help does not list them.
+ALIASES: Final = {"site": "cluster"}
 #: These are written for one name, and take several.
 _SEVERAL: Final = frozenset(
     "start stop restart why facts enable disable drain undrain fence unfence absent".split()

@@ -143,7 +143,7 @@ class GroupUpdate:
         except RPCError as error:
             words = without_environment(error.text.removeprefix("CANT_REREAD: "))
             words = " ".join(words.split())[:PROBLEM_LENGTH_MAX]
-            cure = "correct it; 'supvisors site check' tells more"
+            cure = "correct it; 'supvisors cluster check' tells more"
             raise RPCError(Faults.CANT_REREAD, f"{words}: {cure}") from error
         added, changed, removed = self._supervisord.diff_to_active()
         groups = self._supervisord.process_groups

@@ -65,5 +65,5 @@ def overruled(settings: Settings, roster: Sequence[RosterEntry], where: Where) -
         theirs = known.get(entry.name)
         if theirs is None or (theirs.host, theirs.port) != (entry.host, entry.port):
             problem = f"the site has changed since it began, and its roster has no {entry}"
-            cure = f"Run 'supvisors site add {entry.name} {entry.host}:{entry.port} KEY'"
+            cure = f"Run 'supvisors cluster add {entry.name} {entry.host}:{entry.port} KEY'"
             yield Mistake(*where("address_list"), "address_list", "", problem, cure)

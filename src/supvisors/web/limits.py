@@ -1,4 +1,4 @@
-"""The bounds of the door, in one table; `docs/http.md` quotes it.
+"""The bounds of the door, in one table; `docs/http-server.md` quotes it.
 
 Must not touch: behaviour.
 Tests: tests/web/test_hostile.py, tests/web/test_feed.py.

@@ -97,7 +97,7 @@ def find_way(invitation: Invitation) -> tuple[str, str]:
         raise DirectorUnreachableError(
             f"nobody takes invitations at port {invitation.port} of {invitation.host} ({why}): "
             f"open that port; if the agent of {invitation.director} has started again, run "
-            "'supvisors site invite' again"
+            "'supvisors cluster invite' again"
         ) from error
 
 
@@ -123,7 +123,7 @@ def knock(invitation: Invitation, ip: str, request: bytes) -> bytes:
         if not is_greeted:
             raise DirectorUnreachableError(
                 f"the invitation is of another site than the one at {invitation.host}, or of an "
-                f"earlier agent of {invitation.director}: run 'supvisors site invite' there again"
+                f"earlier agent of {invitation.director}: run 'supvisors cluster invite' again"
             )
         if not socket.poll(ANSWER_TIMEOUT_S * 1000):
             raise DirectorUnreachableError(

@@ -1,4 +1,4 @@
-"""`supvisors site reread`, `update`, `versions` and `check`: one question to every host.
+"""`supvisors cluster reread`, `update`, `versions` and `check`: one question to every host.
 
 Must not touch: how hosts are asked (`all_hosts.py`), and in which order they are updated.
 Invariants: an update shows what it would do on all hosts, and does nothing unless all have
@@ -124,7 +124,7 @@ def update(
     if failed:
         rest = f", and has not begun on {all_hosts.names(left)}" if left else ""
         problem = f"the update has failed on {all_hosts.names(list(failed))}{rest}"
-        fix = "fix or revert the change and run 'supvisors site update' again"
+        fix = "fix or revert the change and run 'supvisors cluster update' again"
         raise CommandError(problem, f"{fix}, or skip a host with --without {next(iter(failed))}")
     return SUCCESS
 

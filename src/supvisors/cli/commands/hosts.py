@@ -16,11 +16,11 @@ from supvisors.cli.remote.invoke import confirm, order
 from supvisors.cli.remote.names import AddressArgument, JsonOption, NoWaitOption
 from supvisors.cli.show.question import YesOption, ask_user
 
-site = typer.Typer(add_completion=False, rich_markup_mode=None, invoke_without_command=True)
+cluster = typer.Typer(add_completion=False, rich_markup_mode=None, invoke_without_command=True)
 for _verb in (roster.add, roster.remove, roster.invite, roster.join, roster.leave):
-    site.command()(_verb)
+    cluster.command()(_verb)
 for _asks in (fleet.reread, fleet.update, fleet.versions, fleet.check):
-    site.command()(_asks)
+    cluster.command()(_asks)
 
 
 def drain(
@@ -55,20 +55,20 @@ def undrain(address: AddressArgument, as_json: JsonOption = False, conf: ConfOpt
     confirm("undrain", done, f"{address} is drained no more", as_json)
 
 
-@site.callback()
-def _site(ctx: typer.Context) -> None:
+@cluster.callback()
+def _cluster(ctx: typer.Context) -> None:
     """Add, remove, update, check, restart or shut down hosts."""
     if ctx.invoked_subcommand is None:
         print(ctx.get_help())
 
 
-@site.command("restart")
+@cluster.command("restart")
 def restart(yes: YesOption = False, as_json: JsonOption = False, conf: ConfOption = None) -> None:
     """Stop everything in the order of the rules, then restart every supervisord."""
     _end("restart", "restarted", yes, as_json, conf)
 
 
-@site.command("shutdown")
+@cluster.command("shutdown")
 def shutdown(yes: YesOption = False, as_json: JsonOption = False, conf: ConfOption = None) -> None:
     """Stop everything in the order of the rules, then shut every supervisord down."""
     _end("shutdown", "shut down", yes, as_json, conf)

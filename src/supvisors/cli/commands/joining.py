@@ -1,4 +1,4 @@
-"""What `supvisors site join` and `site leave` do on this host.
+"""What `supvisors cluster join` and `site leave` do on this host.
 
 Must not touch: supervisord, which the operator starts; the own key, once it is there.
 Invariants: what can be refused here is refused before the site is asked. The configuration is
@@ -87,9 +87,9 @@ def _invitation(line: str) -> Invitation:
     try:
         invitation = read_invitation(line)
     except ValueError as error:
-        raise CommandError(str(error), "copy all that 'supvisors site invite' prints") from None
+        raise CommandError(str(error), "copy all that 'supvisors cluster invite' prints") from None
     if time.time() >= invitation.expires_s:
-        cure = f"run 'supvisors site invite' at {invitation.director} again, or set this clock"
+        cure = f"run 'supvisors cluster invite' at {invitation.director} again, or set this clock"
         raise CommandError("the invitation is too old", cure)
     return invitation
 
@@ -99,7 +99,7 @@ def _check_free(reading: ConfReading, site: KeyTarget) -> None:
     others = [name for name in site.names if name != site.settings.local.name]
     if others or any(map(joined_block.has_block, reading.files)):
         problem = f"this host belongs to a site already, with {', '.join(others[:5]) or 'nobody'}"
-        raise CommandError(problem, "run 'supvisors site leave' first")
+        raise CommandError(problem, "run 'supvisors cluster leave' first")
     for option in _OF_THE_SITE:
         if option in reading.collected.options:
             problem = f"{reading.collected.file} sets {option}, on which the site decides"
@@ -199,11 +199,13 @@ def leave_site(conf: str | None, *, force: bool) -> None:
         joined_block.check_writable(file)
         joined_block.without_block(file)
     if name not in site.settings.removed and not _is_removed(reading, conf, name, force=force):
-        tell(f"the site was not told: run 'supvisors site remove {name}' at a director")
+        tell(f"the site was not told: run 'supvisors cluster remove {name}' at a director")
     written = reading.collected.options
     if not files and ("," in written.get("address_list", "") or site.settings.servers):
         print(f"{name} keeps {_KEPT}, since {reading.collected.file} names the site")
-        tell("next: take the other hosts out of [supvisors], and run 'supvisors site leave' again")
+        tell(
+            "next: take the other hosts out of [supvisors], and run 'supvisors cluster leave' again"
+        )
         return
     _forget(site)
     for file in files:

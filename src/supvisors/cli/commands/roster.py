@@ -1,4 +1,4 @@
-"""`supvisors site add`, `remove`, `invite`, `join` and `leave`: who belongs to the site.
+"""`supvisors cluster add`, `remove`, `invite`, `join` and `leave`: who belongs to the site.
 
 Must not touch: what may be added or removed, which the master decides.
 Invariants: standard output of `invite` is the line and nothing else.
@@ -43,7 +43,7 @@ def add(
 
     All hosts keep the entry and the key. A name that belongs to the site gets this key instead of
     the one that it had. The new host needs a configuration and the keys of the others; with
-    'supvisors site invite' it gets both by itself.
+    'supvisors cluster invite' it gets both by itself.
     """
     host, port = _place(place)
     key = sys.stdin.read().strip() if key == "-" else key
@@ -72,14 +72,14 @@ def invite(
     line = server.call(conf, "invite", minutes)
     print(json.dumps({"command": "invite", "result": line}) if as_json else line)
     if not as_json:
-        complain(f"on the new host, within {minutes} minutes: supvisors site join LINE")
+        complain(f"on the new host, within {minutes} minutes: supvisors cluster join LINE")
 
 
 def join(
     line: Annotated[
         str,
         typer.Argument(
-            metavar="LINE", help="What 'supvisors site invite' printed; - to read it from stdin."
+            metavar="LINE", help="What 'supvisors cluster invite' printed; - to read it from stdin."
         ),
     ],
     name: Annotated[
@@ -99,7 +99,7 @@ def join(
     """Let this host join the site that has invited it.
 
     It makes its key, is added to the site, and gets the keys, the options and the rules of the
-    others. Marked lines are added to its configuration. 'supvisors site leave' undoes that.
+    others. Marked lines are added to its configuration. 'supvisors cluster leave' undoes that.
     """
     from supvisors.cli.commands.joining import join_site
 
@@ -113,7 +113,7 @@ def leave(
     ] = False,
     conf: ConfOption = None,
 ) -> None:
-    """Let this host leave its site, and undo what 'supvisors site join' did."""
+    """Let this host leave its site, and undo what 'supvisors cluster join' did."""
     from supvisors.cli.commands.joining import leave_site
 
     leave_site(conf, force=force)

@@ -247,7 +247,7 @@ def _large_site(reading: ConfReading, settings: Settings | None) -> Iterator[Mis
             f"every agent hears all {count - 1} others at each tick, and such a mesh is made for "
             "up to 300 addresses",
             "For more, name directors, and write cluster = star or NATS servers there: see "
-            "docs/large-sites.md",
+            "docs/large-clusters.md",
         )
 
 

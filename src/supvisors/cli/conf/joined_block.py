@@ -1,4 +1,4 @@
-"""The lines that `supvisors site join` adds to a configuration, and their removal.
+"""The lines that `supvisors cluster join` adds to a configuration, and their removal.
 
 Must not touch: what the lines say.
 Invariants: the removal gives the bytes of before. A file keeps its owner and its mode, and is whole
@@ -21,8 +21,10 @@ from typing import Final
 
 from supvisors.cli.errors import CommandError
 
-BEGIN: Final = b"\n; >>> written by 'supvisors site join', removed by 'supvisors site leave'\n"
-END: Final = b"; <<< end of what 'supvisors site join' wrote\n"
+BEGIN: Final = (
+    b"\n; >>> written by 'supvisors cluster join', removed by 'supvisors cluster leave'\n"
+)
+END: Final = b"; <<< end of what 'supvisors cluster join' wrote\n"
 
 
 def has_block(file: str) -> bool:

@@ -23,7 +23,7 @@ LOOK_PERIOD_S: Final = 0.25
 QUIET_S: Final = 1.0
 #: How long a host may give no answer: an agent that hangs is replaced well within it.
 SILENCE_S: Final = 60.0
-_LOOK_AGAIN: Final = "'supvisors site reread' shows what is left"
+_LOOK_AGAIN: Final = "'supvisors cluster reread' shows what is left"
 
 
 @dataclass

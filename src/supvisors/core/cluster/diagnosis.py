@@ -52,7 +52,7 @@ def diagnose(
     if coordinator.roster.has_left:
         yield (
             f"{local.name} was removed from the site, and starts nothing by itself: run "
-            "'supvisors site leave' here, or 'supvisors site add' at a director"
+            "'supvisors cluster leave' here, or 'supvisors cluster add' at a director"
         )
         return
     if coordinator.leadership.master is None:

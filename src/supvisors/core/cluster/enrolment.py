@@ -126,7 +126,7 @@ class Enrolment:
             if not is_same and peer.state in (AddressState.CHECKING, AddressState.RUNNING):
                 return (
                     f"the name {entry.name} is taken by {before.host}, which runs: choose another "
-                    f"name, or run 'supvisors site remove {entry.name}' first"
+                    f"name, or run 'supvisors cluster remove {entry.name}' first"
                 )
         for other in self._roster.all():
             is_there = other.host == entry.host and abs(other.port - entry.port) <= PORT_SPAN
