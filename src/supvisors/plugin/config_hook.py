@@ -54,6 +54,27 @@ def temporary_directory() -> str:
     return directory if len(os.fsencode(directory)) <= TEMPORARY_DIRECTORY_BYTES_MAX else "/tmp"
 
 
+def _python_command() -> tuple[str, str]:
+    """Return the interpreter for the agent and the HTTP server, and its option.
+
+    This is normally supervisord's interpreter. But supervisord may import this package through a
+    symbolic link into another virtual environment, as it does with the Debian package. Only that
+    environment has our dependencies, so its interpreter is used. `-I` then ignores the PYTHONPATH
+    that was meant for supervisord. Both `-I` and `-P` keep the working directory off `sys.path`.
+    """
+    package = os.path.dirname(os.path.dirname(os.path.abspath(__file__)))
+    if os.path.islink(package):
+        # The link leads to PREFIX/lib/python3.X/site-packages/supvisors.
+        prefix = os.path.normpath(os.path.join(os.path.realpath(package), *[os.pardir] * 4))
+        is_virtual = os.path.isfile(os.path.join(prefix, "pyvenv.cfg"))
+        if is_virtual and prefix != os.path.realpath(sys.prefix):
+            return os.path.join(prefix, "bin", "python"), "-I"
+    return sys.executable, "-P"
+
+
+#: Determined once, because the files may be replaced or removed while supervisord runs.
+PYTHON_COMMAND = _python_command()
+
 #: Identity of this life of supervisord; module globals survive a reload.
 BOOT = secrets.token_hex(8)
 
@@ -245,8 +266,7 @@ def _add_program(
         return
     parser.add_section(section)
     lines = {
-        # -P: a file of the working directory must not stand in for a module of ours
-        "command": _escape(f"{shlex.quote(sys.executable)} -P -m supvisors.{module}"),
+        "command": _escape(shlex.join([*PYTHON_COMMAND, "-m", f"supvisors.{module}"])),
         "environment": ours,
         "autorestart": "true",
         "redirect_stderr": "true",
