@@ -31,13 +31,13 @@ def test_help_tells_a_new_user_what_he_needs() -> None:
     assert done.returncode == 0
     assert done.stderr == ""
     for word in (
-        "as one system",
-        "The first three commands:",
+        "as one cluster",
+        "To get started:",
         "supvisors demo ",
-        "supvisors check supervisord.conf ",
-        "supvisors events ",
-        "-c CONF",
-        "0 on success, 1 when it failed or found a fault, and 2 when it was called wrongly",
+        "supvisors init ",
+        "supvisors status ",
+        "--conf CONF",
+        "0 on success, 1 on failure and 2 on incorrect usage",
     ):
         assert word in words(done.stdout)
     for name, row in COMMANDS.items():
@@ -66,7 +66,7 @@ def test_the_line_in_the_list_begins_the_help_of_the_command(name: str) -> None:
     assert (command.__doc__ or "").partition("\n")[0] == COMMANDS[name].help
 
 
-@pytest.mark.parametrize("name", sorted(set(COMMANDS) - {"demo", "replay", *HOLDERS}))
+@pytest.mark.parametrize("name", sorted(set(COMMANDS) - {"demo", "replay", "version", *HOLDERS}))
 def test_a_command_about_one_supervisord_takes_its_file(name: str) -> None:
     """The commands of `keys` do too: test_keys.py."""
     assert "-c, --conf CONF" in run(name, "--help").stdout
@@ -78,7 +78,7 @@ def test_so_does_one_within_another(words: str) -> None:
 
 
 @pytest.mark.parametrize(
-    "name", sorted(set(COMMANDS) - {"demo", "record", "replay", "top", *HOLDERS})
+    "name", sorted(set(COMMANDS) - {"demo", "record", "replay", "top", "version", *HOLDERS})
 )
 def test_every_command_speaks_to_programs(name: str) -> None:
     assert "--json" in run(name, "--help").stdout
@@ -109,6 +109,8 @@ def test_the_console_command_is_the_same() -> None:
 @pytest.mark.parametrize(
     ("args", "said"),
     [
+        (["log"], ["'log'", "Did you mean 'logs'"]),
+        (["cluster", "updat"], ["Did you mean 'update'"]),
         (["chek"], ["'chek'", "Did you mean 'check'?", "See 'supvisors --help'"]),
         (["--versoin"], ["--versoin", "See 'supvisors --help'"]),
         (["check", "--jsn"], ["--jsn", "See 'supvisors check --help'"]),
@@ -149,7 +151,7 @@ def test_an_error_of_ours_is_one_line_too(tmp_path: Path) -> None:
     (tmp_path / "zmq.py").write_text("raise RuntimeError('broken\\nlibrary')\n")
     path = os.pathsep.join(filter(None, (str(tmp_path), os.environ.get("PYTHONPATH"))))
     done = run_in_new_interpreter("events", PYTHONPATH=path)
-    check_one_line(done, 1, "an error of ours", "RuntimeError", "zmq.py:1", "broken library")
+    check_one_line(done, 1, "internal error", "RuntimeError", "zmq.py:1", "broken library")
 
 
 def test_help_does_not_load_what_the_commands_need() -> None:

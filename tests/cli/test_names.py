@@ -92,6 +92,9 @@ def completed(*words: str) -> list[str]:
     ("words", "expected"),
     [
         (["drain", "-c", "CONF", "a"], ["alpha"]),
+        (["-c", "CONF", "drain", "a"], ["alpha"]),
+        (["-c", "CONF", "what-if", "loss", "b"], ["beta"]),
+        (["what-if", "-c", "CONF", "loss", "b"], ["beta"]),
         (["fence", "-c", "CONF", ""], ["alpha", "beta"]),
         (["start", "-c", "CONF", "we"], ["web", "web:db", "web:front"]),
         (["start", "-c", "CONF", "web", ":"], ["db", "front"]),

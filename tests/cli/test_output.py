@@ -85,7 +85,7 @@ def test_a_full_disk_keeps_nobody_from_looking(tmp_path: Path) -> None:
 
 def test_who_has_to_write_names_the_full_disk() -> None:
     done = on_a_full_disk("demo", "--seconds", "1")
-    check_one_line(done, 1, "cannot be written (File too large): make room on its disk")
+    check_one_line(done, 1, "(File too large): free some disk space")
 
 
 def on_terminal(*words: str) -> str:

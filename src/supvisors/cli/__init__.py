@@ -15,15 +15,14 @@ import traceback
 from typing import Annotated, Any, Final
 
 import typer
-from typer.core import TyperCommand, TyperGroup
+from typer.core import TyperCommand, TyperGroup, TyperOption
 
-from supvisors import __version__
-from supvisors.cli.command_table import ALIASES, COMMANDS, command_of
+from supvisors.cli.command_table import ALIASES, COMMANDS, GROUPS, command_of
 from supvisors.cli.errors import FAILURE, SUCCESS, CommandError, complain, until_reader_leaves
 from supvisors.cli.remote.names import rejoin_colons
 from supvisors.cli.show.output import prepare
 
-__all__ = ["COMMANDS", "app", "main"]
+__all__ = ["COMMANDS", "app", "load_command", "main"]
 
 #: What the system says where a disk takes no more.
 FULL: Final = frozenset({errno.ENOSPC, errno.EDQUOT, errno.EFBIG})
@@ -31,6 +30,7 @@ FULL: Final = frozenset({errno.ENOSPC, errno.EDQUOT, errno.EFBIG})
 _COLLECT_AFTER: Final = 100_000
 #: Set by the shell that asks for completions.
 _COMPLETE_VARIABLE = "_SUPVISORS_COMPLETE"
+_CONF_HELP: Final = "The supervisord.conf to read."
 
 
 class _Group(TyperGroup):
@@ -38,51 +38,102 @@ class _Group(TyperGroup):
 
     def __init__(self, **arguments: Any) -> None:
         stubs = {name: TyperCommand(name, help=row.help) for name, row in COMMANDS.items()}
+        stubs |= {alias: TyperCommand(alias, hidden=True) for alias in ALIASES}
         super().__init__(**{**arguments, "commands": stubs})
 
     def resolve_command(self, ctx: Any, args: list[str]) -> tuple[Any, Any, list[str]]:
         name, _, rest = super().resolve_command(ctx, [ALIASES.get(args[0], args[0]), *args[1:]])
         if name is None:  # completion of a word that is no command yet
             return name, None, rest
-        command = command_of(name)
-        if not isinstance(command, typer.Typer):
-            function, command = command, typer.Typer(add_completion=False, rich_markup_mode=None)
-            command.command()(function)
-        return name, typer.main.get_command(command), rest
+        command = load_command(name)
+        _set_default_conf(command, ctx.params.get("_conf"))
+        return name, command, rest
+
+    def format_commands(self, ctx: Any, formatter: Any) -> None:
+        width = max(map(len, COMMANDS))
+        for title, rows in GROUPS.items():
+            with formatter.section(title):
+                formatter.write_dl([(name.ljust(width), row.help) for name, row in rows.items()])
+
+
+def load_command(name: str) -> Any:
+    """Import a command, and return Typer's parser for it, including any subcommands."""
+    command = command_of(name)
+    if not isinstance(command, typer.Typer):
+        function = command
+        command = typer.Typer(add_completion=False, rich_markup_mode=None)
+        command.command()(function)
+    parser = typer.main.get_command(command)
+    _accept_conf_before_subcommands(parser)
+    return parser
+
+
+def _accept_conf_before_subcommands(command: Any) -> None:
+    if not isinstance(command, TyperGroup):
+        return
+    option = TyperOption(
+        param_decls=["-c", "--conf"],
+        metavar="CONF",
+        help=_CONF_HELP,
+        expose_value=False,
+        callback=lambda _ctx, _option, conf: _set_default_conf(command, conf),
+    )
+    command.params.append(option)
+    for subcommand in command.commands.values():
+        _accept_conf_before_subcommands(subcommand)
+
+
+def _set_default_conf(command: Any, conf: str | None) -> None:
+    """Make `conf` the default of `-c` for a command, or for all its subcommands."""
+    if conf is None:
+        return
+    if isinstance(command, TyperGroup):
+        for subcommand in command.commands.values():
+            _set_default_conf(subcommand, conf)
+        return
+    for parameter in command.params:
+        if "--conf" in parameter.opts:
+            parameter.default = conf
 
 
 def _show_version(wanted: bool) -> None:
     if wanted:
-        print(f"supvisors {__version__}")
+        command_of("version")()
         raise typer.Exit
 
 
-app = typer.Typer(cls=_Group, rich_markup_mode=None, invoke_without_command=True)
+app = typer.Typer(
+    cls=_Group,
+    rich_markup_mode=None,
+    invoke_without_command=True,
+    context_settings={"help_option_names": ["-h", "--help"]},
+    epilog="Run 'supvisors COMMAND -h' for help on a command. The exit status is 0 on success, "
+    "1 on failure and 2 on incorrect usage.",
+)
 
 
 @app.callback()
 def supvisors(
     ctx: typer.Context,
+    _conf: Annotated[
+        str | None, typer.Option("-c", "--conf", metavar="CONF", help=_CONF_HELP)
+    ] = None,
     _version: Annotated[
         bool,
         typer.Option("--version", is_eager=True, callback=_show_version, help="Show the version."),
     ] = False,
 ) -> None:
-    """See what many Supervisor instances and their programs do, as one system.
+    """Monitor and control the programs of many Supervisor instances as one cluster.
 
-    Supvisors lives beside a supervisord that you have: a plugin in it, and an agent that
-    publishes every change of its programs. Your programs are left as they are.
-
-    The first three commands:
+    To get started:
 
     \b
-      supvisors demo                    see it at work; nothing of it is left
-      supvisors check supervisord.conf  learn what yours needs, and what is wrong
-      supvisors events                  watch your programs, once supervisord runs
+      supvisors demo     try a temporary cluster on this machine
+      supvisors init     add Supvisors to the Supervisor of this host
+      supvisors status   show all hosts and programs
 
-    A command that concerns one supervisord takes -c CONF, and looks without it where
-    supervisorctl looks. It ends with 0 on success, 1 when it failed or found a fault, and
-    2 when it was called wrongly.
+    Most commands connect to the local supervisord. Without -c CONF, they search for its
+    configuration file in the same places as supervisorctl.
     """
     if ctx.invoked_subcommand is None:
         print(ctx.get_help())
@@ -124,13 +175,13 @@ def _with_advice(error: typer.TyperException) -> str:
 
 
 def _no_room(error: Exception) -> str:
-    file = getattr(error, "filename", None) or "a file of this command"
-    return f"{file} cannot be written ({getattr(error, 'strerror', error)}): make room on its disk"
+    file = getattr(error, "filename", None) or "a file"
+    return f"cannot write {file} ({getattr(error, 'strerror', error)}): free some disk space"
 
 
 def _own_fault(error: Exception) -> str:
     frame = traceback.extract_tb(error.__traceback__)[-1]
     return (
-        f"an error of ours, {type(error).__name__} at {frame.filename}:{frame.lineno}: {error}: "
-        "please report this line"
+        f"internal error, {type(error).__name__} at {frame.filename}:{frame.lineno}: {error}: "
+        "please report this as a bug"
     )

@@ -29,63 +29,85 @@ class CommandRow(NamedTuple):
     help: str
 
 
-#: By name, in the order of the help.
-COMMANDS: Final = {
-    "demo": CommandRow("demo.demo", "Show Supvisors at work, on hosts of its own."),
-    "check": CommandRow("commands.check", "Find what is wrong with a supervisord.conf."),
-    "events": CommandRow("commands.events", "Show events as they are published."),
-    "status": CommandRow(
-        "commands.status", "Show what all hosts and their programs do, and what is wrong."
-    ),
-    "top": CommandRow("commands.top", "Watch and control the whole site on one screen."),
-    "start": CommandRow("commands.control", "Start an application or processes."),
-    "stop": CommandRow("commands.control", "Stop an application or processes."),
-    "restart": CommandRow(
-        "commands.control", "Stop an application or processes, then start them again."
-    ),
-    "why": CommandRow("commands.why", "Show why a program is as it is."),
-    "facts": CommandRow(
-        "commands.why", "Show exit code, signal, run time and restarts of a program."
-    ),
-    "tail": CommandRow("commands.tail", "Show the end of what a program wrote."),
-    "stats": CommandRow(
-        "commands.stats", "Show CPU, memory, disks and network of hosts and programs."
-    ),
-    "history": CommandRow("commands.history", "Show what happened to the system, and why."),
-    "plans": CommandRow(
-        "commands.plans", "Show what is being started and stopped, and how far it is."
-    ),
-    "what-if": CommandRow("commands.what_if", "Show what an order or the loss of a host would do."),
-    "enable": CommandRow("commands.programs", "Let a program be started again."),
-    "disable": CommandRow("commands.programs", "Let nobody start a program until it is enabled."),
-    "conflicts": CommandRow(
-        "commands.conflicts", "Show the programs that run more often than their rules want."
-    ),
-    "conciliate": CommandRow("commands.conflicts", "Resolve all conflicts."),
-    "rules": CommandRow("commands.rules", "Show, check or reload the rules of applications."),
-    "drain": CommandRow(
-        "commands.hosts", "Move the programs of a host elsewhere, and start none there."
-    ),
-    "undrain": CommandRow(
-        "commands.hosts", "Let programs be started on a host again that was drained."
-    ),
-    "fence": CommandRow("commands.fence", "Shut an address out of the system."),
-    "unfence": CommandRow("commands.fence", "Let an address that was fenced come back."),
-    "absent": CommandRow(
-        "commands.fence", "Say that a host is switched off, so that nobody waits for it."
-    ),
-    "cluster": CommandRow(
-        "commands.hosts", "Add, remove, update, check, restart or shut down hosts."
-    ),
-    "keys": CommandRow("commands.keys", "Say by their keys who may join the system."),
-    "page": CommandRow("commands.door", "Open the HTTP door in a browser, signed in."),
-    "tokens": CommandRow("commands.tokens", "Say by tokens who may call the HTTP door."),
-    "hooks": CommandRow("commands.door", "List or test the hooks of this host."),
-    "record": CommandRow("commands.record", "Record what clients are told."),
-    "replay": CommandRow("commands.replay", "Publish a recording, to test a client with."),
+#: The commands by task and name, in the order of the help.
+GROUPS: Final = {
+    "Set up": {
+        "demo": CommandRow("demo.demo", "Run a temporary demo cluster on this machine."),
+        "check": CommandRow("commands.check", "Check a supervisord.conf for errors."),
+        "rules": CommandRow("commands.rules", "Show, check or reload the rules of applications."),
+        "version": CommandRow("commands.version", "Show the installed version of Supvisors."),
+    },
+    "Monitor": {
+        "status": CommandRow(
+            "commands.status", "Show the state of all hosts and programs, and any warnings."
+        ),
+        "top": CommandRow("commands.top", "Monitor and control the cluster in a full-screen view."),
+        "page": CommandRow("commands.door", "Open the web UI in a browser and sign in."),
+        "events": CommandRow("commands.events", "Print state changes as they happen."),
+        "stats": CommandRow("commands.stats", "Show the CPU, memory, disk and network usage."),
+    },
+    "Control programs": {
+        "start": CommandRow("commands.control", "Start programs or applications."),
+        "stop": CommandRow("commands.control", "Stop programs or applications."),
+        "restart": CommandRow("commands.control", "Restart programs or applications."),
+        "disable": CommandRow("commands.programs", "Prevent a program from being started."),
+        "enable": CommandRow(
+            "commands.programs", "Allow a disabled or stopped program to start again."
+        ),
+    },
+    "Troubleshoot": {
+        "tail": CommandRow(
+            "commands.tail", "Show the end of a program's log. 'logs' does the same."
+        ),
+        "why": CommandRow("commands.why", "Explain why a program is in its current state."),
+        "facts": CommandRow(
+            "commands.why", "Show a program's pid, last exit and restarts on each host."
+        ),
+        "history": CommandRow(
+            "commands.history", "Show past host failures, elections and operator commands."
+        ),
+        "plans": CommandRow("commands.plans", "Show the starts and stops that are in progress."),
+        "what-if": CommandRow(
+            "commands.what_if", "Preview the effect of a command or of a host failure."
+        ),
+        "conflicts": CommandRow(
+            "commands.conflicts", "List programs that should run once but run on several hosts."
+        ),
+        "conciliate": CommandRow(
+            "commands.conflicts", "Resolve conflicts by stopping duplicate copies of programs."
+        ),
+    },
+    "Manage hosts": {
+        "cluster": CommandRow(
+            "commands.hosts", "Add, remove, update, check, restart or shut down hosts."
+        ),
+        "drain": CommandRow(
+            "commands.hosts", "Move programs off a host, for example before maintenance."
+        ),
+        "undrain": CommandRow("commands.hosts", "Allow programs to start on a drained host again."),
+        "fence": CommandRow(
+            "commands.fence", "Disconnect a host from the cluster until it is unfenced."
+        ),
+        "unfence": CommandRow("commands.fence", "Allow a fenced host to rejoin the cluster."),
+        "absent": CommandRow("commands.fence", "Mark a host as switched off on purpose."),
+    },
+    "Manage access": {
+        "keys": CommandRow(
+            "commands.keys", "Manage the keys that authenticate hosts and event clients."
+        ),
+        "tokens": CommandRow(
+            "commands.tokens", "Manage the access tokens for the HTTP API and the web UI."
+        ),
+    },
+    "Integrate with other tools": {
+        "hooks": CommandRow("commands.door", "List or test the notification hooks of this host."),
+        "record": CommandRow("commands.record", "Record the published events in a file."),
+        "replay": CommandRow("commands.replay", "Publish recorded events again, to test a client."),
+    },
 }
-#: Other names that are accepted for a command. The help does not list them.
-ALIASES: Final = {"site": "cluster"}
+COMMANDS: Final = {name: row for rows in GROUPS.values() for name, row in rows.items()}
+#: Other names that are accepted for a command. They have no line of their own in the help.
+ALIASES: Final = {"site": "cluster", "logs": "tail"}
 #: These are written for one name, and take several.
 _SEVERAL: Final = frozenset(
     "start stop restart why facts enable disable drain undrain fence unfence absent".split()

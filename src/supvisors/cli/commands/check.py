@@ -37,7 +37,7 @@ def check(
         bool, typer.Option("--json", help="Print one JSON object instead of lines.")
     ] = False,
 ) -> int:
-    """Find what is wrong with a supervisord.conf.
+    """Check a supervisord.conf for errors.
 
     It starts nothing. It reads CONF and the files that it includes as supervisord would, and
     prints one line for each fault, warning or remark. Each has file and line, section, option,

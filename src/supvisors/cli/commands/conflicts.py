@@ -23,7 +23,7 @@ STRATEGIES: Final = [strategy.name for strategy in ConciliationStrategy]
 
 
 def conflicts(as_json: JsonOption = False, conf: ConfOption = None) -> None:
-    """Show the programs that run more often than their rules want.
+    """List programs that should run once but run on several hosts.
 
     Only programs that the rules manage with 'instances' one can be in conflict.
     """
@@ -58,7 +58,7 @@ def conciliate(
     as_json: JsonOption = False,
     conf: ConfOption = None,
 ) -> None:
-    """Resolve all conflicts.
+    """Resolve conflicts by stopping duplicate copies of programs.
 
     \b
       SENICIDE         the youngest copy goes on, the others are stopped

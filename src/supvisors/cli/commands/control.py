@@ -57,7 +57,7 @@ def start(
     as_json: JsonOption = False,
     conf: ConfOption = None,
 ) -> None:
-    """Start an application or processes.
+    """Start programs or applications.
 
     Each starts on the host that its rules and the strategy choose. An application that the
     rules manage is started in the order of its ranks. A name with a
@@ -93,7 +93,7 @@ def stop(
     as_json: JsonOption = False,
     conf: ConfOption = None,
 ) -> None:
-    """Stop an application or processes.
+    """Stop programs or applications.
 
     They stop on every host where they run, and an application that the rules manage in the
     order of its ranks. What an operator has stopped is not started again by rules, whatever
@@ -134,7 +134,7 @@ def restart(
     as_json: JsonOption = False,
     conf: ConfOption = None,
 ) -> None:
-    """Stop an application or processes, then start them again.
+    """Restart programs or applications.
 
     With --rolling no more than K copies of them are down at a time.
     """

@@ -35,7 +35,7 @@ def page(
     as_json: JsonOption = False,
     conf: ConfOption = None,
 ) -> None:
-    """Open the HTTP door in a browser, signed in.
+    """Open the web UI in a browser and sign in.
 
     The link works once, within a minute. It needs no password: a user that may open supervisord's
     unix socket may give any order anyway.
@@ -73,7 +73,7 @@ def open_link(link: str) -> None:
 
 @hooks.callback()
 def _hooks(ctx: typer.Context) -> None:
-    """List or test the hooks of this host."""
+    """List or test the notification hooks of this host."""
     if ctx.invoked_subcommand is None:
         print(ctx.get_help())
 

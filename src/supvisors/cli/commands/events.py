@@ -102,7 +102,7 @@ def events(
     address: AddressOption = None,
     conf: ConfOption = None,
 ) -> int:
-    """Show events as they are published.
+    """Print state changes as they happen.
 
     An event is shown when it happens; what happened before is not repeated. A process that
     changes gives three of them: event (on one address), process (over all addresses) and

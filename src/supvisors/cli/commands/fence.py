@@ -14,7 +14,7 @@ from supvisors.cli.remote.names import AddressArgument, JsonOption
 
 
 def fence(address: AddressArgument, as_json: JsonOption = False, conf: ConfOption = None) -> None:
-    """Shut an address out of the system.
+    """Disconnect a host from the cluster until it is unfenced.
 
     All others take nothing from it and give it nothing any more: it becomes ISOLATED, and
     stays so over restarts, until it is unfenced. Its programs are not touched. The order is
@@ -25,7 +25,7 @@ def fence(address: AddressArgument, as_json: JsonOption = False, conf: ConfOptio
 
 
 def unfence(address: AddressArgument, as_json: JsonOption = False, conf: ConfOption = None) -> None:
-    """Let an address that was fenced come back.
+    """Allow a fenced host to rejoin the cluster.
 
     Where the system was parted, each side has fenced the other: it is unfenced once on each.
     """
@@ -35,7 +35,7 @@ def unfence(address: AddressArgument, as_json: JsonOption = False, conf: ConfOpt
 
 
 def absent(address: AddressArgument, as_json: JsonOption = False, conf: ConfOption = None) -> None:
-    """Say that a host is switched off, so that nobody waits for it.
+    """Mark a host as switched off on purpose.
 
     It counts no more among those of whom a majority has to be there, until it is back. A host
     that is shut down says so itself; this is for one that was switched off while it was SILENT.

@@ -36,7 +36,7 @@ def history(
     as_json: JsonOption = False,
     conf: ConfOption = None,
 ) -> None:
-    """Show what happened to the system, and why.
+    """Show past host failures, elections and operator commands.
 
     Hosts, masters, plans, conflicts and operators' orders: one line a happening, the oldest first,
     with when, who, what and why. Any host can be asked. What programs did is shown by

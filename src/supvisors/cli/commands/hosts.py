@@ -29,7 +29,7 @@ def drain(
     as_json: JsonOption = False,
     conf: ConfOption = None,
 ) -> None:
-    """Move the programs of a host elsewhere, and start none there.
+    """Move programs off a host, for example before maintenance.
 
     Programs that the rules manage are moved one after the other: each is stopped there, then
     started on another host. One that fits nowhere else runs on, and is named, with exit status 1.
@@ -50,7 +50,7 @@ def drain(
 
 
 def undrain(address: AddressArgument, as_json: JsonOption = False, conf: ConfOption = None) -> None:
-    """Let programs be started on a host again that was drained."""
+    """Allow programs to start on a drained host again."""
     done = server.call(conf, "undrain", address)
     confirm("undrain", done, f"{address} is drained no more", as_json)
 

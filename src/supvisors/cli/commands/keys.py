@@ -38,7 +38,7 @@ JsonOption = Annotated[bool, typer.Option("--json", help="Print one JSON object.
 
 @keys.callback()
 def _keys(ctx: typer.Context) -> None:
-    """Say by their keys who may join the system.
+    """Manage the keys that authenticate hosts and event clients.
 
     Agents that are not all on loopback know each other by keys. Each host makes its own, once,
     and is told the keys of the others:

@@ -25,7 +25,7 @@ LINE_WIDTH: Final = 48
 
 
 def plans(as_json: JsonOption = False, conf: ConfOption = None) -> None:
-    """Show what is being started and stopped, and how far it is.
+    """Show the starts and stops that are in progress.
 
     A plan is what the master carries out step by step. It is the start or stop of an application,
     of single processes, the repair after a crash or the loss of a host.

@@ -18,7 +18,7 @@ from supvisors.cli.remote.names import (
 def enable(
     namespec: ProcessesArgument, as_json: JsonOption = False, conf: ConfOption = None
 ) -> None:
-    """Let a program be started again.
+    """Allow a disabled or stopped program to start again.
 
     It was disabled, or stopped by an operator; from now on rules may start it again.
     """
@@ -29,7 +29,7 @@ def enable(
 def disable(
     namespec: ProcessesArgument, as_json: JsonOption = False, conf: ConfOption = None
 ) -> None:
-    """Let nobody start a program until it is enabled.
+    """Prevent a program from being started.
 
     That holds over restarts of everything. What runs goes on: 'supvisors stop' ends it.
     """

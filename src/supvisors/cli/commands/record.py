@@ -50,7 +50,7 @@ def record(
     seconds: SecondsOption = None,
     conf: ConfOption = None,
 ) -> int:
-    """Record what clients are told.
+    """Record the published events in a file.
 
     'supvisors replay' publishes it again. The file begins with the state of everything, and has
     every change at its time, one JSON object a line.

@@ -47,7 +47,7 @@ def replay(
         float, typer.Option(metavar="S", min=0, help="Serve clients S seconds after the end.")
     ] = STAY_S,
 ) -> None:
-    """Publish a recording, to test a client with.
+    """Publish recorded events again, to test a client.
 
     It publishes on 127.0.0.1, as an agent does, for clients of every kind. It begins when the
     first client is there, and after 3 s without one.

@@ -42,7 +42,7 @@ def stats(
     as_json: JsonOption = False,
     conf: ConfOption = None,
 ) -> int:
-    """Show CPU, memory, disks and network of hosts and programs.
+    """Show the CPU, memory, disk and network usage.
 
     A program counts with all its children. Its CPU is in percent of one processor; that of a host
     is in percent of all. The door of this host begins the history of another one when it is first

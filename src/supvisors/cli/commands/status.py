@@ -70,7 +70,7 @@ def status(
     ] = False,
     conf: ConfOption = None,
 ) -> int:
-    """Show what all hosts and their programs do, and what is wrong.
+    """Show the state of all hosts and programs, and any warnings.
 
     The agent of one host is asked, through its supervisord, what it knows of all. It tells the
     state of Supvisors and its master, addresses, applications and processes, and the plans under

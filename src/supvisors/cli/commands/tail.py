@@ -71,7 +71,7 @@ def tail(
     as_json: JsonOption = False,
     conf: ConfOption = None,
 ) -> int:
-    """Show the end of what a program wrote.
+    """Show the end of a program's log. 'logs' does the same.
 
     It is read on whichever host the program runs, or ran last. With -f the output is followed over
     rotations and moves, and the lines of several programs begin with their names.

@@ -30,7 +30,7 @@ tokens = typer.Typer(add_completion=False, rich_markup_mode=None, invoke_without
 
 @tokens.callback()
 def _tokens(ctx: typer.Context) -> None:
-    """Say by tokens who may call the HTTP door.
+    """Manage the access tokens for the HTTP API and the web UI.
 
     A change is in force within a second. The roles are watch (state, events, metrics), view (and
     output), operate (and starts, stops, drains) and admin (and fences, rules, the whole site).

@@ -44,7 +44,7 @@ def top(
     key: KeyOption = None,
     conf: ConfOption = None,
 ) -> int:
-    """Watch and control the whole site on one screen.
+    """Monitor and control the cluster in a full-screen view.
 
     It shows what is wrong, hosts, applications, processes, the timeline, plans and conflicts.
     The key ? lists all keys, and q quits.

@@ -23,7 +23,7 @@ what_if = typer.Typer(add_completion=False, rich_markup_mode=None, invoke_withou
 
 @what_if.callback()
 def _what_if(ctx: typer.Context) -> None:
-    """Show what an order or the loss of a host would do.
+    """Preview the effect of a command or of a host failure.
 
     It is a dry run: nothing is changed. It assumes that every start and stop succeeds.
     """

@@ -41,7 +41,7 @@ _WANTED: Final = {
 
 
 def why(process: ProcessArgument, as_json: JsonOption = False, conf: ConfOption = None) -> None:
-    """Show why a program is as it is.
+    """Explain why a program is in its current state.
 
     The rule that applies, what operators want of it, the addresses where it cannot start and
     the reason, and its last changes with their causes.
@@ -55,7 +55,7 @@ def why(process: ProcessArgument, as_json: JsonOption = False, conf: ConfOption 
 
 
 def facts(process: ProcessesArgument, as_json: JsonOption = False, conf: ConfOption = None) -> None:
-    """Show exit code, signal, run time and restarts of a program.
+    """Show a program's pid, last exit and restarts on each host.
 
     A line for each address that has the program: the exit is the one of its last run there.
     """

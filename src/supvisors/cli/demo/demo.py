@@ -77,7 +77,7 @@ def demo(
         bool, typer.Option("--cluster", help="Join the hosts by three NATS servers.")
     ] = False,
 ) -> None:
-    """Show Supvisors at work, on hosts of its own.
+    """Run a temporary demo cluster on this machine.
 
     Each host is a real supervisord with its agent and sample programs. On the live page you see
     a stop, a host that is killed, a database that moves, and a conflict.
