@@ -40,8 +40,8 @@ def test_a_good_file_is_praised_with_a_summary(
     done = run("check", *option, conf)
     assert done.stderr == ""
     assert done.stdout == (
-        f"OK: {conf}: address {socket.gethostname().lower()}, events on 127.0.0.1:{free_port}, "
-        "2 programs (applications: db, web)\n"
+        f"OK: {conf}: host {socket.gethostname().lower()}, events on 127.0.0.1:{free_port}, 2 "
+        "programs (applications: db, web)\n"
     )
     assert done.returncode == 0
 
@@ -72,17 +72,17 @@ def test_all_faults_are_told_at_once(tmp_path: Path) -> None:
     done = run("check", conf)
     *lines, last = done.stdout.splitlines()
     assert done.returncode == 1
-    assert last == f"{conf}: 6 faults"
+    assert last == f"{conf}: 6 errors"
     starts = [
         f"{included}:8: [program:web] startsecs = 'soon': invalid literal",
-        f"{included}:2: [supvisors] event_port = 'sixty': not a whole number. Write a port",
+        f"{included}:2: [supvisors] event_port = 'sixty': not a whole number. Use a port",
         f"{included}:4: [supvisors] logfile = '%(nowhere)s/x': %(nowhere)s is not defined",
-        f"{included}:5: [supvisors] user = 'no-such-user': Invalid user name no-such-user. Write",
-        f"{included}:3: [supvisors] evnt_host = 'x': there is no such option. Write event_host",
+        f"{included}:5: [supvisors] user = 'no-such-user': Invalid user name no-such-user. Use",
+        f"{included}:3: [supvisors] evnt_host = 'x': unknown option. If you meant event_host",
     ]
     for start in starts:
-        assert any(line.startswith(f"fault: {start}") for line in lines), start
-    assert any(line.startswith(f"fault: {conf}:6: [supervisord] minfds") for line in lines)
+        assert any(line.startswith(f"error: {start}") for line in lines), start
+    assert any(line.startswith(f"error: {conf}:6: [supervisord] minfds") for line in lines)
 
 
 def test_a_fault_hides_none_behind_it(tmp_path: Path) -> None:
@@ -99,7 +99,7 @@ def test_a_fault_hides_none_behind_it(tmp_path: Path) -> None:
         "rules.xml",
     )
     lines = "\n".join(line for _, line in findings(conf))
-    for words in ("address_list = ", "quorum = 'none'", "no directory /no/such"):
+    for words in ("address_list = ", "quorum = 'none'", "directory /no/such does not exist"):
         assert words in lines
     assert "gamma is not in address_list" in lines
     assert "alpha is not in" not in lines
@@ -111,7 +111,7 @@ def test_another_fault_does_not_hide_the_identifier(fault: str, tmp_path: Path) 
     section = SUPERVISORD.replace("[supervisord]\n", f"[supervisord]\n{fault}\n")
     conf = write(tmp_path, f"{SERVER}{section}{RPC}[supvisors]\naddress_list = alpha, beta\n")
     lines = [line for _, line in findings(conf)]
-    assert not any("no entry is this host" in line for line in lines), lines
+    assert not any("no entry matches this host" in line for line in lines), lines
 
 
 CTL = "supervisor.ctl_factory = supvisors.supervisorctl:make_supvisors_controller_plugin"
@@ -145,33 +145,34 @@ OURS = f"{SERVER}{SUPERVISORD}"
 FINDINGS = {
     OURS: (
         "fault",
-        ": [rpcinterface:supvisors]: Supvisors is not loaded, since its section is missing. Add "
-        f"two lines: [rpcinterface:supvisors] and {FACTORY}.",
+        ": [rpcinterface:supvisors]: this section is missing, so supervisord does not load "
+        f"Supvisors. Add two lines: [rpcinterface:supvisors] and {FACTORY}.",
     ),
     f"{SUPERVISORD}{RPC}": (
         "fault",
-        ": there is no HTTP server section, and without one Supervisor loads no plugin. Add two "
-        "lines: [unix_http_server] and file = %(here)s/supervisor.sock.",
+        ": there is no [unix_http_server] or [inet_http_server] section, and Supervisor loads "
+        "plugins only if it has an HTTP server. Add two lines: [unix_http_server] and file = "
+        "%(here)s/supervisor.sock.",
     ),
     f"{OURS}[rpcinterface:supvisors]\nsupervisor.rpcinterface_factory = supvisors.plugin\n": (
         "fault",
         ":7: [rpcinterface:supvisors] supervisor.rpcinterface_factory = 'supvisors.plugin': this "
-        f"is not the factory of Supvisors. Write {FACTORY}.",
+        f"value does not load the Supvisors plugin. Use {FACTORY}.",
     ),
     f"{OURS}[rpcinterface:supvisors]\nsupervisor.rpcinterface_factory = supvisors:make\n": (
         "fault",
         ":7: [rpcinterface:supvisors] supervisor.rpcinterface_factory = 'supvisors:make': "
-        f"supvisors:make cannot be resolved within [rpcinterface:supvisors]. Write {FACTORY}.",
+        f"supvisors:make cannot be resolved within [rpcinterface:supvisors]. Use {FACTORY}.",
     ),
     f"{BASE}[supvisors]\nlogfile = /no/such/x.log\n": (
         "fault",
-        ":9: [supvisors] logfile = '/no/such/x.log': there is no directory /no/such. Make that "
-        "directory, or correct the path.",
+        ":9: [supvisors] logfile = '/no/such/x.log': the directory /no/such does not exist. "
+        "Create the directory, or correct the path.",
     ),
     f"{BASE}[supvisors]\naddress_list = elsewhere\n": (
         "fault",
-        ":9: [supvisors] address_list = 'elsewhere': no entry is this host, which is neither "
-        "named 'alpha', as its supervisord is,",
+        ":9: [supvisors] address_list = 'elsewhere': no entry matches this host: none is named "
+        "'alpha'",
     ),
     f"{BASE}[supvisors]\naddress_list = alpha, <beta>192.0.2.2\nstate_dir = /tmp/no/such\n"
     "directors = beta\n": (
@@ -182,8 +183,8 @@ FINDINGS = {
     ),
     f"{BASE}event_port = 65002\n": (
         "warning",
-        ":8: [rpcinterface:supvisors] event_port = '65002': this option is not read here. Move "
-        "it to [supvisors].",
+        ":8: [rpcinterface:supvisors] event_port = '65002': this option is ignored in this "
+        "section. Move it to [supvisors].",
     ),
     f"{BASE}xmlrpc_commands = lan\n": (
         "fault",
@@ -192,26 +193,30 @@ FINDINGS = {
     ),
     f"{BASE}[inet_http_server]\nport = *:23999\n": (
         "warning",
-        ":9: [inet_http_server] port = '*:23999': there is no password, so whoever reaches this "
-        "port may start and stop programs here, and so may any page in a browser on this host. "
-        "Set username and password, or use [unix_http_server] alone.",
+        ":9: [inet_http_server] port = '*:23999': this server has no password, so anyone who can "
+        "connect to the port can start and stop programs on this host, and so can any web page "
+        "that is opened in a browser on this host. Set username and password, or use only "
+        "[unix_http_server].",
     ),
     f"{BASE}colour = red\n": (
         "warning",
-        ":8: [rpcinterface:supvisors] colour = 'red': this option is not read here. Remove it.",
+        ":8: [rpcinterface:supvisors] colour = 'red': this option is ignored in this section. "
+        "Remove it.",
     ),
     f"{BASE}[supervisors]\nevent_port = 65002\n": (
         "warning",
-        ":8: [supervisors]: nobody reads this section. Write [supvisors], if you meant that.",
+        ":8: [supervisors]: this unknown section is ignored. If you meant [supvisors], correct "
+        "the name.",
     ),
     f"{BASE}[Supvisor]\n": (
         "warning",
-        ":8: [Supvisor]: nobody reads this section. Write [supvisors], if you meant that.",
+        ":8: [Supvisor]: this unknown section is ignored. If you meant [supvisors], correct the "
+        "name.",
     ),
     f"{BASE}[rpcinterface:other]\n{FACTORY}\n": (
         "warning",
-        ":8: [rpcinterface:other]: Supvisors is loaded under another name than supvisors. Call "
-        "the section [rpcinterface:supvisors].",
+        ":8: [rpcinterface:other]: this section loads the Supvisors plugin, but is not named "
+        "supvisors. Rename the section to [rpcinterface:supvisors].",
     ),
     f"{BASE}[supvisors]\nrules_file = /no/such/rules.xml\n": (
         "fault",
@@ -220,19 +225,21 @@ FINDINGS = {
     ),
     f"{BASE}[program:web]\ncommand = x\nstdout_logfile_maxbytes = 0\n": (
         "warning",
-        ": For [program:web], AUTO logging used for stdout_logfile without rollover, set maxbytes "
-        "> 0 to avoid filling up filesystem unintentionally. Supervisor goes on with it.",
+        ": For [program:web], AUTO logging used for stdout_logfile without rollover, set "
+        "maxbytes > 0 to avoid filling up filesystem unintentionally. This does not prevent "
+        "supervisord from starting.",
     ),
     f"{BASE}[program:supvisors]\ncommand = x\n": (
         "info",
-        ":8: [program:supvisors]: the agent is started as this section says, not as Supvisors "
-        "would start it. Remove the section, unless you mean to.",
+        ":8: [program:supvisors]: this section replaces the built-in program definition of the "
+        "Supvisors agent. Remove the section unless you want to customize how the agent is "
+        "started.",
     ),
 }
 
 
 #: What is said beside a finding: of a shared machine, and of several addresses without keys.
-BESIDES = ("at this moment", "agents talk without keys")
+BESIDES = ("another process is listening", "agents do not use keys", "is currently in use")
 
 
 def findings(conf: Path) -> list[tuple[str, str]]:
@@ -254,7 +261,7 @@ def test_it_says_what_it_means_that_no_director_is_named(tmp_path: Path) -> None
     for more, count in (("", 1), ("directors = alpha\n", 0)):
         text = f"{BASE}[supvisors]\naddress_list = alpha, <beta>192.0.2.2\n{more}"
         said = [line for severity, line in findings(write(tmp_path, text)) if severity == "info"]
-        assert len([line for line in said if "start and stop the programs of all" in line]) == count
+        assert len([line for line in said if "programs on every host" in line]) == count
 
 
 @pytest.mark.parametrize(("text", "expected"), FINDINGS.items())
@@ -274,7 +281,10 @@ WITH_RULES = (
     "[program:queue]\ncommand = x\nnumprocs = 2\nprocess_name = %(program_name)s_%(process_num)d\n"
     "[group:shop]\nprograms = web, queue\n"
 )
-EVERYWHERE = "and supervisord starts this program by itself, on every host and out of its turn"
+EVERYWHERE = (
+    "but supervisord also starts this program itself, on every host and regardless of the start "
+    "sequence"
+)
 
 
 def rules_findings(tmp_path: Path, rules: str) -> list[tuple[str, str]]:
@@ -306,8 +316,8 @@ def test_a_good_rules_file_is_not_spoken_of(tmp_path: Path) -> None:
     assert found == [
         (
             "warning",
-            "supervisord.conf:16: [program:queue]: the rules name shop, "
-            f"{EVERYWHERE}. Write autostart = false.",
+            f"supervisord.conf:16: [program:queue]: the rules file manages shop, {EVERYWHERE}. "
+            "Set autostart = false.",
         )
     ]
 
@@ -316,8 +326,8 @@ def test_autostart_that_is_written_is_shown(tmp_path: Path) -> None:
     assert rules_findings(tmp_path, '<application name="db"/>') == [
         (
             "warning",
-            "supervisord.conf:15: [program:db] autostart = 'true': the rules name db, "
-            f"{EVERYWHERE}. Write autostart = false.",
+            "supervisord.conf:15: [program:db] autostart = 'true': the rules file manages db, "
+            f"{EVERYWHERE}. Set autostart = false.",
         )
     ]
 
@@ -331,9 +341,10 @@ def test_an_autorestart_that_acts_before_the_rules(tmp_path: Path) -> None:
     assert about_web("RESTART_APPLICATION") == [
         (
             "warning",
-            "supervisord.conf:10: [program:web]: the rules say RESTART_APPLICATION when this "
-            "program fails, and supervisord starts it again by itself: the rule acts only when "
-            "supervisord has given up. Write autorestart = false, unless you mean that.",
+            "supervisord.conf:10: [program:web]: the rules specify RESTART_APPLICATION when this "
+            "program fails, but supervisord restarts the program itself, so the rule applies "
+            "only after supervisord has given up. Set autorestart = false to apply the rule on "
+            "the first failure.",
         )
     ]
     assert about_web("RESTART_PROCESS") == []
@@ -394,7 +405,7 @@ def test_an_include_that_matches_nothing_is_warned_of(tmp_path: Path) -> None:
         (
             "warning",
             f"{conf}:9: [include] files = 'conf.d/*.conf': no file matches "
-            f'"{tmp_path}/conf.d/*.conf". Correct the pattern, or leave it out.',
+            f'"{tmp_path}/conf.d/*.conf". Correct the pattern, or remove it.',
         )
     ]
 
@@ -405,7 +416,7 @@ def test_an_included_directory_is_told(tmp_path: Path) -> None:
     (tmp_path / "conf.d").mkdir()
     ((severity, line),) = findings(conf)
     assert severity == "warning"
-    assert line.startswith(f"{tmp_path}/conf.d: cannot be read")
+    assert line.startswith(f"{tmp_path}/conf.d: this included file cannot be read")
 
 
 def test_a_warning_is_no_failure(tmp_path: Path, taken_port: int) -> None:
@@ -413,9 +424,9 @@ def test_a_warning_is_no_failure(tmp_path: Path, taken_port: int) -> None:
     done = run("check", conf)
     warning, ok = done.stdout.splitlines()
     assert warning == (
-        f"warning: {conf}:9: [supvisors] event_port = '{taken_port}': another process listens on "
-        f"127.0.0.1:{taken_port} at this moment. Choose another port, or end that process: "
-        f"'ss -ltnp sport = :{taken_port}'."
+        f"warning: {conf}:9: [supvisors] event_port = '{taken_port}': another process is "
+        f"listening on 127.0.0.1:{taken_port}. Choose another port, or stop that process (find it "
+        f"with 'ss -ltnp sport = :{taken_port}')."
     )
     assert ok.startswith("OK: ")
     assert done.returncode == 0
@@ -467,7 +478,7 @@ def test_json_of_faults(tmp_path: Path) -> None:
             "option": "event_port",
             "value": "sixty",
             "problem": "not a whole number",
-            "cure": "Write a port from 1 to 65535, for example: event_port = 65002",
+            "cure": "Use a port from 1 to 65535, for example: event_port = 65002",
             "section": "supvisors",
         }
     ]

@@ -275,8 +275,8 @@ def test_the_port_comes_from_the_configuration(publisher: Publisher, tmp_path: P
 @pytest.mark.parametrize(
     ("text", "words"),
     [
-        ("[supvisors]\nevent_port = x\n", ["event_port = 'x': not a whole number", "Write a port"]),
-        ("[supvisors]\nevent_port = %(x)s\n", ["event_port = '%(x)s'", "Write a port"]),
+        ("[supvisors]\nevent_port = x\n", ["event_port = 'x': not a whole number", "Use a port"]),
+        ("[supvisors]\nevent_port = %(x)s\n", ["event_port = '%(x)s'", "Use a port"]),
         ("nonsense\n", ["supervisord.conf:1: the line 'nonsense'"]),
     ],
 )

@@ -115,7 +115,7 @@ def test_the_console_command_is_the_same() -> None:
         (["--versoin"], ["--versoin", "See 'supvisors --help'"]),
         (["check", "--jsn"], ["--jsn", "See 'supvisors check --help'"]),
         (["check", "a", "b"], ["(b)", "See 'supvisors check --help'"]),
-        (["check", "a", "-c", "b"], ["name the file once", "See 'supvisors check --help'"]),
+        (["check", "a", "-c", "b"], ["not both", "See 'supvisors check --help'"]),
         (["events", "foo"], ["'foo' is not a header", "supvisors, address, application"]),
         (["events", "--port", "0"], ["--port", "1<=x<=65535"]),
         # The type's name is typer's: "int range" or "integer range", by its version.

@@ -31,9 +31,9 @@ def test_an_http_port_that_cannot_be_opened(host: str, tmp_path: Path) -> None:
     (fault,), warnings = told(conf)
     assert warnings == []
     assert fault.startswith(
-        f"{conf}:9: [inet_http_server] port = '{port}': supervisord cannot open"
+        f"{conf}:9: [inet_http_server] port = '{port}': supervisord will not start"
     )
-    assert fault.endswith("Write an IPv4 address of this host, for example: port = 127.0.0.1:9001.")
+    assert fault.endswith("Use an IPv4 address of this host, for example: port = 127.0.0.1:9001.")
 
 
 @pytest.mark.parametrize("host", ["127.0.0.1:", "localhost:", "*:", ""])
@@ -44,12 +44,15 @@ def test_one_that_can(host: str, tmp_path: Path) -> None:
 
 @pytest.mark.parametrize(
     ("file", "words"),
-    [("/no/such/x.sock", "there is no directory /no/such"), (f"/tmp/{100 * 'x'}", "is too long")],
+    [
+        ("/no/such/x.sock", "directory /no/such does not exist"),
+        (f"/tmp/{100 * 'x'}", "is too long"),
+    ],
 )
 def test_a_socket_that_cannot_be_made(file: str, words: str, tmp_path: Path) -> None:
     conf = write(tmp_path, f"{SUPERVISORD}[unix_http_server]\nfile = {file}\n")
     (fault,), _ = told(conf)
-    assert f"[unix_http_server] file = '{file}': supervisord cannot make it" in fault
+    assert f"[unix_http_server] file = '{file}': supervisord will not start" in fault
     assert words in fault
 
 
@@ -65,7 +68,7 @@ def test_a_stranger_on_a_port(stranger: int, tmp_path: Path) -> None:
     assert faults == []
     assert len(warnings) == 2
     for warning in warnings:
-        assert f"another process listens on 127.0.0.1:{stranger} at this moment" in warning
+        assert f"another process is listening on 127.0.0.1:{stranger}." in warning
 
 
 @pytest.mark.parametrize("host", ["127.0.0.1", "alpha", "localhost"])
@@ -78,4 +81,4 @@ def test_a_stranger_where_peers_ask(host: str, offset: int, tmp_path: Path) -> N
         faults, (warning,) = told(conf, local=local)
     assert faults == []
     assert "[supvisors] internal_port" in warning
-    assert f":{first + offset} at this moment" in warning
+    assert f":{first + offset}." in warning

@@ -37,12 +37,12 @@ def test_every_mistake_has_a_line(tmp_path: Path) -> None:
     done = run("rules", "check", rules)
     assert done.returncode == 1
     first, second, last = done.stdout.splitlines()
-    assert first.startswith(f"fault: {rules}:4: ")
+    assert first.startswith(f"error: {rules}:4: ")
     assert "start_sequence = 'soon': " in first
     assert first.endswith(".")
-    assert second.startswith(f"fault: {rules}:5: ")
+    assert second.startswith(f"error: {rules}:5: ")
     assert "colour" in second
-    assert last == f"{rules}: 2 faults"
+    assert last == f"{rules}: 2 errors"
 
 
 def test_a_file_is_held_against_a_configuration(tmp_path: Path) -> None:

@@ -17,76 +17,118 @@ P = f"{D}[program:a]\ncommand = sleep\n"
 
 #: configuration -> what the line says behind the name of the file, its end left out
 COMPLAINTS = {
-    f"{D}minfds = many\n": ":2: [supervisord] minfds = 'many': invalid literal for int() with "
-    "base 10: 'many'. Write a whole number",
+    f"{D}minfds = many\n": (
+        ":2: [supervisord] minfds = 'many': invalid literal for int() with base 10: 'many'. Use "
+        "a whole number"
+    ),
     f"{D}logfile_maxbytes = 5TB\n": ":2: [supervisord] logfile_maxbytes = '5TB': invalid literal",
     f"{D}logfile_maxbytes = xMB\n": ":2: [supervisord] logfile_maxbytes = 'xMB': invalid literal",
-    f"{D}directory = /no/such\n": ":2: [supervisord] directory = '/no/such': /no/such is not an "
-    "existing directory. Make that directory, or correct the path.",
-    f"{D}directory = /\nlogfile = /no/such/x\n": ":3: [supervisord] logfile = '/no/such/x': The "
-    "directory named as part of the path /no/such/x does not exist. Make that",
-    f"{D}loglevel = loud\n": ":2: [supervisord] loglevel = 'loud': bad logging level name 'loud'. "
-    "Write critical, error, warn, info, debug, trace or blather.",
-    f"{D}umask = 9\n": ":2: [supervisord] umask = '9': 9 can not be converted to an octal type. "
-    "Write an octal number",
-    f"{D}nodaemon = perhaps\n": ":2: [supervisord] nodaemon = 'perhaps': not a valid boolean "
-    "value: 'perhaps'. Write true or false.",
-    f"{D}environment = A\n": ":2: [supervisord] environment: Unexpected end of key/value "
-    "pairs in the option environment. Write pairs",
+    f"{D}directory = /no/such\n": (
+        ":2: [supervisord] directory = '/no/such': /no/such is not an existing directory. Create "
+        "the directory, or correct the path."
+    ),
+    f"{D}directory = /\nlogfile = /no/such/x\n": (
+        ":3: [supervisord] logfile = '/no/such/x': The directory named as part of the path "
+        "/no/such/x does not exist. Create the"
+    ),
+    f"{D}loglevel = loud\n": (
+        ":2: [supervisord] loglevel = 'loud': bad logging level name 'loud'. Use critical, "
+        "error, warn, info, debug, trace or blather."
+    ),
+    f"{D}umask = 9\n": (
+        ":2: [supervisord] umask = '9': 9 can not be converted to an octal type. Use an octal "
+        "number"
+    ),
+    f"{D}nodaemon = perhaps\n": (
+        ":2: [supervisord] nodaemon = 'perhaps': not a valid boolean value: 'perhaps'. Use true "
+        "or false."
+    ),
+    f"{D}environment = A\n": (
+        ":2: [supervisord] environment: Unexpected end of key/value pairs in the option "
+        "environment. Use pairs"
+    ),
     f"{D}logfile = %(foo)s\n": ":2: [supervisord] logfile = '%(foo)s': %(foo)s is not defined. Use",
     f"{D}logfile = 50%\n": ":2: [supervisord] logfile = '50%': a % is not part of an expansion "
     "such as %(here)s. Write %%",
     f"{P}process_name = %s\n": ":4: [program:a] process_name = '%s': a % is not part of",
     "[x]\na = 1\n": ": .ini file does not include supervisord section. Add a line: [supervisord].",
     "": ": .ini file does not include supervisord section. Add a line: [supervisord].",
-    "a = 1\n[x]\n": ":1: the line 'a = 1' stands before the first section. Put a line",
-    f"{D}foo bar\n": ":2: the line 'foo bar' is neither a section nor an option. Write option",
+    "a = 1\n[x]\n": ":1: the line 'a = 1' comes before the first section header. Add a",
+    f"{D}foo bar\n": ":2: the line 'foo bar' is neither a section header nor an option. Use",
     f"{D}[include]\n": ":2: [include] files: .ini file has [include] section, but no files "
     "setting. Add a line such as: files = conf.d/*.conf.",
-    f"{P}user = no-such-user\n": ":4: [program:a] user = 'no-such-user': Invalid user name "
-    "no-such-user. Write a user that exists",
+    f"{P}user = no-such-user\n": (
+        ":4: [program:a] user = 'no-such-user': Invalid user name no-such-user. Use a user that "
+        "exists"
+    ),
     f"{D}[program:a]\nautostart = 1\n": ":2: [program:a] command: program section program:a does "
     "not specify a command. Add a line such as: command = /usr/bin/program.",
-    f"{P}numprocs = 2\nnumprocs_start = 1\n": ":2: [program:a] process_name: %(process_num) must "
-    "be present within process_name when numprocs > 1. Write process_name = ",
+    f"{P}numprocs = 2\nnumprocs_start = 1\n": (
+        ":2: [program:a] process_name: %(process_num) must be present within process_name when "
+        "numprocs > 1. Set process_name = "
+    ),
     f"{P}priority = 10\nstartsecs = soon\n": ":5: [program:a] startsecs = 'soon': invalid literal",
-    f"{P}stopsignal = FOO\n": ":4: [program:a] stopsignal = 'FOO': value 'FOO' is not a valid "
-    "signal name. Write the name of a signal, such as TERM.",
-    f"{P}exitcodes = 0,999\n": ":4: [program:a] exitcodes = '0,999': not a valid list of exit "
-    "codes: '0,999'. Write numbers from 0 to 255",
-    f"{P}autorestart = Sometimes\n": ":4: [program:a] autorestart = 'Sometimes': invalid "
-    "'autorestart' value 'sometimes'. Write true, false or unexpected.",
-    f"{P}stopasgroup = true\nkillasgroup = false\n": ":4: [program:a] stopasgroup = 'true': Cannot "
-    "set stopasgroup=true and killasgroup=false. Correct it",
+    f"{P}stopsignal = FOO\n": (
+        ":4: [program:a] stopsignal = 'FOO': value 'FOO' is not a valid signal name. Use the "
+        "name of a signal, such as TERM."
+    ),
+    f"{P}exitcodes = 0,999\n": (
+        ":4: [program:a] exitcodes = '0,999': not a valid list of exit codes: '0,999'. Use "
+        "numbers from 0 to 255"
+    ),
+    f"{P}autorestart = Sometimes\n": (
+        ":4: [program:a] autorestart = 'Sometimes': invalid 'autorestart' value 'sometimes'. Use "
+        "true, false or unexpected."
+    ),
+    f"{P}stopasgroup = true\nkillasgroup = false\n": (
+        ":4: [program:a] stopasgroup = 'true': Cannot set stopasgroup=true and "
+        "killasgroup=false. Correct this error"
+    ),
     f"{P}environment = A,B\n": ":4: [program:a] environment: Unexpected end",
-    f"{P}[program:g h]\ncommand = x\n": ":4: [program:g h]: Invalid name: 'g h' because of "
-    "character: ' '. Leave out blanks, colons and slashes.",
-    f"{D}[group:g]\nprograms = a,b\n": ":3: [group:g] programs = 'a,b': [group:g] names unknown "
-    "program or fcgi-program a. Add that section, or leave its name out.",
+    f"{P}[program:g h]\ncommand = x\n": (
+        ":4: [program:g h]: Invalid name: 'g h' because of character: ' '. Remove spaces, colons "
+        "and slashes"
+    ),
+    f"{D}[group:g]\nprograms = a,b\n": (
+        ":3: [group:g] programs = 'a,b': [group:g] names unknown program or fcgi-program a. Add "
+        "the missing section, or remove its name"
+    ),
     f"{D}[group:h]\n[group:g]\npriority = x\n": ":4: [group:g] priority = 'x': invalid literal",
     f"{D}[eventlistener:l]\ncommand = x\n": ":2: [eventlistener:l] events: [eventlistener:l] "
     'section requires an "events" line. Add a line such as: events = PROCESS_STATE.',
-    f"{D}[eventlistener:l]\ncommand = x\nevents = FOO\n": ":4: [eventlistener:l] events = 'FOO': "
-    "Unknown event type FOO in [eventlistener:l] events. Write a name from",
-    f"{D}[inet_http_server]\nport = 99999\n": ":3: [inet_http_server] port = '99999': not a valid "
-    "port number: '99999'. Write a port, such as 127.0.0.1:9001.",
-    f"{D}[inet_http_server]\n": ":2: [inet_http_server] port: section [inet_http_server] has no "
-    "port value. Write a port",
+    f"{D}[eventlistener:l]\ncommand = x\nevents = FOO\n": (
+        ":4: [eventlistener:l] events = 'FOO': Unknown event type FOO in [eventlistener:l] "
+        "events. Use one of the event types"
+    ),
+    f"{D}[inet_http_server]\nport = 99999\n": (
+        ":3: [inet_http_server] port = '99999': not a valid port number: '99999'. Use an address "
+        "and port, such as 127.0.0.1:9001."
+    ),
+    f"{D}[inet_http_server]\n": (
+        ":2: [inet_http_server] port: section [inet_http_server] has no port value. Use an "
+        "address and port"
+    ),
     f"{D}[unix_http_server]\n": ":2: [unix_http_server] file: section [unix_http_server] has no "
     "file value. Add a line such as: file = %(here)s/supervisor.sock.",
     f"{D}[unix_http_server]\nfile = /x\nusername = x\n": ":4: [unix_http_server] username = 'x': "
     "Section [unix_http_server] contains incomplete authentication",
-    f"{D}[inet_http_server]\nport = 1\n[unix_http_server]\nfile = /x\nchown = no-such-user\n": ":6:"
-    " [unix_http_server] chown = 'no-such-user': Invalid sockchown value no-such-user. Write user",
-    f"{D}[rpcinterface:x]\nsupervisor.rpcinterface_factory = no.such:thing\n": ":3: "
-    "[rpcinterface:x] supervisor.rpcinterface_factory = 'no.such:thing': no.such:thing cannot be "
-    "resolved within [rpcinterface:x]. Correct its spelling",
-    f"{D}[rpcinterface:supvisors]\nsupervisor.rpcinterface_factory = supvisors.plugin:make\n": ":3:"
-    " [rpcinterface:supvisors] supervisor.rpcinterface_factory = 'supvisors.plugin:make': "
-    "supvisors.plugin:make cannot be resolved within [rpcinterface:supvisors]. Write "
-    "supervisor.rpcinterface_factory = supvisors.plugin:make_supvisors_rpcinterface.",
-    f"{D}[rpcinterface:x]\na = 1\n": ":2: [rpcinterface:x] supervisor.rpcinterface_factory: "
-    "section [rpcinterface:x] does not specify a supervisor.rpcinterface_factory. Add that line.",
+    f"{D}[inet_http_server]\nport = 1\n[unix_http_server]\nfile = /x\nchown = no-such-user\n": (
+        ":6: [unix_http_server] chown = 'no-such-user': Invalid sockchown value no-such-user. "
+        "Use the form user"
+    ),
+    f"{D}[rpcinterface:x]\nsupervisor.rpcinterface_factory = no.such:thing\n": (
+        ":3: [rpcinterface:x] supervisor.rpcinterface_factory = 'no.such:thing': no.such:thing "
+        "cannot be resolved within [rpcinterface:x]. Correct the spelling"
+    ),
+    f"{D}[rpcinterface:supvisors]\nsupervisor.rpcinterface_factory = supvisors.plugin:make\n": (
+        ":3: [rpcinterface:supvisors] supervisor.rpcinterface_factory = 'supvisors.plugin:make': "
+        "supvisors.plugin:make cannot be resolved within [rpcinterface:supvisors]. Use "
+        "supervisor.rpcinterface_factory = supvisors.plugin:make_supvisors_rpcinterface."
+    ),
+    f"{D}[rpcinterface:x]\na = 1\n": (
+        ":2: [rpcinterface:x] supervisor.rpcinterface_factory: section [rpcinterface:x] does not "
+        "specify a supervisor.rpcinterface_factory. Add this option"
+    ),
 }
 
 

@@ -44,7 +44,9 @@ def test_refusals(tmp_path: Path) -> None:
             add(name, conf=conf)
     with pytest.raises(CommandError, match="known: bot"):
         remove("boot", conf)
-    with pytest.raises(CommandError, match="state_dir is none, and tokens lie there"):
+    with pytest.raises(
+        CommandError, match="state_dir is none, so there is no directory to store tokens"
+    ):
         add("bot", conf=str(write(tmp_path, f"{BASE}[supvisors]\nstate_dir = none\n")))
 
 

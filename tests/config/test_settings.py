@@ -142,84 +142,87 @@ def test_blanks_around_a_value_do_not_count() -> None:
     [
         (
             {"event_port": "abc"},
-            f"{FILE}:12: [supvisors] event_port = 'abc': not a whole number. "
-            "Write a port from 1 to 65535, for example: event_port = 65002.",
+            f"{FILE}:12: [supvisors] event_port = 'abc': not a whole number. Use a port from 1 to "
+            "65535, for example: event_port = 65002.",
         ),
         (
             {"event_port": " "},
-            f"{FILE}:12: [supvisors] event_port = ' ': has no value. "
-            "Write a port from 1 to 65535, for example: event_port = 65002.",
+            f"{FILE}:12: [supvisors] event_port = ' ': the value is empty. Use a port from 1 to "
+            "65535, for example: event_port = 65002.",
         ),
         (
             {"evnt_port": "65002"},
-            f"{FILE}: [supvisors] evnt_port = '65002': there is no such option. "
-            "Write event_port, if you meant that.",
+            f"{FILE}: [supvisors] evnt_port = '65002': unknown option. If you meant event_port, "
+            "correct the name.",
         ),
         (
             {"colour": "red"},
-            f"{FILE}: [supvisors] colour = 'red': there is no such option. "
-            f"Remove it; there are {', '.join(LINES)}.",
+            f"{FILE}: [supvisors] colour = 'red': unknown option. Remove it; the valid options "
+            f"are {', '.join(LINES)}.",
         ),
         (
             {"event_host": "0.0.0.0"},
-            f"{FILE}:13: [supvisors] event_host = '0.0.0.0': stands for all addresses, 127.0.0.1 "
-            "among them, which has the events. Write one IP address of this host, for example: "
-            "event_host = 192.0.2.1.",
+            f"{FILE}:13: [supvisors] event_host = '0.0.0.0': a wildcard address is not allowed, "
+            "because it includes 127.0.0.1, where events are always published. Use one IP "
+            "address of this host, for example: event_host = 192.0.2.1.",
         ),
         (
             {"loglevel": "warning"},
-            f"{FILE}:28: [supvisors] loglevel = 'warning': not one of the words that are known "
-            "here. Write one of critical, error, warn, info, debug, trace, blather, for example: "
-            "loglevel = debug.",
+            f"{FILE}:28: [supvisors] loglevel = 'warning': not one of the allowed values. Use one "
+            "of critical, error, warn, info, debug, trace, blather, for example: loglevel = "
+            "debug.",
         ),
         (
             {"logfile": "supvisors.log"},
-            f"{FILE}:25: [supvisors] logfile = 'supvisors.log': not an absolute path. Write an "
-            "absolute path; %(here)s is the file's directory, for example: logfile = "
-            "%(here)s/supvisors.log.",
+            f"{FILE}:25: [supvisors] logfile = 'supvisors.log': not an absolute path. Use an "
+            "absolute path (%(here)s is the directory of the configuration file), for example: "
+            "logfile = %(here)s/supvisors.log.",
         ),
         (
             {"quorum": "2"},
-            f"{FILE}:19: [supvisors] quorum = '2': more than the number of addresses, which is 1. "
-            "Write a number up to 1, for example: quorum = 1.",
+            f"{FILE}:19: [supvisors] quorum = '2': the quorum is larger than the number of hosts, "
+            "which is 1. Use a number up to 1, for example: quorum = 1.",
         ),
         (
             {"event_port": "6000", "internal_port": "6000"},
-            f"{FILE}:12: [supvisors] event_port = '6000': agents use 6000, 6002, 6003, "
-            "6004 from internal_port 6000 on, and event_port is 6000. Write another event_port, "
-            "for example: event_port = 6001.",
+            f"{FILE}:12: [supvisors] event_port = '6000': event_port 6000 conflicts with "
+            "internal_port 6000, because the agents use the ports 6000, 6002, 6003, 6004. Choose "
+            "another event_port, for example: event_port = 6001.",
         ),
         (
             {"internal_port": "65000"},
-            f"{FILE}:11: [supvisors] internal_port = '65000': agents use 65000, 65002, 65003, "
-            "65004 from internal_port 65000 on, and event_port is 65002. Write another event_port, "
-            "for example: event_port = 65001.",
+            f"{FILE}:11: [supvisors] internal_port = '65000': event_port 65002 conflicts with "
+            "internal_port 65000, because the agents use the ports 65000, 65002, 65003, 65004. "
+            "Choose another event_port, for example: event_port = 65001.",
         ),
         (
             {"address_list": "alpha:x"},
-            f"{FILE}:10: [supvisors] address_list = 'alpha:x': entry 1, 'alpha:x', has a port "
-            "that is not a whole number. Write entries of the form name, name:port, "
+            f"{FILE}:10: [supvisors] address_list = 'alpha:x': entry 1 ('alpha:x') has a port "
+            "that is not a whole number. Use entries of the form name, name:port, "
             "<name>host:port or [IPv6]:port, separated by commas, for example: address_list = "
             "<alpha>localhost:65001.",
         ),
         (
             {"address_list": "beta"},
-            f"{FILE}:10: [supvisors] address_list = 'beta': no entry is this host, which is "
-            "neither named 'supervisor', as its supervisord is, nor has at its internal port one "
-            "of: alpha, localhost, 127.0.0.1, 192.0.2.7. Write one of these, or set identifier "
-            "of [supervisord] to the name of this host's entry, for example: identifier = beta.",
+            f"{FILE}:10: [supvisors] address_list = 'beta': no entry matches this host: none is "
+            "named 'supervisor' (supervisord's identifier), and none combines internal_port with "
+            "one of this host's names and addresses (alpha, localhost, 127.0.0.1, 192.0.2.7). "
+            "Add this host to the list, or set identifier in [supervisord] to the name of this "
+            "host's entry, for example: identifier = beta.",
         ),
         (
             {"address_list": "alpha, <b>elsewhere:7001, <c>elsewhere:7003"},
             f"{FILE}:10: [supvisors] address_list = 'alpha, <b>elsewhere:7001, "
-            "<c>elsewhere:7003': <b>elsewhere:7001 and <c>elsewhere:7003 both use port 7003 of "
-            "one host. Write ports that are 10 apart, for example: <c>elsewhere:7011.",
+            "<c>elsewhere:7003': <b>elsewhere:7001 and <c>elsewhere:7003 both use port 7003 on "
+            "the same host. Each agent uses several ports, so choose ports that are 10 apart, "
+            "for example: <c>elsewhere:7011.",
         ),
         (
             {"address_list": "alpha, <b>elsewhere, <c>elsewhere:65001"},
             f"{FILE}:10: [supvisors] address_list = 'alpha, <b>elsewhere, <c>elsewhere:65001': "
-            "<b>elsewhere:65001 and <c>elsewhere:65001 both use port 65001 of one host. Write "
-            "ports that are 10 apart, for example: <c>elsewhere:65011.",
+            "<b>elsewhere:65001 and <c>elsewhere:65001 both use port 65001 on the same host. "
+            "Each agent uses several ports, so choose ports that are 10 apart, for example: "
+            "<c>elsewhere:65011.",
         ),
     ],
 )
@@ -231,7 +234,7 @@ def test_a_mistake_names_file_line_option_value_and_cure(
 
 def test_several_entries_that_are_this_host_are_listed() -> None:
     (several,) = mistakes({"address_list": "<a>alpha, <b>localhost"})
-    assert "several entries are this host: <a>alpha, <b>localhost. Set identifier" in several
+    assert "several entries match this host: <a>alpha, <b>localhost. Set identifier" in several
     assert several.endswith("for example: identifier = a.")
 
 
@@ -253,9 +256,10 @@ def test_several_addresses_keep_their_order_and_get_their_ports() -> None:
 def test_fences_that_are_not_kept_are_warned_of() -> None:
     _, (warning,) = parse({"address_list": "alpha, beta"})
     assert str(warning) == (
-        f"{FILE}:22: [supvisors] state_dir: it is not set, and the agent may write neither "
-        "beside this file nor in /var/lib/supvisors, so fences do not outlive a restart of "
-        "the agent. Write an absolute path, for example: state_dir = %(here)s/state."
+        f"{FILE}:22: [supvisors] state_dir: not set, and the agent cannot create a default "
+        "directory next to this file or in /var/lib/supvisors, so it forgets which hosts are "
+        "fenced when it restarts. Set it to an absolute path, for example: state_dir = "
+        "%(here)s/state."
     )
     assert parse({"address_list": "alpha, beta", "state_dir": "/var/lib/x"})[1] == ()
     with pytest.raises(ConfigError) as caught:
@@ -270,7 +274,7 @@ def test_one_entry_that_the_identifier_names_is_ours_wherever_it_points() -> Non
 
 
 def test_the_port_of_the_own_entry_is_the_one_that_must_not_be_the_event_port() -> None:
-    with pytest.raises(ConfigError, match="agents use 65002, 65004, 65005, 65006"):
+    with pytest.raises(ConfigError, match="agents use the ports 65002, 65004, 65005, 65006"):
         parse({"address_list": "b:65002"}, identifier="b")
 
 
@@ -318,8 +322,8 @@ def test_mistakes_do_not_hide_the_warnings() -> None:
 def test_another_problem_is_told_with_the_cure_of_the_option() -> None:
     (line,) = mistakes({"user": "nobodyy"}, {"user": "Invalid user name nobodyy"})
     assert line == (
-        f"{FILE}:29: [supvisors] user = 'nobodyy': Invalid user name nobodyy. Write the name or "
-        "the number of a user of this host, for example: user = nobody."
+        f"{FILE}:29: [supvisors] user = 'nobodyy': Invalid user name nobodyy. Use the name or UID "
+        "of a user on this host, for example: user = nobody."
     )
 
 

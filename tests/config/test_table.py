@@ -83,28 +83,38 @@ BAD = [
     ("event_port", "\N{ARABIC-INDIC DIGIT ONE}", "not a whole number"),
     ("event_port", "9" * 5000, "not a whole number"),
     ("event_host", "alpha", "not an IP address"),
-    ("event_host", "127.0.0.1", "has the events anyway, in the clear"),
-    ("event_host", "::", "stands for all addresses, 127.0.0.1 among them, which has the events"),
+    (
+        "event_host",
+        "127.0.0.1",
+        "events are always published on this address, unencrypted; this option adds a second "
+        "address",
+    ),
+    (
+        "event_host",
+        "::",
+        "a wildcard address is not allowed, because it includes 127.0.0.1, where events are "
+        "always published",
+    ),
     ("journal_max_mb", "-1", "not in the range from 0 to 100000"),
     ("journal_max_days", "0", "not in the range from 1 to 3650"),
     ("rules_file", "rules.xml", "not an absolute path"),
-    ("logfile", "/a\n/b", "has a line break or another control character"),
-    ("auto_fence", "maybe", "neither true nor false"),
+    ("logfile", "/a\n/b", "the path contains a line break or another control character"),
+    ("auto_fence", "maybe", "not a boolean value"),
     ("synchro_timeout", "0", "not in the range from 1 to 3600"),
     ("tick_period", "0.5", "not a whole number"),
     ("tick_period", "61", "not in the range from 1 to 60"),
     ("inactivity_ticks", "1", "not in the range from 2 to 720"),
     ("quorum", "0", "not in the range from 1 to 1000"),
-    ("directors", "alpha,,beta", "has a comma with nothing beside it"),
-    ("starting_strategy", "CONF", "not one of the words that are known here"),
-    ("conciliation_strategy", "KILL", "not one of the words that are known here"),
-    ("logfile_maxbytes", "50TB", "not a number of bytes"),
-    ("logfile_maxbytes", "-1", "not a number of bytes"),
-    ("logfile_maxbytes", "MB", "not a number of bytes"),
+    ("directors", "alpha,,beta", "the list has an empty item"),
+    ("starting_strategy", "CONF", "not one of the allowed values"),
+    ("conciliation_strategy", "KILL", "not one of the allowed values"),
+    ("logfile_maxbytes", "50TB", "not a valid size"),
+    ("logfile_maxbytes", "-1", "not a valid size"),
+    ("logfile_maxbytes", "MB", "not a valid size"),
     ("logfile_backups", "-1", "not in the range from 0 to 1000"),
-    ("loglevel", "warning", "not one of the words that are known here"),
-    ("user", "two words", "not a single word"),
-    ("user", "a:b", "not a single word"),
+    ("loglevel", "warning", "not one of the allowed values"),
+    ("user", "two words", "the value contains a space or a colon"),
+    ("user", "a:b", "the value contains a space or a colon"),
 ]
 
 
@@ -127,7 +137,7 @@ def test_every_option_says_what_it_is_for(option: Option) -> None:
 @pytest.mark.parametrize("option", OPTIONS, ids=lambda option: option.name)
 def test_every_cure_shows_a_value_that_is_accepted(option: Option) -> None:
     assert option.cure == (
-        f"Write {option.kind.allowed}, for example: {option.name} = {option.kind.example}"
+        f"Use {option.kind.allowed}, for example: {option.name} = {option.kind.example}"
     )
     option.kind.read(option.kind.example.replace("%(here)s", "/etc"))
 

@@ -19,4 +19,4 @@ def test_the_own_supervisord_is_no_stranger(site: Site) -> None:
         port = stranger.getsockname()[1]
         site.write("", f"address_list = alpha\nevent_port = {port}\n")
         (finding,) = json.loads(run("check", site.conf, "--json").stdout)["findings"]
-    assert finding["problem"] == f"another process listens on 127.0.0.1:{port} at this moment"
+    assert finding["problem"] == f"another process is listening on 127.0.0.1:{port}"

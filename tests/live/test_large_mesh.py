@@ -24,9 +24,7 @@ def check(site: Site) -> subprocess.CompletedProcess[str]:
 def test_more_peers_than_the_soft_limit_and_the_sockets_of_zeromq_allow(site: Site) -> None:
     write_mesh(site, 180, files=4096)
     done = check(site)
-    assert (done.returncode, "made for up to 300 addresses" in done.stdout) == (0, True), (
-        done.stdout
-    )
+    assert (done.returncode, "up to 300 hosts" in done.stdout) == (0, True), done.stdout
     with peers_of(site):
         site.start(ready=False)
         pid = wait_for(site.agent_pid)

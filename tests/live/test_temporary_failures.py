@@ -120,7 +120,7 @@ def test_a_host_recovers_when_its_addresses_and_its_certificate_arrive_late(site
     assert run("keys", "init", "-c", site.conf).returncode == 0
     site.conf.write_text(site.conf.read_text().replace("identifier = one", ""))
     site.start(ready=False)
-    wait_check_fails(site, RETRYING, "no entry is this host")
+    wait_check_fails(site, RETRYING, "no entry matches this host")
     in_namespace("ip", "address", "add", "192.0.2.7/32", "dev", "lo")
     site.wait_ready()  # the cluster does not wait for event_host
 

@@ -131,4 +131,4 @@ def test_check_warns_if_moving_a_link_would_lose_the_state(
     write(tmp_path, f"{BASE}[supvisors]\n{option}\n", "v1/s.conf")
     (tmp_path / link).symlink_to("v1")
     printed = run("check", tmp_path / link / "s.conf").stdout
-    assert ("when that link is moved" in printed) is is_warned
+    assert ("when the link changes" in printed) is is_warned

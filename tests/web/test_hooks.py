@@ -60,7 +60,7 @@ def test_a_crash_is_one_signed_message_and_a_broken_hook_is_alone(fresh: Host) -
     assert "SECRET" not in fresh.log()
     listed = run("hooks", "list", "-c", conf).stdout
     for said in (listed, fresh.log(), run("check", conf).stdout):
-        assert "Write state, if you meant that" in said
+        assert "If you meant state" in said
         assert "ann:pw" not in said
     wait_for(lambda: "the hook typo is refused" in str(fresh.alice.get("warnings").json))
 

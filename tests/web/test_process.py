@@ -42,7 +42,7 @@ def test_nothing_runs_without_the_option_and_an_update_opens_the_door(fresh: Hos
 def test_a_mistake_costs_the_door_alone_and_is_told_everywhere(fresh: Host) -> None:
     site, words = (
         fresh.site,
-        "http_host = '0.0.0.0': tokens would cross the network in the clear. Add",
+        "http_host = '0.0.0.0': listening on this address without TLS",
     )
     fresh.write(options="http_host = 0.0.0.0")
     site.start()

@@ -95,7 +95,7 @@ def parse_address_list(
         try:
             entries.append(_entry(text.strip(), read_port))
         except ValueError as error:
-            problems.append(f"entry {number}, {text.strip()!r}, {error}")
+            problems.append(f"entry {number} ({text.strip()!r}) {error}")
     return tuple(entries), problems + _duplicates(entries)
 
 
@@ -130,7 +130,9 @@ def _entry(text: str, read_port: Callable[[str], int]) -> AddressEntry:
     if name is None:
         name = host if ":" in host else match["host"]
     elif not _WORD.fullmatch(name):
-        raise ValueError(f"has a name with other characters than letters, digits, . _ -: {name!r}")
+        raise ValueError(
+            f"has the invalid name {name!r} (only letters, digits, '.', '_' and '-' are allowed)"
+        )
     if match["port"] is None:
         return AddressEntry(name, host)
     try:
@@ -144,14 +146,14 @@ def _host(text: str) -> str:
         try:
             return ipaddress.IPv6Address(text[1:-1]).compressed
         except ValueError:
-            raise ValueError(f"has no IPv6 address between its brackets: {text}") from None
+            raise ValueError(f"has an invalid IPv6 address: {text}") from None
     if _DIGITS_AND_DOTS.fullmatch(text):
         try:
             return str(ipaddress.IPv4Address(text))
         except ValueError:
-            raise ValueError(f"has a host that is no IPv4 address: {text}") from None
+            raise ValueError(f"has an invalid IPv4 address: {text}") from None
     if not _WORD.fullmatch(text):
-        raise ValueError(f"has a host that is neither a name nor an IP address: {text!r}")
+        raise ValueError(f"has an invalid host name or IP address: {text!r}")
     return text.lower()
 
 

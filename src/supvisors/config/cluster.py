@@ -44,7 +44,7 @@ def read_cluster(text: str) -> ClusterOption:
         return ClusterOption(Topology(text.lower()))
     servers = tuple(dict.fromkeys(_server(each.strip()) for each in text.split(",")))
     if len({server.partition(":")[0] for server in servers}) > 1:
-        raise ValueError("has servers with TLS and servers without")
+        raise ValueError("tls:// and nats:// servers cannot be mixed")
     return ClusterOption(Topology.HUB, servers)
 
 
@@ -52,17 +52,22 @@ def _server(text: str) -> str:
     scheme, has_scheme, _ = text.partition("://")
     if not has_scheme or scheme.lower() not in SCHEMES:
         raise ValueError(
-            f"has the unknown scheme {scheme[:20]!r}" if has_scheme else "has no scheme"
+            f"unknown URL scheme {scheme[:20]!r}"
+            if has_scheme
+            else "not mesh, star or a server URL"
         )
     try:
         parts = urlsplit(text)
         host, port = parts.hostname or "", NATS_PORT if parts.port is None else parts.port
     except ValueError:
-        raise ValueError("has a server whose host or port cannot be read") from None
+        raise ValueError("a server URL has an invalid host or port") from None
     if "@" in parts.netloc:
-        raise ValueError("has a user in a URL, which status would show; use cluster_credentials")
+        raise ValueError(
+            "a server URL contains a user name, which status output would reveal; use "
+            "cluster_credentials instead"
+        )
     if not _HOST.fullmatch(host) or not port or parts.path.strip("/") or parts.query:
-        raise ValueError("has a server that is not of the form scheme://host:port")
+        raise ValueError("a server URL is not of the form scheme://host:port")
     return f"{parts.scheme}://[{host}]:{port}" if ":" in host else f"{parts.scheme}://{host}:{port}"
 
 
@@ -73,5 +78,5 @@ def read_cluster_name(text: str) -> str:
         ValueError: it is none.
     """
     if not re.fullmatch(r"[a-z0-9_-]{1,32}", text):
-        raise ValueError("has other characters, or too many")
+        raise ValueError("the name is too long or contains invalid characters")
     return text

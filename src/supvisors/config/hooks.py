@@ -89,7 +89,7 @@ class HookSettings:
 def _read_on(text: str) -> tuple[str, ...]:
     names = read_names(text.lower())
     if unknown := [name for name in names if name not in HOOK_STATES]:
-        raise ValueError(f"'{unknown[0]}' is not known")
+        raise ValueError(f"unknown notification type '{unknown[0]}'")
     return names
 
 
@@ -100,7 +100,7 @@ def _read_namespecs(text: str) -> tuple[str, ...]:
 def _read_url(text: str) -> str:
     parts = urlsplit(text)
     if not re.fullmatch(r"https?://[!-~]+", text) or not parts.hostname or parts.port == 0:
-        raise ValueError("not such a URL")
+        raise ValueError("not a valid URL")
     return text
 
 
@@ -123,11 +123,12 @@ def _read_headers(text: str) -> tuple[tuple[str, str], ...]:
 
 def _read_command(text: str) -> tuple[str, ...]:
     if not text or "\0" in text:
-        raise ValueError("not a command")
+        raise ValueError("not a valid command")
     words = tuple(shlex.split(text))
     if of_shell := [word for word in words if re.fullmatch(r"[|&<>]+|\$\w+", word)]:
         raise ValueError(
-            f"no shell reads {of_shell[0]}; sh -c '…' would, and knows $SUPVISORS_TEXT"
+            f"the command is not run by a shell, so {of_shell[0]} would be passed literally; wrap "
+            "it in sh -c '…', where variables such as $SUPVISORS_TEXT are available"
         )
     return words
 
@@ -135,39 +136,47 @@ def _read_command(text: str) -> tuple[str, ...]:
 def _read_template(text: str) -> str:
     template = Template(text)
     if not template.is_valid():
-        raise ValueError("a $ names no variable")
+        raise ValueError("a $ is not followed by a variable name")
     if unknown := [name for name in template.get_identifiers() if name not in HOOK_VARIABLES]:
-        raise ValueError(f"there is no ${unknown[0]}")
+        raise ValueError(f"unknown variable ${unknown[0]}")
     return text
 
 
 def _read_media_type(text: str) -> str:
     if not re.fullmatch(r"[a-z]+/[ -~]+", text):
-        raise ValueError("not a media type")
+        raise ValueError("not a valid media type")
     return text
 
 
 def _read_rate(text: str) -> tuple[int, int]:
     match = re.fullmatch(r"([1-9][0-9]{0,3})/(s|min|h)", text)
     if match is None:
-        raise ValueError("not a rate")
+        raise ValueError("not a valid rate")
     return int(match[1]), _PERIODS_S[match[2]]
 
 
-_ON = OptionKind(_read_on, f"some of {', '.join(HOOK_STATES)}", "event, address")
-_STATES = OptionKind(lambda text: read_names(text.upper()), "names of states", "FATAL, EXITED")
+_ON = OptionKind(_read_on, f"one or more of {', '.join(HOOK_STATES)}", "event, address")
+_STATES = OptionKind(
+    lambda text: read_names(text.upper()), "state names, separated by commas", "FATAL, EXITED"
+)
 _NAMES = OptionKind(read_names, "names, separated by commas", "one, other")
-_NAMESPECS = OptionKind(_read_namespecs, "namespecs, separated by commas", "shop:web, camera:*")
+_NAMESPECS = OptionKind(
+    _read_namespecs,
+    "process names as group:name or group:*, separated by commas",
+    "shop:web, camera:*",
+)
 _URL = OptionKind(_read_url, "an http or https URL", "https://chat.example.org/hooks/1")
 _HEADERS = OptionKind(
     _read_headers, "one header on each indented line", "Authorization: Bearer %(ENV_TOKEN)s"
 )
 _COMMAND = OptionKind(_read_command, "a program with its arguments", "logger -t supvisors")
 _TEMPLATE = OptionKind(
-    _read_template, f"a text with ${', $'.join(HOOK_VARIABLES)}, and $$ for a $", "$text"
+    _read_template,
+    f"text with the variables ${', $'.join(HOOK_VARIABLES)} ($$ is a literal $)",
+    "$text",
 )
 _MEDIA_TYPE = OptionKind(_read_media_type, "a media type", "text/plain")
-_RATE = OptionKind(_read_rate, "a number for each s, min or h", "10/min")
+_RATE = OptionKind(_read_rate, "a number from 1 to 9999 followed by /s, /min or /h", "10/min")
 
 HOOK_OPTIONS: Final = (
     Option("on", _ON, ("event",), "The headers that the hook is told of."),
@@ -199,7 +208,9 @@ def parse_hook(
     reading = SectionReading(HOOK_OPTIONS, options, problems, where, section)
     hook = HookSettings(section.partition(":")[2], **reading.values())
     if ("url" in options) == ("command" in options):
-        reading.refuse("url", "a hook has one receiver", "Write either url or command")
+        reading.refuse(
+            "url", "a hook needs exactly one of url and command", "Set either url or command"
+        )
     if not reading.is_wrong("on"):
         _check_filters(reading, hook)
     _check_headers(reading, hook)
@@ -215,9 +226,13 @@ def parse_hook(
 
 def _check_headers(reading: SectionReading, hook: HookSettings) -> None:
     if hook.headers and hook.command:
-        reading.refuse("headers", "a command receives no headers", "Remove it, or use url")
+        reading.refuse(
+            "headers",
+            "HTTP headers cannot be sent to a command",
+            "Remove headers, or use url instead of command",
+        )
     if "Authorization" in dict(hook.headers) and "@" in urlsplit(hook.url).netloc:
-        problem = "the user and password in url also set Authorization"
+        problem = "the Authorization header conflicts with the user and password in url"
         reading.refuse("headers", problem, "Remove one of the two")
 
 
@@ -243,14 +258,22 @@ def _check_json_template(reading: SectionReading, hook: HookSettings) -> None:
 
 
 def _reject_constant(name: str) -> None:
-    raise ValueError(f"JSON has no {name}")
+    raise ValueError(f"{name} is not allowed in JSON")
 
 
 def _check_filters(reading: SectionReading, hook: HookSettings) -> None:
     on = f"on = {', '.join(hook.on)}"
     known = dict.fromkeys(state for header in hook.on for state in HOOK_STATES[header])
     if unknown := [state for state in hook.state if state not in known]:
-        reading.refuse("state", f"{on} has no {unknown[0]}", f"Write some of {', '.join(known)}")
+        reading.refuse(
+            "state",
+            f"the state {unknown[0]} never occurs with '{on}'",
+            f"Use one or more of {', '.join(known)}",
+        )
     for option, headers in _SUBJECTS.items():
         if reading.is_written(option) and headers.isdisjoint(hook.on):
-            reading.refuse(option, f"it does not apply to {on}", "Remove it, or change on")
+            reading.refuse(
+                option,
+                f"this filter does not apply to '{on}'",
+                "Remove the filter, or change the option 'on'",
+            )

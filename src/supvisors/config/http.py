@@ -77,18 +77,20 @@ def _read_host_names(text: str) -> tuple[str, ...]:
     names = read_names(text.lower())
     for name in names:
         if not re.fullmatch(r"[a-z0-9_.-]+|[0-9a-f]*(:[0-9a-f]*){2,7}", name):
-            raise ValueError(f"'{name}' is no host name")
+            raise ValueError(f"'{name}' is not a valid host name")
     return names
 
 
 def _read_url_path(text: str) -> str:
     if not re.fullmatch(r"(/[A-Za-z0-9_~-][A-Za-z0-9_.~-]*)+/?|/", text):
-        raise ValueError("not the path of a URL")
+        raise ValueError("not a valid URL path")
     return text.rstrip("/")
 
 
-_PATH = OptionKind(_read_url_path, "a path of letters, digits and _.~-", "/supvisors")
-_HOST = OptionKind(_read_host, "one IP address of this host, or 0.0.0.0 for all", "192.0.2.1")
+_PATH = OptionKind(_read_url_path, "a URL path made of letters, digits and _.~-", "/supvisors")
+_HOST = OptionKind(
+    _read_host, "one IP address of this host, or 0.0.0.0 for all addresses", "192.0.2.1"
+)
 _NAMES = OptionKind(
     _read_host_names, "host names without scheme and port, separated by commas", "ops.example.org"
 )
@@ -121,18 +123,25 @@ def parse_http(
     settings = HttpSettings(**values)
     for one, other in (("http_certificate", "http_key"), ("http_key", "http_certificate")):
         if one in ours and other not in ours:
-            reading.refuse(one, f"TLS needs {other} too", f"Add {other}, or remove {one}")
+            reading.refuse(one, f"TLS also requires {other}", f"Add {other}, or remove {one}")
     if settings.port in _ports_of_agents(options, where):
-        reading.refuse("http_port", "agents use this port", "Choose another one, for example 65080")
+        reading.refuse(
+            "http_port",
+            "this port is already used by the agent (see event_port and internal_port)",
+            "Choose another port, for example 65080",
+        )
     if settings.path and not (settings.proxy and settings.names):
-        problem = "it applies only to the URL of a reverse proxy"
-        reading.refuse("http_path", problem, "Set http_proxy = true and http_names, or remove it")
+        problem = "this option applies only behind a reverse proxy"
+        reading.refuse(
+            "http_path", problem, "Set http_proxy = true and http_names, or remove http_path"
+        )
     is_private = settings.proxy or "http_certificate" in ours
     if not is_private and not ipaddress.ip_address(settings.host).is_loopback:
         reading.refuse(
             "http_host",
-            "tokens would cross the network in the clear",
-            "Add http_certificate and http_key, or http_proxy = true behind a proxy that does TLS",
+            "listening on this address without TLS would send tokens over the network unencrypted",
+            "Set http_certificate and http_key, or set http_proxy = true if a reverse proxy "
+            "provides TLS",
         )
     if reading.mistakes:
         raise ConfigError(reading.sorted_mistakes())

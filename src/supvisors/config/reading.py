@@ -73,15 +73,19 @@ class SectionReading:
         try:
             return option.kind.read(text.strip())
         except ValueError as error:
-            problem = str(error) if text.strip() else "has no value"
+            problem = str(error) if text.strip() else "the value is empty"
             self.refuse(option.name, problem, option.cure)
             return option.default
 
     def _refuse_unknown(self, name: str) -> None:
         near = difflib.get_close_matches(name, self._table, n=1, cutoff=0.65)
         known = ", ".join(self._table)
-        cure = f"Write {near[0]}, if you meant that" if near else f"Remove it; there are {known}"
-        self.refuse(name, "there is no such option", cure)
+        cure = (
+            f"If you meant {near[0]}, correct the name"
+            if near
+            else f"Remove it; the valid options are {known}"
+        )
+        self.refuse(name, "unknown option", cure)
 
     def _mistake(self, name: str, problem: str, cure: str) -> Mistake:
         file, line = self._where(name)

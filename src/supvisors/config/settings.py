@@ -188,8 +188,8 @@ def _set_quorum(reading: SectionReading, values: dict[str, Any]) -> None:
     elif values["quorum"] > count and values["cluster"].topology is Topology.MESH:
         reading.refuse(
             "quorum",
-            f"more than the number of addresses, which is {count}",
-            f"Write a number up to {count}, for example: quorum = {default_quorum(count)}",
+            f"the quorum is larger than the number of hosts, which is {count}",
+            f"Use a number up to {count}, for example: quorum = {default_quorum(count)}",
         )
 
 
@@ -197,20 +197,38 @@ def _check_cluster(reading: SectionReading, values: Mapping[str, Any]) -> None:
     cluster, count = values["cluster"], len(values["directors"])
     for option in (f"cluster_{name}" for name in _HUB_OPTIONS):
         if reading.is_written(option) and not cluster.servers:
-            reading.refuse(option, "it is for servers, and cluster names none", "Remove it")
+            reading.refuse(
+                option,
+                "this option applies only in NATS mode, but the cluster option lists no NATS "
+                "servers",
+                "Remove it, or set cluster to the URLs of your NATS servers",
+            )
     if (values["cluster_cert"] is None) != (values["cluster_key"] is None):
         has = "cluster_key" if values["cluster_cert"] is None else "cluster_cert"
         if not reading.is_wrong("cluster_cert", "cluster_key"):
-            reading.refuse(has, "it is half of a pair", "Write cluster_cert and cluster_key")
+            reading.refuse(
+                has,
+                "a client certificate needs both a certificate file and a key file",
+                "Set both cluster_cert and cluster_key",
+            )
     if cluster.topology is Topology.MESH:
         if values["consoles"]:
-            reading.refuse("consoles", "a mesh has no members", "Name those hosts in directors")
+            reading.refuse(
+                "consoles",
+                "this option applies only to a star or in NATS mode, but this cluster is a mesh",
+                "List these hosts in directors instead",
+            )
     elif not count:
-        cure = "Name three hosts that may lead, for example: directors = h1, h2, h3"
-        reading.refuse("cluster", "it needs directors, and none are named", cure)
+        cure = "List three hosts that can become master, for example: directors = h1, h2, h3"
+        reading.refuse(
+            "cluster", "a star or NATS mode requires the directors option, which is not set", cure
+        )
     elif count % 2 == 0 or count > DIRECTORS_MAX:
-        problem = f"{count} are named, and cluster needs an odd number up to {DIRECTORS_MAX}"
-        reading.refuse("directors", problem, "Name three, or five")
+        problem = (
+            f"{count} directors are listed, but a star or NATS mode requires an odd number up to "
+            f"{DIRECTORS_MAX}"
+        )
+        reading.refuse("directors", problem, "List three or five hosts")
 
 
 def _complete_list(values: dict[str, Any], identifier: str, host: HostFacts) -> None:
@@ -229,9 +247,9 @@ def _check_directors(reading: SectionReading, values: Mapping[str, Any]) -> None
     names = [entry.name for entry in values["addresses"] or ()]
     unknown = [name for name in values["directors"] if name not in names]
     if unknown:
-        known = ", ".join(names) or "nobody"
-        problem = f"{', '.join(unknown)} is not in address_list, which names {known}"
-        cure = "Write names as address_list has them, or leave the option out"
+        known = ", ".join(names) or "no hosts"
+        problem = f"{', '.join(unknown)} is not in address_list, which contains {known}"
+        cure = "Use the host names from address_list, or remove this option"
         reading.refuse("directors", problem, cure)
 
 
@@ -259,9 +277,9 @@ def _set_local(
     if len(entries) > 1 and not reading.is_written("state_dir"):
         reading.warn(
             "state_dir",
-            "it is not set, and the agent may write neither beside this file nor in "
-            f"{SYSTEM_DIRECTORY}, so fences do not outlive a restart of the agent",
-            "Write an absolute path, for example: state_dir = %(here)s/state",
+            "not set, and the agent cannot create a default directory next to this file or in "
+            f"{SYSTEM_DIRECTORY}, so it forgets which hosts are fenced when it restarts",
+            "Set it to an absolute path, for example: state_dir = %(here)s/state",
         )
 
 
@@ -274,8 +292,8 @@ def _check_neighbours(reading: SectionReading, entries: tuple[AddressEntry, ...]
         if taken is not None:
             reading.refuse(
                 "address_list",
-                f"{owners[taken]} and {entry} both use port {taken[1]} of one host",
-                "Write ports that are 10 apart, for example: "
+                f"{owners[taken]} and {entry} both use port {taken[1]} on the same host",
+                "Each agent uses several ports, so choose ports that are 10 apart, for example: "
                 f"{replace(entry, port=(owners[taken].port or 0) + 10)}",
             )
         owners.update(dict.fromkeys(ports, entry))
@@ -288,17 +306,19 @@ def _no_local(
     host: HostFacts,
 ) -> tuple[str, str]:
     """Return problem and cure of a list in which this host is not found exactly once."""
-    cure = "of [supervisord] to the name of this host's entry, for example: identifier"
+    cure = "in [supervisord] to the name of this host's entry, for example: identifier"
     if local:
         several = ", ".join(map(str, local))
         return (
-            f"several entries are this host: {several}",
+            f"several entries match this host: {several}",
             f"Set identifier {cure} = {local[0].name}",
         )
     return (
-        f"no entry is this host, which is neither named {identifier!r}, as its supervisord is, "
-        f"nor has at its internal port one of: {host}",
-        f"Write one of these, or set identifier {cure} = {entries[0].name}",
+        (
+            f"no entry matches this host: none is named {identifier!r} (supervisord's identifier), "
+            f"and none combines internal_port with one of this host's names and addresses ({host})"
+        ),
+        f"Add this host to the list, or set identifier {cure} = {entries[0].name}",
     )
 
 
@@ -309,6 +329,7 @@ def _check_ports(reading: SectionReading, values: Mapping[str, Any]) -> None:
     taken = ", ".join(str(internal_port + offset) for offset in BUS_PORT_OFFSETS)
     reading.refuse(
         "event_port" if reading.is_written("event_port") else "internal_port",
-        f"agents use {taken} from internal_port {internal_port} on, and event_port is {event_port}",
-        f"Write another event_port, for example: event_port = {internal_port + 1}",
+        f"event_port {event_port} conflicts with internal_port {internal_port}, because the "
+        f"agents use the ports {taken}",
+        f"Choose another event_port, for example: event_port = {internal_port + 1}",
     )

@@ -66,7 +66,7 @@ class Option:
     @property
     def cure(self) -> str:
         """What to write instead of a wrong value."""
-        return f"Write {self.kind.allowed}, for example: {self.name} = {self.kind.example}"
+        return f"Use {self.kind.allowed}, for example: {self.name} = {self.kind.example}"
 
 
 # --- Kinds of values -----------------------------------------------------------------------
@@ -102,14 +102,14 @@ def port_kind(example: int, high: int = PORT_MAX) -> OptionKind:
 
 def _read_boolean(text: str) -> bool:
     if text.lower() not in _TRUE + _FALSE:
-        raise ValueError("neither true nor false")
+        raise ValueError("not a boolean value")
     return text.lower() in _TRUE
 
 
 def _read_byte_size(text: str) -> int:
     match = re.fullmatch(r"([0-9]{1,15})(|kb|mb|gb)", text.lower())
     if match is None:
-        raise ValueError("not a number of bytes")
+        raise ValueError("not a valid size")
     return int(match[1]) * _BYTES_PER_UNIT[match[2]]
 
 
@@ -119,7 +119,7 @@ def one_of(words: dict[str, Any], example: str) -> OptionKind:
 
     def read(text: str) -> Any:
         if text.lower() not in by_word:
-            raise ValueError("not one of the words that are known here")
+            raise ValueError("not one of the allowed values")
         return by_word[text.lower()]
 
     return OptionKind(read, f"one of {', '.join(words)}", example)
@@ -127,7 +127,7 @@ def one_of(words: dict[str, Any], example: str) -> OptionKind:
 
 def _read_path(text: str) -> str:
     if not text.isprintable():
-        raise ValueError("has a line break or another control character")
+        raise ValueError("the path contains a line break or another control character")
     if not text.startswith("/"):
         raise ValueError("not an absolute path")
     return text
@@ -136,13 +136,15 @@ def _read_path(text: str) -> str:
 def path_kind(example: str) -> OptionKind:
     """Return the kind of absolute paths."""
     return OptionKind(
-        _read_path, "an absolute path; %(here)s is the file's directory", f"%(here)s/{example}"
+        _read_path,
+        "an absolute path (%(here)s is the directory of the configuration file)",
+        f"%(here)s/{example}",
     )
 
 
 def _read_word(text: str) -> str:
     if not re.fullmatch(r"[^\s:]+", text):
-        raise ValueError("not a single word")
+        raise ValueError("the value contains a space or a colon")
     return text
 
 
@@ -150,7 +152,7 @@ def read_names(text: str) -> tuple[str, ...]:
     """Return the words between commas, each once."""
     names = tuple(name.strip() for name in text.split(","))
     if "" in names:
-        raise ValueError("has a comma with nothing beside it")
+        raise ValueError("the list has an empty item")
     return tuple(dict.fromkeys(names))
 
 
@@ -160,9 +162,15 @@ def _read_event_host(text: str) -> str:
     except ValueError:
         raise ValueError("not an IP address") from None
     if address.is_unspecified:
-        raise ValueError("stands for all addresses, 127.0.0.1 among them, which has the events")
+        raise ValueError(
+            "a wildcard address is not allowed, because it includes 127.0.0.1, where events are "
+            "always published"
+        )
     if address == ipaddress.ip_address(EVENT_HOST):
-        raise ValueError("has the events anyway, in the clear")
+        raise ValueError(
+            "events are always published on this address, unencrypted; this option adds a second "
+            "address"
+        )
     return str(address)
 
 
@@ -179,10 +187,10 @@ _ADDRESS_LIST = OptionKind(
     "<alpha>localhost:65001",
 )
 _INTERNAL_PORT = port_kind(65001, PORT_MAX - BUS_PORT_OFFSETS[-1])
-_NAMES = OptionKind(read_names, "names of address_list, separated by commas", "alpha, beta")
+_NAMES = OptionKind(read_names, "host names from address_list, separated by commas", "alpha, beta")
 BOOLEAN = OptionKind(_read_boolean, "true or false", "true")
 _BYTE_SIZE = OptionKind(_read_byte_size, "a number of bytes, which may end in KB, MB or GB", "50MB")
-_USER = OptionKind(_read_word, "the name or the number of a user of this host", "nobody")
+_USER = OptionKind(_read_word, "the name or UID of a user on this host", "nobody")
 _EVENT_HOST = OptionKind(_read_event_host, "one IP address of this host", "192.0.2.1")
 _STATE_DIR = OptionKind(
     lambda text: None if text.lower() == NONE else _read_path(text),
@@ -191,10 +199,10 @@ _STATE_DIR = OptionKind(
 )
 _CLUSTER = OptionKind(
     read_cluster,
-    "mesh, star, or servers as nats://host:port or tls://host:port, separated by commas",
+    "mesh, star, or NATS server URLs (nats://host:port or tls://host:port) separated by commas",
     "nats://n1:4222,nats://n2:4222,nats://n3:4222",
 )
-_CLUSTER_NAME = OptionKind(read_cluster_name, "1 to 32 of a-z, 0-9, _ and -", "plant7")
+_CLUSTER_NAME = OptionKind(read_cluster_name, "1 to 32 characters from a-z, 0-9, _ and -", "plant7")
 _STARTING = one_of(dict(StartingStrategy.__members__), "LESS_LOADED")
 _CONCILIATION = one_of(dict(ConciliationStrategy.__members__), "SENICIDE")
 _LOG_LEVEL = one_of(_LOG_LEVELS, "debug")

@@ -34,19 +34,20 @@ def check(
     ] = None,
     conf: ConfOption = None,
     as_json: Annotated[
-        bool, typer.Option("--json", help="Print one JSON object instead of lines.")
+        bool, typer.Option("--json", help="Print the result as a JSON object.")
     ] = False,
 ) -> int:
     """Check a supervisord.conf for errors.
 
-    It starts nothing. It reads CONF and the files that it includes as supervisord would, and
-    prints one line for each fault, warning or remark. Each has file and line, section, option,
-    value, what is wrong, and what to do. Without CONF it looks where supervisorctl looks.
+    Reads CONF and the files that it includes in the same way as supervisord, and prints one line
+    for each error, warning or note. Each line gives the location, the problem and the fix. Without
+    CONF, the command searches the same locations as supervisorctl.
 
-    It ends with 0 when there is no fault, else with 1. A running system is not touched.
+    The exit status is 1 if there are errors, and 0 otherwise. The command starts nothing and does
+    not affect a running cluster.
     """
     if file is not None and conf is not None:
-        raise typer.BadParameter("name the file once, either as CONF or with -c CONF")
+        raise typer.BadParameter("give the file either as CONF or with -c CONF, not both")
     reading = supervisor_conf.read(conf_file.find(file if file is not None else conf))
     examination = examine(reading)
     if as_json:
@@ -61,7 +62,7 @@ def _option_lines() -> str:
     options = (*OPTIONS, *HTTP_OPTIONS)
     width = max(len(option.name) for option in options)
     lines = [f"  {option.name:{width}}  {option.help}" for option in options]
-    return "\n".join(["\b", "The options of [supvisors], all of which may be left out:", *lines])
+    return "\n".join(["\b", "Options of the [supvisors] section (all are optional):", *lines])
 
 
 check.__doc__ = f"{inspect.cleandoc(check.__doc__ or '')}\n\n{_option_lines()}"
@@ -97,9 +98,9 @@ def _print_lines(reading: ConfReading, examination: ConfFindings) -> None:
     console.print(
         Text.assemble(
             ("OK", "bold green"),
-            f": {reading.file}: address {settings.local.name}, events on "
-            f"{EVENT_HOST}:{settings.event_port}, {_plural(programs, 'program')} "
-            f"(applications: {groups})",
+            f": {reading.file}: host {settings.local.name}, events on "
+            f"{EVENT_HOST}:{settings.event_port}, {_plural(programs, 'program')} (applications: "
+            f"{groups})",
         )
     )
 
@@ -109,7 +110,9 @@ def print_findings(findings: Sequence[Finding]) -> Console:
     console = EventConsole()
     for finding in findings:
         console.print(
-            Text.assemble((f"{finding.severity}: ", STYLES[finding.severity]), str(finding.mistake))
+            Text.assemble(
+                (f"{finding.severity.label}: ", STYLES[finding.severity]), str(finding.mistake)
+            )
         )
     return console
 
@@ -127,7 +130,7 @@ def count(findings: Sequence[Finding]) -> str:
     """Return how many there are of each severity, in words."""
     severities = [finding.severity for finding in findings]
     counts = [(severities.count(severity), severity) for severity in Severity]
-    return ", ".join(_plural(count, str(severity)) for count, severity in counts if count)
+    return ", ".join(_plural(count, severity.label) for count, severity in counts if count)
 
 
 def _plural(count: int, noun: str) -> str:

@@ -19,7 +19,7 @@ from supvisors.cli.errors import CommandError
 #: The option that every command about one supervisord takes.
 ConfOption = Annotated[
     str | None,
-    typer.Option("-c", "--conf", metavar="CONF", help="The supervisord.conf to read."),
+    typer.Option("-c", "--conf", metavar="CONF", help="Path of supervisord.conf."),
 ]
 
 
@@ -45,12 +45,15 @@ def find(conf: str | None, places: Sequence[str] | None = None) -> str:
         CommandError: there is no such file.
     """
     if conf is not None and not Path(conf).is_file():
-        raise CommandError(f"{conf} is no file", "name a supervisord.conf with -c CONF")
+        raise CommandError(
+            f"{conf} is not a file",
+            "select a supervisord.conf with -c CONF",
+        )
     places = search_paths() if places is None else places
     found = conf or _first(places)
     if found is None:
-        problem = f"there is no supervisord.conf at any of {', '.join(places)}"
-        raise CommandError(problem, "name yours with -c CONF")
+        problem = f"no supervisord.conf was found; searched {', '.join(places)}"
+        raise CommandError(problem, "give its path with -c CONF")
     return found
 
 
@@ -68,7 +71,7 @@ def parse(file: str) -> Any:
         return parsed.args[0]
     except Exception:  # noqa: BLE001 - `supervisor_conf.read` meets it again, and has words for it
         return None
-    raise AssertionError("Supervisor has read a configuration without a look at its plugins")
+    raise AssertionError("Supervisor read a configuration without calling get_plugins()")
 
 
 class _StopParsingError(Exception):

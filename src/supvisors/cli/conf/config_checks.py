@@ -49,6 +49,11 @@ class Severity(StrEnum):
     WARNING = "warning"
     INFO = "info"
 
+    @property
+    def label(self) -> str:
+        """The word shown in text output. JSON output uses the value."""
+        return "error" if self is Severity.FAULT else self.value
+
 
 @dataclass(frozen=True)
 class Finding:
@@ -122,18 +127,28 @@ def _supervisors_warnings(reading: ConfReading) -> Iterator[Mistake]:
                 "include",
                 "files",
                 words.replace("No file matches via include", "no file matches"),
-                "Correct the pattern, or leave it out",
+                "Correct the pattern, or remove it",
                 value_of(reading, "include", "files"),
             )
         else:
-            yield Mistake(reading.file, None, "", "", words, "Supervisor goes on with it", "")
+            yield Mistake(
+                reading.file,
+                None,
+                "",
+                "",
+                words,
+                "This does not prevent supervisord from starting",
+                "",
+            )
 
 
 def _unreadable_files(reading: ConfReading) -> Iterator[Mistake]:
     for file in reading.files[1:]:
         if not (os.path.isfile(file) and os.access(file, os.R_OK)):
-            problem = "cannot be read, and Supervisor then leaves it out without a word"
-            yield Mistake(file, None, "", "", problem, "Allow supervisord's user to read it", "")
+            problem = "this included file cannot be read, so Supervisor silently ignores it"
+            yield Mistake(
+                file, None, "", "", problem, "Allow supervisord's user to read the file", ""
+            )
 
 
 # --- what the plugin needs -----------------------------------------------------------------
@@ -146,14 +161,14 @@ def _plugin_faults(reading: ConfReading) -> Iterator[Mistake]:
             None,
             "",
             "",
-            "Supvisors is not loaded, since its section is missing",
+            "this section is missing, so supervisord does not load Supvisors",
             f"Add two lines: [{RPC_SECTION}] and {FACTORY_LINE}",
             RPC_SECTION,
         )
     elif (value := value_of(reading, RPC_SECTION, FACTORY_OPTION)) != FACTORY:
-        problem = "this is not the factory of Supvisors"
+        problem = "this value does not load the Supvisors plugin"
         yield mistake_at(
-            reading, RPC_SECTION, FACTORY_OPTION, problem, f"Write {FACTORY_LINE}", value
+            reading, RPC_SECTION, FACTORY_OPTION, problem, f"Use {FACTORY_LINE}", value
         )
     text = value_of(reading, RPC_SECTION, access.OPTION)
     if problem := access.mistake_in(text):
@@ -165,7 +180,8 @@ def _plugin_faults(reading: ConfReading) -> Iterator[Mistake]:
             None,
             "",
             "",
-            "there is no HTTP server section, and without one Supervisor loads no plugin",
+            "there is no [unix_http_server] or [inet_http_server] section, and Supervisor loads "
+            "plugins only if it has an HTTP server",
             "Add two lines: [unix_http_server] and file = %(here)s/supervisor.sock",
             "",
         )
@@ -175,9 +191,11 @@ def _plugin_warnings(reading: ConfReading) -> Iterator[Mistake]:
     known = {option.name for option in (*OPTIONS, *HTTP_OPTIONS)}
     for section in reading.parser.sections():
         if section.startswith("rpcinterface:") and section != RPC_SECTION:
-            problem = "Supvisors is loaded under another name than supvisors"
+            problem = "this section loads the Supvisors plugin, but is not named supvisors"
             if value_of(reading, section, FACTORY_OPTION) == FACTORY:
-                yield mistake_at(reading, section, "", problem, f"Call the section [{RPC_SECTION}]")
+                yield mistake_at(
+                    reading, section, "", problem, f"Rename the section to [{RPC_SECTION}]"
+                )
     if not reading.parser.has_section(RPC_SECTION):
         return
     for option in reading.parser.options(RPC_SECTION):
@@ -185,7 +203,7 @@ def _plugin_warnings(reading: ConfReading) -> Iterator[Mistake]:
             cure = f"Move it to [{SECTION}]" if option in known else "Remove it"
             value = value_of(reading, RPC_SECTION, option)
             yield mistake_at(
-                reading, RPC_SECTION, option, "this option is not read here", cure, value
+                reading, RPC_SECTION, option, "this option is ignored in this section", cure, value
             )
 
 
@@ -196,9 +214,10 @@ def _open_servers(reading: ConfReading) -> Iterator[Mistake]:
                 reading,
                 server["section"],
                 "port",
-                "there is no password, so whoever reaches this port may start and stop programs "
-                "here, and so may any page in a browser on this host",
-                "Set username and password, or use [unix_http_server] alone",
+                "this server has no password, so anyone who can connect to the port can start "
+                "and stop programs on this host, and so can any web page that is opened in a "
+                "browser on this host",
+                "Set username and password, or use only [unix_http_server]",
                 value_of(reading, server["section"], "port"),
             )
 
@@ -209,8 +228,8 @@ def _misspelt_sections(reading: ConfReading) -> Iterator[Mistake]:
             continue
         likeness = difflib.SequenceMatcher(None, section.lower(), SECTION).ratio()
         if likeness >= LIKENESS:
-            cure = f"Write [{SECTION}], if you meant that"
-            yield mistake_at(reading, section, "", "nobody reads this section", cure)
+            cure = f"If you meant [{SECTION}], correct the name"
+            yield mistake_at(reading, section, "", "this unknown section is ignored", cure)
 
 
 def _without_keys(reading: ConfReading) -> Iterator[Mistake]:
@@ -218,9 +237,9 @@ def _without_keys(reading: ConfReading) -> Iterator[Mistake]:
         reading,
         SECTION,
         "address_list",
-        "agents talk without keys, on this machine alone: whatever runs there as root or as their "
-        "user can give orders",
-        "Run 'supvisors keys init' for each, and exchange the keys, if that is too much",
+        "the agents do not use keys, which is allowed because they all run on this machine; any "
+        "local process that runs as root or as the agents' user can send them commands",
+        "To prevent that, run 'supvisors keys init' for each agent and exchange the public keys",
     )
 
 
@@ -230,10 +249,10 @@ def _open_site(reading: ConfReading, settings: Settings | None) -> Iterator[Mist
             reading,
             SECTION,
             "directors",
-            "it is not set, so whoever is root on one host of address_list can start and stop the "
-            "programs of all, though add arguments only to those of its own host",
-            "Name the hosts that you operate the site from, for example: directors = "
-            f"{settings.addresses[0].name}, {settings.addresses[1].name}",
+            "not set, so root on any host in address_list can start and stop programs on every "
+            "host (but can pass extra arguments only to programs on its own host)",
+            "To restrict this, list the hosts from which you operate the cluster, for example: "
+            f"directors = {settings.addresses[0].name}, {settings.addresses[1].name}",
         )
 
 
@@ -244,10 +263,10 @@ def _large_site(reading: ConfReading, settings: Settings | None) -> Iterator[Mis
             reading,
             SECTION,
             "address_list",
-            f"every agent hears all {count - 1} others at each tick, and such a mesh is made for "
-            "up to 300 addresses",
-            "For more, name directors, and write cluster = star or NATS servers there: see "
-            "docs/large-clusters.md",
+            f"in a mesh, each agent receives a heartbeat from all {count - 1} other hosts in "
+            "every tick_period, which is designed for up to 300 hosts",
+            "For a larger cluster, set directors, and set cluster = star or cluster = NATS "
+            "server URLs; see docs/large-clusters.md",
         )
 
 
@@ -257,6 +276,6 @@ def _own_program(reading: ConfReading) -> Iterator[Mistake]:
             reading,
             PROGRAM_SECTION,
             "",
-            "the agent is started as this section says, not as Supvisors would start it",
-            "Remove the section, unless you mean to",
+            "this section replaces the built-in program definition of the Supvisors agent",
+            "Remove the section unless you want to customize how the agent is started",
         )

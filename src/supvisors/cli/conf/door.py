@@ -53,18 +53,24 @@ def _without_effect(reading: ConfReading, settings: Settings | None) -> Iterator
     options = [name for name in reading.collected.options if name.startswith(HTTP_PREFIX)]
     hooks = [name for name in reading.door if name != SECTION]
     if "http_port" not in options:
-        problem, cure = "it has no effect without the HTTP door", f"Set http_port in [{SECTION}]"
+        problem, cure = (
+            "this has no effect because the Supvisors HTTP server is not enabled",
+            f"Set http_port in [{SECTION}]",
+        )
         for section, option in [*((SECTION, o) for o in options), *((h, "") for h in hooks)]:
             yield mistake_at(
                 reading, section, option, problem, cure, value_of(reading, section, option)
             )
     elif hooks and settings is not None and not (settings.state_dir and settings.journal_max_mb):
-        problem = "without a journal, hooks miss what happens while the door is down"
+        problem = (
+            "the event journal is disabled, so hooks miss events that occur while the HTTP "
+            "server is down"
+        )
         yield mistake_at(
-            reading, hooks[0], "", problem, "Set state_dir, and journal_max_mb above 0"
+            reading, hooks[0], "", problem, "Set state_dir, and set journal_max_mb to more than 0"
         )
     for section in reading.parser.sections():
         kind = section.partition(":")[0].lower()
         if kind.startswith("sup") and "hook" in kind and section not in hooks:
-            cure = f"Write [{HOOK_PREFIX}NAME], if you meant a hook"
-            yield mistake_at(reading, section, "", "nobody reads this section", cure)
+            cure = f"If this is a hook, rename the section to [{HOOK_PREFIX}NAME]"
+            yield mistake_at(reading, section, "", "this unknown section is ignored", cure)

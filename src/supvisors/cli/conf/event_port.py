@@ -20,30 +20,33 @@ from supvisors.client import Curve
 from supvisors.config import OPTIONS, Option
 from supvisors.shared.plain_text import printable
 
-HostOption = Annotated[str, typer.Option(metavar="H", help="Where they are published.")]
+HostOption = Annotated[str, typer.Option(metavar="H", help="Host that publishes the events.")]
 PortOption = Annotated[
     int | None,
-    typer.Option(
-        metavar="P", min=1, max=65535, help="The event port; else the event_port of CONF."
-    ),
+    typer.Option(metavar="P", min=1, max=65535, help="Event port. Defaults to event_port in CONF."),
 ]
 ServerKeyOption = Annotated[
     str | None,
     typer.Option(
         metavar="K",
-        help="With --key: the public key of host H, as 'supvisors keys show' prints it there.",
+        help=(
+            "Public key of host H, as printed by 'supvisors keys show' on that host. "
+            "Requires --key."
+        ),
     ),
 ]
 KeyOption = Annotated[
     str | None,
     typer.Option(
         metavar="FILE",
-        help="For the event_host of another host: this client's secret key, "
-        "made by 'supvisors keys client make'.",
+        help=(
+            "File with this client's secret key, for connecting to the event_host of another "
+            "host. Create it with 'supvisors keys client make'."
+        ),
     ),
 ]
 SecondsOption = Annotated[
-    float | None, typer.Option(metavar="S", min=0, help="End after S seconds.")
+    float | None, typer.Option(metavar="S", min=0, help="Exit after S seconds.")
 ]
 
 
@@ -76,18 +79,28 @@ def curve_of(server_key: str | None, file: str | None) -> Curve | None:
         given, missing = (
             ("--key", "--server-key") if file is not None else ("--server-key", "--key")
         )
-        raise CommandError(f"{given} needs {missing}", "give both, or none on the host itself")
+        raise CommandError(
+            f"{given} needs {missing}",
+            "give both options to connect to another host, or neither to connect locally",
+        )
     try:
         return Curve.load(server_key, file)
     except PermissionError as error:
-        cure = f"let it be yours alone: 'chmod 600 {file}'; if others had access, make a new key"
+        cure = (
+            f"the key file must be accessible only to you: run 'chmod 600 {file}', and create a "
+            "new key if other users could read this one"
+        )
         raise CommandError(f"{file}: {error.strerror}", cure) from error
     except OSError as error:
         problem = f"{file}: {error.strerror}"
-        raise CommandError(problem, "'supvisors keys client make FILE' makes one") from error
+        raise CommandError(
+            problem, "create a key file with 'supvisors keys client make FILE'"
+        ) from error
     except ValueError as error:
-        cure = "give --server-key what 'supvisors keys show' prints on that host"
-        raise CommandError(f"{file} with {server_key!r}: {error}", cure) from error
+        cure = "use the key that 'supvisors keys show' prints on that host as --server-key"
+        raise CommandError(
+            f"cannot use the key file {file} with the server key {server_key!r}: {error}", cure
+        ) from error
 
 
 def default_port() -> int:

@@ -45,8 +45,10 @@ class KeyTarget:
             try:
                 make_for(owner, directory)
             except OSError as error:
-                problem = f"{directory} cannot be made ({error.strerror})"
-                raise CommandError(problem, "make it, and give it to the agent's user") from error
+                problem = f"cannot create the directory {directory} ({error.strerror})"
+                raise CommandError(
+                    problem, "create it and make the agent's user its owner"
+                ) from error
         with as_command_error(), acting_as(owner):
             yield self.store
 
@@ -77,8 +79,8 @@ def site_of(conf: str | None, kept: str = "keys") -> KeyTarget:
     file, settings = settings_in(conf)
     if settings.state_dir is None:
         raise CommandError(
-            f"{file}: [supvisors] state_dir is none, and {kept} lie there",
-            "write an absolute path, for example: state_dir = %(here)s/state",
+            f"{file}: [supvisors] state_dir is none, so there is no directory to store {kept} in",
+            "set it to an absolute path, for example: state_dir = %(here)s/state",
         )
     return KeyTarget(settings, KeyStore(settings.state_dir))
 

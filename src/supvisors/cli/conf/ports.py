@@ -53,8 +53,11 @@ def examine_ports(
         if error.errno == errno.EADDRINUSE:
             warnings += port_taken(reading, section, "port", server["host"], server["port"])
         else:
-            problem = f"supervisord cannot open it, and does not start ({error.strerror})"
-            cure = "Write an IPv4 address of this host, for example: port = 127.0.0.1:9001"
+            problem = (
+                "supervisord will not start because it cannot listen on this address "
+                f"({error.strerror})"
+            )
+            cure = "Use an IPv4 address of this host, for example: port = 127.0.0.1:9001"
             faults.append(mistake_at(reading, section, "port", problem, cure, value))
     if event_port is not None:
         error = _error_of(EVENT_HOST, event_port)
@@ -95,14 +98,12 @@ def _socket_file(reading: ConfReading, server: Mapping[str, Any]) -> Iterator[Mi
     directory = os.path.dirname(file)
     if not os.path.isdir(directory):
         problem = (
-            f"supervisord cannot make it, and does not start: there is no directory {directory}"
+            f"supervisord will not start because the socket's directory {directory} does not exist"
         )
-        cure = "Make that directory, or correct the path"
+        cure = "Create the directory, or correct the path"
     elif len(os.fsencode(file)) > SOCKET_NAME_BYTES_MAX:
-        problem = (
-            "supervisord cannot make it, and does not start: the path is too long for a socket"
-        )
-        cure = f"Write one of {SOCKET_NAME_BYTES_MAX} bytes at most"
+        problem = "supervisord will not start because the path is too long for a socket"
+        cure = f"Use a path of at most {SOCKET_NAME_BYTES_MAX} bytes"
     else:
         return
     yield mistake_at(reading, server["section"], "file", problem, cure, file)
@@ -115,11 +116,15 @@ def port_taken(
     where = f"{host}:{port}"
     is_own = _is_own(reading.pidfile, port)
     if is_own is None:
-        problem = f"{where} is in use at this moment"
-        cure = "Choose another port, unless it is this very supervisord that uses it"
+        problem = (
+            f"{where} is currently in use, and you lack the permission to see by which process"
+        )
+        cure = "Choose another port, unless this supervisord is the one that uses it"
     elif not is_own:
-        problem = f"another process listens on {where} at this moment"
-        cure = f"Choose another port, or end that process: 'ss -ltnp sport = :{port}'"
+        problem = f"another process is listening on {where}"
+        cure = (
+            f"Choose another port, or stop that process (find it with 'ss -ltnp sport = :{port}')"
+        )
     else:
         return
     yield mistake_at(reading, section, option, problem, cure, value_of(reading, section, option))

@@ -183,23 +183,30 @@ def _moving_state_dir(reading: ConfReading, settings: Settings) -> Iterator[Mist
         return
     if "state_dir" in reading.collected.options:
         link = stable_path(os.path.join(settings.state_dir, "any")).link
-        cause = f"it is inside the release that {link} selects" if link else ""
+        cause = (
+            f"this directory is inside the release that the symbolic link {link} points to"
+            if link
+            else ""
+        )
     else:
         conf = os.path.abspath(reading.file)
         stable = stable_path(conf)
         may_move = not stable.link and stable.path != conf
         link = os.path.dirname(conf)
-        cause = f"its default depends on a symbolic link in {link}" if may_move else ""
+        cause = f"the default directory depends on a symbolic link in {link}" if may_move else ""
     if cause:
-        problem = f"{cause}, so keys and stopped programs are forgotten when that link is moved"
+        problem = (
+            f"{cause}, so the keys and the record of stopped programs are lost when the link "
+            "changes"
+        )
         fix = "Set state_dir to a directory that stays the same across deployments"
         yield mistake_at(reading, SECTION, "state_dir", problem, fix, settings.state_dir)
 
 
 def _missing_log_directory(reading: ConfReading, settings: Settings) -> Iterator[Mistake]:
     if settings.logfile and not os.path.isdir(os.path.dirname(settings.logfile)):
-        problem = f"there is no directory {os.path.dirname(settings.logfile)}"
-        cure = "Make that directory, or correct the path"
+        problem = f"the directory {os.path.dirname(settings.logfile)} does not exist"
+        cure = "Create the directory, or correct the path"
         yield mistake_at(reading, SECTION, "logfile", problem, cure, settings.logfile)
 
 
@@ -229,10 +236,11 @@ def _restarted(reading: ConfReading, rules: SiteRules) -> Iterator[Mistake]:
         if rules.is_managed(group) and meant is not None:
             value = value_of(reading, section, "autorestart")
             problem = (
-                f"the rules say {meant.value} when this program fails, and supervisord starts it "
-                "again by itself: the rule acts only when supervisord has given up"
+                f"the rules specify {meant.value} when this program fails, but supervisord "
+                "restarts the program itself, so the rule applies only after supervisord has "
+                "given up"
             )
-            cure = "Write autorestart = false, unless you mean that"
+            cure = "Set autorestart = false to apply the rule on the first failure"
             yield mistake_at(reading, section, "autorestart" if value else "", problem, cure, value)
 
 
@@ -241,8 +249,8 @@ def _autostarted(reading: ConfReading, rules: SiteRules) -> Iterator[Mistake]:
         if rules.is_managed(group):
             value = value_of(reading, section, "autostart")
             problem = (
-                f"the rules name {group}, and supervisord starts this program by itself, on "
-                "every host and out of its turn"
+                f"the rules file manages {group}, but supervisord also starts this program "
+                "itself, on every host and regardless of the start sequence"
             )
             option = "autostart" if value else ""
-            yield mistake_at(reading, section, option, problem, "Write autostart = false", value)
+            yield mistake_at(reading, section, option, problem, "Set autostart = false", value)

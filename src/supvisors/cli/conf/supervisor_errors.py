@@ -42,35 +42,42 @@ class Cure:
 
 #: The first one that fits holds.
 CURES: Final = (
-    Cure(r"supvisors.* cannot be resolved within \[ctl", f"Write {CTL_LINE}", CTL_OPTION),
-    Cure(f"does not specify a {CTL_OPTION}", f"Write {CTL_LINE}, or leave it out", CTL_OPTION),
-    Cure("supvisors.* cannot be resolved", f"Write {FACTORY_OPTION} = {FACTORY}", FACTORY_OPTION),
-    Cure("cannot be resolved", "Correct its spelling, or install it where Supervisor is"),
+    Cure(r"supvisors.* cannot be resolved within \[ctl", f"Use {CTL_LINE}", CTL_OPTION),
+    Cure(f"does not specify a {CTL_OPTION}", f"Add {CTL_LINE}, or remove the section", CTL_OPTION),
+    Cure("supvisors.* cannot be resolved", f"Use {FACTORY_OPTION} = {FACTORY}", FACTORY_OPTION),
+    Cure(
+        "cannot be resolved",
+        "Correct the spelling, or install the module in Supervisor's Python environment",
+    ),
     Cure("does not specify a command", "Add a line such as: command = /usr/bin/program", "command"),
-    Cure(f"does not specify a {FACTORY_OPTION}", "Add that line", FACTORY_OPTION),
-    Cure("process_num", "Write process_name = %(program_name)s_%(process_num)02d", "process_name"),
-    Cure("invalid literal for int", "Write a whole number; a size may end in KB, MB or GB"),
-    Cure("not a valid boolean", "Write true or false"),
-    Cure("'autorestart'", "Write true, false or unexpected"),
-    Cure("logging level", "Write critical, error, warn, info, debug, trace or blather"),
-    Cure("directory", "Make that directory, or correct the path"),
-    Cure("Invalid user", "Write a user that exists on this host, or make that one"),
-    Cure("Invalid name", "Leave out blanks, colons and slashes"),
-    Cure("signal", "Write the name of a signal, such as TERM"),
-    Cure("exit codes", "Write numbers from 0 to 255, separated by commas"),
-    Cure("key/value", 'Write pairs such as NAME="value", separated by commas', "environment"),
-    Cure("octal|chmod", "Write an octal number, such as 0700"),
-    Cure("sockchown", "Write user:group", "chown"),
-    Cure("port number|port value", "Write a port, such as 127.0.0.1:9001", "port"),
+    Cure(f"does not specify a {FACTORY_OPTION}", "Add this option to the section", FACTORY_OPTION),
+    Cure("process_num", "Set process_name = %(program_name)s_%(process_num)02d", "process_name"),
+    Cure("invalid literal for int", "Use a whole number; a size may end in KB, MB or GB"),
+    Cure("not a valid boolean", "Use true or false"),
+    Cure("'autorestart'", "Use true, false or unexpected"),
+    Cure("logging level", "Use critical, error, warn, info, debug, trace or blather"),
+    Cure("directory", "Create the directory, or correct the path"),
+    Cure("Invalid user", "Use a user that exists on this host, or create this user"),
+    Cure("Invalid name", "Remove spaces, colons and slashes from the name"),
+    Cure("signal", "Use the name of a signal, such as TERM"),
+    Cure("exit codes", "Use numbers from 0 to 255, separated by commas"),
+    Cure("key/value", 'Use pairs such as NAME="value", separated by commas', "environment"),
+    Cure("octal|chmod", "Use an octal number, such as 0700"),
+    Cure("sockchown", "Use the form user:group", "chown"),
+    Cure("port number|port value", "Use an address and port, such as 127.0.0.1:9001", "port"),
     Cure("no file value", "Add a line such as: file = %(here)s/supervisor.sock", "file"),
-    Cure("incomplete authentication", "Write both username and password, or neither"),
-    Cure("names unknown", "Add that section, or leave its name out", "programs"),
+    Cure("incomplete authentication", "Set both username and password, or neither"),
+    Cure("names unknown", "Add the missing section, or remove its name from the list", "programs"),
     Cure('"events" line', "Add a line such as: events = PROCESS_STATE", "events"),
-    Cure("Unknown event type", "Write a name from Supervisor's list of event types", "events"),
+    Cure(
+        "Unknown event type",
+        "Use one of the event types listed in Supervisor's documentation",
+        "events",
+    ),
     Cure("not include supervisord section", "Add a line: [supervisord]"),
     Cure("no files setting", "Add a line such as: files = conf.d/*.conf", "files"),
     Cure("codec can't decode", "Save the file as UTF-8"),
-    Cure("", "Correct it: supervisord does not start with it"),
+    Cure("", "Correct this error; it prevents supervisord from starting"),
 )
 
 _QUOTED = re.compile(r"""(['"])(.+?)\1""")
@@ -123,8 +130,8 @@ def _unexpanded_option(
 
 def _unreadable_lines(error: configparser.ParsingError) -> list[Mistake]:
     if isinstance(error, configparser.MissingSectionHeaderError):
-        problem = f"the line {error.line.strip()!r} stands before the first section"
-        cure = "Put a line [supervisord] above it"
+        problem = f"the line {error.line.strip()!r} comes before the first section header"
+        cure = "Add a section header such as [supervisord] above it"
         return [Mistake(error.source, error.lineno, "", "", problem, cure, "")]
     return [
         Mistake(
@@ -132,8 +139,8 @@ def _unreadable_lines(error: configparser.ParsingError) -> list[Mistake]:
             number,
             "",
             "",
-            f"the line {_as_written(line)!r} is neither a section nor an option",
-            "Write option = value",
+            f"the line {_as_written(line)!r} is neither a section header nor an option",
+            "Use the form option = value",
             "",
         )
         for number, line in error.errors
