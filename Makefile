@@ -8,6 +8,7 @@ unexport PYTHONDONTWRITEBYTECODE
 BIN := .venv/bin
 RUN := .venv/.ready-to-run
 DEV := .venv/.ready-to-develop
+VENV_4_2 := build/venv-supervisor-4.2
 SETUP := tools/setup.sh
 # Maven's download cache, and the expected checksums of the downloads.
 M2 ?= $(HOME)/.m2/repository
@@ -20,10 +21,10 @@ PARALLEL := $(BIN)/pytest --numprocesses $(shell expr 2 \* $(CORES) + 1) \
 TEST := $(BIN)/python -m tests.runner
 
 .DEFAULT_GOAL := help
-.PHONY: help demo check form types fast setup test test-python test-java test-cpp test-interop test-browser test-netns test-tools test-extended smoke-conda coverage lint-workflows page screenshots live live-long scenarios events-long soak fuzz chaos sim bench thousand lock lock-java fmt dist fuzz-java fuzz-cpp changelog-draft changelog clean
+.PHONY: help demo check form types fast setup test test-python test-java test-cpp test-interop test-browser test-netns test-tools test-extended test-supervisor-4.2 smoke-conda coverage lint-workflows page screenshots live live-long scenarios events-long soak fuzz chaos sim bench thousand lock lock-java fmt dist fuzz-java fuzz-cpp changelog-draft changelog clean
 
 help:  ## list the targets
-	@awk -F ':.*## ' '/^[a-z-]+:.*## / { printf "  make %-16s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
+	@awk -F ':.*## ' '/^[a-z0-9.-]+:.*## / { printf "  make %-19s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
 
 demo: $(RUN)  ## start a demo cluster of three hosts with its web UI: ARGS="--open"
 	@$(BIN)/supvisors demo $(ARGS)
@@ -43,7 +44,8 @@ fast: $(DEV)  ## run the quick tests, which start no supervisord
 
 setup:  ## install the test tools, as far as your permissions allow (`make test` does this too)
 	@$(MAKE) --no-print-directory --jobs=4 \
-	  setup-python setup-java setup-go setup-http setup-cpp setup-page setup-net setup-top setup-nats
+	  setup-python setup-java setup-go setup-http setup-cpp setup-page setup-net setup-top setup-nats \
+	  setup-supervisor
 
 # A tool that cannot be installed does not stop the run: the test runner reports it as missing.
 setup-%:
@@ -53,7 +55,7 @@ setup-%:
 setup-python: $(DEV)
 	@test -d tests/live/__pycache__ || $(BIN)/pytest --collect-only --quiet >/dev/null || true
 
-setup-http: $(DEV)
+setup-http setup-supervisor: $(DEV)
 
 # This first build overlaps with the other downloads. The tests rebuild the jars if they are
 # missing or out of date, and report any build error.
@@ -82,11 +84,16 @@ test-browser: setup-python setup-page setup-net  ## test the web UI in Chromium;
 test-netns: setup-python setup-net  ## run the tests in network namespaces (needs root)
 	@$(TEST) --part netns $(ARGS)
 
-test-tools: setup-python setup-http setup-top setup-nats setup-go  ## run the tests that use tmux, curl, nginx, Prometheus and other programs
+test-tools: setup-python setup-http setup-top setup-nats setup-go setup-supervisor  ## run the tests that use tmux, curl, nginx, Prometheus and other programs
 	@$(TEST) --part tools $(ARGS)
 
 test-extended: setup-python  ## run the longest scenarios and the mutants, which also need only Python
 	@$(TEST) --part extended $(ARGS)
+
+test-supervisor-4.2: $(VENV_4_2)/.ready setup-net  ## run the tests with real supervisords on Supervisor 4.2.5
+	@SUPVISORS_EXPECTED_SUPERVISOR=4.2.5 $(VENV_4_2)/bin/python -m tests.runner \
+	  --logs build/test-logs/supervisor-4.2 --part python --part extended --part netns \
+	  $(or $(ARGS),tests/plugin tests/live tests/web tests/cli tests/docs)
 
 smoke-conda:  ## run a live smoke test on conda-forge's Pythons (needs micromamba): VERSIONS="3.13 newest"
 	@sh tools/smoke_conda.sh $(or $(VERSIONS),3.12 3.13 newest)
@@ -200,6 +207,10 @@ clean:  ## remove all generated files, including .venv
 # Install once, and again when a prerequisite changes. The development set-up includes the other.
 $(RUN): pyproject.toml $(SETUP)
 	@sh $(SETUP) run
+	@touch $@
+
+$(VENV_4_2)/.ready: pyproject.toml $(SETUP)
+	@sh $(SETUP) dev-4.2 $(VENV_4_2)
 	@touch $@
 
 $(DEV): pyproject.toml $(SETUP)

@@ -12,6 +12,8 @@
 #   setup.sh nats  Debian's nats-server, to test a server that is too old
 #   setup.sh go    an event subscriber built with go-zeromq (needs Go)
 #   setup.sh zmq41 libzmq 4.1.6, built from the sources in pyzmq 16.0.2 (needs g++)
+#   setup.sh supervisor   Supervisor 4.2.5 in build/peers, for one test of `make test`
+#   setup.sh dev-4.2 DIR  like dev, but in DIR and with Supervisor 4.2.5
 #
 # Debian packages are installed only if they are missing and the user is root. If a tool cannot be
 # installed, the script prints one line. tests/runner/requirements.py decides which tests can run.
@@ -156,6 +158,18 @@ install_openapi_tools() {
         openapi-python-client==0.29.1 openapi-spec-validator==0.9.0
 }
 
+# The oldest supported Supervisor. It imports pkg_resources, which setuptools 80.9 warns about at
+# every start and later versions do not contain.
+SUPERVISOR_4_2="supervisor==4.2.5 setuptools==80.8.0"
+
+install_old_supervisor() {
+    [ ! -e "$PEERS/supervisor-4.2/supervisor/version.txt" ] || return 0
+    say "installing Supervisor 4.2.5 into $PEERS/supervisor-4.2"
+    # shellcheck disable=SC2086
+    "$VENV/bin/python" -m pip install --quiet --disable-pip-version-check --no-compile \
+        --no-warn-conflicts --target "$PEERS/supervisor-4.2" $SUPERVISOR_4_2
+}
+
 install_page_tools() {
     ! cmp -s page/package-lock.json page/node_modules/.installed || return 0
     node -e 'process.exit(+(process.version.localeCompare("v20.19", "en", { numeric: true }) < 0))' \
@@ -168,6 +182,12 @@ install_page_tools() {
 case ${1:-} in
 run) install '.[http,top]' ;;
 dev) install '.[http,top,nats,dev]' --no-compile ;; # most files of the tools are never imported
+dev-4.2)
+    VENV=$2
+    # shellcheck disable=SC2086
+    install '.[http,top,nats,dev]' --no-compile $SUPERVISOR_4_2
+    ;;
+supervisor) install_old_supervisor || say "could not install Supervisor 4.2.5" ;;
 cpp)
     packages="g++ cmake make pkg-config libzmq3-dev cppzmq-dev nlohmann-json3-dev doctest-dev"
     # shellcheck disable=SC2086
@@ -198,5 +218,5 @@ top) ensure tmux tmux ;;
 nats) unpack nats usr/sbin/nats-server nats-server || say "could not download Debian's nats-server" ;;
 go) make_gozeromq || say "could not build the go-zeromq subscriber, which needs Go" ;;
 zmq41) make_libzmq41 || say "could not build libzmq 4.1, which needs g++" ;;
-*) fail "usage: setup.sh run | dev | cpp | java | net | http | page | top | nats | go | zmq41" ;;
+*) fail "usage: setup.sh run | dev | cpp | java | net | http | page | top | nats | go | zmq41 | supervisor | dev-4.2 DIR" ;;
 esac

@@ -47,6 +47,17 @@ jobs:
       - uses: actions/checkout@v5
       - run: make test-python
 
+  supervisor-4-2:
+    name: test-supervisor-4.2
+    runs-on: ubuntu-24.04
+    timeout-minutes: 45
+    container:
+      image: python:3.11-bookworm
+      options: --privileged --init
+    steps:
+      - uses: actions/checkout@v5
+      - run: make test-supervisor-4.2
+
   part:
     name: test-${{ matrix.part }}
     runs-on: ubuntu-24.04

@@ -27,8 +27,8 @@ REGISTRY = re.compile(
     re.I,
 )
 
-_TARGET = re.compile(r"^([a-z-]+):", re.M)
-_MAKE = re.compile(r"\bmake ([a-z][a-z-]*)")
+_TARGET = re.compile(r"^([a-z-]+(?:\d\.\d)?):", re.M)
+_MAKE = re.compile(r"\bmake ([a-z][a-z-]*(?:\d\.\d)?)")
 #: Links within the tree.
 _LINK = re.compile(r"\]\((?!https?:)([^)\s]+)\)")
 _BLOCK = re.compile(r"^```.*?^```$", re.M | re.S)

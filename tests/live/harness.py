@@ -46,6 +46,9 @@ START_S = 0.04
 #: Environment variable by which the processes of a site are found.
 MARK = "SUPVISORS_LIVE_SITE"
 
+#: If set, a test fails when its supervisord has another version. See `make test-supervisor-4.2`.
+EXPECTED_SUPERVISOR = os.environ.get("SUPVISORS_EXPECTED_SUPERVISOR")
+
 BASE = """
 [unix_http_server]
 file = %(here)s/supervisor.sock
@@ -290,9 +293,11 @@ class Site:
         if self._process.poll() is not None:
             raise AssertionError(f"supervisord ended: {self._process.returncode}\n{self.log()}")
         try:
-            return bool(self.rpc().supervisor.getState())
+            version = self.rpc().supervisor.getSupervisorVersion()
         except (OSError, Fault):  # the fault says that it reloads
             return False
+        assert EXPECTED_SUPERVISOR in (None, version), f"supervisord has version {version}"
+        return True
 
     def _agent_answers(self) -> bool:
         try:

@@ -22,6 +22,7 @@ ROOT = Path(__file__).parents[2]
 #: `make setup` unpacks or builds third-party programs here instead of installing them.
 PEERS = ROOT / "build" / "peers"
 OLD_NATS_SERVER = PEERS / "nats/usr/sbin/nats-server"
+OLD_SUPERVISOR = PEERS / "supervisor-4.2"
 AXE = ROOT / "page/node_modules/axe-core/axe.min.js"
 
 PARTS = ("python", "java", "cpp", "interop", "browser", "netns", "tools", "extended")
@@ -200,6 +201,9 @@ REQUIREMENTS = {
     ),
     "old-nats-server": Requirement(
         "tools", _has_old_nats_server, "run 'make setup' on Debian 12, which has NATS 2.9"
+    ),
+    "supervisor-4.2": Requirement(
+        "tools", (OLD_SUPERVISOR / "supervisor/version.txt").exists, "run 'make setup'"
     ),
     "go-zeromq": Requirement("tools", _programs("gozeromq"), "install Go, then run 'make setup'"),
     "libzmq-4.1": Requirement(

@@ -29,6 +29,7 @@ from supvisors.plugin.rpc.access import INET, UNIX, RpcAccess, read_access
 from supvisors.plugin.rpc.callers import note_server
 from supvisors.plugin.rpc.forwarding import PendingCalls
 from supvisors.plugin.runtime_directory import RuntimeDirectory
+from supvisors.plugin.stale_descriptors import unregister_stale_descriptors
 from supvisors.plugin.tap.orphans import Takeover
 from supvisors.plugin.tap.ring import TAP_VERSION
 from supvisors.plugin.tap.server import CommandConnection, StreamOrigin, TapListener
@@ -126,6 +127,7 @@ class Assembly:
         )
         # from here on supervisord closes it, whatever becomes of the rest
         supervisord.options.httpservers.append((SERVER_CONFIG, listener))
+        self._guard.wrap(unregister_stale_descriptors, None)(self._guard, supervisord)
         self._guard.wrap(wakeups.open, None)(supervisord.options.poller, socket_map)
         self._listener, self._socket_map = listener, socket_map
         self._guard.wrap(self._witness.begin, None)(socket_map)
