@@ -50,5 +50,5 @@ def test_a_cluster_is_refused_without_its_server_or_its_extra(
     with pytest.raises(CommandError, match=r"needs the program nats-server: install 2\.11"):
         demo.demo(cluster=True)
     monkeypatch.setitem(sys.modules, "nkeys", None)
-    with pytest.raises(CommandError, match=r"pip install 'supvisors\[nats\]'"):
+    with pytest.raises(CommandError, match=r"-m pip install 'nats-py.*' 'nkeys"):
         demo.demo(cluster=True)

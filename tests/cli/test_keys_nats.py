@@ -126,5 +126,6 @@ def test_only_a_new_key_needs_the_extra(tmp_path: Path) -> None:
     assert "these directors have no line, and are shut out: alpha" in done.stderr
     done = run_in_new_interpreter("keys", "nats", "--init", "-c", conf, PYTHONPATH=without)
     assert (done.returncode, done.stdout) == (1, "")
-    assert "pip install 'supvisors[nats]'" in done.stderr
+    assert "-m pip install 'nats-py" in done.stderr
+    assert "'nkeys" in done.stderr
     assert not (tmp_path / "nats.nk").exists()

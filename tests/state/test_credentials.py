@@ -63,4 +63,5 @@ def test_without_the_extra_the_cure_is_to_install_it() -> None:
         "from tests.state.test_credentials import faults; print(faults('nats://127.0.0.1'))"
     )
     said = subprocess.check_output([sys.executable, "-c", program], text=True, timeout=120)
-    assert "the engine for NATS needs nats. Run \"pip install \\'supvisors[nats]\\'\"" in said
+    assert "not installed: nats. " in said
+    assert f"{sys.executable} -m pip install \\'nats-py" in said

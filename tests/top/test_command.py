@@ -48,7 +48,7 @@ def test_without_the_extra_it_names_the_cure() -> None:
     """It also shows that the command is loaded without Textual."""
     program = "import sys; sys.modules['textual'] = None; from supvisors.cli import main; main()"
     done = subprocess.run([sys.executable, "-c", program, "top"], capture_output=True, text=True)
-    check_one_line(done, 1, "pip install 'supvisors[top]'")
+    check_one_line(done, 1, f"{sys.executable} -m pip install 'textual")
 
 
 def test_without_a_terminal_it_names_the_cure() -> None:

@@ -61,7 +61,7 @@ def test_without_the_extra_the_cure_is_named(fresh: Host) -> None:
     fresh.site.module_path("sitecustomize.py").write_text(hidden)
     fresh.write()
     fresh.site.start()
-    cure = "pip install 'supvisors[http]'"
+    cure = f"{sys.executable} -m pip install 'h11"
     assert cure in fresh.site.wait_state(DOOR, "FATAL")["spawnerr"]
     path = fresh.site.environment["PYTHONPATH"]
     assert cure in run_in_new_interpreter("check", fresh.site.conf, PYTHONPATH=path).stdout

@@ -17,6 +17,7 @@ from typing import TYPE_CHECKING, Final
 
 from supvisors.agent.startup import StartupError
 from supvisors.model import ProcessInfo
+from supvisors.shared.installation import extra_hint
 
 if TYPE_CHECKING:
     from supvisors.system.statistics import UsageMeter
@@ -58,7 +59,7 @@ class LocalStatistics:
         outcome = done.pop().result() if done else TimeoutError("the measurement hangs")
         if isinstance(outcome, ImportError):
             raise StartupError(
-                f"{where} without psutil: run \"pip install 'supvisors[http]'\" there"
+                f"{where} because psutil is not installed: on that host, {extra_hint('http')}"
             )
         if isinstance(outcome, Exception):
             raise StartupError(f"{where} ({outcome}): look at its /proc and its disks")

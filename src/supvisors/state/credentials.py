@@ -18,6 +18,7 @@ from urllib.parse import urlsplit
 
 from supvisors.config import AddressEntry, Mistake, Settings, Where, leaves_loopback
 from supvisors.shared.files import read_whole
+from supvisors.shared.installation import extra_hint
 
 LIBRARIES: Final = ("nats", "nkeys")
 SEED: Final = re.compile(rb"^SU[A-Z2-7]{56}\s*$", re.M)
@@ -33,8 +34,8 @@ def hub_faults(settings: Settings, where: Where) -> Iterator[Mistake]:
 
     servers = ",".join(settings.servers)
     if missing := [name for name in LIBRARIES if importlib.util.find_spec(name) is None]:
-        problem = f"the engine for NATS needs {', '.join(missing)}"
-        yield mistake("cluster", servers, problem, "Run \"pip install 'supvisors[nats]'\"")
+        problem = f"NATS mode requires Python packages that are not installed: {', '.join(missing)}"
+        yield mistake("cluster", servers, problem, f"To add them, {extra_hint('nats')}")
     hosts = [urlsplit(server).hostname or "" for server in settings.servers]
     is_far = any(leaves_loopback(AddressEntry(host, host)) for host in hosts)
     if is_far and settings.cluster_credentials is None and settings.cluster_cert is None:

@@ -23,6 +23,7 @@ from supvisors.config.hooks import HookSettings, parse_hook
 from supvisors.config.http import HttpSettings, parse_http
 from supvisors.config.mistake import SECTION
 from supvisors.shared.files import opened
+from supvisors.shared.installation import extra_hint
 
 LIBRARIES: Final = ("starlette", "uvicorn", "h11", "wsproto", "prometheus_client")
 BACKLOG: Final = 1024
@@ -79,8 +80,8 @@ def read_http(section: ConfSection) -> HttpSettings:
     settings = parse_http(section.options, section.problems, section.where)
     missing = [name for name in LIBRARIES if importlib.util.find_spec(name) is None]
     if missing and settings.port is not None:
-        problem = f"the door needs {', '.join(missing)}"
-        cure = "Run \"pip install 'supvisors[http]'\", then 'supervisorctl start supvisors_http'"
+        problem = f"the HTTP server requires packages that are not installed: {', '.join(missing)}"
+        cure = f"First {extra_hint('http')}, then run 'supervisorctl start supvisors_http'"
         raise section.error("http_port", problem, cure)
     return settings
 

@@ -29,6 +29,7 @@ from supvisors.config import Settings
 from supvisors.config.addresslist import is_name
 from supvisors.shared.exposure import exposed
 from supvisors.shared.files import read_whole
+from supvisors.shared.installation import extra_hint
 from supvisors.state.credentials import FILE_BYTES_MAX, SEED
 
 _AGAIN: Final = collect_hint("supvisors keys nats --init")
@@ -98,7 +99,8 @@ def _own_key(conf: str, settings: Settings) -> str:
             found = SEED.search(read_whole(os.path.realpath(path), FILE_BYTES_MAX))
         return public_nkey(found[0].strip() if found else b"")
     except ImportError as error:
-        raise CommandError("a key needs nkeys", "run \"pip install 'supvisors[nats]'\"") from error
+        problem = "creating or reading a NATS key requires nkeys, which is not installed"
+        raise CommandError(problem, extra_hint("nats")) from error
     except ValueError as error:
         cure = "it is never overwritten, so remove it or name another file"
         raise CommandError(f"{path} has no nkey seed of a user", cure) from error

@@ -28,6 +28,7 @@ from supvisors.cli.conf.event_port import (
 from supvisors.cli.errors import CommandError
 from supvisors.cli.remote.server import Server, find_server
 from supvisors.config import EVENT_HOST
+from supvisors.shared.installation import extra_hint
 from supvisors.top.agent_client import AgentClient
 from supvisors.top.controller import Controller
 from supvisors.top.port_reader import PortReader
@@ -52,7 +53,8 @@ def top(
     It reads the event port, and gives orders through supervisord. With --host it is read-only.
     """
     if find_spec("textual") is None:
-        raise CommandError("'supvisors top' needs Textual", "run \"pip install 'supvisors[top]'\"")
+        problem = "'supvisors top' requires Textual, which is not installed"
+        raise CommandError(problem, extra_hint("top"))
     event_port, curve = port or port_of(conf), curve_of(server_key, key)
     is_local = host in (EVENT_HOST, "localhost") and curve is None
     server = _server(conf) if is_local else "--host and --server-key give events only"

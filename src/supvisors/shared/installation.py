@@ -1,0 +1,72 @@
+"""Commands that complete or repair the Python environment in which this process runs.
+
+No command names our own distribution, because it is not published on PyPI. The name `supvisors`
+there belongs to classic Supvisors, a separate project that uses the same import name. This module
+must import no other module of Supvisors: it also runs after classic Supvisors has overwritten some.
+"""
+
+from __future__ import annotations
+
+import importlib.util
+import os
+import re
+import shlex
+import shutil
+import sys
+import sysconfig
+from pathlib import Path
+from typing import TYPE_CHECKING, Final
+
+if TYPE_CHECKING:
+    from importlib.metadata import Distribution
+
+DISTRIBUTION: Final = "supvisors-ng"
+_EXTRA_MARKER: Final = re.compile(r"""extra == ['"]([\w-]+)['"]""")
+
+
+def extra_hint(extra: str) -> str:
+    """Return how to install an extra for this interpreter, as a phrase in lower case."""
+    requirements = _requirements_of(extra)
+    if not requirements:
+        return f'run "{pip_command("install", f".[{extra}]")}" in the Supvisors source directory'
+    hint = f'run "{pip_command("install", *requirements)}"'
+    if _is_externally_managed():
+        return f"install the Debian package of Supvisors, which includes all extras, or {hint}"
+    return hint
+
+
+def pip_command(action: str, *arguments: str) -> str:
+    """Return a shell command that runs a pip action, such as `install`, for this interpreter."""
+    python = shlex.quote(sys.executable)
+    options = ["--break-system-packages"] if _is_externally_managed() else []
+    words = shlex.join([*options, *arguments])
+    if importlib.util.find_spec("pip"):
+        return f"{python} -m pip {action} {words}"
+    if uv := shutil.which("uv"):
+        return f"{shlex.quote(uv)} pip {action} --python {python} {words}"
+    if importlib.util.find_spec("ensurepip") and sys.prefix != sys.base_prefix:
+        return f"{python} -m ensurepip && {python} -m pip {action} {words}"
+    return f"pip --python {python} {action} {words}"
+
+
+def _is_externally_managed() -> bool:
+    """Return whether the system's package manager owns this environment (PEP 668)."""
+    marker = os.path.join(sysconfig.get_path("stdlib"), "EXTERNALLY-MANAGED")
+    return sys.prefix == sys.base_prefix and os.path.exists(marker)
+
+
+def _own_distribution() -> Distribution | None:
+    from importlib.metadata import distributions  # slow to import, and rarely needed
+
+    # The package may be a symbolic link into a directory that is not on `sys.path`.
+    path = [str(Path(__file__).resolve().parents[2]), *sys.path]
+    return next(iter(distributions(name=DISTRIBUTION, path=path)), None)
+
+
+def _requirements_of(extra: str) -> list[str]:
+    """Return the requirements of an extra, or none if our metadata is not installed."""
+    distribution = _own_distribution()
+    lines = (distribution.requires or []) if distribution else []
+    return [
+        line.partition(";")[0].strip() for line in lines if extra in _EXTRA_MARKER.findall(line)
+    ]
