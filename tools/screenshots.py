@@ -26,7 +26,7 @@ def take(link: str) -> None:
         profile(browser, viewport={"width": 360, "height": 720}, color_scheme="dark") as phone,
     ):
         tab, small = Tab(desk, link, "overview"), Tab(phone, link, "overview")
-        expect(tab.grid("Just now")).to_contain_text(
+        expect(tab.grid("Recent events")).to_contain_text(
             "RUNNING on gammaRESTART_PROCESS", timeout=5000 * PAUSE_S
         )
         tab.page.wait_for_timeout(8000)  # the database writes some lines

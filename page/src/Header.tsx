@@ -24,18 +24,16 @@ const ANNOUNCE_PERIOD_MS = 5000;
 
 const FRESHNESS = {
   live: ["live", "good"],
-  quiet: ["no news", "busy"],
+  quiet: ["no updates", "busy"],
   behind: ["behind", "busy"],
-  cut: ["cut off", "bad"],
+  cut: ["disconnected", "bad"],
   "no agent": ["no agent", "bad"],
   connecting: ["connecting", "busy"],
   locked: ["signed out", "rest"],
 } as const;
 
 const wrongText = () =>
-  troubles.value.size
-    ? `${counted(troubles.value.size, "thing is", "things are")} wrong`
-    : "Nothing is wrong";
+  troubles.value.size ? counted(troubles.value.size, "problem") : "No problems";
 
 /** Returns the site in a few words, for the title of the tab and for screen readers. */
 export const headline = () =>
@@ -81,25 +79,28 @@ const button = (label: string, press: () => void) => (
 
 /** Returns the most urgent thing that there is to say, and what to do about it. */
 function bannerOf(): [Tone, ComponentChildren, ComponentChildren?] {
-  const old = seenBy.value && "All below is the last known state.";
+  const old = seenBy.value && "Showing the last known state.";
   switch (freshness.value) {
     case "cut": {
       const waitMs = retry.value.atMs - tickMs.value;
       return [
         "bad",
-        `Cut off${ageText()}. ${old} ${waitMs > 0 ? `Next try in ${lasting(waitMs + 999)}.` : "Trying…"} ${retry.value.why}`,
-        button("Try now", connect),
+        `Disconnected${ageText()}. ${old} ${waitMs > 0 ? `Retrying in ${lasting(waitMs + 999)}.` : "Reconnecting…"} ${retry.value.why}`,
+        button("Retry now", connect),
       ];
     }
     case "no agent":
       return [
         "bad",
-        `The agent${seenBy.value && ` of ${seenBy.value}`} is not heard. ${old} ${streamProblem.value || "See 'supervisorctl status supvisors' there."}`,
+        `The agent${seenBy.value && ` on ${seenBy.value}`} is not responding. ${old} ${streamProblem.value || "Run 'supervisorctl status supvisors' on that host."}`,
       ];
     case "quiet":
-      return ["busy", `No news${ageText()}: the network or the door is slow. ${old}`];
+      return ["busy", `No updates${ageText()}: the network or the HTTP server is slow. ${old}`];
     case "behind":
-      return ["busy", `Behind${ageText()}: news comes faster than the door passes it on. ${old}`];
+      return [
+        "busy",
+        `Behind${ageText()}: events arrive faster than the HTTP server can forward them. ${old}`,
+      ];
     case "connecting":
       return ["busy", "Connecting…"];
   }
@@ -109,7 +110,8 @@ function bannerOf(): [Tone, ComponentChildren, ComponentChildren?] {
     return [
       tone,
       <>
-        {wrong}Your session or token has ended: run <code>supvisors page</code> again.
+        {wrong}Your session or token is no longer valid. Run <code>supvisors page</code> to sign in
+        again.
       </>,
       button("OK", () => {
         isTokenLost.value = false;
@@ -132,7 +134,7 @@ function bannerOf(): [Tone, ComponentChildren, ComponentChildren?] {
         notice.value = null;
       }),
     ];
-  if (freshness.value === "locked") return ["rest", "Sign in to see the site."];
+  if (freshness.value === "locked") return ["rest", "Sign in to see the cluster."];
   if (!wrong) return ["good", `${wrongText()}.`];
   if (view.value === "overview") return ["bad", wrong];
   return [
@@ -212,13 +214,13 @@ export function Header() {
         <SiteLine />
         <p class="eyes">
           <Freshness />
-          {seenBy.value && <span>seen by {seenBy.value}</span>}
+          {seenBy.value && <span>data from {seenBy.value}</span>}
         </p>
         <a class="button small wide" href={linkTo("settings")}>
           {me ? `${me.name}: ${me.role}` : "Sign in"}
         </a>
         <a class="button small" href={linkToDetail("site")}>
-          Site
+          Cluster
         </a>
       </div>
       <Banner />

@@ -74,7 +74,7 @@ export function KeyList() {
     isKeyListOpen.value = false;
   };
   return isKeyListOpen.value ? (
-    <Dialog title="Keys" close={close}>
+    <Dialog title="Keyboard shortcuts" close={close}>
       <Pairs
         of={{
           "g, then": Object.values(VIEWS).map(([title, key]) => (
@@ -82,14 +82,14 @@ export function KeyList() {
               <kbd>{key}</kbd> {title}
             </span>
           )),
-          "/": "find; Enter goes to the first row",
-          e: "only what is wrong",
+          "/": "search; Enter selects the first row",
+          e: "show only problems",
           "j k ↓ ↑": "next and previous row; also Page Up, Page Down, Home, End",
-          Enter: "open the detail",
-          Esc: "cancel, or close the detail",
-          "l w": "tail, why",
-          "s x r": "start, stop, restart; each asks first",
-          "?": "this list",
+          Enter: "show the details of the selected row",
+          Esc: "cancel, or close the details",
+          "l w": "follow the log of a process; explain its state",
+          "s x r": "start, stop, restart; each asks for confirmation",
+          "?": "show this list",
         }}
       />
       <div class="controls">

@@ -38,7 +38,8 @@ function Guard({ children }: { children: ComponentChildren }) {
   const [error] = useErrorBoundary((error) => reportError(error));
   return error ? (
     <p class="problem" role="alert">
-      This page has failed by an error of ours. Reload it, and please report this: {`${error}`}
+      The web UI stopped because of an internal error. Reload the page, and please report this
+      error: {`${error}`}
     </p>
   ) : (
     children

@@ -28,7 +28,7 @@ def found(directory: Path, text: str, severity: str = "fault") -> list[str]:
     [
         ("http_host = 192.0.2.1", "http_host = '192.0.2.1': listening on this address without TLS"),
         ("http_host = ::", "or set http_proxy = true"),
-        ("http_host = 203.0.113.77\nhttp_proxy = true", "an address that this host has"),
+        ("http_host = 203.0.113.77\nhttp_proxy = true", "an IP address of this host"),
         ("http_port = 65002", "already used by the agent"),
         ("address_list = <alpha>localhost:7000\nhttp_port = 7004", "already used by the agent"),
         ("http_prot = 1", "you meant http_port"),
@@ -40,7 +40,7 @@ def found(directory: Path, text: str, severity: str = "fault") -> list[str]:
         pytest.param(f"{TLS}none.key", "cannot be read", marks=pytest.mark.needs("openssl")),
         pytest.param(f"{TLS}open.key", "chmod 600", marks=pytest.mark.needs("openssl")),
         pytest.param(
-            f"{TLS}other.key", "does not fit http_key", marks=pytest.mark.needs("openssl")
+            f"{TLS}other.key", "cannot load the certificate with http_key", marks=pytest.mark.needs("openssl")
         ),
         (f"{HOOK}command = true", "either url or command"),
         (f"{HOOK}url = file:///etc/passwd", "http or https"),
@@ -67,7 +67,7 @@ def found(directory: Path, text: str, severity: str = "fault") -> list[str]:
         ("[supvisors_hook:h]\ncommand = cat\nheaders = A: sesame", "use url"),
         (f"{HOOK}rate = 0/s", "10/min"),
         (f"{HOOK}secret_file = %(here)s/open.key", "chmod 600"),
-        ("[supvisors_hook:h]\ncommand = no-such-program", "whole path"),
+        ("[supvisors_hook:h]\ncommand = no-such-program", "full path"),
         ("[supvisors_hook:h]\ncommand = cat >> out", "so >> would be passed literally"),
     ],
 )

@@ -105,7 +105,7 @@ class Tab:
             self.page.keyboard.press(key)
 
     def wait_answered(self) -> None:
-        for waiting in ("Asking…", "Reading the journal…"):
+        for waiting in ("Loading…", "Reading the journal…"):
             expect(self.page.locator("body")).not_to_contain_text(waiting)
         self.painted()
 

@@ -42,7 +42,7 @@ class Shop:
         self.conf, self.admin = self.door.site.conf, self.door.caller("eve", Role.ADMIN)
         cluster.write("gamma", cluster.names, f"{cluster.options}\nhttp_port = {self.door.port}")
         cluster.start()
-        wait_for(lambda: "door ready" in self.door.log(), self.door.log)
+        wait_for(lambda: "HTTP server ready" in self.door.log(), self.door.log)
         wait_for(lambda: self.places("shop:web_10"), cluster.logs)
 
     def places(self, namespec: str) -> list[str]:

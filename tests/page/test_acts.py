@@ -26,7 +26,7 @@ def tab(context: BrowserContext, shop: Shop) -> Tab:
 def finish(tab: Tab, title: str, word: str = "done") -> None:
     """Wait for the outcome of an order, and close it."""
     expect(tab.order(title)).to_be_visible()
-    expect(tab.order(title)).not_to_contain_text("under way")
+    expect(tab.order(title)).not_to_contain_text("in progress")
     assert f" {word}" in tab.order(title).inner_text()
     tab.button(f"Close: {title}").click()
 
@@ -45,7 +45,7 @@ def test_a_process_is_stopped_started_restarted_disabled_and_enabled(tab: Tab, s
     tab.row("shop:db").click()
     first = shop.pids("shop:db")
     tab.button("Stop").click()
-    expect(tab.page.get_by_role("alertdialog")).to_contain_text("shop gets a major failure")
+    expect(tab.page.get_by_role("alertdialog")).to_contain_text("shop will report a major failure")
     tab.keys("Enter")  # on Cancel
     expect(tab.button("Stop")).to_be_focused()
     assert shop.pids("shop:db") == first
@@ -53,7 +53,7 @@ def test_a_process_is_stopped_started_restarted_disabled_and_enabled(tab: Tab, s
     assert not shop.places("shop:db")
     expect(tab.detail).to_contain_text("eve by http")
     confirm(tab, "Disable", "shop:db")
-    expect(tab.button("Start")).to_have_attribute("title", "it is disabled")
+    expect(tab.button("Start")).to_have_attribute("title", "the process is disabled")
     assert "disabled" in run("start", "shop:db", "-c", shop.conf).stderr
     for label in ("Enable", "Start"):
         tab.button(label).click()
@@ -98,7 +98,7 @@ def test_a_failure_stays_until_it_is_closed_wherever_the_reader_goes(tab: Tab) -
 
 def test_an_application_shows_its_steps_and_then_its_progress(tab: Tab, shop: Shop) -> None:
     tab.go("applications?show=application:shop")
-    expect(tab.grid("Ranks")).to_contain_text(
+    expect(tab.grid("Start sequence")).to_contain_text(
         re.compile("1shop:loader.*2shop:db.*3shop:web_9.*3shop:web_10")
     )
     confirm(tab, "Stop", "shop", "1 stop shop:web_9 alpha")
@@ -133,7 +133,7 @@ def test_an_application_without_a_rule_stops_all_at_once(tab: Tab, shop: Shop) -
 
 def test_a_host_is_drained_as_what_if_said(tab: Tab, shop: Shop) -> None:
     tab.go("hosts?show=host:beta")
-    tab.detail.get_by_role("link", name="What if it is lost?").click()
+    tab.detail.get_by_role("link", name="What if this host fails?").click()
     expect(tab.main.get_by_role("row", name="1 start shop:db gamma")).to_be_visible()
     tab.main.get_by_label("What if").select_option(label="a host is drained")
     expect(tab.main.get_by_role("row", name="1 stop shop:db beta")).to_be_visible()
@@ -155,17 +155,19 @@ def test_a_conflict_is_conciliated_as_the_dialog_says(tab: Tab, shop: Shop) -> N
     expect(tab.main).to_contain_text(
         re.compile("shop:web_9 runs +on alpha for .* and on gamma for")
     )
-    tab.button("Keep youngest").click()
+    tab.button("Keep newest").click()
     expect(tab.dialog.get_by_role("row", name="1 stop shop:web_9 alpha")).to_be_visible()
     shop.sites["gamma"].rpc().supervisor.startProcess("shop:web_10")
-    expect(tab.dialog).to_contain_text("Off: another conflict has come")
+    expect(tab.dialog).to_contain_text("Unavailable: a new conflict")
     tab.keys("Escape")
     assert tab.inspect("conflict") == []
     tab.button("Keep oldest").click()
     expect(tab.dialog.get_by_role("row", name="1 stop shop:web_9 gamma")).to_be_visible()
-    tab.button("Conciliate: keep oldest").click()
+    tab.button("Resolve conflicts: keep oldest").click()
     wait_copies(shop.cluster, "shop:web_9", ["alpha"])
-    expect(tab.order("Conciliate: keep oldest")).to_contain_text("no conflict is left")
+    expect(tab.order("Resolve conflicts: keep oldest")).to_contain_text(
+        "all conflicts are resolved"
+    )
 
 
 def test_a_fence_needs_the_name_typed(tab: Tab, shop: Shop) -> None:
@@ -189,26 +191,26 @@ def test_buttons_follow_the_role_and_say_why_they_are_off(
     context: BrowserContext, shop: Shop
 ) -> None:
     tab = Tab(context, shop.door.anonymous, "processes?show=process:shop:db")
-    expect(tab.detail).to_contain_text("Off: needs the role operate, and you have watch")
-    expect(tab.detail).to_contain_text("The output needs the role view")
+    expect(tab.detail).to_contain_text("Unavailable: requires the role operate, but you have watch")
+    expect(tab.detail).to_contain_text("the output requires the role view")
     tab.keys("x")
     tab.button("Stop").click(force=True)
     assert not tab.button("Cancel").count()
     link = run("page", "--no-browser", "-c", shop.conf).stdout.strip()
     other = Tab(context, link, "hosts?show=host:beta")
-    expect(other.detail).to_contain_text("Fence, Unfence: needs the role admin")
+    expect(other.detail).to_contain_text("Fence, Unfence unavailable: requires the role admin")
     expect(tab.button("Stop")).to_be_enabled()  # all tabs are signed in
     other.page.goto(link)
-    expect(other.header).to_contain_text("this link was used already")
+    expect(other.header).to_contain_text("was already used")
     assert "#t=" not in other.page.url
     other.go("settings")
     other.button("Sign out").click()
-    expect(tab.detail).to_contain_text("The output needs the role view")
+    expect(tab.detail).to_contain_text("the output requires the role view")
 
 
 def test_all_views_and_a_stop_by_keyboard_alone(tab: Tab, shop: Shop) -> None:
     tab.keys("?")
-    expect(tab.dialog).to_contain_text("only what is wrong")
+    expect(tab.dialog).to_contain_text("show only problems")
     tab.keys("Escape")
     for key, view in zip("ohaptlcis", VIEWS, strict=True):
         tab.keys("g", key)
@@ -225,7 +227,7 @@ def test_all_views_and_a_stop_by_keyboard_alone(tab: Tab, shop: Shop) -> None:
     expect(tab.order("Stop shop:web_9")).to_contain_text("done")
     assert (shop.places("shop:web_9"), shop.places("shop:web_10")) == ([], ["alpha"])
     tab.keys("g", "s")
-    tab.main.get_by_label("Single keys").select_option("off")
+    tab.main.get_by_label("Single-key shortcuts").select_option("off")
     tab.keys("g", "o", "?")
     assert tab.page.url.endswith("settings")
     assert not tab.dialog.count()
@@ -233,7 +235,7 @@ def test_all_views_and_a_stop_by_keyboard_alone(tab: Tab, shop: Shop) -> None:
 
 def test_rules_are_reloaded_and_the_site_restarts_and_ends(tab: Tab, shop: Shop) -> None:
     (shop.cluster.directory / "rules.xml").write_text(RULES.replace(">3<", ">7<"))
-    tab.header.get_by_role("link", name="Site").click()
+    tab.header.get_by_role("link", name="Cluster").click()
     tab.button("Reload rules").click()
     tab.page.get_by_role("alertdialog").get_by_role("button", name="Reload rules").click()
     finish(tab, "Reload rules")
@@ -241,18 +243,18 @@ def test_rules_are_reloaded_and_the_site_restarts_and_ends(tab: Tab, shop: Shop)
     expect(tab.detail).to_contain_text("start_sequence7")
 
     def order(label: str) -> None:
-        tab.header.get_by_role("link", name="Site").click()
+        tab.header.get_by_role("link", name="Cluster").click()
         tab.button(label).click()
         tab.page.keyboard.type(f"{label.lower()} of gamma")
         tab.dialog.get_by_role("button", name=label).click()
 
     before = shop.pids("supvisors:supvisors", "shop:db")
-    order("Restart site")
+    order("Restart cluster")
     wait_for(lambda: not any(map(alive, before)), shop.cluster.logs)
     shop.cluster.wait_operation()
-    expect(tab.header).to_contain_text("The agent of gamma was restarted")
+    expect(tab.header).to_contain_text("The agent on gamma was restarted")
     shop.cluster.wait_alike()
     tab.wait_true(shop.conf)
-    order("Shut down site")
+    order("Shut down cluster")
     assert [site.wait_ended() for site in shop.sites.values()] == [0, 0, 0]
-    expect(tab.header).to_contain_text("Cut off")
+    expect(tab.header).to_contain_text("Disconnected")

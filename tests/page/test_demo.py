@@ -24,7 +24,7 @@ pytestmark = pytest.mark.needs("chromium", "npm")
 
 DETAILS = {
     "why": "process:office:printer",
-    "facts": "process:shop:database&tab=facts",
+    "facts": "process:shop:database&tab=details",
     "rules": "process:shop:database&tab=rules",
     "statistics": "process:shop:database&tab=statistics",
     "own-timeline": "host:beta&tab=timeline",
@@ -87,7 +87,7 @@ def test_four_questions_are_answered_from_the_screen(
     context: BrowserContext, demo: RunningDemo
 ) -> None:
     assert "leaves a scene out" not in demo.output.read_text()
-    assert "Look at 'What is wrong'" in demo.output.read_text()
+    assert "Look at 'Problems'" in demo.output.read_text()
     page = context.new_page()
     page.goto(demo.find(r"opens (file:\S+)\n"), wait_until="commit")
 
@@ -154,7 +154,7 @@ def test_the_look_is_kept_and_motion_is_a_choice(
 ) -> None:
     tab = Tab(context, demo.link, "settings")
     light = tab.header.evaluate("(header) => getComputedStyle(header).backgroundColor")
-    tab.main.get_by_label("Look").select_option("dark")
+    tab.main.get_by_label("Theme").select_option("dark")
     tab.page.reload()
     expect(tab.header).not_to_have_css("background-color", light)
     moving = """[...document.querySelectorAll("*")].map((each) => getComputedStyle(each))
@@ -166,8 +166,8 @@ def test_the_look_is_kept_and_motion_is_a_choice(
 
 def test_a_visitor_may_shut_the_demo_down(context: BrowserContext, demo: RunningDemo) -> None:
     tab = Tab(context, demo.link, "overview?show=site")
-    tab.button("Shut down site").click()
-    tab.page.keyboard.type("shut down site of alpha")
-    tab.dialog.get_by_role("button", name="Shut down site").click()
+    tab.button("Shut down cluster").click()
+    tab.page.keyboard.type("shut down cluster of alpha")
+    tab.dialog.get_by_role("button", name="Shut down cluster").click()
     assert demo.process.wait(TIMEOUT_S) == 0, demo.output.read_text()
     assert not Path(demo.find(r" -c (\S+)")).parents[1].exists()

@@ -46,7 +46,7 @@ def test_only_a_window_exists_and_a_filter_says_what_it_hides(
     expect(tab.row("app99:p9999")).to_be_in_viewport(ratio=1)
     expect(tab.row("app99:p9999")).to_have_attribute("aria-rowindex", "10001")
     tab.main.get_by_label("Host").select_option("host7")
-    tab.main.get_by_label("Find").fill("APP3")
+    tab.main.get_by_label("Search").fill("APP3")
     expect(tab.main).to_contain_text("5 of 10,000 · 9,995 hidden")
     context.grant_permissions(["clipboard-read", "clipboard-write"])
     tab.button("Copy").click()
@@ -71,7 +71,7 @@ def test_nothing_moves_under_the_pointer_and_an_act_keeps_its_name(
     tab.row("app0:p30").hover()
     change(agent, [20], RUNNING)
     change(agent, [10, 11], FATAL)
-    expect(tab.main).to_contain_text("5 would move")
+    expect(tab.main).to_contain_text("5 out of order")
     assert names(tab) == [f"app0:p{number}" for number in (20, 30, 40, 10, 11)]
     expect(tab.row("app0:p20")).to_contain_text("RUNNING")
     tab.page.mouse.down()
@@ -79,10 +79,10 @@ def test_nothing_moves_under_the_pointer_and_an_act_keeps_its_name(
     tab.button("Stop").click()
     place = tab.button("Stop app0:p30").bounding_box()
     change(agent, [10, 11, 30, 40], RUNNING)
-    expect(tab.main).to_contain_text("No process passes the filter")
+    expect(tab.main).to_contain_text("No processes match the filter")
     assert tab.button("Stop app0:p30").bounding_box() == place
     tab.button("Stop app0:p30").click()
-    expect(tab.order("Stop app0:p30")).to_contain_text("refused")
+    expect(tab.order("Stop app0:p30")).to_contain_text("rejected")
     assert "namespec=app0:p30" in "".join(log.read_text() for log in agent.directory.glob("door.*"))
 
 
@@ -91,8 +91,8 @@ def test_the_overview_of_300_hosts_holds_still(
     context: BrowserContext, agent: SyntheticAgent
 ) -> None:
     tab = Tab(context, agent.caller, "overview")
-    wrong = tab.main.get_by_label("What is wrong")
-    expect(wrong).to_have_text("● Nothing is wrong")
+    wrong = tab.main.get_by_label("Problems")
+    expect(wrong).to_have_text("● No problems")
     expect(tab.main.get_by_label("Hosts").get_by_role("link")).to_have_count(300)
     expect(tab.main.get_by_role("link", name="host299")).to_be_in_viewport(ratio=1)
     change(agent, [500, 600, 700], FATAL)
@@ -117,7 +117,7 @@ def test_updates_and_a_new_snapshot_leave_the_reader_alone(
     tab = Tab(context, agent.caller, "processes?state=RUNNING")
     tab.grid("Processes").evaluate("(grid) => grid.scrollTo(0, 5000 * 32)")
     tab.row("app50:p5005").click()
-    tab.main.get_by_label("Find").click()
+    tab.main.get_by_label("Search").click()
     link, place = tab.page.url, tab.row("app50:p5005").bounding_box()
     change(agent, range(100), STOPPED)
     expect(tab.main).to_contain_text("100 hidden")
@@ -126,7 +126,7 @@ def test_updates_and_a_new_snapshot_leave_the_reader_alone(
     expect(tab.main).to_contain_text("50 hidden")
     assert (tab.page.url, tab.row("app50:p5005").bounding_box()) == (link, place)
     expect(tab.row("app50:p5005")).to_have_attribute("aria-selected", "true")
-    expect(tab.main.get_by_label("Find")).to_be_focused()
+    expect(tab.main.get_by_label("Search")).to_be_focused()
 
 
 def test_just_now_goes_on_when_it_is_full(context: BrowserContext, agent: SyntheticAgent) -> None:
@@ -134,7 +134,7 @@ def test_just_now_goes_on_when_it_is_full(context: BrowserContext, agent: Synthe
     tab.wait_answered()
     for turn in ("first", "second", "third"):
         change(agent, range(60), RUNNING, turn)
-        expect(tab.grid("Just now")).to_contain_text(turn)
+        expect(tab.grid("Recent events")).to_contain_text(turn)
 
 
 def test_the_live_region_does_not_chatter(context: BrowserContext, agent: SyntheticAgent) -> None:
@@ -148,8 +148,8 @@ def test_the_live_region_does_not_chatter(context: BrowserContext, agent: Synthe
     )
     for count in range(1, 9):
         change(agent, [1000 + count], FATAL)
-        expect(tab.page).to_have_title(re.compile(f"^{count} thing"))
-    expect(tab.page.locator("[aria-live=polite]")).to_have_text("8 things are wrong")
+        expect(tab.page).to_have_title(re.compile(f"^{count} problem"))
+    expect(tab.page.locator("[aria-live=polite]")).to_have_text("8 problems")
     assert all(later - at_ms > 4900 for at_ms, later in pairwise(tab.page.evaluate("said")))
 
 
@@ -166,7 +166,7 @@ def test_a_busy_timeline_begins_with_the_newest_and_says_its_holes(
         context.clock.set_system_time(time.time() - 86_400)  # the clock of the reader is wrong
         tab = Tab(context, agent.caller, "timeline")
         expect(tab.grid("Timeline")).to_contain_text(
-            re.compile("Why[^a-z]*app90:p9000.*the newest.*7 events missing")
+            re.compile("Reason[^a-z]*app90:p9000.*the newest.*7 events missing")
         )
         date = tab.grid("Timeline").locator("time").first
         local, utc = date.inner_text()[-8:], str(date.get_attribute("title"))[11:19]
@@ -177,11 +177,11 @@ def test_a_busy_timeline_begins_with_the_newest_and_says_its_holes(
             tab.page.mouse.move(box["x"] + share * box["width"], box["y"] + 9)
             button()
         expect(tab.page).to_have_url(re.compile(r"span=1(79|80)\d{4}&until="))
-        expect(tab.main).to_contain_text("No entry of this time")
+        expect(tab.main).to_contain_text("No events in this period")
         tab.main.get_by_role("link", name="Now").click()
         expect(tab.grid("Timeline")).to_contain_text("the newest")
         tab.go("settings")
-        tab.main.get_by_label("Dates").select_option("utc")
+        tab.main.get_by_label("Time zone").select_option("utc")
         tab.go("timeline?state=FATAL")
         expect(date).to_contain_text(f"{utc}Z")
 

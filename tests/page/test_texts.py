@@ -70,12 +70,12 @@ def test_names_are_text_and_can_be_acted_upon(context: BrowserContext, host: Hos
 
 def test_output_is_text_and_is_cut_with_a_note(context: BrowserContext, host: Host) -> None:
     tab, log = tail(context, host)
-    expect(log).to_have_text("its stdout on alpha is empty")
+    expect(log).to_have_text("the stdout log on alpha is empty")
     say(host, b"\x1b[31mred\x1b]0;title\x07 \x00\x08 \xff\xfe <b>bold</b> \xe2\x80\xae\n")
     expect(log).to_contain_text("␛[31mred␛]0;title␇ ␀␈ \ufffd\ufffd <b>bold</b>")
     expect(log).to_contain_text("U+202E")
     say(host, b"x" * 1_000_000 + b"\nafter\n")
-    expect(log).to_contain_text("xcut: 998,000 more charactersafter")
+    expect(log).to_contain_text("xtruncated: 998,000 more charactersafter")
     expect(log.get_by_text("after")).to_be_in_viewport()
     assert tab.inspect("output") == []
 
@@ -94,11 +94,11 @@ def test_a_tail_pauses_finds_and_lets_the_reader_scroll_back(
     expect(log.get_by_text("line 199")).to_be_in_viewport()
     log.evaluate("(log) => log.scrollTo(0, 100)")
     say(host, b"last\n")
-    expect(tab.detail).to_contain_text("new lines wait")
+    expect(tab.detail).to_contain_text("to see new lines")
     assert log.evaluate("(log) => log.scrollTop") == 100
     log.evaluate("(log) => log.scrollTo(0, log.scrollHeight)")
     expect(log.get_by_text("last")).to_be_in_viewport()
-    tab.detail.get_by_label("Find in the output").fill("line 19")
+    tab.detail.get_by_label("Filter the output").fill("line 19")
     expect(log.get_by_text("line")).to_have_count(12)
     expect(tab.detail).to_contain_text("lines hidden")
 
@@ -109,7 +109,7 @@ def test_a_flood_is_skipped_in_words(context: BrowserContext, host: Host) -> Non
     with (host.site.directory / "echo.log").open("ab") as file:
         file.write((b"y" * 99_999 + b"\n") * 200 + b"the end\n")
     tab.button("Pause").click()
-    expect(log).to_contain_text(re.compile("output is skippedy+the end"))
+    expect(log).to_contain_text(re.compile("output was skippedy+the end"))
 
 
 def test_a_rotated_and_a_deleted_log_are_said(context: BrowserContext, host: Host) -> None:
@@ -128,20 +128,20 @@ def test_a_rotated_and_a_deleted_log_are_said(context: BrowserContext, host: Hos
 
 def test_without_a_token_nothing_is_shown(context: BrowserContext, host: Host) -> None:
     tab = Tab(context, f"{host.anonymous.url}/#/processes?find=echo")
-    expect(tab.main).to_contain_text("This door shows nothing without a token")
+    expect(tab.main).to_contain_text("This server requires you to sign in")
     tab.main.get_by_label("Token").fill("wröng→")
     tab.keys("Enter")
-    expect(tab.main.get_by_role("alert")).to_contain_text("this token is wrong")
+    expect(tab.main.get_by_role("alert")).to_contain_text("this token is invalid")
     assert tab.inspect("sign-in") == []
     tab.main.get_by_label("Token").fill(str(host.caller("bob", Role.VIEW).token))
     tab.keys("Enter")
     expect(tab.row("echo:echo")).to_be_visible()
     routes = Tab(context, f"{host.anonymous.url}/api.html")
     routes.page.get_by_text("GET /api/v1/me", exact=True).click()
-    routes.button("Ask").click()
+    routes.button("Send request").click()
     expect(routes.main).to_contain_text('"bob"')
     host.tokens.remove("bob")
-    expect(tab.main).to_contain_text("This door shows nothing without a token")
+    expect(tab.main).to_contain_text("This server requires you to sign in")
     assert "alpha" not in tab.page.inner_text("body")
 
 

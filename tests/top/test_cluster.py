@@ -38,7 +38,7 @@ PROGRAMS = programs(
 )
 #: No host is taken for silent because the machine is busy.
 OPTIONS = "inactivity_ticks = 15\nsynchro_timeout = 120\nconciliation_strategy = USER"
-HEADER = r"● OPERATION  ★ \w+  3/3 hosts +live  seen by alpha"
+HEADER = r"● OPERATION  ★ \w+  3/3 hosts +live  data from alpha"
 
 
 @pytest.fixture(scope="module")
@@ -68,14 +68,14 @@ def close_outcome(top: Terminal, pattern: str) -> None:
 
 
 def test_start_restart_and_stop_and_who_did_it(hosts: Cluster, top: Terminal) -> None:
-    top.wait("^  Nothing is wrong$")
+    top.wait("^  No problems$")
     top.select("shop:web")
     top.press("s", "y")
     close_outcome(top, "✓ shop:web was started")
     (host,) = copies(hosts, "shop:web")
     pid = pid_of(hosts, "shop:web", host)
     top.press("x")
-    top.wait(r"^Stop shop:web\?", f"It runs on {host}", r"\[ Cancel \]")
+    top.wait(r"^Stop shop:web\?", f"It is running on {host}", r"\[ Cancel \]")
     top.press("Enter", "r")
     top.wait(r"^Restart shop:web\?")
     assert alive(pid)
@@ -90,7 +90,7 @@ def test_start_restart_and_stop_and_who_did_it(hosts: Cluster, top: Terminal) ->
     for verb in ("start", "restart", "stop"):
         wait_for(lambda: f"({USER}): {verb}" in str(history(3600)), verb)  # noqa: B023
     top.press("w")
-    top.wait("Why of shop:web", "^Wanted +stopped", USER, "^gamma: yes")
+    top.wait("State of shop:web explained", "^Wanted +stopped", USER, "^gamma: yes")
     top.press(f"gt/{USER} told")
     top.wait("shop:web +stopped +operator alpha")
     top.press("Enter")
@@ -106,7 +106,7 @@ def test_an_application_starts_by_a_plan(hosts: Cluster, top: Terminal) -> None:
     )
     for site in hosts.sites.values():
         (site.directory / "go").touch()
-    top.wait("No plan is under way$")
+    top.wait("No starts or stops in progress$")
     close_outcome(top, "✓ batch was started")
     assert copies(hosts, "batch:second")
     top.press("ga", "xy")
@@ -118,7 +118,7 @@ def test_a_conflict_comes_and_goes(hosts: Cluster, top: Terminal) -> None:
     start(hosts, "shop:twin", "beta")
     start(hosts, "shop:twin", "gamma")
     top.press("go")
-    top.wait(r"What is wrong.*\n(  .*\n)*  shop:twin +● RUNNING +runs on")
+    top.wait(r"Problems.*\n(  .*\n)*  shop:twin +● RUNNING +runs on")
     top.press("gc")
     top.wait(r"\[Conflicts 1\]", "^  shop:twin +● RUNNING +beta, gamma")
     top.press("j", "xy")
@@ -134,7 +134,7 @@ def test_a_group_is_removed_under_the_confirmation(hosts: Cluster, top: Terminal
     top.wait(r"Stop old1:leaves\?")
     for site in hosts.sites.values():
         site.rpc().supervisor.removeProcessGroup("old1")
-    top.wait("^▸ old1:leaves +— gone", r"Stop old1:leaves\?", "It is gone")
+    top.wait("^▸ old1:leaves +— removed", r"Stop old1:leaves\?", "It no longer exists")
     top.press("y")
     close_outcome(top, "✕ stop of old1:leaves")
     assert copies(hosts, "old2:stays") == ["alpha"]
@@ -148,11 +148,11 @@ def test_the_tail_shows_any_output_as_text(hosts: Cluster, top: Terminal) -> Non
     top.press("l")
     top.wait("stdout on beta", "no output yet")
     log.write_bytes(b"x" * 1_000_000 + b"\n\x1b[2J[red]\xff\x07[/b]\xe2\x80\xae end\n")
-    top.wait("line cut, 999,000 more characters", re.escape("␛[2J[red]�␇[/b]� end"))
+    top.wait("line truncated, 999,000 more characters", re.escape("␛[2J[red]�␇[/b]� end"))
     log.rename(f"{log}.1")
     log.write_text("after\n")
     os.kill(hosts.sites["beta"].pid, signal.SIGUSR2)
-    top.wait("^— (the log was rotated|another log follows.*) —\nafter")
+    top.wait("^— (the log was rotated|switched to another log.*) —\nafter")
     log.unlink()
     top.wait("^after\n— NO_FILE")
     top.press("Tab")
@@ -162,10 +162,10 @@ def test_the_tail_shows_any_output_as_text(hosts: Cluster, top: Terminal) -> Non
 def test_no_order_goes_to_another_agent_than_the_one_shown(hosts: Cluster) -> None:
     with terminal() as top:
         top.run_top("-c", hosts.sites["alpha"].conf, "--port", hosts.sites["beta"].event_port)
-        top.wait(r"★ \?.* live", "as far as events tell")
+        top.wait(r"★ \?.* live", "warnings are not available")
         top.select("shop:safe")
         top.press("s", "y")
-        top.wait("not sent: the agent of this supervisord is not")
+        top.wait("not sent: -c and --port refer to different agents")
         assert copies(hosts, "shop:safe") == []
         (pid,) = top.jobs()
         top.tmux("kill-server")
@@ -183,4 +183,4 @@ def test_a_host_loses_its_agent_and_then_is_lost(hosts: Cluster, top: Terminal) 
     top.press("l")
     top.wait("Tail of shop:far", "^— .*gamma")
     top.press("go")
-    top.wait(r"What is wrong.*\n  gamma +✕ SILENT")
+    top.wait(r"Problems.*\n  gamma +✕ SILENT")

@@ -75,10 +75,10 @@ def test_another_host_is_watched_with_keys(site: Site, tmp_path: Path) -> None:
         top.run_top("-c", site.conf, "--host", ELSEWHERE, *keys)
         top.wait("Waiting for the agent", "does not know the key of this client")
         KeyStore(str(site.directory / "state")).add("viewer", public, KeyKind.CLIENT)
-        top.wait(f"live  seen by {ELSEWHERE}")
+        top.wait(f"live  data from {ELSEWHERE}")
         top.select("radio:radio")
         top.press("s")
-        top.wait("No start: --host and --server-key give events only")
+        top.wait("Cannot start: --host and --server-key give events only")
     assert site.info("radio")["statename"] == "STOPPED"
 
 
@@ -90,7 +90,7 @@ def test_watch_is_read_only(site: Site) -> None:
         top.select("radio:radio")
         for key, verb in (("s", "start"), ("x", "stop"), ("r", "restart")):
             top.press(key)
-            top.wait(f"No {verb}: --watch is read-only")
+            top.wait(f"Cannot {verb}: --watch is read-only")
     assert site.info("radio")["statename"] == "STOPPED"
 
 
@@ -99,11 +99,11 @@ def test_an_agent_is_frozen_killed_stopped_and_started(site: Site) -> None:
     supervisor = site.rpc().supervisor
     with terminal() as top:
         top.run_top("-c", site.conf)
-        top.wait("★ alpha.* live", "Nothing is wrong")
+        top.wait("★ alpha.* live", "No problems")
         site.wait_state("supvisors", "RUNNING")
         os.kill(pid := site.agent_pid(), signal.SIGSTOP)
         try:
-            top.wait(r"no news for \d+ s  seen by alpha", without="Nothing is wrong")
+            top.wait(r"no updates for \d+ s  data from alpha", without="No problems")
             top.select("radio:radio")
             top.wait("▸ radio:radio .* last known")
         finally:
@@ -112,9 +112,9 @@ def test_an_agent_is_frozen_killed_stopped_and_started(site: Site) -> None:
         top.press("r")
         top.wait(r"Restart radio:radio\?")
         supervisor.stopProcess("supvisors")
-        top.wait(r"cut off for \d+ s  seen by alpha")
+        top.wait(r"disconnected for \d+ s  data from alpha")
         top.press("y")
-        top.wait("not sent: the agent is cut off")
+        top.wait("not sent: disconnected from the agent")
         supervisor.startProcess("radio")
         supervisor.startProcess("supvisors", False)
         top.wait("★ alpha.* live", r"▸ radio:radio +● RUNNING +alpha +\d")

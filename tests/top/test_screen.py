@@ -44,8 +44,10 @@ def top(agent: SyntheticAgent) -> Iterator[Terminal]:
 def masked(screen: str) -> str:
     event = r"\d\d:\d\d:\d\d  app99:p[\d ]{2}( +)(?:◐ STARTING|● RUNNING )"
     screen = re.sub(event, r"##:##:##  app99:p##\1##########", screen)
-    screen = re.sub(r"(Just now · \d+ of) [\d,]+ ─+", r"\1 #", screen)
-    return re.sub(r"/ find +([\d,]+) of \1", "/ find # of #", screen) if "#" in screen else screen
+    screen = re.sub(r"(Recent events · \d+ of) [\d,]+ ─+", r"\1 #", screen)
+    return (
+        re.sub(r"/ filter +([\d,]+) of \1", "/ filter # of #", screen) if "#" in screen else screen
+    )
 
 
 def check_views(top: Terminal, size: str) -> None:
@@ -61,7 +63,7 @@ def test_every_view_in_a_flood_at_both_sizes(agent: SyntheticAgent, top: Termina
         top.resize(200, 60)
         check_views(top, "200x60")
         top.resize(12, 3)
-        top.wait(r"\A.*\n.*\n.*\? keys")
+        top.wait(r"\A.*\n.*\n.*\? help")
         top.resize(80, 24)
         check_views(top, "80x24")
     wait_for(lambda: COLOUR.search(top.tmux("capture-pane", "-pe")), "colours")
@@ -74,15 +76,15 @@ def test_keys_move_find_and_open(top: Terminal) -> None:
         top.press(key)
         top.wait(f"row {row:,} ", f"^▸ app{(row - 1) // 100}:p{(row - 1) % 100} ")
     top.press("e")
-    top.wait("only what is wrong +3 of 10,000 · 9,997 hidden")
+    top.wait("only problems +3 of 10,000 · 9,997 hidden")
     top.press("e")
     top.find("p", "Running NODE9")
     top.wait(" 1 of 10,000 · 9,999 hidden", "^▸ app0:p7 ")
     top.press("Enter")
-    top.wait("Detail of app0:p7", "^On +alpha, node9")
+    top.wait("Details of app0:p7", "^Hosts +alpha, node9")
     top.press("?")
     top.wait("^g l, g c +Plans, Conflicts")
-    for closed in ("Keys", "▸", "hidden"):
+    for closed in ("Keyboard shortcuts", "▸", "hidden"):
         top.wait(closed)
         top.press("Escape")
         top.wait("app0:p7", without=closed)
@@ -97,7 +99,7 @@ def test_updates_leave_selection_filter_and_scroll(agent: SyntheticAgent, top: T
         agent.publish(process("app99:a"))
         top.wait(place, "101 of 10,001")
     agent.publish(process("app99:a", gone=True), process("app99:p26", gone=True))
-    top.wait(place + "— gone", "99 of 9,999")
+    top.wait(place + "— removed", "99 of 9,999")
     agent.publish(process("app99:p26", ProcessState.STOPPING))
     top.wait(place + "◐ STOPPING")
 
@@ -105,11 +107,11 @@ def test_updates_leave_selection_filter_and_scroll(agent: SyntheticAgent, top: T
 def test_the_overview_keeps_a_selected_problem(agent: SyntheticAgent, top: Terminal) -> None:
     agent.publish(process("app7:p70", ProcessState.FATAL))
     top.press("go")
-    top.wait("What is wrong", "app7:p70")
+    top.wait("Problems", "app7:p70")
     top.find("o", "app7:")
     top.wait("^▸ app7:p70 +✕ FATAL")
     agent.publish(process("app7:p70"), *(process(f"app7:p{n}", ProcessState.FATAL) for n in (1, 2)))
-    top.wait(r"What is wrong.*\n▸ app7:p70 +● RUNNING.*\n  app7:p1 +✕ FATAL.*\n  app7:p2 ")
+    top.wait(r"Problems.*\n▸ app7:p70 +● RUNNING.*\n  app7:p1 +✕ FATAL.*\n  app7:p2 ")
     agent.publish(process("app7:p1"), process("app7:p2"))
 
 
@@ -118,10 +120,10 @@ def test_a_gap_is_said_and_a_timeline_pauses(agent: SyntheticAgent, top: Termina
     top.press("gt")
     top.wait("app50:p1")
     top.press("j")
-    top.wait("paused until Esc")
+    top.wait("paused; Esc resumes")
     agent.lose(40)
     agent.publish(*change(agent, "app50:p2", ProcessState.RUNNING))
-    top.wait("^▲ gap: 40 of the events on alpha got lost", "^▸.*app50:p1", without="app50:p2")
+    top.wait("^▲ gap: 40 event.* from alpha were lost", "^▸.*app50:p1", without="app50:p2")
     top.press("Escape")
     top.wait(*WHOLE, without="gap")
     top.press("Escape")
@@ -139,7 +141,7 @@ def test_hostile_names_are_text(agent: SyntheticAgent, top: Terminal) -> None:
     top.find("p", "evil")
     top.wait(*(re.escape(shown) + " +● RUNNING" for shown in names.values()))
     top.press("Home", "Enter")
-    top.wait("Detail of evil:␛]2", "^Cause +evil:␛]2", *WHOLE)
+    top.wait("Details of evil:␛]2", "^Cause +evil:␛]2", *WHOLE)
     assert top.variable("pane_title") != "owned"
     agent.publish(*(process(name, gone=True) for name in names))
 
@@ -169,7 +171,7 @@ def test_no_color_and_a_terminal_that_closes_without_a_signal(agent: SyntheticAg
         top.run_top("--port", agent.event_port, before="trap '' HUP;")
         top.wait(*WHOLE, "✕ FATAL", "app70:p1")  # the journal tells what was before
         top.press("j", "Enter")
-        top.wait("▸ node10", "│  Detail of node10")
+        top.wait("▸ node10", "│  Details of node10")
         assert not COLOUR.search(top.tmux("capture-pane", "-pe"))
         (pid,) = top.jobs()
         top.tmux("kill-server")

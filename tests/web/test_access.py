@@ -85,7 +85,7 @@ def test_a_link_signs_in_once_and_is_on_no_command_line(host: Host, tmp_path: Pa
     assert "set-cookie" not in session.headers
     carol = replace(host.anonymous, token=session.json["token"])
     assert carol.get("me").json == {"name": "carol", "role": "operate"}
-    host.anonymous.post("session", {"ticket": ticket}).refuses(401, "run `supvisors page` again")
+    host.anonymous.post("session", {"ticket": ticket}).refuses(401, "run 'supvisors page' again")
     assert carol.call("DELETE", "session").status == 204
     carol.get("me").refuses(401)
 

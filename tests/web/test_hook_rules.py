@@ -92,7 +92,11 @@ def test_a_warning_is_the_same_while_its_numbers_change_and_over_a_short_pause()
     watcher.board(14, "a", "web-1 is 4 s late")
     for now in (30, 35, 40):
         watcher.board(now, "a", "web-2 is 4 s late")
-    assert watcher.texts == ["web-1 is 3 s late", "web-2 is 4 s late", "over: web-1 is 4 s late"]
+    assert watcher.texts == [
+        "web-1 is 3 s late",
+        "web-2 is 4 s late",
+        "resolved: web-1 is 4 s late",
+    ]
 
 
 def test_changes_within_one_second_have_their_own_ids() -> None:
@@ -147,7 +151,7 @@ def test_a_name_does_not_break_out_of_a_template() -> None:
     happening = Happening("1", 0, Subject("event"), '","to":"$id\\\nBcc: x')
     body, _ = render(settings(template='{"text":"$text"}'), happening, 2)
     assert list(json.loads(body)) == ["text"]
-    assert b"2 earlier ones were dropped" in body
+    assert b"2 earlier notification(s) were dropped" in body
     assert (
         b"\nBcc"
         not in render(settings(template="$text", content_type="text/plain"), happening, 0)[0]

@@ -62,7 +62,7 @@ def test_a_crash_is_one_signed_message_and_a_broken_hook_is_alone(fresh: Host) -
     for said in (listed, fresh.log(), run("check", conf).stdout):
         assert "If you meant state" in said
         assert "ann:pw" not in said
-    wait_for(lambda: "the hook typo is refused" in str(fresh.alice.get("warnings").json))
+    wait_for(lambda: "hook typo is disabled" in str(fresh.alice.get("warnings").json))
 
 
 def test_bad_receivers_are_tried_again_and_delay_nothing(fresh: Host) -> None:

@@ -69,7 +69,7 @@ def test_watch_tail_and_commands_share_a_connection(host: Host) -> None:
     ("text", "number", "word"),
     [
         ('{"id":7,"dance":{}}', 7, "watch, tail, do, end"),
-        ('{"id":7,"do":"open_session"}', 7, "no command is 'open_session'"),
+        ('{"id":7,"do":"open_session"}', 7, "unknown command 'open_session'"),
         ('{"id":7,"do":"stop_process","params":{"namespec":"camera"}}', 7, "role operate"),
         ('{"id":7,"tail":{"namespec":"camera"}}', 7, "role view"),
         ('{"id":7,"watch":{"colour":1}}', 7, "'colour'"),

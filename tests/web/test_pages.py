@@ -99,7 +99,7 @@ def test_the_chat_and_the_mail(fresh: Host, tmp_path: Path) -> None:
         run_shell(fresh, "hooks.md")
         mail = email.message_from_string(mails.read_text())
         assert mail["subject"].startswith("Supvisors")
-        assert "a test of the hook mail" in str(mail.get_payload())
+        assert "test message from hook mail" in str(mail.get_payload())
         os.kill(fresh.pid("camera"), 9)
         assert chat.wait("/hooks/1", 2)[1] == {
             "text": "camera:camera is EXITED on alpha (signal 9)"

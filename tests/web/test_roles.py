@@ -71,11 +71,11 @@ def test_every_route_with_every_role(fresh: Host) -> None:
                 )  # one host has no conflict
                 allowed = (200, 202, 404, 409, 422) if may_refuse else (200, 204)
                 assert answer.status in allowed, (path, role, answer.body)
-                assert b"no route" not in answer.body
+                assert b"unknown path" not in answer.body
             elif role == "none":
                 assert answer.status in (401, 429), path
             else:
-                answer.refuses(403, f"needs the role {least}", f"has the role {role}")
+                answer.refuses(403, f"requires the role {least}", f"has the role {role}")
         if path.endswith("site/restart"):
             wait_for(lambda: not alive(pid))  # noqa: B023
             fresh.anonymous.wait_ready()

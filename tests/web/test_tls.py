@@ -32,7 +32,7 @@ def test_tls_serves_and_a_renewal_needs_no_restart(fresh: Host) -> None:
     assert (fresh.alice.status_of("me"), new.status_of("me")) == (0, 0)
     with old.connect() as silent:
         (directory / "new.crt").replace(directory / "door.crt")
-        wait_for(lambda: "does not fit http_key" in str(warnings()))
+        wait_for(lambda: "cannot load the certificate with http_key" in str(warnings()))
         assert old.status_of("me") == 200
         (directory / "new.key").replace(directory / "door.key")
         new.wait_ready()

@@ -23,7 +23,7 @@ function question(path, parameters) {
     element("label", `${each.name}: ${each.description}`, inputs[i]),
   );
   const answer = element("pre");
-  const form = element("form", ...labels, element("button", "Ask"), answer);
+  const form = element("form", ...labels, element("button", "Send request"), answer);
   form.onsubmit = async (event) => {
     event.preventDefault();
     const query = new URLSearchParams();
@@ -54,7 +54,7 @@ function route(path, method, operation) {
   return element(
     "details",
     element("summary", `${method.toUpperCase()} ${path}`),
-    element("p", `${operation.summary} Role: ${operation["x-role"]}.`),
+    element("p", `${operation.summary} Required role: ${operation["x-role"]}.`),
     canAsk ? question(path, asked) : keys(operation),
   );
 }

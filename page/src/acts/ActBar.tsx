@@ -17,7 +17,7 @@ export const pressedByKey = signal<{ place: string; label: string } | null>(null
 export function lackOfRole(command: string): string {
   const role = caller.value?.needs[command];
   return role
-    ? `needs the role ${role}, and you have ${caller.value?.role}; sign in with 'supvisors page --role ${role}'`
+    ? `requires the role ${role}, but you have ${caller.value?.role}; sign in with 'supvisors page --role ${role}'`
     : "";
 }
 
@@ -37,10 +37,10 @@ export function ActBar({ place, acts, off, isLoading }: ActBarProps) {
   const [asked, setAsked] = useState("");
   const [tried, setTried] = useState("");
   const whyOff = (act: Act) =>
-    (!isJoined.value && "the page has no contact with the agent") ||
+    (!isJoined.value && "not connected to the agent") ||
     lackOfRole(act.command) ||
     off ||
-    (isLoading && "its rule is being read") ||
+    (isLoading && "the rules are still loading") ||
     act.off ||
     "";
   const find = (label: string) => acts.find((act) => act.label === label);
@@ -93,7 +93,7 @@ export function ActBar({ place, acts, off, isLoading }: ActBarProps) {
       <p class="reason">
         {reason && (
           <Sentence
-            text={`${labels.length < acts.length ? labels.join(", ") : "Off"}: ${reason}`}
+            text={`${labels.length < acts.length ? `${labels.join(", ")} unavailable` : "Unavailable"}: ${reason}`}
           />
         )}
       </p>
@@ -159,7 +159,9 @@ function InPlace(props: ConfirmationProps) {
       ref={box}
       onKeyDown={onKeyDown}
     >
-      <p id="follows">{props.act.follows ?? "It starts where its rule says."}</p>
+      <p id="follows">
+        {props.act.follows ?? "The process starts on a host that its rule allows."}
+      </p>
       <Buttons {...props} />
     </div>
   );
@@ -180,8 +182,8 @@ function InDialog({ act, off, end }: ConfirmationProps) {
     act.command === "conciliate" && conflicts.some((name) => !conflictsSeen.includes(name));
   const whyNot =
     off ||
-    (hasGrown && "another conflict has come; cancel, and look again") ||
-    (params && !steps.value && !steps.problem && "the steps are not here yet") ||
+    (hasGrown && "a new conflict has appeared; cancel and review the list again") ||
+    (params && !steps.value && !steps.problem && "the preview is still loading") ||
     (typed.trim() === (act.phrase ?? "") ? "" : `type ${act.phrase} first`);
   return (
     <Dialog title={`${act.title}?`} close={() => end()}>
@@ -225,9 +227,11 @@ function InDialog({ act, off, end }: ConfirmationProps) {
       <Buttons act={{ ...act, params: { ...act.params, ...more } }} off={whyNot} end={end} />
       <p class="reason">
         {whyNot
-          ? `Off: ${whyNot}`
+          ? `Unavailable: ${whyNot}`
           : freshness.value !== "live" && (
-              <b class="busy">No news from the site: all this may be old.</b>
+              <b class="busy">
+                No recent updates from the cluster. This preview may be out of date.
+              </b>
             )}
       </p>
     </Dialog>

@@ -26,7 +26,7 @@ const about = (target: string, acts: Omit<Act, "title">[]): Act[] =>
 /** Returns why agents and doors take no order from here: it would hit all hosts at once. */
 export const whyOwn = (name: string) =>
   /^supvisors(_http)?(:|$)/.test(name) &&
-  "it is a part of Supvisors; use supervisorctl on its host";
+  "this program is part of Supvisors; use supervisorctl on its host";
 
 const STAYS_STOPPED = "It stays stopped until an operator starts it.";
 
@@ -34,10 +34,10 @@ export function processActs(namespec: string, isRequired: boolean): Act[] {
   const params = { namespec };
   const where = listed(processes.get(namespec)?.body.addresses ?? []);
   const wanted = intents.value.get(`process ${namespec}`)?.wanted;
-  const disabled = wanted === "disabled" && "it is disabled";
-  const stops = where ? `It stops on ${where}.` : "It runs nowhere now.";
+  const disabled = wanted === "disabled" && "the process is disabled";
+  const stops = where ? `The process stops on ${where}.` : "The process is not running.";
   const failure = isRequired
-    ? ` It is required: ${namespec.split(":")[0]} gets a major failure.`
+    ? ` Because it is required, ${namespec.split(":")[0]} will report a major failure.`
     : "";
   return about(namespec, [
     { label: "Start", command: "start_process", params, off: disabled },
@@ -46,7 +46,7 @@ export function processActs(namespec: string, isRequired: boolean): Act[] {
       command: "restart_process",
       params,
       off: disabled,
-      follows: `${stops} Then it starts where its rule says.`,
+      follows: `${stops} It then starts on a host that its rule allows.`,
     },
     {
       label: "Stop",
@@ -54,13 +54,19 @@ export function processActs(namespec: string, isRequired: boolean): Act[] {
       params,
       follows: `${stops} ${STAYS_STOPPED}${failure}`,
     },
-    { label: "Enable", command: "enable", params, off: !disabled && "it is not disabled" },
+    {
+      label: "Enable",
+      command: "enable",
+      params,
+      off: !disabled && "the process is already enabled",
+    },
     {
       label: "Disable",
       command: "disable",
       params,
       off: disabled,
-      follows: "Nobody can start it until it is enabled. A running copy goes on.",
+      follows:
+        "The process cannot be started until you enable it. If it is running, it keeps running.",
     },
   ]);
 }
@@ -75,13 +81,18 @@ export function applicationActs(name: string, isManaged: boolean): Act[] {
     dryRun: [`plan_${verb}`, { name: isManaged ? name : namespec }],
   });
   return about(name, [
-    { label: "Start", ...act("start"), follows: "Processes that run already are left alone." },
+    {
+      label: "Start",
+      ...act("start"),
+      follows: "Processes that are already running are not affected.",
+    },
     {
       label: "Rolling restart",
       command: "rolling_restart",
       params: rolling,
       dryRun: ["plan_rolling_restart", rolling],
-      follows: "The restart goes no further after a failure.",
+      follows:
+        "The processes restart in batches. If one fails, the remaining batches are not restarted.",
     },
     {
       label: "Restart",
@@ -96,77 +107,80 @@ export function hostActs(name: string): Act[] {
   const params = { name };
   const isDrained = intents.value.has(`address ${name}`);
   const isFenced = board.value.fenced.includes(name);
-  const own = name === seenBy.value && "no host fences itself; use the page of another host";
+  const own = name === seenBy.value && "a host cannot fence itself; use the web UI of another host";
   return about(name, [
     {
       label: "Drain",
       command: "drain",
       params,
-      off: isDrained && "it is drained already",
+      off: isDrained && "the host is already drained",
       dryRun: ["plan_drain", params],
-      follows: "Its managed programs move away, and none starts there until it is undrained.",
+      follows:
+        "Managed programs are moved off this host, and none starts on it until you undrain it.",
     },
-    { label: "Undrain", command: "undrain", params, off: !isDrained && "it is not drained" },
+    { label: "Undrain", command: "undrain", params, off: !isDrained && "the host is not drained" },
     {
       label: "Fence",
       command: "fence",
       params,
-      off: own || (isFenced && "it is fenced already"),
+      off: own || (isFenced && "the host is already fenced"),
       phrase: name,
       follows:
-        "All other hosts stop talking to it. Its programs run on there, and rules may start them elsewhere too.",
+        "All other hosts disconnect from this host. Its programs keep running, and the rules may start second copies on other hosts.",
     },
     {
       label: "Unfence",
       command: "unfence",
       params,
-      off: !isFenced && "it is not fenced",
-      follows: "It joins the site again. Programs that run there too become conflicts.",
+      off: !isFenced && "the host is not fenced",
+      follows:
+        "The host rejoins the cluster. A program that runs both there and on another host becomes a conflict.",
     },
   ]);
 }
 
 export function siteActs(): Act[] {
-  const stops = "Every program on every host stops, in the order of the rules.";
+  const stops = "Every program on every host stops, in the order that the rules define.";
   return [
     {
       label: "Reload rules",
       command: "reload_rules",
-      follows: "The rules files come into force as they are now, on all hosts or on none.",
+      follows:
+        "Every host reloads its rules file. The new rules take effect on all hosts or on none.",
     },
     {
-      label: "Restart site",
+      label: "Restart cluster",
       command: "restart",
-      phrase: `restart site of ${seenBy.value}`,
+      phrase: `restart cluster of ${seenBy.value}`,
       follows: `${stops} Then every supervisord restarts.`,
     },
     {
-      label: "Shut down site",
+      label: "Shut down cluster",
       command: "shutdown",
-      phrase: `shut down site of ${seenBy.value}`,
-      follows: `${stops} Then every supervisord ends, and this page cannot start them again.`,
+      phrase: `shut down cluster of ${seenBy.value}`,
+      follows: `${stops} Then every supervisord exits. You cannot start them again from the web UI.`,
     },
   ].map((act) => ({ ...act, title: act.label, params: {} }));
 }
 
 /** Label, strategy, and what it does to each conflict. */
 export const CONCILIATIONS = [
-  ["Keep youngest", "SENICIDE", "The copy that started last stays, and the others stop."],
-  ["Keep oldest", "INFANTICIDE", "The copy that started first stays, and the others stop."],
-  ["Restart one", "RESTART", "All copies stop, then one starts."],
+  ["Keep newest", "SENICIDE", "Keeps the copy that started last and stops the others."],
+  ["Keep oldest", "INFANTICIDE", "Keeps the copy that started first and stops the others."],
+  ["Restart one", "RESTART", "Stops all copies, then starts one."],
   [
     "Treat as failed",
     "RUNNING_FAILURE",
-    "All copies stop, then its running_failure_strategy decides.",
+    "Stops all copies, then applies the program's running_failure_strategy.",
   ],
-  ["Stop all", "STOP", "All copies stop."],
+  ["Stop all", "STOP", "Stops all copies."],
 ] as const;
 
 export function conflictActs(): Act[] {
-  const off = !board.value.conflicts.length && "there is no conflict";
+  const off = !board.value.conflicts.length && "there are no conflicts";
   return CONCILIATIONS.map(([label, strategy, follows]) => ({
     label,
-    title: `Conciliate: ${label.toLowerCase()}`,
+    title: `Resolve conflicts: ${label.toLowerCase()}`,
     command: "conciliate",
     params: { strategy },
     dryRun: ["plan_conciliate", { strategy }],

@@ -27,7 +27,7 @@ export async function give(act: Act, place: string): Promise<void> {
     each.act.title === act.title && each.result.value[0] === "busy";
   if (orders.value.some(isUnderWay)) return; // a double click
   const streamBefore = board.value.stream;
-  const result = signal<Result>(["busy", "under way", ""]);
+  const result = signal<Result>(["busy", "in progress", ""]);
   orders.value = [{ key: ++lastKey, act, place, result }, ...orders.value];
   result.value = await perform<Outcome>(act.command, act.params).then(answered, refused);
   const [, word, detail] = result.value;
@@ -43,12 +43,13 @@ export async function give(act: Act, place: string): Promise<void> {
 
 function endOf({ command }: Act, streamBefore: string): string | false {
   const { conflicts, plans, stream } = board.value;
-  if (command === "conciliate") return !conflicts.length && !plans.length && "no conflict is left";
+  if (command === "conciliate")
+    return !conflicts.length && !plans.length && "all conflicts are resolved";
   return (
     command === "restart" &&
     stream !== streamBefore &&
     siteState.value === "OPERATION" &&
-    "the site is in OPERATION again"
+    "the cluster is back in the OPERATION state"
   );
 }
 
@@ -58,11 +59,11 @@ function answered({ done, detail, request }: Outcome): Result {
 }
 
 function refused({ fault, message }: Refusal): Result {
-  if (fault !== CUT.fault) return ["bad", "refused", message];
+  if (fault !== CUT.fault) return ["bad", "rejected", message];
   return [
     "unknown",
     "outcome unknown",
-    `${message}. The order may have been carried out: see the timeline.`,
+    `${message}. The command may still have run; check the timeline.`,
   ];
 }
 

@@ -50,13 +50,13 @@ function Ranks({ application }: { application: string }) {
     <Answered answer={rules}>
       {() => (
         <Grid
-          label="Ranks"
+          label="Start sequence"
           kind="ranks"
-          columns={["Rank", "Name", "State", "On"]}
+          columns={["Order", "Name", "State", "Hosts"]}
           keys={names.toSorted((a, b) => rankOf(a) - rankOf(b))}
           Cells={Cells}
           subjectOf={(name) => `process:${name}`}
-          empty="It has no process."
+          empty="This application has no processes."
         />
       )}
     </Answered>
@@ -79,7 +79,7 @@ export function ApplicationDetail({ name }: { name: string }) {
           <State name={body?.statename ?? "removed"} /> <Failure name={name} />
         </>
       }
-      about={planText(name) || "no plan under way"}
+      about={planText(name) || "no starts or stops in progress"}
       acts={
         <ActBar
           place={`application:${name}`}

@@ -14,23 +14,23 @@ function SiteDetail() {
   const { address, master, quorum, rules, fenced, absent } = board.value;
   const facts = {
     Master: master || "none",
-    Quorum: quorum ? "holds" : "is lost: nothing is started or moved",
-    Rules: rules || "none",
+    Quorum: quorum ? "reached" : "lost, so no programs are started or moved",
+    "Rules checksum": rules || "none",
     Hosts: hosts.names.value.length,
-    Fenced: listed(fenced, 20),
-    Absent: listed(absent, 20),
+    "Fenced hosts": listed(fenced, 20),
+    "Absent hosts": listed(absent, 20),
     Applications: figure(applications.names.value.length),
     Processes: figure(processes.names.value.length),
   };
   return (
     <Panel
-      kind="Site"
+      kind="Cluster"
       name="All hosts"
       state={<State name={siteState.value} />}
-      about={`seen by ${address}`}
+      about={`data from ${address}`}
       acts={<ActBar place="site" acts={siteActs()} />}
       tabs={{
-        Facts: (
+        Details: (
           <Sheet>
             <Pairs of={facts} />
           </Sheet>
@@ -69,7 +69,7 @@ export function Detail({ show }: { show: string }) {
     [],
   );
   return (
-    <aside class="box" aria-label="Detail" tabIndex={-1} ref={panel}>
+    <aside class="box" aria-label="Details" tabIndex={-1} ref={panel}>
       <Subject key={show} name={name.join(":")} />
     </aside>
   );

@@ -24,7 +24,8 @@ function Statistics({ name }: { name: string }) {
     <Sheet>
       {plots}
       <p class="quiet">
-        Ten minutes. Other hosts than that of this page are measured once somebody looks.
+        Last ten minutes. The host that serves this page is always sampled. Sampling of other hosts
+        starts when you first view them.
       </p>
       {last && (
         <Pairs
@@ -47,9 +48,9 @@ function Statistics({ name }: { name: string }) {
 function Running({ host }: { host: string }) {
   return (
     <ProcessGrid
-      label="Its processes"
+      label="Processes on this host"
       keys={useProcessNames({ host })}
-      empty="Nothing is known to run here."
+      empty="No processes are known to be running on this host."
     />
   );
 }
@@ -67,7 +68,7 @@ export function HostDetail({ name }: { name: string }) {
       }
       about={
         <>
-          <a href={linkTo("what-if", { of: name })}>What if it is lost?</a> · loading{" "}
+          <a href={linkTo("what-if", { of: name })}>What if this host fails?</a> · loading{" "}
           {host?.loading ?? 0} %
         </>
       }
@@ -75,7 +76,7 @@ export function HostDetail({ name }: { name: string }) {
         <ActBar
           place={`host:${name}`}
           acts={hostActs(name)}
-          off={!host && "address_list has no such host"}
+          off={!host && "this host is not part of the cluster"}
         />
       }
       tabs={{

@@ -63,8 +63,8 @@ export function RuleText({ rule }: { rule: Rule | undefined }) {
   if (!rule?.managed)
     return (
       <p>
-        No rule names this application: Supvisors shows it, and starts or moves nothing of it by
-        itself.
+        This application is not in the rules file. Supvisors shows its state, but does not start or
+        move its processes automatically.
       </p>
     );
   const elements = Object.entries(rule).filter(

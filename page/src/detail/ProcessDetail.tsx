@@ -16,10 +16,10 @@ import { Panel, RuleText, Sheet } from "./Panel";
 import { Tail } from "./Tail";
 
 const WANTED: Record<string, string> = {
-  auto: "rules decide",
-  started: "started, and not stopped by an operator since",
-  stopped: "stopped: only an operator starts it",
-  disabled: "disabled: nobody starts it",
+  auto: "determined by the rules",
+  started: "started; no operator has stopped it since",
+  stopped: "stopped until an operator starts it",
+  disabled: "disabled; cannot start until it is enabled",
 };
 
 const MEASURES: Measure<ProcessSample>[] = [
@@ -35,7 +35,7 @@ function placesOf(why: Why): Record<string, string> {
   const reasons = [...new Set(places.map(({ refused }) => refused))].filter(Boolean);
   return {
     "Can start on": hostsFor("") || (why.addresses.length ? "no other host" : "no host"),
-    "Not on": reasons.map((reason) => `${hostsFor(reason)}: it ${reason}`).join("; "),
+    "Cannot start on": reasons.map((reason) => `${hostsFor(reason)}: it ${reason}`).join("; "),
   };
 }
 
@@ -47,17 +47,18 @@ function Reasons({ answer }: { answer: Answer<Why> }) {
           <>
             <Pairs
               of={{
-                Wanted:
+                "Desired state":
                   why.managed || why.wanted !== "auto"
                     ? (WANTED[why.wanted] ?? why.wanted)
-                    : "no rule names it: Supervisor decides",
-                By: why.wanted === "stopped" || why.wanted === "disabled" ? why.wanted_why : "",
-                Decided: why.decided,
+                    : "not in the rules file, so Supervisor controls it",
+                "Requested by":
+                  why.wanted === "stopped" || why.wanted === "disabled" ? why.wanted_why : "",
+                "Last decision": why.decided,
                 Arguments: why.arguments,
                 ...placesOf(why),
               }}
             />
-            <ol class="changes" aria-label="Last changes">
+            <ol class="changes" aria-label="Recent state changes">
               {why.transitions.toReversed().map((change) => (
                 <li key={`${change.date_ms} ${change.address} ${change.to}`}>
                   <Clock dateMs={change.date_ms} />{" "}
@@ -123,7 +124,8 @@ function Statistics({ namespec, places }: { namespec: string; places: string[] }
   const answer = useQuery("get_statistics_history", name ? { name, namespec } : null, {
     everyMs: 5000,
   });
-  if (!name) return <p class="padded">It runs nowhere, so nothing is measured.</p>;
+  if (!name)
+    return <p class="padded">There are no statistics because the process is not running.</p>;
   return (
     <Sheet>
       <Choice label="On host" value={name} options={places} choose={(on) => go(linkWith({ on }))} />
@@ -139,7 +141,9 @@ function Statistics({ namespec, places }: { namespec: string; places: string[] }
           ))
         }
       </Answered>
-      <p class="quiet">Ten minutes, children included. Measuring begins when somebody looks.</p>
+      <p class="quiet">
+        Last ten minutes, including child processes. Sampling starts when you first open this tab.
+      </p>
     </Sheet>
   );
 }
@@ -159,8 +163,8 @@ export function ProcessDetail({ name }: { name: string }) {
       }
       about={
         <>
-          of <Name kind="application" name={name.split(":")[0] ?? ""} />,{" "}
-          {places ? <Sentence text={`on ${places}`} /> : "on no host"}
+          in application <Name kind="application" name={name.split(":")[0] ?? ""} />,{" "}
+          {places ? <Sentence text={`on ${places}`} /> : "not running"}
         </>
       }
       acts={
@@ -180,7 +184,7 @@ export function ProcessDetail({ name }: { name: string }) {
           </>
         ),
         Tail: <Tail namespec={name} />,
-        Facts: <Facts namespec={name} />,
+        Details: <Facts namespec={name} />,
         Rules: (
           <Sheet>
             <Answered answer={why}>

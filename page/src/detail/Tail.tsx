@@ -88,12 +88,14 @@ function Lines({ namespec, channel, address, find, isPaused, onEmpty }: LinesPro
         {lines.map(({ key, text, cutChars, isNote }) => (
           <p key={key} class={isNote ? "note" : undefined}>
             {text}
-            {cutChars > 0 && <span class="note">cut: {counted(cutChars, "more character")}</span>}
+            {cutChars > 0 && (
+              <span class="note">truncated: {counted(cutChars, "more character")}</span>
+            )}
           </p>
         ))}
         {!output.lines.length && (
           <p class="note">
-            {output.address ? `its ${channel} on ${output.address} is empty` : "Asking…"}
+            {output.address ? `the ${channel} log on ${output.address} is empty` : "Loading…"}
           </p>
         )}
       </div>
@@ -101,7 +103,7 @@ function Lines({ namespec, channel, address, find, isPaused, onEmpty }: LinesPro
         {channel}
         {output.address && ` on ${output.address}`}
         {isPaused && " · paused"}
-        {isHeld && " · new lines wait: scroll to the end"}
+        {isHeld && " · scroll to the end to see new lines"}
         {output.skips > 0 && " · some output was skipped"}
         {hidden > 0 && ` · ${counted(hidden, "line")} hidden`}
       </p>
@@ -122,7 +124,7 @@ export function Tail({ namespec }: { namespec: string }) {
   if (lack)
     return (
       <p class="padded">
-        <Sentence text={`The output ${lack}`} />
+        <Sentence text={`Viewing the output ${lack}`} />
       </p>
     );
   return (
@@ -135,15 +137,15 @@ export function Tail({ namespec }: { namespec: string }) {
           choose={(channel) => go(linkWith({ channel }))}
         />
         <Choice
-          label="Log of host"
+          label="Host"
           value={on}
-          options={[["", "its host"], ...hosts.names.value]}
+          options={[["", "automatic"], ...hosts.names.value]}
           choose={(on) => go(linkWith({ on }))}
         />
         <input
           type="search"
-          aria-label="Find in the output"
-          placeholder="Find"
+          aria-label="Filter the output"
+          placeholder="Filter"
           onInput={(event) => setFind(event.currentTarget.value)}
         />
         <button type="button" aria-pressed={isPaused} onClick={() => pause(isPaused ? "" : log)}>

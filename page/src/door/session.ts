@@ -5,10 +5,13 @@ import type { Problem } from "./types";
 export const token = stored("session");
 
 const WRONG_TOKEN =
-  "this token is wrong, has ended, or is of another host: see 'supvisors tokens list'";
+  "this token is invalid, has expired, or belongs to another host; check 'supvisors tokens list'";
 
 /** The fault of a call whose connection broke. An order may have been carried out all the same. */
-export const CUT: Problem = { fault: "NO_ANSWER", detail: "the connection to the door is cut" };
+export const CUT: Problem = {
+  fault: "NO_ANSWER",
+  detail: "the connection to the HTTP server was lost",
+};
 
 /** A call that the door refused, or did not answer. */
 export class Refusal extends Error {

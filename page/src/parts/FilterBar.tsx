@@ -45,7 +45,7 @@ async function copy(rows: unknown[][]): Promise<void> {
     await navigator.clipboard.writeText(printable(rows.map((row) => row.join("\t")).join("\n")));
     tell(`${counted(rows.length, "row")} copied.`);
   } catch (error) {
-    tell(`The browser refused to copy: ${error}`);
+    tell(`Could not copy to the clipboard: ${error}`);
   }
 }
 
@@ -78,8 +78,8 @@ export function FilterBar({
         <input
           type="search"
           id="find"
-          aria-label="Find"
-          placeholder="Find  /"
+          aria-label="Search"
+          placeholder="Search  /"
           class={find && "set"}
           value={find}
           onInput={(event) => go(linkWith({ find: event.currentTarget.value }), "replaceState")}
@@ -94,7 +94,7 @@ export function FilterBar({
       </div>
       <div class="line">
         <p class="tally">
-          {figure(shown)} {hidesMore ? "pass" : `of ${figure(all)}`}
+          {figure(shown)} {hidesMore ? "matching" : `of ${figure(all)}`}
           {(hidesMore || shown < all) && (
             <b> · {hidesMore ? "all others" : figure(all - shown)} hidden</b>
           )}
@@ -105,7 +105,7 @@ export function FilterBar({
           </a>
         )}
         <button type="button" class="small" aria-pressed={!!wrong} onClick={toggleWrong}>
-          Only what is wrong
+          Only problems
         </button>
         <button type="button" class="small" onClick={() => copy(rows())}>
           Copy

@@ -40,7 +40,12 @@ export function useHeldOrder(
       moved = appends ? shown.filter((key, index) => key !== keys[index]).length : fresh.length;
     }
     last.current = { shown, scope };
-    return { shown, note: moved ? `held: ${figure(moved)} ${appends ? "would move" : "new"}` : "" };
+    return {
+      shown,
+      note: moved
+        ? `${appends ? "sorting" : "updates"} paused: ${figure(moved)} ${appends ? "out of order" : "new"}`
+        : "",
+    };
   }, [keys, isHeld, scope]);
 }
 

@@ -13,13 +13,13 @@ export function Steps({ run }: { run: DryRun }) {
           {text}
         </p>
       ))}
-      {run.down.length > 0 && <p class="problem">Down afterwards: {listed(run.down, 20)}</p>}
+      {run.down.length > 0 && <p class="problem">Not running afterwards: {listed(run.down, 20)}</p>}
       {run.orders.length ? (
         <table>
           <thead>
             <tr>
               <th>Step</th>
-              <th>Order</th>
+              <th>Action</th>
               <th>Process</th>
               <th>Host</th>
             </tr>
@@ -40,8 +40,8 @@ export function Steps({ run }: { run: DryRun }) {
       )}
       {run.orders.length > ORDERS_MAX && (
         <p>
-          {figure(run.orders.length - ORDERS_MAX)} more orders follow:{" "}
-          <code>supvisors what-if</code> lists all.
+          {figure(run.orders.length - ORDERS_MAX)} more actions are not shown. Run{" "}
+          <code>supvisors what-if</code> to list them all.
         </p>
       )}
       {run.notes.map((text) => (

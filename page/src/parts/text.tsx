@@ -90,7 +90,7 @@ export function Answered<T>({
       </p>
     );
   if (answer.value !== undefined) return <>{children(answer.value)}</>;
-  return <p class="quiet">{isJoined.value ? "Asking…" : "The agent cannot be asked now."}</p>;
+  return <p class="quiet">{isJoined.value ? "Loading…" : "Not connected to the agent."}</p>;
 }
 
 /** Labels with their values; empty values are left out. */

@@ -55,8 +55,8 @@ export function entryOfEvent({ t, source, body, facts }: ProcessEvent): Entry {
 export function entryOfGap({ from, to, source }: Gap, dateMs: number): Entry {
   const what = from && to ? `${counted(to - from + 1, "event")} missing` : "events may be missing";
   const why = source
-    ? "no journal has them"
-    : "the journal does not hold them, or state_dir is not set";
+    ? "they are not in any host's journal"
+    : "they are not in the journal, or this host has no journal";
   return {
     key: `gap ${source} ${from} ${to}`,
     dateMs,

@@ -36,7 +36,7 @@ export class OutputLines {
     if (this.obstacle) this.note("the log can be read again");
     if (before && address !== this.address)
       this.note(`the process has moved from ${this.address} to ${address}`);
-    else if (gap) this.note("the log was cleared, deleted or rotated away: output may be missing");
+    else if (gap) this.note("the log was cleared, deleted or rotated; output may be missing");
     // the last piece of a rotated file points at the beginning of the next one
     const isRotated = before !== "" && file !== before && !gap;
     if (isRotated && offset) this.note("the log was rotated");
@@ -55,7 +55,7 @@ export class OutputLines {
 
   /** Lets the next stream begin at the end of the log. */
   skip(): void {
-    this.note("the program writes faster than this page reads: output is skipped");
+    this.note("the program writes too fast to display, so some output was skipped");
     this.place = { offset: -SKIPPED_TO_BYTES, file: "" };
     this.behindChars = 0;
     this.skips++;

@@ -68,7 +68,5 @@ export async function readAddress(): Promise<void> {
     return;
   }
   history.replaceState(null, "", hash.value || location.pathname);
-  await signIn(secret, kind === "t").catch((error) =>
-    tell(`The link did not sign you in: ${error.message}`),
-  );
+  await signIn(secret, kind === "t").catch((error) => tell(`Sign-in failed: ${error.message}`));
 }

@@ -106,7 +106,7 @@ function takeBoard(next: Board): void {
   board.value = next;
   if (!next.agent) return;
   if (lastStream && lastStream !== next.stream) {
-    tell(`The agent of ${next.address} was restarted.`);
+    tell(`The agent on ${next.address} was restarted.`);
     restarts.value++;
   }
   lastStream = next.stream;
@@ -162,7 +162,7 @@ function take({ event, data }: Message): void {
       hasSnapshot.value = false;
       streamProblem.value = data.detail ?? "";
       if (event === "end" && data.why === "slow")
-        tell("This page fell behind, and has read the site anew.");
+        tell("The web UI could not keep up with the events, so it reloaded the cluster state.");
   }
   settleTimer ||= setTimeout(settle, SETTLE_MS);
 }

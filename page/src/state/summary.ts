@@ -70,7 +70,7 @@ export function failureText(body: ApplicationBody | undefined): string {
 /** Returns why a process is in its state. The cause of a start does not explain a crash. */
 export function reasonOf({ body, facts }: ProcessStatus): string {
   return (
-    (body.statename === "EXITED" && exitText(facts) && `it has ended (${exitText(facts)})`) ||
+    (body.statename === "EXITED" && exitText(facts) && `the process exited (${exitText(facts)})`) ||
     facts?.reason ||
     ""
   );

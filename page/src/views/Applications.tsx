@@ -59,12 +59,12 @@ export function ApplicationGrid({ names }: { names: string[] }) {
     <Grid
       label="Applications"
       kind="applications"
-      columns={["Name", "State", "Running", "Failure", "Plan under way"]}
+      columns={["Name", "State", "Running", "Failure", "In progress"]}
       keys={keys}
       Cells={ApplicationCells}
       subjectOf={(name) => `application:${name}`}
       scope={filterScope()}
-      empty="No application passes the filter."
+      empty="No applications match the filter."
     />
   );
 }

@@ -47,20 +47,20 @@ export function Conflicts() {
   return (
     <>
       <section class="box third">
-        <h2>Programs that run too often</h2>
+        <h2>Programs that run on more hosts than their rules allow</h2>
         <HeldList
           label="Conflicts"
           class="troubles"
           items={items}
-          empty={<State name="No program is in conflict" tone="good" />}
+          empty={<State name="No conflicts" tone="good" />}
         />
       </section>
       <section class="box">
-        <h2>How to conciliate</h2>
+        <h2>Resolve conflicts</h2>
         <div class="scroll padded prose">
           <p>
-            A choice holds for all conflicts. You see which copies would stop before anything is
-            done.
+            Your choice applies to all conflicts. Before anything is stopped, a preview shows which
+            copies are affected.
           </p>
           <ActBar place="conflicts" acts={conflictActs()} />
           <Pairs

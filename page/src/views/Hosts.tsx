@@ -54,7 +54,7 @@ export function useHostPlots(name: string) {
   return {
     plots,
     last: value?.host.at(-1),
-    problem: isRunning ? problem : `${name} is not heard, and tells no statistics`,
+    problem: isRunning ? problem : `${name} is unreachable, so its statistics are not available`,
   };
 }
 
@@ -66,7 +66,7 @@ export function HostMarks({ name }: { name: string }) {
     name === master.value && "★ master",
     intents.value.has(`address ${name}`) && "drained",
     fenced.includes(name) && "fenced",
-    absent.includes(name) && "absent on purpose",
+    absent.includes(name) && "marked absent",
   ];
   return (
     <>
@@ -75,10 +75,10 @@ export function HostMarks({ name }: { name: string }) {
         <span class="mark">
           {host.local_time ? (
             <>
-              last heard <Age dateMs={host.local_time} /> ago
+              last seen <Age dateMs={host.local_time} /> ago
             </>
           ) : (
-            "never heard"
+            "never seen"
           )}
         </span>
       )}
@@ -130,7 +130,7 @@ export function HostCard({ name }: { name: string }) {
           ? `${running} · loading ${loading} %`
           : count
             ? `${running}, last known`
-            : "nothing is known to run"}
+            : "no known processes"}
       </p>
       <div title={problem}>{plots}</div>
     </div>
@@ -173,7 +173,7 @@ export function Hosts() {
         Cells={HostCells}
         subjectOf={(name) => `host:${name}`}
         scope={filterScope()}
-        empty="No host passes the filter."
+        empty="No hosts match the filter."
       />
     </section>
   );

@@ -30,19 +30,19 @@ function Troubles() {
   }
   const empty =
     freshness.value === "live" ? (
-      <State name="Nothing is wrong" tone="good" />
+      <State name="No problems" tone="good" />
     ) : (
-      <State name="Not known now" tone="unknown" />
+      <State name="Unknown until the connection is live again" tone="unknown" />
     );
-  return <HeldList label="What is wrong" class="troubles" items={items} empty={empty} />;
+  return <HeldList label="Problems" class="troubles" items={items} empty={empty} />;
 }
 
 function JustNow() {
   return (
     <EntryGrid
-      label="Just now"
+      label="Recent events"
       history={useHistory({ spanMs: 8 * HOUR_MS }, {}, 50)}
-      empty="Nothing has happened for 8 hours."
+      empty="No events in the last 8 hours."
     />
   );
 }
@@ -53,7 +53,7 @@ export function Overview() {
   return (
     <div class="overview">
       <section class="box">
-        <h2>What is wrong</h2>
+        <h2>Problems</h2>
         <Troubles />
       </section>
       <section class="box">
@@ -74,7 +74,7 @@ export function Overview() {
         <ApplicationGrid names={applications.names.value} />
       </section>
       <section class="box">
-        <h2>Just now</h2>
+        <h2>Recent events</h2>
         <JustNow />
       </section>
     </div>

@@ -24,17 +24,17 @@ export function Plans() {
   return (
     <>
       <section class="box third">
-        <h2>Under way</h2>
+        <h2>Starts and stops in progress</h2>
         <HeldList
-          label="Plans under way"
+          label="Plans in progress"
           class="list"
           items={items}
-          empty="The master starts and stops nothing right now."
+          empty="The master is not starting or stopping any processes."
         />
       </section>
       <section class="box">
         <h2>
-          Since <Clock dateMs={history.firstMs} />
+          Plans since <Clock dateMs={history.firstMs} />
         </h2>
         <EntryGrid label="Past plans" history={history} />
       </section>

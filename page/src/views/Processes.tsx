@@ -106,7 +106,7 @@ export function ProcessGrid(props: {
   return (
     <Grid
       kind="processes"
-      columns={["Name", "State", "On", "Since", "Restarts", "Last exit", "Why"]}
+      columns={["Name", "State", "Hosts", "Since", "Restarts", "Last exit", "Reason"]}
       Cells={ProcessCells}
       subjectOf={(name) => `process:${name}`}
       {...props}
@@ -133,7 +133,7 @@ export function Processes() {
         label="Processes"
         keys={keys}
         scope={filterScope()}
-        empty="No process passes the filter."
+        empty="No processes match the filter."
       />
     </section>
   );

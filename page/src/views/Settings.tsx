@@ -26,7 +26,7 @@ function SignIn() {
       <h2>Sign in</h2>
       <p>
         {phase.value === "locked"
-          ? "This door shows nothing without a token."
+          ? "This server requires you to sign in."
           : caller.value && (
               <>
                 You are <b>{caller.value.name}</b>, with the role <b>{caller.value.role}</b>.
@@ -34,8 +34,9 @@ function SignIn() {
             )}
       </p>
       <p>
-        On this host, <code>supvisors page</code> prints a link that signs you in. A token of{" "}
-        <code>supvisors tokens add NAME --role operate</code> also outlasts restarts.
+        Run <code>supvisors page</code> on this host to get a sign-in link. To stay signed in when
+        the server restarts, enter a token from{" "}
+        <code>supvisors tokens add NAME --role operate</code> instead.
       </p>
       <div class="controls">
         <label>
@@ -79,35 +80,39 @@ export function Settings() {
         <h2>Display</h2>
         <div class="controls roomy">
           <Choice
-            label="Look"
+            label="Theme"
             {...bound(look)}
-            options={[["", "as the system"], "light", "dark"]}
+            options={[["", "system default"], "light", "dark"]}
           />
           <Choice
-            label="Dates"
+            label="Time zone"
             {...bound(zone)}
             options={[
-              ["", `in my zone (${Intl.DateTimeFormat().resolvedOptions().timeZone})`],
-              ["utc", "in UTC"],
+              ["", `local (${Intl.DateTimeFormat().resolvedOptions().timeZone})`],
+              ["utc", "UTC"],
             ]}
           />
         </div>
-        <h2>Keys</h2>
+        <h2>Keyboard</h2>
         <div class="controls roomy">
-          <Choice label="Single keys" {...bound(singleKeys)} options={[["", "on"], "off"]} />
+          <Choice
+            label="Single-key shortcuts"
+            {...bound(singleKeys)}
+            options={[["", "on"], "off"]}
+          />
           <button
             type="button"
             onClick={() => {
               isKeyListOpen.value = true;
             }}
           >
-            List the keys
+            Show shortcuts
           </button>
         </div>
         <h2>About</h2>
         <p>
           Supvisors {caller.value?.version} · <a href="api.html">HTTP API</a> ·{" "}
-          <a href="licenses.txt">Licences of the libraries in this page</a>
+          <a href="licenses.txt">Third-party licences</a>
         </p>
       </div>
     </section>

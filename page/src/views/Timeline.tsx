@@ -54,7 +54,7 @@ export function EntryGrid({
   history,
   entries = history.entries,
   scope,
-  empty = "Nothing has happened in this time.",
+  empty = "No events in this period.",
 }: EntryGridProps) {
   void history.revision.value;
   const keys = entries.map((entry) => entry.key);
@@ -79,7 +79,7 @@ export function EntryGrid({
         label={label}
         kind="entries"
         isFeed
-        columns={["When", "Subject", "What", "Why"]}
+        columns={["Time", "Name", "Event", "Reason"]}
         keys={keys}
         Cells={Cells}
         subjectOf={subjectOf}
@@ -89,7 +89,7 @@ export function EntryGrid({
           isWhole
             ? empty
             : isRead
-              ? `Nothing since ${clockText(history.completeMs)}.`
+              ? `No events since ${clockText(history.completeMs)}.`
               : "Reading the journal…"
         }
       />
@@ -110,7 +110,7 @@ export function OwnTimeline({ filter }: { filter: Filter }) {
         </span>
         <a href={linkTo("timeline", filter)}>Open in the timeline</a>
       </p>
-      <EntryGrid label="Its timeline" history={history} />
+      <EntryGrid label="Related events" history={history} />
     </>
   );
 }
@@ -156,7 +156,7 @@ export function Timeline() {
         }
       >
         <Choice
-          label="Span"
+          label="Period"
           value={spanMs === DEFAULT_SPAN_MS ? "" : span}
           options={spans}
           choose={(span) => go(linkWith({ span }))}
@@ -171,7 +171,7 @@ export function Timeline() {
       />
       <div class="line padded">
         <p class="quiet">
-          {isPartial && <b>Too many; complete from </b>}
+          {isPartial && <b>Too many events; showing </b>}
           <Clock dateMs={firstMs} /> to {until ? <Clock dateMs={untilMs} /> : "now"}
           <span class="wide"> · drag in the histogram to zoom</span>
         </p>
@@ -194,7 +194,7 @@ export function Timeline() {
         history={history}
         entries={entries}
         scope={`${filterScope()} ${span} ${until}`}
-        empty="No entry of this time passes the filter."
+        empty="No events in this period match the filter."
       />
     </section>
   );

@@ -47,8 +47,8 @@ export function WhatIf() {
       </div>
       <div class="scroll padded prose" tabIndex={0}>
         <p class="quiet">
-          This is a dry run of the master's own code, repeated every 10 s. Nothing is changed. It
-          assumes that every start and stop succeeds.
+          This dry run shows what the master would do, without changing anything. It assumes that
+          every start and stop succeeds, and is refreshed every 10 seconds.
         </p>
         <Answered answer={run}>{(run) => <Steps run={run} />}</Answered>
       </div>

@@ -27,8 +27,8 @@ TIME_SHARE: Final = 0.05
 HISTORY_S: Final = 8 * 3600
 #: Two questions for the history overlap by more than a call can take.
 OVERLAP_S: Final = 30
-OTHER_AGENT: Final = "the agent of this supervisord is not the one shown: check -c and --port"
-_NOT_YET: Final = "the agent has not answered yet"
+OTHER_AGENT: Final = "-c and --port refer to different agents; use the values of the same host"
+_NOT_YET: Final = "the agent has not responded yet"
 _NO_BOARD: Final = BoardBody(
     address="", stream="", rules="", master="", quorum=False,
     plans=[], intents=[], conflicts=[], fenced=[], absent=[], warnings=[],
@@ -72,7 +72,7 @@ class AgentClient:
             return "--watch is read-only"
         if isinstance(self._server, str):
             return self._server
-        return "the agent is cut off" if self._reader.is_cut else ""
+        return "disconnected from the agent" if self._reader.is_cut else ""
 
     def ask(self, method: str, *params: object) -> Any:
         """Return the answer of the agent that is shown. It blocks.

@@ -104,7 +104,7 @@ class Controller:
     def _apply(self, key: str, subject: Subject | None) -> None:
         agent = self.site.agent
         if key in VERBS and agent.refusal:
-            self.hint = f"No {VERBS[key]}: {agent.refusal}"
+            self.hint = f"Cannot {VERBS[key]}: {agent.refusal}"
         elif subject is None:
             self.hint = "Select a row first, with j or k"
         elif key == "enter":
@@ -112,7 +112,9 @@ class Controller:
         elif key not in VERBS and subject[0] == "process":
             self._open((TailPanel if key == "l" else WhyPanel)(agent, subject[1]))
         elif key not in VERBS or subject[0] not in ("process", "application"):
-            self.hint = f"Select a process{' or an application' if key in VERBS else ''} for that"
+            self.hint = (
+                f"Select a process{' or an application' if key in VERBS else ''} to use this key"
+            )
         else:  # a start too: "shop" typed without the slash must start nothing
             self.confirmation = Confirmation(VERBS[key], subject)
 
@@ -126,7 +128,7 @@ class Controller:
 
     def _order(self, verb: str, name: str) -> None:
         if any((o.verb, o.name) == (verb, name) and not o.outcome.done() for o in self.orders):
-            self.hint = f"The {verb} of {name} is under way already"
+            self.hint = f"The {verb} of {name} is already in progress"
         else:
             self.orders.append(GivenOrder(verb, name, self.site.agent.order(verb, name)))
 

@@ -61,7 +61,7 @@ def _header(site: SiteModel, width: int) -> Line:
     ]
     left = tuple((f"{text}  ", style if site.is_live else QUIET) for text, style in parts)
     alarm = f"{BAD if site.reader.is_cut else BUSY} {CHOSEN}"
-    eyes = plain(f"  seen by {board['address'] or site.reader.host}", QUIET)
+    eyes = plain(f"  data from {board['address'] or site.reader.host}", QUIET)
     eyes = fit(eyes, min(width_of(eyes), width // 3))
     right = ((site.freshness, GOOD if site.is_live else alarm), *eyes)
     named = (("Supvisors  ", BOLD), *(left if site.has_joined else ()))
@@ -82,8 +82,8 @@ def _filter(controller: Controller, width: int) -> Line:
     shown, total = view.counts
     typed = view.filter.text + cursor
     left = (
-        (f"/ {typed}", BOLD) if typed else ("/ find", QUIET),
-        ("  · only what is wrong" if view.filter.only_wrong else "", BOLD),
+        (f"/ {typed}", BOLD) if typed else ("/ filter", QUIET),
+        ("  · only problems" if view.filter.only_wrong else "", BOLD),
     )
     right = (
         (f"{view.position_text()}   ", QUIET),
@@ -123,14 +123,16 @@ def _messages(controller: Controller, width: int) -> Iterator[Line]:
     site, orders = controller.site, controller.orders
     spans = [(controller.hint, BUSY)]
     if site.has_joined and not site.is_live:
-        spans.append((f"▲ {site.freshness}: all that is shown is {LAST_KNOWN}", BUSY))
+        spans.append((f"▲ {site.freshness}: showing the {LAST_KNOWN} state", BUSY))
     spans += [_outcome(site, order) for order in reversed(orders[-ORDERS_SHOWN_MAX:])]
     if len(orders) > ORDERS_SHOWN_MAX:
-        spans.append((f"and {len(orders) - ORDERS_SHOWN_MAX} earlier", QUIET))
+        spans.append((f"and {len(orders) - ORDERS_SHOWN_MAX} earlier command(s)", QUIET))
     if not site.is_live:
         spans.append((site.reader.hint, ""))
     elif site.board["address"] and site.board_problem:
-        spans.append((f"▲ master, plans and warnings are {LAST_KNOWN}: {site.board_problem}", BUSY))
+        spans.append(
+            (f"▲ master, plans and warnings may be out of date: {site.board_problem}", BUSY)
+        )
     spans.append((site.notice and f"▲ {site.notice}", BUSY))
     for text, style in spans:
         yield from wrap(text, width, style) if text else ()
@@ -139,7 +141,7 @@ def _messages(controller: Controller, width: int) -> Iterator[Line]:
 def _outcome(site: SiteModel, order: GivenOrder) -> Span:
     if not order.outcome.done():
         plans = [plan_line(plan) for plan in site.board["plans"] if plan_concerns(order.name, plan)]
-        return f"◐ {order.verb} of {order.name} · {'; '.join(plans) or 'under way'}", BUSY
+        return f"◐ {order.verb} of {order.name} · {'; '.join(plans) or 'in progress'}", BUSY
     if problem := order.outcome.result():
         return f"✕ {order.verb} of {order.name} · {problem}", BAD
     return f"✓ {order.name} was {_DONE[order.verb]}", GOOD
@@ -147,13 +149,14 @@ def _outcome(site: SiteModel, order: GivenOrder) -> Span:
 
 def _question(site: SiteModel, asked: Confirmation, width: int) -> Iterator[Line]:
     kind, name = asked.subject
-    then = "It stays down until an operator starts it." if asked.verb == "stop" else ""
+    then = "It stays stopped until an operator starts it." if asked.verb == "stop" else ""
     if kind == "application" and name in site.cluster.applications:
         now = f"Running processes: {site.index.running_in_group[name]:,}."
     elif (status := site.cluster.processes.get(name)) is not None:
-        now = f"It runs on {', '.join(status.addresses) or 'no host'}."
+        hosts = ", ".join(status.addresses)
+        now = f"It is running on {hosts}." if hosts else "It is not running."
     else:
-        now, then = "It is gone.", ""
+        now, then = "It no longer exists.", ""
     yield from wrap(f"{asked.verb.capitalize()} {name}?", width, BOLD)
     yield from wrap(f"{now} {then}", width)
 
@@ -164,20 +167,20 @@ def _keys(controller: Controller, width: int) -> Line:
         return (
             *((f"[ {b} ]", CHOSEN) if has else (f"  {b}  ", "") for b, has in buttons.items()),
             ("    ", ""),
-            *_legend("Tab choose", "Enter take", f"y {asked.verb}", "Esc cancel"),
+            *_legend("Tab switch", "Enter select", f"y {asked.verb}", "Esc cancel"),
         )
     if controller.prefix == "g":
         return plain(" ".join(f"{key}:{view.title}" for key, view in controller.views.items()))
     if controller.prefix == "/":
         return _legend("Enter done", "Esc clear")
     is_open = controller.panel or controller.orders or controller.site.notice
-    tail = "Tab channel" if isinstance(controller.panel, TailPanel) else "l tail"
+    tail = "Tab out/err" if isinstance(controller.panel, TailPanel) else "l tail"
     keys = _legend("Esc close" if is_open else "g views", tail, "w why")
     if refusal := controller.site.agent.refusal:
         keys += plain(refusal, QUIET)
     else:
         keys += _legend("s start", "x stop", "r restart")
-    return ends(keys, _legend("? keys", "q quit"), width)
+    return ends(keys, _legend("? help", "q quit"), width)
 
 
 def _legend(*entries: str) -> Line:

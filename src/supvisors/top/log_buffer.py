@@ -43,7 +43,7 @@ class LogBuffer:
     def _open_lines(self) -> list[Span]:
         lines = [(self._open.removesuffix("\r").expandtabs(), "")]
         if cut := self._length - len(self._open):
-            lines.append(note_span(f"line cut, {cut:,} more characters"))
+            lines.append(note_span(f"line truncated, {cut:,} more characters"))
         return lines
 
     def _end_line(self) -> None:

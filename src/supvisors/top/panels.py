@@ -32,17 +32,17 @@ KEYS: Final = (
     ("g o, g h, g a", "Overview, Hosts, Applications"),
     ("g p, g t", "Processes, Timeline"),
     ("g l, g c", "Plans, Conflicts"),
-    ("j k ↓ ↑", "move; also PageDown, PageUp, Home, End"),
-    ("/", "find by words: name, state, host"),
-    ("e", "only what is wrong"),
-    ("Enter", "open the detail"),
-    ("Esc", "close; then clear the filter"),
-    ("l", "tail; Tab changes between stdout and stderr"),
-    ("w", "why"),
-    ("s", "start, after a confirmation"),
-    ("x", "stop, after a confirmation"),
-    ("r", "restart, after a confirmation"),
-    ("?", "these keys"),
+    ("j k ↓ ↑", "move the selection; also PageDown, PageUp, Home, End"),
+    ("/", "filter by name, state or host"),
+    ("e", "show only problems"),
+    ("Enter", "show the details of the selected row"),
+    ("Esc", "close the panel, or clear the filter"),
+    ("l", "follow the log; Tab switches between stdout and stderr"),
+    ("w", "explain the state of the selected process"),
+    ("s", "start (asks for confirmation)"),
+    ("x", "stop (asks for confirmation)"),
+    ("r", "restart (asks for confirmation)"),
+    ("?", "show this help"),
     ("Ctrl-Z", "suspend"),
     ("q", "quit"),
 )
@@ -86,7 +86,7 @@ class KeysPanel(Panel):
     """The list of keys."""
 
     def __init__(self) -> None:
-        super().__init__("Keys", None)
+        super().__init__("Keyboard shortcuts", None)
 
     def content(self, width: int) -> Sequence[Line]:
         return [(cell(keys, 16, BOLD), (meaning, "")) for keys, meaning in KEYS]
@@ -97,7 +97,7 @@ class DetailPanel(Panel):
 
     def __init__(self, site: SiteModel, subject: Subject) -> None:
         self._site, (self._kind, self._name) = site, subject
-        super().__init__("Detail" if self._kind == "text" else f"Detail of {self._name}", subject)
+        super().__init__("Details" if self._kind == "text" else f"Details of {self._name}", subject)
 
     def content(self, width: int) -> Sequence[Line]:
         if self._kind == "text":
@@ -118,10 +118,10 @@ class DetailPanel(Panel):
         table = TABLE_OF[self._kind](site)
         cells = dict(zip((column[0] for column in table.columns), table.cells(name), strict=False))
         if (status := site.cluster.processes.get(name)) is not None:
-            cells["On"] = ", ".join(status.addresses), ""
+            cells["Hosts"] = ", ".join(status.addresses), ""
         if (facts := site.cluster.facts.get(name)) is not None:
             cells["Cause"] = facts.reason, ""
-        cells["Wanted"] = site.wanted.get((self._kind, name), ""), ""
+        cells["Requested"] = site.wanted.get((self._kind, name), ""), ""
         yield from ((label, span) for label, span in cells.items() if span[0])
         for plan in site.board["plans"]:
             if plan_concerns(name, plan):
@@ -138,7 +138,9 @@ class DetailPanel(Panel):
             names = [name for name in table.rows() if self._name == known[name].application_name]
         lines = [(), table.heading(width), *(table.line(n, width) for n in names[:MEMBERS_MAX])]
         if len(names) > MEMBERS_MAX:
-            lines.append(plain(f"and {len(names) - MEMBERS_MAX:,} more in Processes", QUIET))
+            lines.append(
+                plain(f"and {len(names) - MEMBERS_MAX:,} more in the Processes view", QUIET)
+            )
         return lines
 
 
@@ -148,7 +150,7 @@ class _AskingPanel(Panel):
     def __init__(self, title: str, agent: AgentClient, name: str) -> None:
         super().__init__(title, ("process", name))
         self._agent, self._name = agent, name
-        self._problem = "asking"
+        self._problem = "loading"
         self._read_s = self._due_s = now_s()
         self._poller = Poller(self._poll)
 
@@ -168,7 +170,9 @@ class _AskingPanel(Panel):
     def _trouble(self, width: int) -> Sequence[Line]:
         if not self._problem and now_s() < self._due_s:
             return ()
-        text, style = note_span(self._problem or f"no news for {age_text(now_s() - self._read_s)}")
+        text, style = note_span(
+            self._problem or f"no updates for {age_text(now_s() - self._read_s)}"
+        )
         return wrap(text, width, style)
 
 
@@ -177,7 +181,7 @@ class WhyPanel(_AskingPanel):
 
     def __init__(self, agent: AgentClient, name: str) -> None:
         self._found: Any = None
-        super().__init__(f"Why of {name}", agent, name)
+        super().__init__(f"State of {name} explained", agent, name)
 
     def content(self, width: int) -> Sequence[Line]:
         lines, found = list(self._trouble(width)), self._found
@@ -185,14 +189,14 @@ class WhyPanel(_AskingPanel):
             return lines
         state = state_span(ProcessState(found["statecode"]), found["expected_exit"])
         lines += _labelled("State", state, width)
-        for label, words in (("on", ", ".join(found["addresses"]) or "—"), *why_lines(found)):
+        for label, words in (("hosts", ", ".join(found["addresses"]) or "—"), *why_lines(found)):
             lines += _labelled(label.capitalize(), (words, ""), width)
-        lines += [(), plain("Can it start there?", BOLD)]
+        lines += [(), plain("Can it start on these hosts?", BOLD)]
         yes = "yes, once it is enabled" if found["wanted"] == "disabled" else "yes"
         for place in found["places"]:
             answer = f"no, it {place['refused']}" if place["refused"] else yes
             lines += wrap(f"{place['address']}: {answer}", width, BUSY if place["refused"] else "")
-        lines += [(), plain("Last changes", BOLD)]
+        lines += [(), plain("Recent state changes", BOLD)]
         for change in reversed(found["transitions"]):
             words = f"{change['to']} on {change['address']} · {change['why']}"
             lines += _labelled(time_text(change["date_ms"]), (words, ""), width)
@@ -229,7 +233,7 @@ class TailPanel(_AskingPanel):
         return lines or [(note_span("no output yet"),)]
 
     def position_text(self) -> str:
-        return "" if self._follows else "paused until End"
+        return "" if self._follows else "paused; End resumes"
 
     def move(self, step: int) -> None:
         super().move(step)
@@ -239,9 +243,11 @@ class TailPanel(_AskingPanel):
         place = (str(self._offset), OUTPUT_BYTES_MAX, self._file)
         piece: OutputBody = self._agent.ask("read_output", self._name, "", self._channel, *place)
         if piece["gap"]:
-            self._buffer.note(f"another log follows, on {piece['address']}; output may be missing")
+            self._buffer.note(
+                f"switched to another log file on {piece['address']}; output may be missing"
+            )
         elif self._offset < 0 and piece["offset"] > TAIL_BYTES:
-            self._buffer.note("earlier output is left out")
+            self._buffer.note("earlier output is not shown")
         self._buffer.write(piece["text"])
         if self._file not in ("", piece["file"]) and not piece["gap"]:
             self._buffer.note("the log was rotated")
@@ -249,7 +255,7 @@ class TailPanel(_AskingPanel):
         self.title = f"Tail of {self._name} · {self._channel} on {piece['address']}"
         self._behind_count = self._behind_count + 1 if piece["more"] else 0
         if self._behind_count > BEHIND_PIECES_MAX:
-            self._buffer.note("the output comes too fast; some is skipped")
+            self._buffer.note("some output was skipped because the process writes too fast")
             self._offset, self._file, self._behind_count = -TAIL_BYTES, "", 0
         self._latest = self._buffer.lines()
         return TAIL_PAUSE_S / 5 if piece["more"] else TAIL_PAUSE_S

@@ -68,12 +68,12 @@ class PortReader:
         """Return `LIVE`, or what is the matter."""
         age_s = now_s() - self._heard_s
         if self.is_cut:
-            return f"cut off for {age_text(age_s)}"
+            return f"disconnected for {age_text(age_s)}"
         if not self.stream:
             return "connecting"
         if age_s <= STALE_S:
             return LIVE
-        return f"{'behind by' if self.is_behind else 'no news for'} {age_text(age_s)}"
+        return f"{'behind by' if self.is_behind else 'no updates for'} {age_text(age_s)}"
 
     def read(self) -> list[Notification]:
         """Take the messages that wait, for `BATCH_S` at most."""

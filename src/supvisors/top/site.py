@@ -139,11 +139,11 @@ class SiteModel:
     def _look_at_stream(self) -> None:
         if self.reader.stream not in ("", self._stream):
             if self._stream:
-                self._say("the agent was restarted; its state was read anew")
+                self._say("the agent was restarted; the cluster state was reloaded")
             self._stream = self.reader.stream
         if self.reader.malformed_count != self._malformed_count:
             self._malformed_count = self.reader.malformed_count
-            self._say(f"malformed messages left out: {self._malformed_count:,}")
+            self._say(f"invalid messages ignored: {self._malformed_count:,}")
 
     def _say(self, text: str, date_ms: int | None = None) -> None:
         self.notice = text

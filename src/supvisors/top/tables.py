@@ -37,7 +37,7 @@ Column = tuple[str, int, int]
 
 NAME: Final = ("Name", 23, 44)
 STATE: Final = ("State", 12, 14)
-GONE: Final = ("— gone", QUIET)
+GONE: Final = ("— removed", QUIET)
 _BAR_CELLS: Final = 10
 
 
@@ -78,7 +78,7 @@ class ViewTable(ABC, Generic[Row]):
     def empty_text(self) -> str:
         """Return what stands in the place of no rows; it claims no more than is known."""
         if self.needs_board and self.site.board_problem:
-            return f"Not known: {self.site.board_problem}"
+            return f"Not available: {self.site.board_problem}"
         return self.when_empty if self.site.is_live else f"{self.when_empty} ({LAST_KNOWN})"
 
     def _laid_out(self, cells: Line, width: int) -> Line:
@@ -162,7 +162,7 @@ class ProcessRows(ViewTable[str]):
     columns: ClassVar[tuple[Column, ...]] = (
         NAME,
         STATE,
-        ("On", 12, 32),
+        ("Hosts", 12, 32),
         ("Since", 12, 13),
         ("Restarts", 10, 11),
         ("Last exit", 0, 0),
@@ -207,8 +207,8 @@ class ConflictRows(ProcessRows):
     """The processes that run more often than their rules want."""
 
     title = "Conflicts"
-    columns = (NAME, STATE, ("On", 30, 60), ("Since", 0, 0))
-    when_empty = "No process is in conflict"
+    columns = (NAME, STATE, ("Hosts", 30, 60), ("Since", 0, 0))
+    when_empty = "No conflicts"
     needs_board = True
 
     def rows(self) -> Sequence[str]:
@@ -225,8 +225,8 @@ class PlanRows(ViewTable[str]):
     """The plans under way, by their ids."""
 
     title = "Plans"
-    columns = (("Plan", 20, 40), ("Under way", 22, 50), ("Waiting", 9, 10), ("Why", 0, 0))
-    when_empty = "No plan is under way"
+    columns = (("Plan", 20, 40), ("In progress", 22, 50), ("Waiting", 9, 10), ("Reason", 0, 0))
+    when_empty = "No starts or stops in progress"
     needs_board = True
 
     def rows(self) -> Sequence[str]:
@@ -243,7 +243,7 @@ class PlanRows(ViewTable[str]):
 
     def cells(self, row: str) -> Line:
         if (plan := self._plan(row)) is None:
-            return (("— has ended", QUIET),)
+            return (("— finished", QUIET),)
         return (
             (f"◐ {plan['verb']} {plan['application_name']}", BUSY),
             (", ".join(plan["active"]), ""),
@@ -259,8 +259,8 @@ class TimelineRows(ViewTable[TimelineEntry]):
     """The timeline, the newest first."""
 
     title = "Timeline"
-    columns = (("When", 10, 10), NAME, ("What", 0, 0))
-    when_empty = "Nothing has happened"
+    columns = (("Time", 10, 10), NAME, ("Event", 0, 0))
+    when_empty = "No events"
 
     def rows(self) -> Sequence[TimelineEntry]:
         return self.site.timeline.newest_first()
@@ -291,8 +291,8 @@ TABLE_OF: Final[dict[str, type[ViewTable[str]]]] = {
 class ProblemRows(ViewTable[Subject]):
     """All that is wrong: hosts, warnings that have no other row, processes, applications."""
 
-    title = "What is wrong"
-    columns = (NAME, STATE, ("Why", 0, 0))
+    title = "Problems"
+    columns = (NAME, STATE, ("Reason", 0, 0))
 
     def rows(self) -> Sequence[Subject]:
         hosts, processes, applications = map(self._wrong, ("host", "process", "application"))
@@ -307,7 +307,7 @@ class ProblemRows(ViewTable[Subject]):
         kind, name = row
         if kind == "text":
             is_over = name not in self.site.board["warnings"]
-            return ((f"— over: {name}", QUIET) if is_over else (f"▲ {name}", BUSY),)
+            return ((f"— resolved: {name}", QUIET) if is_over else (f"▲ {name}", BUSY),)
         cells = TABLE_OF[kind](self.site).cells(name)
         why = self.site.warnings.get(name, "").removeprefix(f"{name} ")
         if not why and (facts := self.site.cluster.facts.get(name)) is not None:
@@ -319,8 +319,10 @@ class ProblemRows(ViewTable[Subject]):
 
     def empty_text(self) -> str:
         if not self.site.is_live:
-            return "Not known now; nothing was wrong when the agent was last heard"
-        return "Nothing is wrong" + (", as far as events tell" if self.site.board_problem else "")
+            return "Unknown; there were no problems at the last update"
+        if self.site.board_problem:
+            return "No failures reported; warnings are not available"
+        return "No problems"
 
     def _wrong(self, kind: str) -> list[Subject]:
         table = TABLE_OF[kind](self.site)

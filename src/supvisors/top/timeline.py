@@ -94,6 +94,6 @@ def gap_text(gap: Gap | Missed) -> str:
     """Return what is missing."""
     count = f"{gap.last - gap.first + 1:,}" if gap.last else "some"
     if isinstance(gap, Missed):
-        return f"gap: {count} of the events on {gap.address} got lost"
-    verb = "did not come" if gap.last else "may be missing"
-    return f"gap: {count} of the '{gap.header}' messages {verb}"
+        return f"gap: {count} event(s) from {gap.address} were lost"
+    verb = "were not received" if gap.last else "may be missing"
+    return f"gap: {count} '{gap.header}' message(s) {verb}"

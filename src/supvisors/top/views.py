@@ -114,7 +114,7 @@ class TimelineView(TableView):
     """The timeline, which stands still while a row is selected."""
 
     def position_text(self) -> str:
-        return "" if self._selected is None else "paused until Esc"
+        return "" if self._selected is None else "paused; Esc resumes"
 
     def _load(self) -> None:
         if self._selected is None:
@@ -132,7 +132,7 @@ class Overview(ScreenView):
             tables.ApplicationRows(site),
             tables.TimelineRows(site),
         ]
-        self._titles = [*(table.title for table in self._tables[:-1]), "Just now"]
+        self._titles = [*(table.title for table in self._tables[:-1]), "Recent events"]
 
     @property
     def subject(self) -> Subject | None:
@@ -215,4 +215,4 @@ def _row_line(table: ViewTable[Row], row: Row, width: int, is_selected: bool) ->
 
 
 def _empty_line(table: ViewTable[Any], hidden_count: int) -> Line:
-    return plain(f"  {'The filter hides all' if hidden_count else table.empty_text()}")
+    return plain(f"  {'No rows match the filter' if hidden_count else table.empty_text()}")

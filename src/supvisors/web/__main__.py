@@ -34,7 +34,10 @@ def main() -> int:
     log, parent = Log(), os.getppid()
     desk, options = os.environ.pop(DESK_VARIABLE, ""), os.environ.pop(DOOR_VARIABLE, "")
     if not desk or not options:
-        log.write("critical", "the door is started by supervisord: set http_port in [supvisors]")
+        log.write(
+            "critical",
+            "the HTTP server must be started by supervisord; set http_port in [supvisors]",
+        )
         return 1
     for number in (signal.SIGHUP, signal.SIGUSR1, signal.SIGUSR2):
         signal.signal(number, signal.SIG_IGN)  # 'supervisorctl signal … all' means the others
@@ -44,7 +47,7 @@ def main() -> int:
         port = startup.try_open_port(section, settings)
     except ConfigError as error:
         text = " ".join(map(str, error.mistakes))
-        log.write("critical", "refused", [("why", text)])
+        log.write("critical", "invalid configuration", [("reason", text)])
         refusal = os.path.join(os.path.dirname(desk), REFUSAL_NAME)
         write_file(locate(refusal), f"{os.getpid()} {text}".encode())
         return EXIT_REFUSED

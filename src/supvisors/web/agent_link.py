@@ -32,7 +32,7 @@ LINE_BYTES_MAX: Final = 256 * 1024 * 1024
 UNREAD_BYTES_MAX: Final = 4 * 1024 * 1024
 
 NO_AGENT: Final = (
-    "the agent of this host does not answer: try again, or see 'supervisorctl status supvisors'"
+    "the agent on this host is not responding; try again, or check 'supervisorctl status supvisors'"
 )
 
 
@@ -138,7 +138,9 @@ class AgentLink:
     def _drop(self, error: Exception) -> None:
         if self._writer is None:
             return
-        self._log.write("warn", "the agent is gone", [("why", type(error).__name__)])
+        self._log.write(
+            "warn", "lost the connection to the agent", [("reason", type(error).__name__)]
+        )
         self._writer.transport.abort()
         self._writer, self._warnings = None, ()
         self.abandon()
@@ -146,7 +148,10 @@ class AgentLink:
 
 
 def _unanswered(number: int) -> DeskAnswer:
-    text = "the agent gave no answer, so whether it was done is unknown: look at the status"
+    text = (
+        "the agent did not respond, so it is unknown whether the command ran; check "
+        "'supvisors status' before you retry"
+    )
     return DeskAnswer(number, fault=NO_ANSWER, text=text)
 
 

@@ -112,7 +112,9 @@ class Door:
         listener = HttpListener(
             self._app(), lambda: certificate.context, settings.proxy, self._cuts
         )
-        self._log.write("info", "door ready", [("version", __version__), ("url", settings.url)])
+        self._log.write(
+            "info", "HTTP server ready", [("version", __version__), ("url", settings.url)]
+        )
         await listener.run(listening)
 
     def _app(self) -> HttpApp:
@@ -168,14 +170,15 @@ class Door:
                 return await self._statistics.history(address, namespec)
         cure = "run 'supervisorctl restart supvisors_http'"
         raise HttpError(
-            "FAILED", f"the door is older than the agent, and lacks {call.method}: {cure}"
+            "FAILED",
+            f"the HTTP server is older than the agent and does not support {call.method}; {cure}",
         )
 
     async def _tick(self, supervisord_pid: int) -> None:
         while True:
             await asyncio.sleep(TICK_S)
             if os.getppid() != supervisord_pid:
-                self._log.write("critical", "supervisord is dead")
+                self._log.write("critical", "supervisord has exited; stopping the HTTP server")
                 self._is_told_to_end.set()
             self._feed.tick()
             self._hooks.observe(self._feed.board)

@@ -46,7 +46,7 @@ _HEADERS: Final = {
 
 
 class ProblemBody(TypedDict):
-    """A refusal. `detail` is the sentence that the command line prints, with the cure."""
+    """An error response. `fault` is the error code, and `detail` explains the cause and the fix."""
 
     type: str
     title: str

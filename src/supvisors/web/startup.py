@@ -101,9 +101,9 @@ def load_tls(section: ConfSection, settings: HttpSettings) -> ssl.SSLContext | N
     try:
         context.load_cert_chain(settings.certificate, settings.key, password=b"")
     except OSError as error:
-        why = getattr(error, "reason", None) or "no PEM"
-        problem = f"it does not fit http_key = {settings.key} ({why})"
-        cure = "Name a certificate and its own key, both as PEM and without a password"
+        why = getattr(error, "reason", None) or "not in PEM format"
+        problem = f"cannot load the certificate with http_key = {settings.key} ({why})"
+        cure = "Use a certificate and its matching key, both in PEM format and without a password"
         # A renewal replaces the two files one after the other.
         raise section.error("http_certificate", problem, cure, is_temporary=True) from error
     return context
@@ -123,11 +123,14 @@ def open_port(section: ConfSection, settings: HttpSettings) -> socket.socket:
         )
     except (OSError, ValueError) as error:
         number = getattr(error, "errno", errno.EAFNOSUPPORT)
-        problem = f"the door cannot listen on {host}:{port} ({os.strerror(number)})"
-        option, cure = "http_host", "Write an address that this host has: 'ip address' shows them"
+        problem = f"the HTTP server cannot listen on {host}:{port} ({os.strerror(number)})"
+        option, cure = "http_host", "Use an IP address of this host; 'ip address' lists them"
         if number == errno.EADDRINUSE:
             option = "http_port"
-            cure = f"Choose another port, or end that process: 'ss -ltnp sport = :{port}'"
+            cure = (
+                "Choose another port, or stop the process that uses it; 'ss -ltnp sport = "
+                f":{port}' shows which one"
+            )
         elif number == errno.EACCES:
             option, cure = "http_port", "Choose a port that the agent's user may use"
         raise section.error(option, problem, cure, is_temporary=number != errno.EACCES) from error
@@ -151,8 +154,8 @@ def try_open_port(section: ConfSection, settings: HttpSettings) -> socket.socket
 def _read_hook(section: ConfSection) -> tuple[HookSettings, bytes]:
     hook = parse_hook(section.name, section.options, section.problems, section.where)
     if hook.command and shutil.which(hook.command[0]) is None:
-        problem = f"there is no program {hook.command[0]}"
-        raise section.error("command", problem, "Install it, or write its whole path")
+        problem = f"the program {hook.command[0]} was not found"
+        raise section.error("command", problem, "Install it, or specify its full path")
     return hook, _read_file(section, "secret_file", is_secret=True) if hook.secret_file else b""
 
 
@@ -162,12 +165,14 @@ def _read_file(section: ConfSection, option: str, *, is_secret: bool) -> bytes:
         with opened(path) as stream:
             mode, data = os.fstat(stream.fileno()).st_mode, stream.read(SECRET_BYTES_MAX).strip()
     except OSError as error:
-        cure = "Name a file that the agent's user may read"
-        problem = f"it cannot be read ({error.strerror})"
+        cure = "Specify a file that the agent's user can read"
+        problem = f"the file cannot be read ({error.strerror})"
         raise section.error(option, problem, cure, is_temporary=True) from error
     if is_secret and mode & (stat.S_IRWXG | stat.S_IRWXO):
-        raise section.error(option, "other users can read it", f"Run 'chmod 600 {path}'")
+        raise section.error(
+            option, "other users can read this secret file", f"Run 'chmod 600 {path}'"
+        )
     if not data:
-        cure = "Fill it, or remove the option"
+        cure = "Add the missing content to the file, or remove the option"
         raise section.error(option, "the file is empty", cure, is_temporary=True)
     return data

@@ -149,7 +149,7 @@ async def _show_page(
             _check(running, is_heard=False)
         console.print(
             f"Open the live page; this link signs you in:\n\n  {link}\n\n"
-            "Look at 'What is wrong' first: office:printer cannot start. Click any name to see\n"
+            "Look at 'Problems' first: office:printer cannot start. Click any name to see\n"
             "where it runs, why, and what it writes. The lines below say what to look at next.\n"
             "The first scene waits a while for you to open the page.\n"
             f"In a second terminal: {_command()} top -c {first.configuration}\n"

@@ -94,7 +94,9 @@ class EventLink:
         try:
             return self._perform(self._machine.receive(self.heard_s, frames))
         except WireError as error:
-            self._log.write("warn", "a message of the event port is dropped", [("why", error)])
+            self._log.write(
+                "warn", "dropped an invalid message from the event port", [("reason", error)]
+            )
             return []
 
     def _receive(self) -> None:

@@ -126,7 +126,10 @@ class Feed:
             async with asyncio.timeout(limits.REPLAY_WAIT_S):
                 await self._replays[owner].acquire()
         except TimeoutError:
-            text = f"{owner} reads the journal {limits.REPLAYS_MAX} times already: try again later"
+            text = (
+                f"{owner} already has {limits.REPLAYS_MAX} requests reading the event journal, "
+                "which is the limit; try again later"
+            )
             raise HttpError(UNAVAILABLE, text) from None
         try:
             self.check_joined()

@@ -51,7 +51,9 @@ def parse_id(text: str) -> StreamId:
     match = _ID.fullmatch(text)
     if match is None:
         form = "STREAM-NUMBER~JOURNAL-RECORD"
-        raise HttpError("BAD_REQUEST", f"'{text}' is no id: pass that of a message, {form}")
+        raise HttpError(
+            "BAD_REQUEST", f"invalid message id '{text}'; use the id of a received message ({form})"
+        )
     return StreamId(match[1], int(match[2]), match[3], int(match[4]))
 
 

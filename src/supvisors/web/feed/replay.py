@@ -58,7 +58,10 @@ class JournalReplay:
                             page = list(self._messages(await link.read()))
                             self._feed.check_joined()
                 except TimeoutError:
-                    text = "the agent does not read its journal: see 'supvisors status'"
+                    text = (
+                        "timed out waiting for the agent to read the event journal; check "
+                        "'supvisors status'"
+                    )
                     raise HttpError(UNAVAILABLE, text) from None
                 yield page
         if self.place is not None and self._is_known(self._machine.told + 1):

@@ -21,15 +21,18 @@ from supvisors.wire import HEADERS
 
 #: The keys of a query, each with its help.
 FILTER_KEYS: Final = {
-    "header": "Only these headers.",
-    "application": "Only these applications.",
-    "process": "Only these processes, `group:name` or `group:*`.",
-    "address": "Only these addresses.",
-    "state": "Only these states, by name.",
+    "header": "Return only these message types, separated by commas.",
+    "application": "Return only messages about these applications.",
+    "process": "Return only messages about these processes (`group:name` or `group:*`).",
+    "address": "Return only messages about these hosts.",
+    "state": "Return only messages with these state names, separated by commas.",
 }
 START_KEYS: Final = {
-    "since": "Begin with the process events since then: 90s, 30m, 2h, 7d, ISO 8601 or POSIX ms.",
-    "after": "Go on after the message of this id.",
+    "since": (
+        "Include past process events from this time on. Use an age (90s, 30m, 2h, 7d), an ISO "
+        "8601 date, or Unix time in milliseconds."
+    ),
+    "after": "Resume after the message with this id.",
 }
 _KINDS: Final = (ProcessState, ApplicationState, AddressState, SupvisorsState)
 STATES: Final = sorted({name for kind in _KINDS for name in kind.__members__})
@@ -120,14 +123,18 @@ def check_known(what: str, given: Collection[str], known: Collection[str]) -> No
     """Raise `HttpError` for a word that is not known."""
     for word in given:
         if word not in known:
-            raise HttpError("BAD_REQUEST", f"no {what} is '{word}'; known: {', '.join(known)}")
+            raise HttpError(
+                "BAD_REQUEST", f"unknown {what} '{word}'; use one of: {', '.join(known)}"
+            )
 
 
 def single(query: Query, key: str) -> str:
     """Return the one value of a key, '' without one; raise `HttpError` for several."""
     values = query.get(key) or [""]
     if len(values) > 1:
-        raise HttpError("BAD_REQUEST", f"'{key}' is given {len(values)} times: give it once")
+        raise HttpError(
+            "BAD_REQUEST", f"parameter '{key}' appears {len(values)} times; specify it once"
+        )
     return values[0]
 
 
@@ -151,5 +158,5 @@ def time_ms(query: Query, key: str) -> int | None:
     try:
         return max(0, int(datetime.fromisoformat(text).timestamp() * 1000)) if text else None
     except (ValueError, OverflowError):
-        cure = "write 90s, 30m, 2h, 7d, a date as 2026-01-31T12:00Z, or POSIX ms"
-        raise HttpError("BAD_REQUEST", f"{key} '{text}' is no time: {cure}") from None
+        cure = "use an age (90s, 30m, 2h, 7d), a date (2026-01-31T12:00Z) or Unix time in ms"
+        raise HttpError("BAD_REQUEST", f"invalid time '{text}' for '{key}'; {cure}") from None

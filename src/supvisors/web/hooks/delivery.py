@@ -90,7 +90,7 @@ async def _run(
             process_group=0,
         )
     except (OSError, ValueError) as error:
-        return f"it cannot be started ({error})"
+        return f"cannot start the command ({error})"
     stdin = cast(asyncio.WriteTransport, transport.get_pipe_transport(0))
     stdin.write(data)
     stdin.write_eof()
@@ -98,7 +98,7 @@ async def _run(
         async with asyncio.timeout(timeout_s):
             await child.exited.wait()
     except TimeoutError:
-        return f"no answer within {timeout_s} s"
+        return f"timed out after {timeout_s} s"
     finally:
         if not child.exited.is_set():
             with contextlib.suppress(OSError):  # it has ended, or is another user's by now

@@ -60,7 +60,7 @@ class HookDispatcher:
         for mistake in (each for mistakes in hooks.broken.values() for each in mistakes):
             is_plain = mistake.option in _PLAIN_OPTIONS
             shown = mistake if is_plain else replace(mistake, value="")
-            log.write("error", "a hook is refused", [("why", shown)])
+            log.write("error", "hook disabled by a configuration error", [("reason", shown)])
         headers = {header for hook, _ in hooks.sound for header in hook.on}
         self._forget_removed(headers)
         was_speaker = store.state.speaker_pid == os.getppid()  # else the host was down as well
@@ -77,7 +77,11 @@ class HookDispatcher:
                 try:
                     await self._follow()
                 except (StreamClosedError, HttpError) as error:
-                    self._log.write("warn", "hooks resume from the journal", [("why", error)])
+                    self._log.write(
+                        "warn",
+                        "event stream for hooks interrupted; resuming from the journal",
+                        [("reason", error)],
+                    )
 
     def observe(self, news: Body | Board) -> None:
         """Take a status or a board."""
@@ -123,24 +127,35 @@ class HookDispatcher:
     def warnings(self) -> Iterator[str]:
         """Yield what an operator should look at."""
         yield from self._store.warnings
-        yield from (f"the hook {name} is refused: see 'supvisors check'" for name in self._broken)
+        yield from (
+            f"hook {name} is disabled by a configuration error; run 'supvisors check' for details"
+            for name in self._broken
+        )
         for name, queue in self._queues.items():
             if queue.problem and (queue.backlog.waiting or queue.backlog.dropped):
-                yield f"the hook {name} cannot deliver: see 'supvisors hooks list'"
+                yield (
+                    f"hook {name} cannot deliver its messages; run 'supvisors hooks list' for "
+                    "details"
+                )
 
     async def test(self, name: str) -> None:
         """Send a test message, past filters and queue; raise `HttpError` when that fails."""
         if name in self._broken:
-            raise HttpError("FAILED", f"the hook {name} is refused; {self._broken[name]}")
+            raise HttpError(
+                "FAILED", f"hook {name} is disabled by a configuration error: {self._broken[name]}"
+            )
         if name not in self._queues:
             known = ", ".join(self._queues) or "none"
-            raise HttpError("BAD_NAME", f"no hook is named '{name}'; known: {known}")
+            raise HttpError("BAD_NAME", f"unknown hook '{name}'; configured hooks: {known}")
         queue, local = self._queues[name], self._feed.board.address
-        subject, text = Subject("test", addresses=(local,)), f"a test of the hook {name} on {local}"
+        subject, text = (
+            Subject("test", addresses=(local,)),
+            f"test message from hook {name} on {local}",
+        )
         if problem := await queue.try_once(
             Happening(id_of("test", now_ms()), now_ms(), subject, text)
         ):
-            raise HttpError("FAILED", f"{queue.hook.target} did not take it: {problem}")
+            raise HttpError("FAILED", f"delivery to {queue.hook.target} failed: {problem}")
 
     def _forget_removed(self, headers: set[str]) -> None:
         """A hook that is added again one day shall not tell the days in between."""
@@ -148,7 +163,9 @@ class HookDispatcher:
         state.known = {k: text for k, text in state.known.items() if k.partition(" ")[0] in headers}
         for name in state.backlogs.keys() - self._queues.keys() - self._broken.keys():
             facts = [("hook", name), ("waiting", len(state.backlogs.pop(name).waiting))]
-            self._log.write("info", "a hook was removed", facts)
+            self._log.write(
+                "info", "hook removed from the configuration; discarding its queue", facts
+            )
         if not state.backlogs:
             state.after = None
         self._store.changed()
@@ -159,7 +176,9 @@ class HookDispatcher:
             await feed.ring.wait()
         ours = StreamFilter(frozenset({"event"}), addresses=frozenset({feed.board.address}))
         since_ms = self._since_ms if feed.ring.head.journal != NOWHERE else None
-        reader = FeedReader(feed, "the hooks", ReaderRequest(ours, after, since_ms, snapshot=False))
+        reader = FeedReader(
+            feed, "hook delivery", ReaderRequest(ours, after, since_ms, snapshot=False)
+        )
         async with aclosing(reader.batches()) as batches:
             async for batch in batches:
                 for message in batch:

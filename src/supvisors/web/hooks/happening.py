@@ -56,7 +56,7 @@ def of_event(message: StreamMessage, local: str) -> Happening:
     """Return the happening of a process event, or of a gap in those of this host."""
     data, subject = msgspec.json.decode(message.data), message.subject
     if message.event == "gap" or subject is None:
-        text = f"process events of {local} may be missing"
+        text = f"some process events from {local} may have been lost"
         gap = Subject("gap", addresses=(local,))
         return Happening(id_of("gap", local, data, now_ms()), now_ms(), gap, text, data)
     facts = data["facts"] or {}
@@ -78,7 +78,7 @@ def summary_of(happenings: Sequence[Happening]) -> Happening:
     """Return one happening that stands for those above the rate."""
     ids, count = [each.id for each in happenings], sum(each.count for each in happenings)
     quoted = "; ".join(each.text for each in happenings[-QUOTED_MAX:])
-    text = f"{count} happenings above the rate, the last of them: {quoted}"
+    text = f"{count} notifications exceeded the hook's rate limit; the most recent: {quoted}"
     subject, t_ms = Subject("summary"), happenings[-1].t
     return Happening(id_of("summary", ids), t_ms, subject, text, {"ids": ids}, count)
 
@@ -107,7 +107,8 @@ def render(hook: HookSettings, happening: Happening, dropped: int) -> tuple[byte
         "id": happening.id,
         "hook": hook.name,
         "on": subject.header,
-        "text": happening.text + (f" [{dropped} earlier ones were dropped]" if dropped else ""),
+        "text": happening.text
+        + (f" [{dropped} earlier notification(s) were dropped]" if dropped else ""),
         "state": subject.state,
         "application": subject.application,
         "process": subject.process,

@@ -94,7 +94,9 @@ class HookQueue:
             self._paused_until_s = time.monotonic() + failure.retry_after_s
         self.counts["failed" if problem else "sent"] += 1
         if problem:
-            self._log.write("warn", "a hook failed", [("hook", self.hook.name), ("why", problem)])
+            self._log.write(
+                "warn", "hook delivery failed", [("hook", self.hook.name), ("reason", problem)]
+            )
         elif dropped:
             self.backlog.dropped = max(0, self.backlog.dropped - dropped)
             self._changed()
@@ -121,7 +123,7 @@ class HookQueue:
                 return
             pause_s = min(2 * pause_s or 1, PAUSE_MAX_S)
         facts = [("hook", self.hook.name), ("id", happening.id), ("text", happening.text)]
-        self._log.write("error", "a message of a hook is given up", facts)
+        self._log.write("error", "hook message dropped after the last retry", facts)
         self._drop(happening)
 
     def _drop(self, happening: Happening) -> None:

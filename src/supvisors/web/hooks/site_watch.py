@@ -159,7 +159,7 @@ class SiteWatch:
         missing = (key for key in self.known if key.startswith(_WARNING) and key not in present)
         self._missing_ms = {key: self._missing_ms.get(key, now_ms) for key in missing}
         over = [key for key, since_ms in self._missing_ms.items() if now_ms >= since_ms + CLEAR_MS]
-        changes = [("CLEARED", f"over: {self.known.pop(key)}") for key in over]
+        changes = [("CLEARED", f"resolved: {self.known.pop(key)}") for key in over]
         self._raised_ms = {key: self._raised_ms.get(key, now_ms) for key in present}
         for key, text in present.items():
             is_new = key not in self.known and now_ms >= self._raised_ms[key] + RAISE_MS

@@ -86,7 +86,11 @@ class HookStore:
             state = msgspec.json.decode(data, type=HookState)
             state.after = parse_id(str(state.after)) if state.after is not None else None
         except (OSError, ValueError, RecursionError, HttpError) as error:
-            self._log.write("error", "hooks begin anew", [("file", self._path), ("why", error)])
+            self._log.write(
+                "error",
+                "cannot read the saved hook state; queued messages are lost",
+                [("file", self._path), ("reason", error)],
+            )
             return HookState(StreamId("lost", 0, "lost", 0))  # the hooks are told a gap
         return state
 
@@ -98,7 +102,10 @@ class HookStore:
                 make_directory(os.path.dirname(self._path))
                 write_file(self._path, data)
             except OSError as error:
-                cost = "until it is saved, a restart of the HTTP server repeats or loses messages"
+                cost = (
+                    "until it is saved, a restart of the HTTP server can repeat or lose hook "
+                    "messages"
+                )
                 self.warnings = (
                     f"{self._path} cannot be written ({error.strerror}): free space on its disk, "
                     f"or make it writable; {cost}",

@@ -32,11 +32,12 @@ from supvisors.web.problems import HttpError
 REFUSAL_S: Final = 0.02
 #: Of tickets, of sessions, and of addresses whose refusals are counted.
 ENTRIES_MAX: Final = 4096
+#: The web UI recognises a rejected token by the words "valid token" in a WebSocket close reason.
 NO_TOKEN: Final = (
-    "a valid token is needed: send 'Authorization: Bearer TOKEN' with one of "
-    "'supvisors tokens add' on this host, or run 'supvisors page'"
+    "a valid token is required; create one on this host with 'supvisors tokens add' and send "
+    "'Authorization: Bearer TOKEN', or sign in with 'supvisors page'"
 )
-NO_TICKET: Final = "this link was used already, or is too old: run `supvisors page` again"
+NO_TICKET: Final = "this link has expired or was already used; run 'supvisors page' again"
 #: A proxy that nobody declared makes all the world look like loopback.
 _PROXY_HEADERS: Final = ("forwarded", "x-forwarded-for", "x-real-ip", "via")
 
@@ -80,8 +81,11 @@ class HttpCaller:
     def require(self, role: Role) -> None:
         """Raise `HttpError` when the role of this caller is too small."""
         if not self.role.includes(role):
-            cure = f"use a token of 'supvisors tokens add NAME --role {role}'"
-            text = f"this needs the role {role}, and {self.name} has the role {self.role}: {cure}"
+            cure = f"create a token with 'supvisors tokens add NAME --role {role}'"
+            text = (
+                f"this request requires the role {role}, but {self.name} has the role "
+                f"{self.role}; {cure}"
+            )
             raise HttpError("FORBIDDEN", text)
 
 
@@ -131,7 +135,10 @@ class AccessControl:
         """Count a request while it lasts; raise `HttpError` for one anonymous caller too many."""
         weight = 0 if caller.secret else 1
         if self._anonymous_count + weight > limits.ANONYMOUS_MAX:
-            text = f"{limits.ANONYMOUS_MAX} requests without a token are under way: use a token"
+            text = (
+                f"the limit of {limits.ANONYMOUS_MAX} concurrent requests without a token is "
+                "reached; use a token"
+            )
             raise HttpError("TOO_MANY_REQUESTS", text)
         self._anonymous_count += weight
         try:
@@ -180,11 +187,11 @@ class AccessControl:
         times_s = [at_s for at_s in self._refused_s.get(address) or () if now < at_s + 60]
         if len(times_s) >= limits.REFUSALS_PER_MINUTE_MAX:
             wait = {"Retry-After": str(math.ceil(times_s[0] + 60 - now))}
-            text = f"{len(times_s)} refusals within a minute; {text}"
+            text = f"{len(times_s)} failed authentication attempts within a minute; {text}"
             problem = HttpError("TOO_MANY_REQUESTS", text, wait)
         else:
             self._refused_s.put(address, [*times_s, now])
-            self._log.write("warn", "a caller is refused", [("from", address)])
+            self._log.write("warn", "authentication failed", [("from", address)])
             problem = HttpError("UNAUTHORIZED", text)
         self.refusals[problem.fault] += 1
         return problem

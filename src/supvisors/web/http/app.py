@@ -80,7 +80,7 @@ class _Path:
         route = self._routes.get("GET" if request.method in like_get else request.method)
         if route is None:
             allowed = ", ".join([*self._routes, *(like_get if "GET" in self._routes else ())])
-            text = f"{scope['path']} takes {allowed}, not {request.method}"
+            text = f"{scope['path']} does not support {request.method}; use {allowed}"
             raise HttpError("METHOD_NOT_ALLOWED", text, {"Allow": allowed})
         if route.role is None:
             await (await route.handle(request))(scope, receive, send)
@@ -136,8 +136,11 @@ class HttpApp:
         except HttpError as refused:
             problem = refused
         except Exception:  # noqa: BLE001 - no request ends the door
-            self._log.exception("an error of ours", [("path", scope["path"])])
-            text = "an error of ours: please report 'supervisorctl tail supvisors_http'"
+            self._log.exception("internal error", [("path", scope["path"])])
+            text = (
+                "internal error; please report it with the output of 'supervisorctl tail "
+                "supvisors_http'"
+            )
             problem = HttpError("INTERNAL_ERROR", text)
         if not has_begun:
             body = as_json(problem.body()) + b"\n"
@@ -154,5 +157,8 @@ def _bearer(request: Request) -> str | None:
 
 
 async def _not_found(scope: Scope, _receive: Receive, _send: Send) -> None:
-    fix = f"see {PREFIX}/openapi.json; a proxy must remove its sub-path from requests"
-    raise HttpError("NOT_FOUND", f"no route is {scope['path']}: {fix}")
+    fix = (
+        f"{PREFIX}/openapi.json lists the routes, and a reverse proxy must remove its sub-path "
+        "from requests"
+    )
+    raise HttpError("NOT_FOUND", f"unknown path {scope['path']}; {fix}")

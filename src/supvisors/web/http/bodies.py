@@ -41,7 +41,7 @@ def query_of(request: Request) -> dict[str, list[str]]:
 async def read_object(request: Request) -> dict[str, Any]:
     """Return the JSON object of a request, an empty one for no body; raise `HttpError`."""
     if request.headers.get("content-type", "").partition(";")[0].strip().lower() != JSON:
-        text = f"a POST takes JSON: send 'Content-Type: {JSON}', as curl --json '{{}}' does"
+        text = f"a POST requires 'Content-Type: {JSON}'; with curl, use --json '{{}}'"
         raise HttpError("UNSUPPORTED_MEDIA_TYPE", text)
     _check_size(int(request.headers.get("content-length", 0)))
     body = bytearray()
@@ -56,9 +56,9 @@ def parse_object(text: str) -> dict[str, Any]:
     try:
         found = json.loads(text, object_pairs_hook=_without_doubles)
     except (ValueError, RecursionError) as error:
-        raise incorrect(f"this is no JSON ({error})") from None
+        raise incorrect(f"the request is not valid JSON ({error})") from None
     if not isinstance(found, dict):
-        raise incorrect("this is no JSON object: send {} with the parameters in it")
+        raise incorrect("the request must be a JSON object; send {} if there are no parameters")
     return found
 
 
@@ -76,15 +76,19 @@ def bind(parameters: Sequence[Parameter], given: Mapping[str, Any]) -> dict[str,
     names = [each.name for each in parameters]
     for key in given:
         if key not in names:
-            raise incorrect(f"no key is '{key}' here; known: {', '.join(names) or 'none'}")
+            raise incorrect(
+                f"unknown parameter '{key}'; valid parameters: {', '.join(names) or 'none'}"
+            )
     values = {each.name: given.get(each.name, each.default) for each in parameters}
     for each, value in zip(parameters, values.values(), strict=True):
         if type(value) is not each.kind or (isinstance(value, int) and abs(value) > INTEGER_MAX):
-            raise incorrect(f"'{each.name}' has to be {_KINDS[each.kind]}")
+            raise incorrect(f"'{each.name}' must be {_KINDS[each.kind]}")
         if isinstance(value, str) and _NO_TEXT.search(value):
-            raise incorrect(f"'{each.name}' has half a character, or is not UTF-8")
+            raise incorrect(f"'{each.name}' is not valid UTF-8 text")
         if each.name == "args" and "\0" in str(value):
-            raise incorrect("'args' has a NUL, which no command line can hold")
+            raise incorrect(
+                "'args' contains a NUL character, which is not allowed in a command line"
+            )
     return values
 
 
@@ -95,7 +99,7 @@ def incorrect(text: str) -> HttpError:
 
 def _check_size(size: int) -> None:
     if size > limits.BODY_BYTES_MAX:
-        text = f"the body has more than {limits.BODY_BYTES_MAX} bytes: send a shorter one"
+        text = f"the request body exceeds the limit of {limits.BODY_BYTES_MAX} bytes"
         raise HttpError("CONTENT_TOO_LARGE", text)
 
 
@@ -103,6 +107,6 @@ def _without_doubles(pairs: Iterable[tuple[str, Any]]) -> dict[str, Any]:
     found: dict[str, Any] = {}
     for key, value in pairs:
         if key in found:
-            raise incorrect(f"'{key}' is given twice: give it once")
+            raise incorrect(f"parameter '{key}' appears twice; specify it once")
         found[key] = value
     return found

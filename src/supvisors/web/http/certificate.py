@@ -41,10 +41,19 @@ class Certificate:
         try:
             self.context, self.warnings = load_tls(self._section, self._settings), ()
         except ConfigError as error:
-            self.warnings = (f"the HTTP door keeps its old certificate: {error}",)
-            self._log.write("warn", "the old certificate stays", [("why", error)])
+            self.warnings = (
+                "the HTTP server cannot load the new TLS certificate and still uses the old "
+                f"certificate: {error}",
+            )
+            self._log.write(
+                "warn",
+                "cannot load the new TLS certificate; keeping the old one",
+                [("reason", error)],
+            )
         else:
-            self._log.write("info", "certificate read", [("file", self._settings.certificate)])
+            self._log.write(
+                "info", "TLS certificate loaded", [("file", self._settings.certificate)]
+            )
 
 
 def _stamp(path: str) -> tuple[int, int] | None:

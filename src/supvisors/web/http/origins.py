@@ -34,8 +34,8 @@ def check_host(request: HTTPConnection, settings: HttpSettings) -> None:
     reached = (request.scope.get("server") or (settings.host,))[0].removeprefix(_MAPPED)
     names = dict.fromkeys([*settings.names, reached, "127.0.0.1", "localhost", "::1"])
     if _name_in(host) not in names:
-        problem = f"this door is called {', '.join(names)}, not '{host}'"
-        raise HttpError("MISDIRECTED_REQUEST", f"{problem}: add a name of yours to http_names")
+        problem = f"the Host header '{host}' is not a name of this server ({', '.join(names)})"
+        raise HttpError("MISDIRECTED_REQUEST", f"{problem}; to allow it, add it to http_names")
 
 
 def check_origin(request: HTTPConnection, settings: HttpSettings) -> None:
@@ -50,15 +50,22 @@ def check_origin(request: HTTPConnection, settings: HttpSettings) -> None:
     }
     origin = headers.get("origin")
     if origin is not None and origin.lower() not in allowed:
-        cure = "open the door's own page; behind a proxy, set http_proxy and http_names"
-        raise HttpError("FORBIDDEN", f"a page of '{origin}' may not call {ours}: {cure}")
+        cure = (
+            "use this server's own web UI or, behind a reverse proxy, set http_proxy and http_names"
+        )
+        raise HttpError(
+            "FORBIDDEN", f"cross-origin request from '{origin}' to {ours} rejected; {cure}"
+        )
     opens_page = (scope.get("method"), scope["path"]) == ("GET", "/")
     opens_page &= headers.get("sec-fetch-mode", "navigate") == "navigate"
     site = headers.get("sec-fetch-site")
     if site in ("cross-site", "same-site") and not opens_page:
-        page = origin or headers.get("referer", "another site")
-        problem = f"a page of '{page}' (Sec-Fetch-Site: {site}) may not call {ours}"
-        raise HttpError("FORBIDDEN", f"{problem}: type the URL, or open the door's own page")
+        page = origin or headers.get("referer", "another website")
+        problem = f"cross-site request from '{page}' to {ours} rejected (Sec-Fetch-Site: {site})"
+        raise HttpError(
+            "FORBIDDEN",
+            f"{problem}; type the URL in the address bar, or use this server's own web UI",
+        )
 
 
 def _name_in(authority: str) -> str:

@@ -40,18 +40,26 @@ def check_header(received: bytes) -> None:
     """Raise `HttpError` for a header, whole or not, that h11 would wrongly take or wait for."""
     header = received.partition(b"\r\n\r\n")[0]
     if len(header) > limits.HEADER_BYTES_MAX:
-        text = f"the header has more than {limits.HEADER_BYTES_MAX} bytes: send a shorter one"
+        text = f"the request headers exceed the limit of {limits.HEADER_BYTES_MAX} bytes"
         raise HttpError("HEADER_TOO_LARGE", text)
     if _SMUGGLING.search(header):
-        raise HttpError("BAD_REQUEST", "a line is folded, or ends without CR: send plain lines")
+        raise HttpError(
+            "BAD_REQUEST",
+            "invalid header line; end each line with CRLF and do not use line folding",
+        )
     line, is_whole, _ = received.partition(b"\r\n")
     match = _REQUEST_LINE.fullmatch(line)
     if is_whole and match is None:
-        raise HttpError("BAD_REQUEST", "this is no request of HTTP/1.1 or HTTP/1.0")
+        raise HttpError("BAD_REQUEST", "invalid request line; use HTTP/1.1 or HTTP/1.0")
     if match is not None and len(match[1]) > limits.URL_BYTES_MAX:
-        raise HttpError("URI_TOO_LONG", f"the URL has more than {limits.URL_BYTES_MAX} bytes")
+        raise HttpError(
+            "URI_TOO_LONG", f"the URL exceeds the limit of {limits.URL_BYTES_MAX} bytes"
+        )
     if b"\ncontent-length:" in header.lower() and b"\ntransfer-encoding:" in header.lower():
-        raise HttpError("BAD_REQUEST", "both Content-Length and Transfer-Encoding: send one")
+        raise HttpError(
+            "BAD_REQUEST",
+            "the request has both Content-Length and Transfer-Encoding; send only one of them",
+        )
 
 
 class _StrictConnection(h11.Connection):
@@ -63,7 +71,7 @@ class _StrictConnection(h11.Connection):
         except h11.RemoteProtocolError as error:
             # what follows its colon may quote a token
             why = str(error).partition(": bytearray")[0]
-            raise HttpError("BAD_REQUEST", f"this is no valid HTTP ({why})") from error
+            raise HttpError("BAD_REQUEST", f"invalid HTTP request ({why})") from error
 
 
 class StrictHttp(H11Protocol):

@@ -30,12 +30,12 @@ from supvisors.web.routes.rest import compressed
 from supvisors.web.routes.streaming import OpenStream, StreamCarrier, format_of
 
 STREAM_KEYS: Final = {
-    "snapshot": "`no` leaves the first snapshot out.",
-    "format": "`sse` or `ndjson`; without it, `Accept` decides.",
+    "snapshot": "Set to `no` to omit the initial snapshot of the cluster state.",
+    "format": "The stream format, `sse` or `ndjson`. By default the `Accept` header selects it.",
 }
 HISTORY_KEYS: Final = {
-    "until": "The end, in the forms of `since`; now by default.",
-    "limit": "Most process events in one answer, up to 10000; 1000 by default.",
+    "until": "The end of the time range, in the same formats as `since`. The default is now.",
+    "limit": "The maximum number of process events per page, up to 10000. The default is 1000.",
 }
 HISTORY_SINCE_MS: Final = 8 * 3_600_000
 #: Records that one answer looks at, however few pass its filter.
@@ -132,5 +132,5 @@ def _names(happening: dict[str, Any], wanted: StreamFilter) -> bool:
 def _limit(query: selection.Query) -> int:
     text = selection.single(query, "limit") or "1000"
     if not re.fullmatch(r"[1-9][0-9]{0,3}|10000", text):
-        raise HttpError("BAD_REQUEST", f"limit is '{text}': write a number from 1 to 10000")
+        raise HttpError("BAD_REQUEST", f"invalid limit '{text}'; use a number from 1 to 10000")
     return int(text)

@@ -51,7 +51,9 @@ class CommandGateway:
         own_key, content = digest_of(f"{caller.name} {key}"), digest_of(repr((spec.name, values)))
         first_content, task = self._by_key.get(own_key) or (content, None)
         if first_content != content:
-            raise incorrect("this Idempotency-Key was used for another order: send a new one")
+            raise incorrect(
+                "this Idempotency-Key was already used for a different request; use a new key"
+            )
         if task is None or (task.done() and task.result().fault == UNAVAILABLE):
             task = asyncio.create_task(self._send(caller, spec, values))
             self._orders.add(task)
@@ -93,5 +95,5 @@ class CommandGateway:
             "outcome": answer.fault or "OK",
             "request": answer.request,
         }
-        self._log.write("info", "order", facts.items())
+        self._log.write("info", "API command", facts.items())
         return answer

@@ -68,7 +68,11 @@ class LiveRoute:
                     socket.state.caller.append(caller)
                     await _Connection(self, socket, caller).serve()
             except _BinaryFrameError:
-                await _close(socket, UNSUPPORTED_DATA, "send JSON in text frames")
+                await _close(
+                    socket,
+                    UNSUPPORTED_DATA,
+                    "binary frames are not supported; send JSON in text frames",
+                )
             except HttpError as problem:
                 await _close(socket, OWN_CODES + problem.status, problem.detail)
 
@@ -82,7 +86,8 @@ class LiveRoute:
                 return await self.access.identify(socket, secret)
             case {"anonymous": True}:
                 return await self.access.identify(socket, None)
-        text = f'send {{"auth":"TOKEN"}} or {{"anonymous":true}} within {limits.HEADER_TIMEOUT_S} s'
+        choices = '{"auth":"TOKEN"} or {"anonymous":true}'
+        text = f"authentication required; send {choices} within {limits.HEADER_TIMEOUT_S} s"
         raise HttpError("UNAUTHORIZED", text)
 
 
@@ -122,7 +127,9 @@ class _Connection:
     async def _take(self, number: int, request: Mapping[str, Any]) -> None:
         verb = next((verb for verb in _VERBS if verb in request), None)
         if verb is None:
-            raise bodies.incorrect(f"the request has no verb; known: {', '.join(_VERBS)}")
+            raise bodies.incorrect(
+                f"the request has no action; include one of these keys: {', '.join(_VERBS)}"
+            )
         selection.check_known("key", request, ["id", verb, *_VERBS[verb]])
         self._requests = {n: task for n, task in self._requests.items() if not task.done()}
         if verb == "ping":  # a browser shows its scripts no ping of RFC 6455
@@ -130,15 +137,16 @@ class _Connection:
         elif verb == "end":
             if (task := self._requests.get(number)) is not None:
                 if not _is_stream(task):
-                    raise bodies.incorrect("a command cannot be ended: wait for its answer")
+                    raise bodies.incorrect("a command cannot be cancelled; wait for its result")
                 task.cancel()
                 await asyncio.wait([task])
             await self._send(number, [StreamClosedError("asked").message])
         elif number in self._requests:
-            raise bodies.incorrect(f"the id {number} is in use: take another one")
+            raise bodies.incorrect(f"request id {number} is already in use; choose another id")
         elif len(self._requests) >= limits.SOCKET_REQUESTS_MAX:
             text = (
-                f"{limits.SOCKET_REQUESTS_MAX} requests are under way on this connection: end one"
+                f"this connection has reached the limit of {limits.SOCKET_REQUESTS_MAX} "
+                "concurrent requests; end a stream or wait for a command to finish"
             )
             raise HttpError("TOO_MANY_REQUESTS", text)
         else:
@@ -244,12 +252,12 @@ async def _close(socket: WebSocket, code: int, reason: str) -> None:
 def _id_of(request: Mapping[str, Any]) -> int:
     number = request.get("id")
     if type(number) is not int or abs(number) > bodies.INTEGER_MAX:
-        raise bodies.incorrect("'id' has to be an integer")
+        raise bodies.incorrect("'id' must be an integer")
     return number
 
 
 def _object(request: Mapping[str, Any], key: str) -> dict[str, Any]:
     found = request.get(key, {})
     if not isinstance(found, dict):
-        raise bodies.incorrect(f"'{key}' has to be an object")
+        raise bodies.incorrect(f"'{key}' must be an object")
     return found

@@ -36,33 +36,66 @@ AGENT_TIMEOUT_S: Final = 8.0
 
 #: Each metric without the prefix `supvisors_`: its labels, and its help.
 METRICS: Final = {
-    "info": ("address version", "The host of this door, and the version of Supvisors."),
-    "agent_up": ("", "Whether the door hears its agent."),
-    "state": ("state", "The state of Supvisors."),
-    "is_master": ("", "Whether this host is the master."),
-    "warnings": ("", "The number of warnings in the status."),
-    "conflicts": ("", "Processes that run more often than their rules want."),
-    "address_state": ("address state", "The state of each address."),
-    "address_loading_ratio": ("address", "The expected loading of each address."),
-    "tick_age_seconds": ("address", "Age of the last published beat; up to 6 is normal."),
-    "application_state": ("application state", "The state of each application."),
-    "application_failure": ("application kind", "Whether it has a major or a minor failure."),
-    "processes": ("application state", "The number of processes in each state."),
-    "process_up": ("application process", "Whether a process is RUNNING on this host."),
-    "process_restarts_total": ("application process", "Restarts by supervisord since a start."),
-    "process_last_exit_code": ("application process", "The exit code of its last run here."),
-    "journal_bytes": ("", "The size of the journal."),
-    "journal_records": ("", "The number of the last record in the journal."),
-    "journal_lost_total": ("", "Events that the journal could not keep."),
-    "events_total": ("header", "Messages that the door has heard."),
-    "gaps_total": ("", "Gaps that the door has heard."),
-    "readers": ("kind", "Streams that are open."),
-    "readers_ended_total": ("why", "Streams that the door has ended."),
-    "http_refusals_total": ("fault", "Tokens and links that were refused."),
-    "http_connections_cut_total": ("why", "Connections that were cut before a request."),
-    "hook_sent_total": ("hook", "Messages that were delivered."),
-    "hook_failed_total": ("hook", "Tries that failed."),
-    "hook_dropped_total": ("hook", "Messages that were given up."),
+    "info": (
+        "address version",
+        "Always 1. The labels give this host's name and its Supvisors version.",
+    ),
+    "agent_up": ("", "1 if the agent on this host responds, otherwise 0."),
+    "state": ("state", "1 for the current state of the cluster, 0 for the other states."),
+    "is_master": ("", "1 if this host is the master, otherwise 0."),
+    "warnings": ("", "Number of warnings that 'supvisors status' shows on this host."),
+    "conflicts": ("", "Number of processes that run on more hosts than their rules allow."),
+    "address_state": (
+        "address state",
+        "1 for the current state of each host, 0 for the other states.",
+    ),
+    "address_loading_ratio": (
+        "address",
+        "Sum of expected_loading of the processes on each host, where 1 is 100%.",
+    ),
+    "tick_age_seconds": (
+        "address",
+        "Seconds since the last published heartbeat of each host. Up to 6 is normal.",
+    ),
+    "application_state": (
+        "application state",
+        "1 for the current state of each application, 0 for the other states.",
+    ),
+    "application_failure": (
+        "application kind",
+        "1 if the application has a failure of this kind (major or minor), otherwise 0.",
+    ),
+    "processes": ("application state", "Number of processes of each application in each state."),
+    "process_up": ("application process", "1 if the process is RUNNING on this host, otherwise 0."),
+    "process_restarts_total": (
+        "application process",
+        "Automatic restarts by supervisord since the process was last started on this host.",
+    ),
+    "process_last_exit_code": (
+        "application process",
+        "Exit code of the last run of the process on this host.",
+    ),
+    "journal_bytes": ("", "Size of the event journal in bytes."),
+    "journal_records": ("", "Sequence number of the latest record in the event journal."),
+    "journal_lost_total": ("", "Events that could not be written to the journal."),
+    "events_total": ("header", "Messages that the HTTP server received from the agent, by type."),
+    "gaps_total": ("", "Gaps (runs of lost messages) in the event stream from the agent."),
+    "readers": ("kind", "Number of open client streams, by format."),
+    "readers_ended_total": ("why", "Client streams that the HTTP server closed, by reason."),
+    "http_refusals_total": (
+        "fault",
+        "Requests rejected because of a missing or invalid token or sign-in link.",
+    ),
+    "http_connections_cut_total": (
+        "why",
+        "Connections dropped at a connection limit or after an accept or TLS handshake error.",
+    ),
+    "hook_sent_total": ("hook", "Hook messages delivered."),
+    "hook_failed_total": ("hook", "Failed attempts to deliver a hook message."),
+    "hook_dropped_total": (
+        "hook",
+        "Hook messages dropped after the last retry or because the queue was full.",
+    ),
 }
 
 #: The name of a metric, a value, and the values of its labels.

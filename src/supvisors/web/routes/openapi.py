@@ -20,14 +20,22 @@ from supvisors.web.problems import MEDIA_TYPE, ProblemBody
 from supvisors.web.routes.events import STREAM_KEYS
 from supvisors.web.routes.table import LIVE_PATH, OTHER_ROUTES, STREAMED, RouteSpec
 
-_KEY: Final = Parameter("Idempotency-Key", str, "A repeated key gets the first answer again.", "")
+_KEY: Final = Parameter(
+    "Idempotency-Key",
+    str,
+    "Makes retries safe. A request that repeats a key gets the original response, and the "
+    "command does not run again.",
+    "",
+)
 _FOLLOW: Final = (
-    Parameter("follow", bool, "Stream all further output.", default=False),
+    Parameter("follow", bool, "Keep the connection open and stream new output.", default=False),
     Parameter("format", str, STREAM_KEYS["format"], ""),
 )
 _DESCRIPTION: Final = (
-    f"`x-role` is the smallest role for an operation: {', '.join(Role)}. "
-    f"Names are percent-encoded. {LIVE_PATH} is a WebSocket with the same commands and streams."
+    "`x-role` is the minimum role that an operation requires. From lowest to highest, the roles "
+    f"are {', '.join(Role)}. "
+    f"Names in a path must be percent-encoded. The WebSocket at {LIVE_PATH} offers the same "
+    "commands and streams."
 )
 
 _Json = dict[str, Any]
@@ -40,7 +48,7 @@ def document() -> _Json:
     specs: list[CommandSpec | RouteSpec] = [*ROUTED.values(), *OTHER_ROUTES]
     for spec in specs:
         own = _command(spec, schemas) if isinstance(spec, CommandSpec) else _other(spec, schemas)
-        own["responses"]["default"] = _response("A refusal.", {MEDIA_TYPE: ProblemBody}, schemas)
+        own["responses"]["default"] = _response("An error.", {MEDIA_TYPE: ProblemBody}, schemas)
         subject = spec.path.removeprefix(PREFIX).split("/")[1]
         paths.setdefault(spec.path, {})[spec.method.lower()] = {
             "operationId": spec.name,
@@ -76,11 +84,19 @@ def _command(spec: CommandSpec, schemas: _Json) -> _Json:
             others, results = [*others, *_FOLLOW], {"text/plain": str, **results, **STREAMED}
         return {
             "parameters": [*in_path, *(_parameter(each, "query") for each in others)],
-            "responses": {"200": _response("The answer.", results, schemas)},
+            "responses": {"200": _response("The request succeeded.", results, schemas)},
         }
-    statuses = {} if spec.only_begins else {"200": "The work is over; `done` tells how."}
+    statuses = (
+        {}
+        if spec.only_begins
+        else {
+            "200": (
+                "The command has finished. `done` is true if it succeeded and false if it failed."
+            )
+        }
+    )
     if spec.only_begins or any(each.name == "wait" for each in others):
-        statuses["202"] = "The work has begun."
+        statuses["202"] = "The command was accepted and continues in the background."
     return {
         "parameters": [*in_path, _parameter(_KEY, "header")],
         "requestBody": _body(others),
@@ -96,7 +112,9 @@ def _other(spec: RouteSpec, schemas: _Json) -> _Json:
         _parameter(Parameter(key, str, text, ""), "query") | (several if key in FILTER_KEYS else {})
         for key, text in spec.keys.items()
     ]
-    responses = {"200" if spec.results else "204": _response("The answer.", spec.results, schemas)}
+    responses = {
+        "200" if spec.results else "204": _response("The request succeeded.", spec.results, schemas)
+    }
     body = {"requestBody": _body(spec.body)} if spec.body else {}
     return {"parameters": parameters, **body, "responses": responses}
 

@@ -64,7 +64,8 @@ class RestRoutes:
         values = _values(spec, request, await bodies.read_object(request))
         if query := bodies.query_of(request):
             raise bodies.incorrect(
-                f"'{next(iter(query))}' is in the URL: put it into the JSON body"
+                f"parameter '{next(iter(query))}' is in the URL; a POST takes its parameters in "
+                "the JSON body"
             )
         key = request.headers.get("idempotency-key", "")
         outcome = await self._gateway.order(caller_of(request), spec, values, key)

@@ -59,9 +59,7 @@ async def _asset(path: str, media_type: str, request: Request) -> ASGIApp:
     try:
         return compressed(request, read_whole(path, ASSET_BYTES_MAX), media_type, _packed)
     except OSError as error:
-        text = (
-            f"{os.path.basename(path)} cannot be read ({error.strerror}): install Supvisors again"
-        )
+        text = f"{os.path.basename(path)} cannot be read ({error.strerror}); reinstall Supvisors"
         raise HttpError("NOT_FOUND", text) from None
 
 
@@ -96,8 +94,13 @@ class ServiceRoutes:
     async def readiness(self, _request: Request) -> ASGIApp:
         self._feed.check_joined()
         if not self._feed.board.agent:
-            text = f"the agent is silent for {SILENCE_S:g} s: see 'supervisorctl status supvisors'"
+            text = (
+                f"the agent has sent nothing for at least {SILENCE_S:g} s; check 'supervisorctl "
+                "status supvisors'"
+            )
             raise HttpError(UNAVAILABLE, text)
         if not self._feed.board.master:
-            raise HttpError(UNAVAILABLE, "no master is known: 'supvisors status' tells why")
+            raise HttpError(
+                UNAVAILABLE, "this host has no master; run 'supvisors status' to see why"
+            )
         return PlainTextResponse("ok\n")

@@ -105,8 +105,12 @@ class StreamCarrier:
         except StreamClosedError as end:
             last = end.message
             self.ended[end.why] += 1
-            facts = [("why", end.why), ("by", stream.caller.name), ("from", stream.caller.address)]
-            self._log.write("info", "a stream is ended", facts)
+            facts = [
+                ("reason", end.why),
+                ("by", stream.caller.name),
+                ("from", stream.caller.address),
+            ]
+            self._log.write("info", "closed a client stream", facts)
         finally:
             self.readers[stream.kind] -= 1
         await write([last])

@@ -18,18 +18,20 @@ from supvisors.web.routes.events import HISTORY_KEYS, STREAM_KEYS
 from supvisors.web.routes.streaming import MEDIA_TYPES
 
 LIVE_PATH: Final = f"{PREFIX}/live"
-TICKET: Final = Parameter("ticket", str, "The ticket in the link of `supvisors page`.")
+TICKET: Final = Parameter(
+    "ticket", str, "The one-time ticket from the link that `supvisors page` prints."
+)
 
 
 class CallerBody(TypedDict):
-    """A caller and its role."""
+    """The name and role of the authenticated caller."""
 
     name: str
     role: str
 
 
 class SessionBody(CallerBody):
-    """A new session; its `token` is sent like any other."""
+    """A new session. Send its `token` as a bearer token in later requests."""
 
     token: str
 
@@ -40,7 +42,7 @@ class _Item(TypedDict):
 
 
 class HistoryItem(_Item, total=False):
-    """An `event`, a `gap` or a `happening`."""
+    """A process event (`event`), lost events (`gap`) or a cluster history entry (`happening`)."""
 
     id: str
 
@@ -78,24 +80,25 @@ _TEXT: Final = {"text/plain": str}
 # fmt: off
 OTHER_ROUTES: Final = (
     RouteSpec("stream_events", Role.WATCH, "GET", f"{PREFIX}/events",
-              "Stream the snapshot, then every change.", STREAMED,
+              "Stream a snapshot of the cluster state, followed by every change.", STREAMED,
               FILTER_KEYS | START_KEYS | STREAM_KEYS),
     RouteSpec("read_history", Role.WATCH, "GET", f"{PREFIX}/history",
-              "Return process events and happenings of the past.", {JSON: HistoryPage},
+              "Return past process events and cluster history entries.", {JSON: HistoryPage},
               FILTER_KEYS | START_KEYS | HISTORY_KEYS),
     RouteSpec("get_caller", Role.WATCH, "GET", f"{PREFIX}/me",
-              "Return name and role of the caller.", {JSON: CallerBody}),
+              "Return the caller's name and role.", {JSON: CallerBody}),
     RouteSpec("sign_in", None, "POST", f"{PREFIX}/session",
-              "Swap a ticket for a session.", {JSON: SessionBody}, body=(TICKET,)),
+              "Exchange a one-time sign-in ticket for a session token.",
+              {JSON: SessionBody}, body=(TICKET,)),
     RouteSpec("sign_out", Role.WATCH, "DELETE", f"{PREFIX}/session",
-              "End the session of the caller.", {}),
+              "Sign out, which invalidates the caller's session token.", {}),
     RouteSpec("get_openapi", None, "GET", f"{PREFIX}/openapi.json",
-              "Return this document.", {JSON: dict[str, Any]}),
+              "Return the OpenAPI document.", {JSON: dict[str, Any]}),
     RouteSpec("get_metrics", Role.WATCH, "GET", "/metrics",
               "Return the metrics for Prometheus.", _TEXT),
     RouteSpec("get_health", None, "GET", "/healthz",
-              "Tell that the door runs.", _TEXT),
+              "Check that the HTTP server is running.", _TEXT),
     RouteSpec("get_readiness", None, "GET", "/readyz",
-              "Tell that the agent is heard and knows a master.", _TEXT),
+              "Check that the agent responds and that the cluster has a master.", _TEXT),
 )
 # fmt: on
