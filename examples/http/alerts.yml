@@ -5,30 +5,30 @@ groups:
         expr: up{job="supvisors"} == 0 or supvisors_agent_up == 0
         for: 1m
         annotations:
-          summary: "The door or the agent of {{ $labels.instance }} does not answer"
+          summary: "The Supvisors HTTP server or agent on {{ $labels.instance }} is not responding"
       - alert: SupvisorsNotOneMaster
         expr: sum(supvisors_is_master) != 1
         for: 1m
         annotations:
-          summary: "The site has {{ $value }} masters: no quorum, or split brain"
+          summary: "The cluster has {{ $value }} masters instead of 1: quorum is lost or the network is partitioned"
       - alert: SupvisorsHostLost
         expr: max by (address) (supvisors_address_state{state=~"SILENT|ISOLATED"}) == 1
         for: 1m
         annotations:
-          summary: "{{ $labels.address }} is not heard"
+          summary: "Host {{ $labels.address }} is unreachable or fenced"
       - alert: SupvisorsApplicationFailed
         expr: max by (application) (supvisors_application_failure{kind="major"}) == 1
         annotations:
-          summary: "A required program of {{ $labels.application }} is down"
+          summary: "A required program of application {{ $labels.application }} is down"
       - alert: SupvisorsProcessFatal
         expr: max by (application) (supvisors_processes{state="FATAL"}) > 0
         annotations:
-          summary: "{{ $labels.application }} has a FATAL process"
+          summary: "Application {{ $labels.application }} has a FATAL process"
       - alert: SupvisorsCrashLoop
         expr: increase(supvisors_process_restarts_total[10m]) > 5
         annotations:
-          summary: "{{ $labels.application }}:{{ $labels.process }} restarts again and again"
+          summary: "{{ $labels.application }}:{{ $labels.process }} restarted more than 5 times in 10 minutes"
       - alert: SupvisorsJournalLosesEvents
         expr: increase(supvisors_journal_lost_total[10m]) > 0
         annotations:
-          summary: "The journal of {{ $labels.instance }} cannot keep events"
+          summary: "Events could not be written to the journal on {{ $labels.instance }}"

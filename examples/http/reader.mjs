@@ -1,4 +1,4 @@
-// Prints every message of a door, and resumes after any cut: node reader.mjs URL
+// Prints an event stream, and resumes it after a disconnection. Usage: node reader.mjs URL
 const headers = { Accept: "application/x-ndjson", Authorization: `Bearer ${process.env.TOKEN}` };
 for (;; await new Promise((again) => setTimeout(again, 1000))) {
   try {

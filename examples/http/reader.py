@@ -1,4 +1,4 @@
-"""Prints every message of a door, and resumes after any cut: reader.py URL."""
+"""Print an event stream, and resume it after a disconnection. Usage: reader.py URL."""
 
 import json
 import os
@@ -15,6 +15,6 @@ while True:
                 print(json.dumps(message), flush=True)
                 if "id" in message:
                     headers["Last-Event-ID"] = message["id"]
-    except (OSError, HTTPException, ValueError) as error:  # ValueError: half a line
+    except (OSError, HTTPException, ValueError) as error:  # ValueError: incomplete line
         print(error, file=sys.stderr)
     time.sleep(1)
