@@ -8,8 +8,10 @@ The `needs` and `long` markers are defined in tests/runner/plugin.py.
 from __future__ import annotations
 
 import gc
+import os
 import shutil
 import signal
+import sys
 import tempfile
 from collections.abc import Iterator
 from pathlib import Path
@@ -27,6 +29,10 @@ _OWN_BASETEMP = pytest.StashKey[str]()
 # would inherit that: then none of them could be ended by it.
 if signal.getsignal(signal.SIGINT) is signal.SIG_IGN:
     signal.signal(signal.SIGINT, signal.default_int_handler)
+
+# `supvisors check` examines the first supervisord on the PATH, which must be the one under test.
+if shutil.which("supervisord"):
+    os.environ["PATH"] = f"{Path(sys.executable).parent}{os.pathsep}{os.environ['PATH']}"
 
 hypothesis.settings.register_profile(
     "same", deadline=None, derandomize=True, suppress_health_check=[hypothesis.HealthCheck.too_slow]

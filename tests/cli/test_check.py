@@ -448,6 +448,7 @@ def test_json_says_the_same(tmp_path: Path, free_port: int) -> None:
     assert json.loads(done.stdout) == {
         "file": str(conf),
         "included": [],
+        "interpreter": "suitable",
         "ok": True,
         "findings": [],
         "summary": {

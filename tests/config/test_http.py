@@ -40,7 +40,9 @@ def found(directory: Path, text: str, severity: str = "fault") -> list[str]:
         pytest.param(f"{TLS}none.key", "cannot be read", marks=pytest.mark.needs("openssl")),
         pytest.param(f"{TLS}open.key", "chmod 600", marks=pytest.mark.needs("openssl")),
         pytest.param(
-            f"{TLS}other.key", "cannot load the certificate with http_key", marks=pytest.mark.needs("openssl")
+            f"{TLS}other.key",
+            "cannot load the certificate with http_key",
+            marks=pytest.mark.needs("openssl"),
         ),
         (f"{HOOK}command = true", "either url or command"),
         (f"{HOOK}url = file:///etc/passwd", "http or https"),

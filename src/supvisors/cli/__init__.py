@@ -17,6 +17,7 @@ from typing import Annotated, Any, Final
 import typer
 from typer.core import TyperCommand, TyperGroup, TyperOption
 
+import supvisors as package
 from supvisors.cli.command_table import ALIASES, COMMANDS, GROUPS, command_of
 from supvisors.cli.errors import FAILURE, SUCCESS, CommandError, complain, until_reader_leaves
 from supvisors.cli.remote.names import rejoin_colons
@@ -142,6 +143,10 @@ def supvisors(
 def main() -> None:
     """Run the command that the arguments name, and end with its exit status."""
     gc.set_threshold(_COLLECT_AFTER)
+    if not hasattr(package, "__version__"):  # classic Supvisors has replaced or removed the file
+        from supvisors.shared.installation import explain_overwritten_files
+
+        sys.exit(_fail(explain_overwritten_files()))
     if os.environ.get(_COMPLETE_VARIABLE) == "complete_bash":
         rejoin_colons(os.environ)
     status: int | None = SUCCESS

@@ -8,6 +8,7 @@ must import no other module of Supvisors: it also runs after classic Supvisors h
 from __future__ import annotations
 
 import importlib.util
+import json
 import os
 import re
 import shlex
@@ -16,6 +17,7 @@ import sys
 import sysconfig
 from pathlib import Path
 from typing import TYPE_CHECKING, Final
+from urllib.parse import unquote
 
 if TYPE_CHECKING:
     from importlib.metadata import Distribution
@@ -33,6 +35,51 @@ def extra_hint(extra: str) -> str:
     if _is_externally_managed():
         return f"install the Debian package of Supvisors, which includes all extras, or {hint}"
     return hint
+
+
+def classic_conflict() -> tuple[str, str] | None:
+    """Return the problem and its fix if classic Supvisors is installed in this environment."""
+    from importlib.metadata import distributions  # slow to import, and rarely needed
+
+    for classic in distributions(name="supvisors"):
+        # Development versions of this project had that name too, and only they have this script.
+        if "supvisors" not in classic.entry_points.names:
+            return (
+                f"classic Supvisors {classic.version} is installed in {classic.locate_file('')}. "
+                "It is a separate project with the same import name, and the two overwrite each "
+                "other's files",
+                "Uninstall classic Supvisors and reinstall this one: run "
+                f'"{pip_command("uninstall", "supvisors")} && {reinstall_command()}"',
+            )
+    return None
+
+
+def explain_overwritten_files() -> str:
+    """Return the error message for an installation whose `supvisors/__init__.py` is not ours."""
+    problem, fix = classic_conflict() or (
+        "the installation is incomplete. This happens when classic Supvisors is uninstalled from "
+        "the same environment, because both projects contain files with the same names",
+        f'Reinstall Supvisors: run "{reinstall_command()}"',
+    )
+    return f"{problem}. {fix}."
+
+
+def reinstall_command() -> str:
+    """Return a shell command that restores our files, and leaves the dependencies as they are."""
+    return pip_command("install", "--force-reinstall", "--no-deps", *source_arguments())
+
+
+def source_arguments() -> list[str]:
+    """Return pip's arguments for the checkout or wheel that we were installed from (PEP 610).
+
+    If that is unknown or no longer exists, the result is a placeholder for the user to replace.
+    """
+    distribution = _own_distribution()
+    origin = json.loads((distribution and distribution.read_text("direct_url.json")) or "{}")
+    path = unquote(origin.get("url", "").removeprefix("file://"))
+    if not os.path.exists(path):
+        return ["/PATH/TO/SUPVISORS-CHECKOUT-OR-WHEEL"]
+    return ["--editable", path] if origin.get("dir_info", {}).get("editable") else [path]
 
 
 def pip_command(action: str, *arguments: str) -> str:

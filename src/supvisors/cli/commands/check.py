@@ -18,6 +18,7 @@ from rich.text import Text
 from supvisors.cli.conf import conf_file, supervisor_conf
 from supvisors.cli.conf.conf_file import ConfOption
 from supvisors.cli.conf.config_checks import ConfFindings, Finding, Severity, examine
+from supvisors.cli.conf.interpreter import Outcome
 from supvisors.cli.conf.supervisor_conf import ConfReading
 from supvisors.cli.errors import FAILURE, SUCCESS
 from supvisors.cli.show.console import EventConsole
@@ -43,8 +44,11 @@ def check(
     for each error, warning or note. Each line gives the location, the problem and the fix. Without
     CONF, the command searches the same locations as supervisorctl.
 
-    The exit status is 1 if there are errors, and 0 otherwise. The command starts nothing and does
-    not affect a running cluster.
+    It also verifies that the Python interpreter of the running or installed supervisord can import
+    Supvisors. Otherwise supervisord would exit on its next start or reload.
+
+    The exit status is 1 if there are errors, and 0 otherwise. The command starts no program and
+    does not affect a running cluster.
     """
     if file is not None and conf is not None:
         raise typer.BadParameter("give the file either as CONF or with -c CONF, not both")
@@ -75,6 +79,7 @@ def _as_dict(reading: ConfReading, examination: ConfFindings) -> dict[str, objec
         "file": reading.file,
         "included": list(reading.files[1:]),
         "ok": examination.is_good,
+        "interpreter": str(examination.interpreter),
         "findings": as_dicts(examination.findings),
         "summary": {
             "address": settings.local.name,
@@ -97,7 +102,9 @@ def _print_lines(reading: ConfReading, examination: ConfFindings) -> None:
     programs = sum(map(len, reading.processes.values()))
     console.print(
         Text.assemble(
-            ("OK", "bold green"),
+            ("OK", "bold green")
+            if examination.interpreter is Outcome.SUITABLE
+            else ("Valid, but supervisord was not verified", "bold yellow"),
             f": {reading.file}: host {settings.local.name}, events on "
             f"{EVENT_HOST}:{settings.event_port}, {_plural(programs, 'program')} (applications: "
             f"{groups})",

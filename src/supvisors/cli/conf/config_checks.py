@@ -15,6 +15,7 @@ from enum import StrEnum
 from typing import Final
 
 from supvisors.cli.conf.door import examine_door
+from supvisors.cli.conf.interpreter import Outcome, check_interpreter
 from supvisors.cli.conf.places import mistake_at, value_of
 from supvisors.cli.conf.ports import examine_ports
 from supvisors.cli.conf.section import examine_section
@@ -69,10 +70,12 @@ class ConfFindings:
 
     Attributes:
         settings: what `[supvisors]` says, None when it has a mistake.
+        interpreter: whether supervisord's Python can run Supvisors.
     """
 
     findings: tuple[Finding, ...]
     settings: Settings | None
+    interpreter: Outcome
 
     @property
     def is_good(self) -> bool:
@@ -104,6 +107,9 @@ def examine(reading: ConfReading) -> ConfFindings:
         door_faults, door_warnings = examine_door(reading, settings)
         faults += [*section.faults, *port_faults, *door_faults]
         warnings += [*section.warnings, *port_warnings, *door_warnings]
+    interpreter = check_interpreter(reading)
+    if interpreter.mistake is not None:
+        (warnings if interpreter.outcome is Outcome.UNKNOWN else faults).append(interpreter.mistake)
     return ConfFindings(
         (
             *(Finding(Severity.FAULT, mistake) for mistake in faults),
@@ -111,6 +117,7 @@ def examine(reading: ConfReading) -> ConfFindings:
             *(Finding(Severity.INFO, mistake) for mistake in infos),
         ),
         settings,
+        interpreter.outcome,
     )
 
 
