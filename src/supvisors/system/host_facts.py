@@ -14,10 +14,13 @@ import ipaddress
 import re
 import socket
 from collections.abc import Iterator
+from contextlib import suppress
 
 from supvisors.config import HostFacts
 
 _LOCAL_IPV4 = re.compile(r"\|-- ([0-9.]+)\s+/32 host LOCAL")
+#: Addresses that are reserved for documentation, so that only a default route leads to them.
+_REMOTE_ADDRESSES = ((socket.AF_INET, "203.0.113.1"), (socket.AF_INET6, "2001:db8::1"))
 
 
 def host_facts() -> HostFacts:
@@ -29,6 +32,26 @@ def host_facts() -> HostFacts:
     facts = HostFacts((socket.gethostname().lower(), "localhost"), tuple(sorted(addresses)))
     names = dict.fromkeys((*facts.names, *names_in_hosts(_text("/etc/hosts"), facts)))
     return HostFacts(tuple(names), facts.addresses)
+
+
+def reachable_address() -> str:
+    """Return the IP address at which other hosts most likely reach this one.
+
+    This is the source address of the default route, or else any address of a network interface.
+    The host name is no guide, because Debian maps it to 127.0.1.1. Without a network the result is
+    127.0.0.1.
+    """
+    for family, destination in _REMOTE_ADDRESSES:
+        with suppress(OSError), socket.socket(family, socket.SOCK_DGRAM) as probe:
+            probe.connect((destination, 9))  # selects a route, and sends nothing
+            if _is_routable(source := str(probe.getsockname()[0])):
+                return source
+    return next(filter(_is_routable, host_facts().addresses), "127.0.0.1")
+
+
+def _is_routable(address: str) -> bool:
+    parsed = ipaddress.ip_address(address)
+    return not (parsed.is_loopback or parsed.is_link_local or parsed.is_unspecified)
 
 
 def ipv4_addresses(fib_trie: str) -> Iterator[str]:

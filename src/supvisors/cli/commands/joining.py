@@ -1,9 +1,7 @@
-"""What `supvisors cluster join` and `site leave` do on this host.
+"""The work that `supvisors cluster join` and `cluster leave` do on this host.
 
-Must not touch: supervisord, which the operator starts; the own key, once it is there.
-Invariants: what can be refused here is refused before the site is asked. The configuration is
-written last, so a command that was interrupted can be run again.
-Tests: tests/live/test_site_roster.py, tests/agent/test_admission.py.
+`join` makes every check that it can before it contacts the cluster. It writes the configuration
+last, so an interrupted run can be repeated. Neither command replaces or removes this host's key.
 """
 
 from __future__ import annotations
@@ -12,7 +10,7 @@ import os
 import time
 from contextlib import suppress
 from dataclasses import replace
-from typing import Final
+from typing import Any, Final
 
 from supvisors.bus.invitation import (
     Invitation,
@@ -23,102 +21,121 @@ from supvisors.bus.invitation import (
     read_invitation,
 )
 from supvisors.bus.zmq.reception import DirectorUnreachableError, find_way, knock
-from supvisors.cli.conf import conf_file, joined_block, supervisor_conf
+from supvisors.cli.conf import conf_file, supervisor_conf
+from supvisors.cli.conf.file_change import FileChange, content_of
+from supvisors.cli.conf.host_setup import RULES_NAME, HostSetup, files_with, has_factory
 from supvisors.cli.conf.key_target import KeyTarget, site_of, tell
-from supvisors.cli.conf.places import value_of
+from supvisors.cli.conf.marked_block import EXAMPLE, INIT, JOIN
 from supvisors.cli.conf.supervisor_conf import ConfReading
 from supvisors.cli.errors import CommandError
-from supvisors.cli.remote import server
-from supvisors.config import AddressEntry
-from supvisors.config.addresslist import is_name
+from supvisors.cli.remote import activate, server
+from supvisors.config import AddressEntry, locate_in_files
 from supvisors.config.settings import UNNAMED
 from supvisors.config.table import BUS_PORT_OFFSETS
-from supvisors.plugin.config_hook import FACTORY, SECTION
+from supvisors.plugin.config_hook import FACTORY
 from supvisors.state.register_file import ABSENCES, FENCES, ROSTER, StateError, StateFile
-from supvisors.system.atomic_file import make_directory, write_file
+from supvisors.system.atomic_file import make_directory
 from supvisors.system.host_facts import host_facts
 
-#: In `state_dir`: the rules that came with the welcome.
-RULES_NAME: Final = "site-rules.xml"
-#: How long `leave` waits until the agent has kept its removal.
+#: Earlier versions stored the cluster's rules in `state_dir` under this name.
+OLD_RULES_NAME: Final = "site-rules.xml"
+#: How long `leave` waits for the agent to save the removal of its host.
 KEPT_TIMEOUT_S: Final = 10.0
-#: The site decides on these, and a section cannot take an option back.
+#: The cluster sets these options, and a later section cannot unset an option.
 _OF_THE_SITE: Final = ("quorum", "directors", "cluster")
-_FACTORY_OPTION: Final = "supervisor.rpcinterface_factory"
-_ANEW: Final = "'supervisorctl reread', then 'supervisorctl restart supvisors'"
+_RESTART_AGENT: Final = "run 'supervisorctl reread' and 'supervisorctl restart supvisors'"
 _KEPT: Final = "the roster and the keys"
 
 
-def join_site(line: str, name: str, host: str, port: int, conf: str | None) -> None:
-    """Join by an invitation; `name`, `host` and `port` are empty for their defaults.
+def join_site(
+    line: str, asked: AddressEntry, conf: str | None, *, example: bool, reload: bool
+) -> None:
+    """Join a cluster with an invitation. Empty fields of `asked` get their defaults.
 
     Raises:
-        CommandError: this host has not joined.
+        CommandError: this host has not joined, or `reload` failed after it had.
     """
     invitation = _invitation(line)
-    reading, site = supervisor_conf.read(conf_file.find(conf)), site_of(conf, _KEPT)
-    file = reading.collected.file
-    _check_free(reading, site)
-    joined_block.check_writable(file)
+    setup = HostSetup(conf)
+    local = setup.local_options(asked.port or 0)
+    site = setup.key_target(local)
+    _check_free(setup, site)
+    setup.plan(JOIN, local, rules=_rules_change(setup, site, b""), example=example)
     try:
         ip, own_ip = find_way(invitation)
-        own = _own_entry(reading, site, AddressEntry(name, host, port), own_ip)
+        own = _own_entry(setup, site, asked, own_ip)
         key = _own_key(site, invitation)
-        asked = JoinRequest(
-            invitation.secret, own.name, own.host, own.port or 0, key, reading.identifier
+        request = JoinRequest(
+            invitation.secret, own.name, own.host, own.port or 0, key, setup.reading.identifier
         )
-        welcome = decode_welcome(knock(invitation, ip, encode_join(asked)))
+        welcome = decode_welcome(knock(invitation, ip, encode_join(request)))
     except DirectorUnreachableError as error:
         raise CommandError(str(error)) from error
     if welcome.refusal:
         raise CommandError(welcome.refusal)
-    rules_file = _store(site, welcome)
-    joined_block.add_block(file, _lines(reading, site, asked, welcome, rules_file))
-    print(f"{own.name} belongs to the site of {invitation.director}; {file} has the lines for it")
-    if rules_file is not None:
-        tell(f"the rules of the site are in {rules_file}; keep them alike on all hosts")
-    if _has_plugin(reading):
-        tell(f"next: start supervisord; if it runs, {_ANEW}")
-    else:
-        tell("next: start supervisord; if it runs, restart it, so that it loads the plugin")
+    _store(site, welcome)
+    rules = _rules_change(setup, site, welcome.rules)
+    options = {**_cluster_options(request, welcome), **local}
+    if rules is not None:
+        options["rules_file"] = rules.file
+    for change in _with_backup(setup.plan(JOIN, options, rules=rules, example=example), rules):
+        change.apply()
+        print(f"{'Created' if change.before is None else 'Updated'} {change.file}")
+    print(f"{own.name} has joined the cluster of {invitation.director}.", flush=True)
+    _warn_of_other_rules(site, welcome, invitation.director)
+    _activate(setup, (own.name, invitation.director), example=example, reload=reload)
 
 
 def _invitation(line: str) -> Invitation:
     try:
         invitation = read_invitation(line)
     except ValueError as error:
-        raise CommandError(str(error), "copy all that 'supvisors cluster invite' prints") from None
+        fix = "pass the whole line that 'supvisors cluster invite' prints"
+        raise CommandError(str(error), fix) from None
     if time.time() >= invitation.expires_s:
-        cure = f"run 'supvisors cluster invite' at {invitation.director} again, or set this clock"
-        raise CommandError("the invitation is too old", cure)
+        raise CommandError(
+            "the invitation has expired",
+            f"run 'supvisors cluster invite' on {invitation.director} again; if the invitation "
+            "is new, check the clocks of both hosts",
+        )
     return invitation
 
 
-def _check_free(reading: ConfReading, site: KeyTarget) -> None:
-    """Refuse a host that belongs to a site."""
+def _check_free(setup: HostSetup, site: KeyTarget) -> None:
+    """Reject a host that already belongs to a cluster."""
     others = [name for name in site.names if name != site.settings.local.name]
-    if others or any(map(joined_block.has_block, reading.files)):
-        problem = f"this host belongs to a site already, with {', '.join(others[:5]) or 'nobody'}"
-        raise CommandError(problem, "run 'supvisors cluster leave' first")
+    # Without any Supvisors configuration, a roster is only left over from an interrupted run.
+    is_configured = setup.has_plugin or setup.has_section
+    if (others and is_configured) or setup.has_block(JOIN):
+        names = f" (with {', '.join(others[:5])})" if others else ""
+        problem = f"this host already belongs to a cluster{names}"
+        raise CommandError(problem, "to join another one, run 'supvisors cluster leave' first")
     for option in _OF_THE_SITE:
-        if option in reading.collected.options:
-            problem = f"{reading.collected.file} sets {option}, on which the site decides"
-            raise CommandError(problem, "remove that line")
+        if option in setup.reading.collected.options:
+            file, line = locate_in_files(*setup.reading.files)(option)
+            problem = f"{file}:{line} sets {option}, but a joining host gets it from the cluster"
+            raise CommandError(problem, "remove that line, then run this command again")
 
 
-def _own_entry(reading: ConfReading, site: KeyTarget, asked: AddressEntry, ip: str) -> AddressEntry:
-    """Return the entry of this host: what the operator has left out is filled in."""
-    local, identifier = site.settings.local, reading.identifier
-    if "address_list" not in reading.collected.options:
-        is_named = identifier != UNNAMED and is_name(identifier)
-        local = replace(local, name=identifier if is_named else local.name, host=ip)
+def _own_entry(setup: HostSetup, site: KeyTarget, asked: AddressEntry, ip: str) -> AddressEntry:
+    """Return the entry of this host, with defaults for the fields that the user left out."""
+    local = site.settings.local
+    if "address_list" not in setup.reading.collected.options:
+        local = replace(local, name=setup.default_name, host=ip)
     own = AddressEntry(asked.name or local.name, asked.host or local.host, asked.port or local.port)
-    if own.name != identifier and not host_facts().has(own.host.lower()):
-        cure = f"write identifier = {own.name} in [supervisord]"
-        raise CommandError(f"this host would not know itself as {own.host}", cure)
-    if site.settings.event_port - (own.port or 0) in BUS_PORT_OFFSETS:
-        problem = f"agents use event_port {site.settings.event_port} when they begin at {own.port}"
-        raise CommandError(problem, "choose another port")
+    if own.name == UNNAMED:
+        problem = f"a host cannot be named {UNNAMED}, the default identifier of every supervisord"
+        raise CommandError(problem, "choose another name with --name")
+    if own.name != setup.reading.identifier and not host_facts().has(own.host.lower()):
+        raise CommandError(
+            f"{own.host} is neither an IP address nor a name of this host",
+            f"correct --at, or if the address is right, set identifier = {own.name} in "
+            "[supervisord]",
+        )
+    event_port = site.settings.event_port
+    if event_port - (own.port or 0) in BUS_PORT_OFFSETS:
+        problem = f"with port {own.port}, the agent would need event_port {event_port} for itself"
+        raise CommandError(problem, "choose another port with --at HOST:PORT")
     return own
 
 
@@ -127,17 +144,17 @@ def _own_key(site: KeyTarget, invitation: Invitation) -> str:
         if invitation.has_keys:
             return store.public() if store.has_own() else store.init()
         if store.has_own():
-            cure = f"give them keys, or remove {store.own_path}"
-            raise CommandError("this host has a key, and the agents of the site have none", cure)
+            raise CommandError(
+                "this host has a key, but the cluster does not use keys",
+                f"run 'supvisors keys init' on the other hosts, or remove {store.own_path}",
+            )
     return ""
 
 
-def _store(site: KeyTarget, welcome: Welcome) -> str | None:
-    """Keep what the site has told; return the file of its rules, if they are taken."""
+def _store(site: KeyTarget, welcome: Welcome) -> None:
+    """Save the keys and the roster of the cluster in `state_dir`."""
     directory = site.settings.state_dir
     assert directory is not None, "a target has one"
-    rules = welcome.rules if site.settings.rules_file is None else None
-    path = os.path.join(directory, RULES_NAME)
     _forget(site)
     with site.open(makes=True) as store:
         for name, (key, *coming) in welcome.keys.items():
@@ -146,73 +163,123 @@ def _store(site: KeyTarget, welcome: Welcome) -> str | None:
                 store.expect(name, coming[0])
         try:
             make_directory(directory)
-            if rules is not None:
-                write_file(path, rules)
             if "cluster" not in welcome.options:  # a member keeps no roster
                 StateFile(directory, ROSTER).save(welcome.roster)
         except (OSError, StateError) as error:
-            raise CommandError(str(error), "mend that, and run this command again") from error
-    return path if rules is not None else None
+            raise CommandError(str(error), "fix that, then run this command again") from error
 
 
-def _lines(
-    reading: ConfReading, site: KeyTarget, own: JoinRequest, welcome: Welcome, rules: str | None
-) -> list[str]:
-    """Return the lines of the configuration. They name all hosts: the roster may get lost."""
+def _rules_change(setup: HostSetup, site: KeyTarget, rules: bytes | None) -> FileChange | None:
+    """Return the change that saves the cluster's rules, unless this host has a `rules_file`."""
+    if rules is None or site.settings.rules_file is not None:
+        return None
+    return FileChange(setup.rules_file, content_of(setup.rules_file), rules)
+
+
+def _with_backup(changes: list[FileChange], rules: FileChange | None) -> list[FileChange]:
+    """Add a step that keeps a copy of an unused rules file before it is overwritten."""
+    if rules is None or rules.before in (None, rules.after):
+        return changes
+    backup = f"{rules.file}.old"
+    return [FileChange(backup, content_of(backup), rules.before), *changes]
+
+
+def _cluster_options(own: JoinRequest, welcome: Welcome) -> dict[str, str]:
+    """Return the cluster's options. They list all hosts, in case the roster file is lost."""
     listed = [AddressEntry(e.name, e.host, e.port) for e in welcome.roster if not e.removed]
-    options = {
+    return {
         "address_list": ", ".join(map(str, listed)),
         "internal_port": str(own.port),
         **welcome.options,
-        **({"rules_file": rules} if rules is not None else {}),
     }
-    if not reading.parser.has_option(SECTION, "state_dir"):  # its default depends on the user
-        options["state_dir"] = site.settings.state_dir or ""
-    lines = [f"[{SECTION}]", *(f"{o} = {v.replace('%', '%%')}" for o, v in options.items())]
-    if not all(line.isprintable() for line in lines):
-        raise CommandError("the answer has control characters", "compare the versions")
-    if _has_plugin(reading):
-        return lines
-    return [f"[rpcinterface:{SECTION}]", f"{_FACTORY_OPTION} = {FACTORY}", "", *lines]
 
 
-def _has_plugin(reading: ConfReading) -> bool:
-    sections = (name for name in reading.parser.sections() if name.startswith("rpcinterface:"))
-    return any(value_of(reading, name, _FACTORY_OPTION) == FACTORY for name in sections)
+def _warn_of_other_rules(site: KeyTarget, welcome: Welcome, director: str) -> None:
+    file = site.settings.rules_file
+    if file is not None and welcome.rules is not None and content_of(file) != welcome.rules:
+        tell(
+            f"this host keeps its own rules file {file}, which differs from the one on {director}: "
+            "all hosts need the same rules, so copy that file here"
+        )
+
+
+def _activate(setup: HostSetup, hosts: tuple[str, str], *, example: bool, reload: bool) -> None:
+    """Reload supervisord and wait until `hosts` are both running, or print how to do that."""
+
+    def running(status: Any) -> list[str]:
+        return [e["address_name"] for e in status["addresses"] if e["statename"] == "RUNNING"]
+
+    if reload:
+        status = activate.reload_and_wait(setup.file, lambda s: set(hosts) <= set(running(s)))
+        print(f"Supvisors is running on {', '.join(running(status))}.")
+    elif not example and activate.is_agent_running(setup.file):
+        print(f"Next, {_RESTART_AGENT}. Your programs keep running.")
+    else:
+        print(f"Next, {activate.activation_step(setup.file)}")
 
 
 # --- leaving -------------------------------------------------------------------------------
 
 
 def leave_site(conf: str | None, *, force: bool) -> None:
-    """Have this host removed, restore its configuration, and forget the others.
+    """Remove this host from its cluster, restore its configuration, and forget the other hosts.
 
     Raises:
-        CommandError: it has not left.
+        CommandError: this host has not left.
     """
-    reading, site = supervisor_conf.read(conf_file.find(conf)), site_of(conf, _KEPT)
+    reading = supervisor_conf.read(conf_file.find(conf))
+    site = site_of(conf, _KEPT)
     name = site.settings.local.name
-    files = list(filter(joined_block.has_block, reading.files))
-    if not files and site.names == [name] and not site.settings.removed:
-        raise CommandError(f"{name} belongs to no site", "there is nothing to leave")
-    for file in files:
-        joined_block.check_writable(file)
-        joined_block.without_block(file)
+    changes = _undo_join(reading)
+    if not changes and site.names == [name] and not site.settings.removed:
+        raise CommandError(f"{name} is not in a cluster with other hosts", "there is nothing to do")
+    for change in changes:
+        change.check_writable()
     if name not in site.settings.removed and not _is_removed(reading, conf, name, force=force):
-        tell(f"the site was not told: run 'supvisors cluster remove {name}' at a director")
-    written = reading.collected.options
-    if not files and ("," in written.get("address_list", "") or site.settings.servers):
-        print(f"{name} keeps {_KEPT}, since {reading.collected.file} names the site")
         tell(
-            "next: take the other hosts out of [supvisors], and run 'supvisors cluster leave' again"
+            f"the other hosts still list {name}: run 'supvisors cluster remove {name}' on one of "
+            "them (on a director, if you have named directors)"
         )
+    written = reading.collected.options
+    if not changes and ("," in written.get("address_list", "") or site.settings.servers):
+        file = reading.collected.file
+        print(f"{name} keeps {_KEPT} of the other hosts, because {file} still refers to them.")
+        print("Next, remove them from [supvisors], and run 'supvisors cluster leave' again.")
         return
     _forget(site)
-    for file in files:
-        joined_block.remove_block(file)
-    print(f"{name} has left the site" + "".join(f"; {file} is as it was before" for file in files))
-    is_kept = _has_plugin(supervisor_conf.read(reading.file))
-    tell(f"next, if supervisord runs: {_ANEW if is_kept else 'restart it'}")
+    for change in changes:
+        change.apply()
+        print(f"{'Removed' if change.after is None else 'Restored'} {change.file}")
+    print(f"{name} has left the cluster.")
+    has_plugin = has_factory(supervisor_conf.read(reading.file), FACTORY)
+    step = (
+        _RESTART_AGENT if has_plugin else "run 'supervisorctl reload', which restarts its programs"
+    )
+    print(f"Next, if supervisord is running, {step}.")
+
+
+def _undo_join(reading: ConfReading) -> list[FileChange]:
+    """Return the changes that remove the lines and the files that `join` wrote."""
+    files = files_with(reading, JOIN)
+    if not files:
+        return []
+    blocks = [JOIN]
+    if not files_with(reading, INIT):  # otherwise the example is part of what `init` set up
+        blocks.append(EXAMPLE)
+        files += files_with(reading, EXAMPLE)
+    changes = []
+    for file in dict.fromkeys(files):
+        before = content_of(file) or b""
+        after = before
+        for block in blocks:
+            after = block.removed_from(after, file)
+        changes.append(FileChange(file, before, after or None))
+    rules = reading.collected.options.get("rules_file", "")
+    written = b"".join(change.before or b"" for change in changes).count(RULES_NAME.encode())
+    kept = b"".join(change.after or b"" for change in changes).count(RULES_NAME.encode())
+    if written > kept and os.path.basename(rules) == RULES_NAME and os.path.exists(rules):
+        changes.append(FileChange(rules, content_of(rules), None))
+    return changes
 
 
 def _is_removed(reading: ConfReading, conf: str | None, name: str, *, force: bool) -> bool:
@@ -228,7 +295,8 @@ def _is_removed(reading: ConfReading, conf: str | None, name: str, *, force: boo
     except CommandError as error:
         if force:
             return False
-        raise CommandError(f"{error}; once a director has removed {name}, say --force") from error
+        fix = f"run 'supvisors cluster remove {name}' on a director, then add --force here"
+        raise CommandError(f"{error}; alternatively, {fix}") from error
     # the agent would else write the roster after it was removed here
     end_s = time.monotonic() + KEPT_TIMEOUT_S
     while time.monotonic() < end_s:
@@ -244,11 +312,11 @@ def _forget(site: KeyTarget) -> None:
     with site.open() as store:
         for name in store.peers():
             store.remove(name)
-        for file in (ROSTER.file_name, ABSENCES.file_name, FENCES.file_name, RULES_NAME):
+        for file in (ROSTER.file_name, ABSENCES.file_name, FENCES.file_name, OLD_RULES_NAME):
             path = os.path.join(site.settings.state_dir or "", file)
             try:
                 with suppress(FileNotFoundError):
                     os.unlink(path)
             except OSError as error:
-                cure = "run this as the agent's user, or as root"
-                raise CommandError(f"{path} cannot be removed ({error.strerror})", cure) from error
+                fix = "run this command as the agent's user, or as root"
+                raise CommandError(f"cannot remove {path} ({error.strerror})", fix) from error

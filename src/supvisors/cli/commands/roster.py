@@ -8,120 +8,140 @@ Tests: tests/live/test_site_roster.py.
 from __future__ import annotations
 
 import json
-import re
 import sys
 from typing import Annotated
 
 import typer
 
+from supvisors.cli.commands.setup_options import (
+    ExampleOption,
+    NameOption,
+    ReloadOption,
+    parse_place,
+)
 from supvisors.cli.conf.conf_file import ConfOption
 from supvisors.cli.errors import complain
 from supvisors.cli.remote import server
 from supvisors.cli.remote.invoke import confirm
 from supvisors.cli.remote.names import AddressArgument, JsonOption
 
-_PLACE = re.compile(r"(?P<host>\[[^\[\]]+\]|[^:\[\]]+)(?::(?P<port>[1-9][0-9]{0,4}))?")
-
 
 def add(
-    name: Annotated[str, typer.Argument(metavar="NAME", help="What the site calls the host.")],
+    name: Annotated[
+        str, typer.Argument(metavar="NAME", help="The name of the new host in the cluster.")
+    ],
     place: Annotated[
-        str, typer.Argument(metavar="HOST[:PORT]", help="Its internal_port; by default ours.")
+        str,
+        typer.Argument(
+            metavar="HOST[:PORT]",
+            help="Its network address and internal_port. The default port is that of this host.",
+        ),
     ],
     key: Annotated[
         str,
         typer.Argument(
             metavar="[KEY]",
-            help="What 'supvisors keys show' prints there; - to read it from stdin.",
+            help="Its public key, as 'supvisors keys show' prints it on that host. Use - to read "
+            "the key from standard input.",
             show_default=False,
         ),
     ] = "",
     as_json: JsonOption = False,
     conf: ConfOption = None,
 ) -> None:
-    """Add a host to the site, while all agents run.
+    """Add a host that you have configured by hand to the running cluster.
 
-    All hosts keep the entry and the key. A name that belongs to the site gets this key instead of
-    the one that it had. The new host needs a configuration and the keys of the others; with
-    'supvisors cluster invite' it gets both by itself.
+    Every host saves the new host's name, address and key. If NAME is already in the cluster, its
+    key is replaced. The new host also needs a configuration and the keys of the other hosts.
+    'supvisors cluster invite' is easier, because it sets up all of this for you.
     """
-    host, port = _place(place)
+    host, port = parse_place(place)
     key = sys.stdin.read().strip() if key == "-" else key
     done = server.call(conf, "add_address", name, host, port, key)
-    confirm("add_address", done, f"{name} belongs to the site", as_json)
+    confirm("add_address", done, f"{name} was added to the cluster", as_json)
 
 
 def remove(address: AddressArgument, as_json: JsonOption = False, conf: ConfOption = None) -> None:
-    """Take a host out of the site, while all agents run.
+    """Remove a host from the running cluster.
 
-    No managed program may run there: see 'supvisors drain'. All hosts forget its key.
+    The command fails if a program that the rules manage may still be running on that host, so run
+    'supvisors drain' first. All other hosts delete the key of the removed host.
     """
     done = server.call(conf, "remove_address", address)
-    confirm("remove_address", done, f"{address} belongs to the site no more", as_json)
+    confirm("remove_address", done, f"{address} was removed from the cluster", as_json)
 
 
 def invite(
-    minutes: Annotated[int, typer.Option(min=1, max=10_080, help="How long it counts.")] = 60,
+    minutes: Annotated[
+        int, typer.Option(min=1, max=10_080, help="The number of minutes until it expires.")
+    ] = 60,
     as_json: JsonOption = False,
     conf: ConfOption = None,
 ) -> None:
-    """Print a line by which one new host joins the site.
+    """Print an invitation with which one new host can join the cluster.
 
-    The line is a secret, and counts once. It counts no more when this agent starts again.
+    Pass the invitation to 'supvisors cluster join' on the new host, for example:
+
+    \b
+      supvisors cluster invite | ssh HOST supvisors cluster join -
+
+    Keep the invitation secret, because anyone who has it can add a host. It works only once, and
+    it becomes invalid if the agent on this host restarts.
     """
     line = server.call(conf, "invite", minutes)
     print(json.dumps({"command": "invite", "result": line}) if as_json else line)
-    if not as_json:
-        complain(f"on the new host, within {minutes} minutes: supvisors cluster join LINE")
+    if not as_json and sys.stdout.isatty():
+        complain(
+            f"within {minutes} minutes, run 'supvisors cluster join LINE' on the new host, where "
+            "LINE is the line above"
+        )
 
 
 def join(
     line: Annotated[
         str,
         typer.Argument(
-            metavar="LINE", help="What 'supvisors cluster invite' printed; - to read it from stdin."
+            metavar="LINE",
+            help="The invitation that 'supvisors cluster invite' printed. Use - to read it from "
+            "standard input.",
         ),
     ],
-    name: Annotated[
-        str | None,
-        typer.Option(help="What the site calls this host; by default supervisord's identifier."),
-    ] = None,
+    name: NameOption = None,
     place: Annotated[
         str | None,
         typer.Option(
             "--at",
             metavar="HOST[:PORT]",
-            help="Where the others reach it; by default at the address that reaches the director.",
+            help="The network address at which other hosts reach this one. The default is the IP "
+            "address from which this host reaches the inviting host.",
         ),
     ] = None,
     conf: ConfOption = None,
+    example: ExampleOption = False,
+    reload: ReloadOption = False,
 ) -> None:
-    """Let this host join the site that has invited it.
+    """Join this host to a cluster, using an invitation.
 
-    It makes its key, is added to the site, and gets the keys, the options and the rules of the
-    others. Marked lines are added to its configuration. 'supvisors cluster leave' undoes that.
+    This command creates the host's key, registers the host with the cluster, and saves the
+    cluster's keys, options and rules. It adds Supvisors to the Supervisor configuration, in a
+    separate file if the configuration includes a directory. 'supvisors cluster leave' undoes this.
     """
     from supvisors.cli.commands.joining import join_site
+    from supvisors.config import AddressEntry
 
-    host, port = _place(place) if place is not None else ("", 0)
-    join_site(sys.stdin.read() if line == "-" else line, name or "", host, port, conf)
+    asked = AddressEntry(name or "", *parse_place(place))
+    invitation = sys.stdin.read() if line == "-" else line
+    join_site(invitation, asked, conf, example=example, reload=reload)
 
 
 def leave(
     force: Annotated[
-        bool, typer.Option("--force", help="Go on although the site has not removed this host.")
+        bool,
+        typer.Option("--force", help="Continue even if the cluster refuses to remove this host."),
     ] = False,
     conf: ConfOption = None,
 ) -> None:
-    """Let this host leave its site, and undo what 'supvisors cluster join' did."""
+    """Remove this host from its cluster, and undo the changes of 'supvisors cluster join'."""
     from supvisors.cli.commands.joining import leave_site
 
     leave_site(conf, force=force)
-
-
-def _place(text: str) -> tuple[str, int]:
-    """Return host and port, which is 0 where none is written."""
-    match = _PLACE.fullmatch(text)
-    if match is None:
-        raise typer.BadParameter(f"{text!r} is not of the form host, host:port or [IPv6]:port")
-    return match["host"].strip("[]"), int(match["port"] or 0)

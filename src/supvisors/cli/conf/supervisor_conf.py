@@ -11,6 +11,7 @@ from __future__ import annotations
 
 import configparser
 import contextlib
+import io
 import os
 import re
 import tempfile
@@ -104,9 +105,14 @@ class ConfReading:
         return configured(self.file, self.pidfile, self.servers, has_fixed_addresses=is_fixed)
 
 
-def read(file: str) -> ConfReading:
-    """Read a configuration and all that it includes."""
-    reader = _Reader(file)
+def read(file: str, *, added: str = "") -> ConfReading:
+    """Read a configuration and all that it includes.
+
+    Args:
+        added: text to read after the last file, to validate a change before it is written. If
+            `file` does not exist, this text is its content.
+    """
+    reader = _Reader(file, added)
     with strict_expansion(supervisor.options):
         reader.read()
     minfds = reader.option("minfds", "1024")
@@ -172,11 +178,12 @@ class _OneSection:
 class _Reader(ServerOptions):  # type: ignore[misc]
     """Supervisor's own reader, which goes on where the original would stop."""
 
-    def __init__(self, file: str) -> None:
+    def __init__(self, file: str, added: str) -> None:
         # else Supervisor looks for one by writing, and finds none where every disk is full
         tempfile.tempdir = temporary_directory()
         super().__init__()
         self.configfile = file
+        self._added = added
         self.parser: Any = None
         self.complaints: list[SupervisorComplaint] = []
         self.autostarted: dict[tuple[str, str], None] = {}
@@ -239,7 +246,12 @@ class _Reader(ServerOptions):  # type: ignore[misc]
 
     # --- what Supervisor calls while it reads ----------------------------------------------
 
+    def read_config(self, fp: Any) -> Any:
+        is_new = self._added and not os.path.exists(fp)
+        return super().read_config(io.StringIO(self._added) if is_new else fp)
+
     def get_plugins(self, parser: Any, factory_key: str, section_prefix: str) -> Any:
+        parser.read_string(self._added)
         self.parser = parser
         self.has_own_program = parser.has_section(PROGRAM_SECTION)
         original = super().get_plugins

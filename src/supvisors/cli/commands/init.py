@@ -1,0 +1,254 @@
+"""`supvisors init`: add Supvisors to a Supervisor configuration, as the first host of a cluster."""
+
+from __future__ import annotations
+
+import os
+import shlex
+import shutil
+import signal
+import sys
+from collections.abc import Iterator, Sequence
+from contextlib import ExitStack, contextmanager
+from typing import Annotated, Final
+
+import typer
+
+from supvisors.cli.commands.setup_options import (
+    ExampleOption,
+    NameOption,
+    ReloadOption,
+    parse_place,
+)
+from supvisors.cli.conf import conf_file
+from supvisors.cli.conf.conf_file import ConfOption
+from supvisors.cli.conf.file_change import FileChange, content_of
+from supvisors.cli.conf.host_setup import EXAMPLE_GROUP, HostSetup
+from supvisors.cli.conf.key_target import KeyTarget
+from supvisors.cli.conf.marked_block import INIT, JOIN
+from supvisors.cli.conf.section import examine_rules
+from supvisors.cli.conf.starter_rules import starter_rules, with_example
+from supvisors.cli.errors import CommandError
+from supvisors.cli.remote import activate
+from supvisors.cli.show.question import YesOption
+from supvisors.config import AddressEntry, leaves_loopback, locate_in_files
+from supvisors.config.addresslist import is_name
+from supvisors.config.settings import UNNAMED
+from supvisors.state.register_file import ROSTER
+from supvisors.system.host_facts import host_facts, reachable_address
+
+_NAMES_SHOWN_MAX: Final = 5
+
+
+def init(
+    example: ExampleOption = False,
+    reload: ReloadOption = False,
+    name: NameOption = None,
+    place: Annotated[
+        str | None,
+        typer.Option(
+            "--at",
+            metavar="HOST[:PORT]",
+            help="The network address at which other hosts reach this one. The default is the IP "
+            "address of the interface with the default route, and port 65001.",
+        ),
+    ] = None,
+    dry_run: Annotated[
+        bool, typer.Option("--dry-run", help="Show the changes in full, but do not make them.")
+    ] = False,
+    yes: YesOption = False,
+    conf: ConfOption = None,
+) -> None:
+    """Set up Supvisors on the first host of a cluster.
+
+    This command adds Supvisors to your Supervisor configuration, or creates a configuration if
+    there is none. It also creates this host's key and a commented rules file. It shows the changes
+    and asks before it makes them. Running it again is safe.
+
+    Your existing programs stay under supervisord's control until you name them in the rules file.
+    Do not run this command on the other hosts: add them with 'supvisors cluster invite'.
+    """
+    setup = HostSetup(conf)
+    is_set_up = setup.has_block(INIT) or setup.has_block(JOIN)
+    options, target = (_keep_host if is_set_up else _new_host)(setup, name, place)
+    rules = _rules_change(setup, target.settings.rules_file, example=example)
+    changes = setup.plan(None if is_set_up else INIT, options, rules=rules, example=example)
+    with target.open() as store:
+        needs_key = not store.has_own() and not setup.has_block(JOIN)
+    has_work = bool(changes) or needs_key
+    needs_reload = has_work or not activate.is_agent_running(setup.file)
+    if has_work:
+        _show(changes, target, needs_key=needs_key, in_full=dry_run)
+    else:
+        print(f"Supvisors is already set up in {setup.block_file}. No file needs to change.")
+    if reload and needs_reload:
+        print(f"Reload supervisord. {activate.RELOAD_WARNING}")
+    if dry_run:
+        print("Nothing was changed, because of --dry-run.")
+        return
+    if not yes and (has_work or (reload and needs_reload)):
+        _confirm()
+    if has_work:
+        _apply(changes, target, needs_key=needs_key)
+    if reload and needs_reload:
+        activate.reload_and_wait(setup.file, lambda status: not status["plans"])
+        print(f"Supvisors is running on {target.settings.local.name}.")
+    _print_next_steps(setup, target, example=example, is_active=reload or not needs_reload)
+
+
+def _new_host(
+    setup: HostSetup, name: str | None, place: str | None
+) -> tuple[dict[str, str], KeyTarget]:
+    """Return the `[supvisors]` options of a cluster that has only this host, and its key store."""
+    if setup.has_section:
+        file, line = locate_in_files(*setup.reading.files)("")
+        raise CommandError(
+            f"{file}:{line} already has a hand-written [supvisors] section, so no file was changed",
+            "run 'supvisors check' to verify it, or remove the section and run this command again",
+        )
+    name = name or setup.default_name
+    if not is_name(name) or name == UNNAMED:
+        problem = f"{name!r} cannot be the name of this host"
+        fix = f"give --name with letters, digits, '.', '_' or '-', other than {UNNAMED!r}"
+        raise CommandError(problem, fix)
+    host, port = parse_place(place)
+    host = host or reachable_address()
+    if name != setup.reading.identifier and not host_facts().has(host.lower()):
+        raise CommandError(
+            f"{host} is neither an IP address nor a name of this host",
+            f"correct --at, or if the address is right, set identifier = {name} in [supervisord]",
+        )
+    options = {
+        "address_list": str(AddressEntry(name, host)),
+        **({"internal_port": str(port)} if port else {}),
+        **setup.local_options(port),
+        "rules_file": setup.rules_file,
+    }
+    target = setup.key_target(options)
+    _check_no_old_cluster(target)
+    return options, target
+
+
+def _keep_host(
+    setup: HostSetup, name: str | None, place: str | None
+) -> tuple[dict[str, str], KeyTarget]:
+    """Return no new options and the key store, unless a second run asks for another address."""
+    target = setup.key_target({})
+    local = target.settings.local
+    host, port = parse_place(place)
+    if AddressEntry(name or local.name, host.lower() or local.host, port or local.port) != local:
+        raise CommandError(
+            f"this host is already set up as {local}, and init does not change that",
+            f"edit address_list in {setup.block_file}",
+        )
+    return {}, target
+
+
+def _check_no_old_cluster(target: KeyTarget) -> None:
+    directory = target.settings.state_dir or ""
+    if os.path.exists(os.path.join(directory, ROSTER.file_name)):
+        raise CommandError(
+            f"{directory} still lists the hosts of an earlier cluster, so no file was changed",
+            "remove that directory to start a new cluster, then run this command again",
+        )
+
+
+def _rules_change(setup: HostSetup, file: str | None, *, example: bool) -> FileChange | None:
+    """Return the change that creates the rules file or adds the example to it, if one is needed."""
+    if file is None:
+        return None
+    before = content_of(file)
+    if before is None and setup.has_block(JOIN):
+        problem = f"the rules file {file} is missing"
+        raise CommandError(problem, "copy it from another host of the cluster")
+    if before is None:
+        groups = {g: names for g, names in setup.reading.processes.items() if g != EXAMPLE_GROUP}
+        rules = starter_rules(groups)
+        return FileChange(file, None, with_example(rules) if example else rules)
+    found = examine_rules(file, None)
+    if found.rules is None:
+        problem = "the existing rules file has errors, so no file was changed"
+        raise CommandError(problem, " ".join(map(str, found.faults)))
+    if not example or found.rules.is_managed(EXAMPLE_GROUP):
+        return None
+    return FileChange(file, before, with_example(before))
+
+
+def _show(
+    changes: Sequence[FileChange], target: KeyTarget, *, needs_key: bool, in_full: bool
+) -> None:
+    """Print the planned changes. Without `in_full`, print only the lines that load Supvisors."""
+    if needs_key:
+        print(f"Create this host's key in {target.store.directory}")
+    for change in changes:
+        is_shown = in_full or (change is changes[-1] and INIT.is_in(change.after))
+        is_shown = is_shown or change.before is not None
+        print(f"{'Create' if change.before is None else 'Add to'} {change.file}{':' * is_shown}")
+        if is_shown:
+            text = "\n".join(change.added_lines()).strip("\n")
+            print(*(f"    {line}".rstrip() for line in text.split("\n")), sep="\n")
+
+
+def _confirm() -> None:
+    if not sys.stdin.isatty():
+        problem = "cannot ask for confirmation without a terminal, so nothing was changed"
+        raise CommandError(problem, "add --yes to make these changes")
+    if not typer.confirm("Make these changes?"):
+        raise CommandError("nothing was changed")
+
+
+def _apply(changes: Sequence[FileChange], target: KeyTarget, *, needs_key: bool) -> None:
+    """Create the key and write the files. Undo all of it after an error or a signal."""
+    directory = target.settings.state_dir or ""
+    with _interruptible(), ExitStack() as undo:
+        if needs_key:
+            if not os.path.lexists(directory):
+                undo.callback(shutil.rmtree, directory, ignore_errors=True)
+            with target.open(makes=True) as store:
+                store.init()
+        for change in changes:
+            undo.callback(change.revert)
+            change.apply()
+        undo.pop_all()
+
+
+@contextmanager
+def _interruptible() -> Iterator[None]:
+    """Turn SIGINT, SIGTERM and SIGHUP into a `CommandError`, after the body has cleaned up."""
+    numbers = (signal.SIGTERM, signal.SIGHUP)
+    previous = {number: signal.signal(number, signal.default_int_handler) for number in numbers}
+    try:
+        yield
+    except KeyboardInterrupt:
+        problem = "interrupted, so the configuration was left as it was"
+        raise CommandError(problem, "run this command again") from None
+    finally:
+        for number, handler in previous.items():
+            signal.signal(number, handler)
+
+
+def _print_next_steps(
+    setup: HostSetup, target: KeyTarget, *, example: bool, is_active: bool
+) -> None:
+    settings = target.settings
+    print()
+    rules = examine_rules(settings.rules_file, None).rules if settings.rules_file else None
+    own = [g for g in setup.reading.processes if rules is not None and not rules.is_managed(g)]
+    if own:
+        names = ", ".join(own[:_NAMES_SHOWN_MAX]) + ", ..." * (len(own) > _NAMES_SHOWN_MAX)
+        print(f"Supvisors does not start, stop or move your existing programs ({names}).")
+        print(f"To put one under failover, follow the comments in {settings.rules_file}.")
+    if example:
+        how = "its marked lines from " * (setup.example_file == setup.file)
+        print(f"To remove the example later, delete {how}{setup.example_file}")
+        print(
+            f"and its <application> in {settings.rules_file}, then run 'supvisors cluster update'."
+        )
+    if not leaves_loopback(settings.local):
+        print(f"Other machines cannot reach {settings.local.host}, the address of this host.")
+        print(f"If they are to join, first correct address_list in {setup.block_file}.")
+    is_default = os.path.abspath(conf_file.find_default() or "") == setup.file
+    invite = "supvisors cluster invite" + f" -c {shlex.quote(setup.file)}" * (not is_default)
+    if not is_active:
+        print(f"Next, {activate.activation_step(setup.file)}")
+    print(f"{'Next' if is_active else 'Then'}, add each further host. Failover needs three in all:")
+    print(f"    {invite} | ssh HOST supvisors cluster join -{' --example' * example} --reload")

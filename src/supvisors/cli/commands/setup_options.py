@@ -1,0 +1,43 @@
+"""The command-line options that `init` and `cluster join` share."""
+
+from __future__ import annotations
+
+import re
+from typing import Annotated, Final
+
+import typer
+
+_PLACE: Final = re.compile(r"(?P<host>\[[^\[\]]+\]|[^:\[\]]+)(?::(?P<port>[1-9][0-9]{0,4}))?")
+
+NameOption = Annotated[
+    str | None,
+    typer.Option(
+        help="The name of this host in the cluster. The default is supervisord's identifier if "
+        "you have set one, otherwise the host name.",
+    ),
+]
+ExampleOption = Annotated[
+    bool,
+    typer.Option(
+        "--example",
+        help="Also install a small example application: a web server and its database.",
+    ),
+]
+ReloadOption = Annotated[
+    bool,
+    typer.Option(
+        "--reload",
+        help="Reload supervisord afterwards, and wait until Supvisors is ready. This stops all "
+        "programs of this supervisord, and then starts those with autostart = true.",
+    ),
+]
+
+
+def parse_place(text: str | None) -> tuple[str, int]:
+    """Return the host and the port of `HOST[:PORT]`. A missing host is '', a missing port is 0."""
+    if text is None:
+        return "", 0
+    match = _PLACE.fullmatch(text)
+    if match is None:
+        raise typer.BadParameter(f"{text!r} is not of the form host, host:port or [IPv6]:port")
+    return match["host"].strip("[]"), int(match["port"] or 0)

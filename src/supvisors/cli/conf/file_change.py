@@ -1,0 +1,127 @@
+"""Planned changes to configuration files, and their atomic execution.
+
+A file is complete at every moment, even if the command is killed or the disk is full. It keeps its
+owner, mode and extended attributes, and a symbolic link to it stays a link.
+"""
+
+from __future__ import annotations
+
+import difflib
+import os
+import shutil
+from contextlib import suppress
+from dataclasses import dataclass
+from pathlib import Path
+from typing import Final
+
+from supvisors.cli.errors import CommandError
+from supvisors.system.atomic_file import sync_directory
+
+#: supervisord and the agent may run as other users, and the files that we create hold no secrets.
+NEW_FILE_MODE: Final = 0o644
+_ANY_WRITE_BIT: Final = 0o222
+_AS_OWNER: Final = "run this command as the owner, or as root"
+
+
+def content_of(file: str) -> bytes | None:
+    """Return the content of a file, or None if it does not exist.
+
+    Raises:
+        CommandError: the file cannot be read.
+    """
+    try:
+        return Path(file).read_bytes()
+    except FileNotFoundError:
+        return None
+    except OSError as error:
+        raise CommandError(f"cannot read {file} ({error.strerror})", _AS_OWNER) from error
+
+
+@dataclass(frozen=True)
+class FileChange:
+    """The content of one file before and after a change. None means that it does not exist."""
+
+    file: str
+    before: bytes | None
+    after: bytes | None
+
+    def added_lines(self) -> list[str]:
+        """Return the lines that the change adds."""
+        old, new = (
+            (content or b"").decode(errors="replace").splitlines()
+            for content in (self.before, self.after)
+        )
+        steps = difflib.SequenceMatcher(None, old, new, autojunk=False).get_opcodes()
+        return [
+            line for kind, _, _, start, end in steps if kind != "equal" for line in new[start:end]
+        ]
+
+    def check_writable(self) -> None:
+        """Raise `CommandError` if this user cannot make the change, or the file is read-only."""
+        path = os.path.realpath(self.file)
+        directory = os.path.dirname(path)
+        while not os.path.exists(directory):
+            directory = os.path.dirname(directory)
+        if os.statvfs(directory).f_flag & os.ST_RDONLY:
+            problem = f"cannot write {self.file}, because its file system is read-only"
+            raise CommandError(problem, "mount it read-write, then run this command again")
+        # Root could replace such a file, but the mode shows that it is not meant to be edited.
+        if self.before is not None and not os.stat(path).st_mode & _ANY_WRITE_BIT:
+            fix = f"if it may be changed, run 'chmod u+w {path}' and then this command again"
+            raise CommandError(f"cannot write {self.file}, because it is read-only", fix)
+        for place in (directory, path) if self.before is not None else (directory,):
+            if not os.access(place, os.W_OK):
+                problem = f"cannot write {self.file}, because {place} is not writable for this user"
+                raise CommandError(problem, _AS_OWNER)
+
+    def apply(self) -> None:
+        """Make the change in one atomic step.
+
+        Raises:
+            CommandError: the file is unchanged, because it cannot be written or has been edited.
+        """
+        if content_of(self.file) != self.before:
+            problem = f"{self.file} was edited while this command was running"
+            raise CommandError(problem, "run the command again")
+        path = os.path.realpath(self.file)
+        try:
+            if self.after is None:
+                os.unlink(path)
+            else:
+                _replace(path, self.after)
+        except OSError as error:
+            fix = "check its permissions and the free disk space, then run this command again"
+            raise CommandError(f"cannot write {self.file} ({error.strerror})", fix) from error
+        with suppress(OSError):  # the change has taken effect, so this must not report a failure
+            sync_directory(os.path.dirname(path))
+
+    def revert(self) -> None:
+        """Undo the change if it has been made, as far as that is possible."""
+        with suppress(CommandError):
+            FileChange(self.file, self.after, self.before).apply()
+
+
+def _replace(path: str, content: bytes) -> None:
+    directory, name = os.path.split(path)
+    # The wildcards of [include] do not match a leading dot, so supervisord ignores a leftover.
+    temporary = os.path.join(directory, f".{name}.new")
+    os.makedirs(directory, exist_ok=True)
+    with suppress(FileNotFoundError):
+        os.unlink(temporary)
+    try:
+        with open(os.open(temporary, os.O_WRONLY | os.O_CREAT | os.O_EXCL, 0o600), "wb") as stream:
+            descriptor = stream.fileno()
+            if os.path.exists(path):
+                old = os.stat(path)
+                # By descriptor, because the owner of the directory could swap the name for a link.
+                shutil.copystat(path, f"/proc/self/fd/{descriptor}")
+                os.fchown(descriptor, old.st_uid, old.st_gid)
+            else:
+                os.fchmod(descriptor, NEW_FILE_MODE)
+            stream.write(content)
+            stream.flush()
+            os.fsync(descriptor)
+        os.replace(temporary, path)
+    finally:
+        with suppress(OSError):
+            os.unlink(temporary)

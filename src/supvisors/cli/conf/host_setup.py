@@ -1,0 +1,322 @@
+"""The steps that `init` and `cluster join` share to add Supvisors to a Supervisor configuration.
+
+Nothing here writes. `HostSetup.plan` returns file changes that Supervisor's own parser has
+accepted. The change that loads the plugin is the last one, and the ones before it have no effect
+without it, so the command can be interrupted at any point.
+"""
+
+from __future__ import annotations
+
+import fnmatch
+import glob
+import os
+import platform
+import shlex
+import sys
+from collections.abc import Mapping, Sequence
+from dataclasses import replace
+from typing import Final
+
+from supvisors.cli.conf import conf_file, supervisor_conf
+from supvisors.cli.conf.file_change import FileChange, content_of
+from supvisors.cli.conf.key_target import KeyTarget
+from supvisors.cli.conf.marked_block import EXAMPLE, MarkedBlock
+from supvisors.cli.conf.places import value_of
+from supvisors.cli.conf.ports import examine_ports
+from supvisors.cli.conf.section import settings_of
+from supvisors.cli.conf.supervisor_conf import ConfReading
+from supvisors.cli.conf.supervisor_errors import FACTORY_OPTION, as_mistakes
+from supvisors.cli.demo import example_app
+from supvisors.cli.errors import CommandError
+from supvisors.config import ConfigError, Mistake, Settings, locate_in_files
+from supvisors.config.addresslist import is_name
+from supvisors.config.settings import UNNAMED
+from supvisors.keys import KeyStore
+from supvisors.plugin.config_hook import FACTORY, SECTION
+from supvisors.shared.expansion import expand
+from supvisors.shared.state_dir import SYSTEM_DIRECTORY, other_owner
+from supvisors.state import directory_check
+from supvisors.system.host_facts import host_facts
+
+#: The rules file, in the directory of the main configuration file.
+RULES_NAME: Final = "supvisors-rules.xml"
+#: The configuration files of a system-wide supervisord. Root creates the first if there is none.
+SYSTEM_CONFS: Final = ("/etc/supervisor/supervisord.conf", "/etc/supervisord.conf")
+EXAMPLE_GROUP: Final = "example"
+EXAMPLE_PROGRAMS: Final = {"example_db": "database", "example_web": "web"}
+_MAIN_FACTORY: Final = "supervisor.rpcinterface:make_main_rpcinterface"
+_NEW_CONF: Final = """\
+; Supervisor's configuration. Add your [program:NAME] sections at the end of this file.
+
+[supervisord]
+logfile = {log_directory}/supervisord.log
+pidfile = {run_directory}/supervisord.pid
+"""
+
+
+class HostSetup:
+    """A Supervisor configuration, existing or not, to which Supvisors is about to be added.
+
+    Args:
+        conf: the file that the user named, or None to look where supervisorctl looks.
+
+    Attributes:
+        file: the absolute path of the main file.
+        is_new: the main file does not exist yet.
+        reading: the configuration before the change.
+
+    Raises:
+        CommandError: Supervisor cannot load the configuration as it is now.
+    """
+
+    def __init__(self, conf: str | None) -> None:
+        default = SYSTEM_CONFS[0] if os.geteuid() == 0 else "supervisord.conf"
+        self.file = os.path.abspath(conf or conf_file.find_default() or default)
+        self.is_new = content_of(self.file) is None
+        self._is_system = os.geteuid() == 0 and self.file in SYSTEM_CONFS
+        self._run_directory = "/var/run" if self._is_system else "%(here)s"
+        self._base = _NEW_CONF.format(
+            log_directory="/var/log" if self._is_system else "%(here)s",
+            run_directory=self._run_directory,
+        )
+        self.reading = self._read(b"", f"Supervisor cannot load {self.file} as it is now")
+
+    @property
+    def rules_file(self) -> str:
+        return os.path.join(os.path.dirname(self.file), RULES_NAME)
+
+    @property
+    def default_name(self) -> str:
+        """The name of this host in the cluster: supervisord's identifier, or the host name."""
+        identifier = self.reading.identifier
+        return (
+            identifier if identifier != UNNAMED and is_name(identifier) else host_facts().names[0]
+        )
+
+    @property
+    def has_plugin(self) -> bool:
+        return has_factory(self.reading, FACTORY)
+
+    @property
+    def has_section(self) -> bool:
+        return bool(self.reading.parser.has_section(SECTION))
+
+    def has_block(self, block: MarkedBlock) -> bool:
+        """Return whether any file of the configuration has this block."""
+        return bool(files_with(self.reading, block))
+
+    def file_for(self, name: str) -> str:
+        """Return the file `name` in an included directory, or the main file if there is none."""
+        for pattern in self._include_patterns():
+            directory, wildcard = os.path.split(pattern)
+            if not (glob.has_magic(wildcard) and os.path.isdir(directory)):
+                continue
+            for suffix in (".conf", os.path.splitext(wildcard)[1]):
+                if fnmatch.fnmatchcase(name + suffix, wildcard) and not glob.has_magic(suffix):
+                    return os.path.normpath(os.path.join(directory, name + suffix))
+        return self.file
+
+    @property
+    def block_file(self) -> str:
+        """The file for our block. It must come after any existing `[supvisors]` section."""
+        if self.has_section:
+            return locate_in_files(*self.reading.files)("")[0]
+        return self.file_for(SECTION)
+
+    def local_options(self, port: int) -> dict[str, str]:
+        """Return the options that concern only this host, unless they are already written.
+
+        Args:
+            port: the `internal_port` that the user chose, or 0.
+        """
+        options = {}
+        if port and not self.has_section:  # the default has the same distance
+            options["event_port"] = str(port + 1)
+        if not self.reading.parser.has_option(SECTION, "state_dir"):
+            options["state_dir"] = self._state_dir()
+        return options
+
+    def key_target(self, options: Mapping[str, str]) -> KeyTarget:
+        """Return the settings and the key store that this host would have with `options`.
+
+        Raises:
+            CommandError: the agent could not start with these options.
+        """
+        reading = self._read("\n".join(self._block_lines(options)).encode())
+        return self._key_target(reading)
+
+    def plan(
+        self,
+        block: MarkedBlock | None,
+        options: Mapping[str, str],
+        *,
+        rules: FileChange | None,
+        example: bool,
+    ) -> list[FileChange]:
+        """Return the changes to make, in order, after validating their result.
+
+        Args:
+            block: the markers for `options` and the sections that they need; None adds neither.
+            rules: the change of the rules file, if any.
+            example: add the example programs, unless they are already there.
+
+        Raises:
+            CommandError: a file is not writable, or supervisord or the agent would not start.
+        """
+        additions: dict[str, bytes] = {}
+        if example and not self.has_block(EXAMPLE):
+            additions[self.example_file] = EXAMPLE.around(self._example_lines())
+        if block is not None:
+            earlier = additions.pop(self.block_file, b"")
+            additions[self.block_file] = earlier + block.around(self._block_lines(options))
+        changes = [rules] if rules is not None else []
+        for file, added in additions.items():
+            before = content_of(file)
+            base = self._base.encode() if self.is_new else before or b""
+            changes.append(FileChange(file, before, base + added))
+        for change in changes:
+            change.check_writable()
+        if rules is not None and any(_matches(rules.file, p) for p in self._include_patterns()):
+            problem = f"[include] in {self.file} would make supervisord read {rules.file}"
+            raise CommandError(problem, "use a narrower pattern there, such as conf.d/*.conf")
+        self._validate(self._read(b"".join(additions.values())), options)
+        return changes
+
+    @property
+    def example_file(self) -> str:
+        return next(iter(files_with(self.reading, EXAMPLE)), self.file_for("supvisors-example"))
+
+    # --- the generated lines ---------------------------------------------------------------
+
+    def _block_lines(self, options: Mapping[str, str]) -> list[str]:
+        lines = self._server_lines()
+        if not self.reading.parser.has_section("rpcinterface:supervisor"):
+            lines += ["[rpcinterface:supervisor]", f"{FACTORY_OPTION} = {_MAIN_FACTORY}", ""]
+        if not self.has_plugin:
+            lines += [f"[rpcinterface:{SECTION}]", f"{FACTORY_OPTION} = {FACTORY}", ""]
+        lines += [f"[{SECTION}]", *(f"{o} = {_escape(value)}" for o, value in options.items())]
+        for line in lines:
+            if not line.isprintable():
+                problem = f"cannot write {line!r} to the configuration"
+                raise CommandError(problem, "it contains a control character")
+        return lines
+
+    def _server_lines(self) -> list[str]:
+        """Return an HTTP server section if there is none: Supervisor loads no plugin without it."""
+        if self.reading.server_count:
+            return []
+        url = value_of(self.reading, "supervisorctl", "serverurl")
+        here = _escape(os.path.dirname(self.file))
+        socket = f"{self._run_directory.replace('%(here)s', here)}/supervisor.sock"
+        if url.startswith("unix://"):
+            return ["[unix_http_server]", f"file = {url.removeprefix('unix://')}", ""]
+        return [
+            *("[unix_http_server]", f"file = {socket}", ""),
+            *("[supervisorctl]", f"serverurl = unix://{socket}", ""),
+        ]
+
+    def _example_lines(self) -> list[str]:
+        sections = [f"{kind}:{EXAMPLE_GROUP}" for kind in ("group", "program")]
+        for section in (*sections, *(f"program:{name}" for name in EXAMPLE_PROGRAMS)):
+            if self.reading.parser.has_section(section):
+                problem = f"cannot add the example, because the configuration has [{section}]"
+                raise CommandError(problem, "run this command without --example")
+        lines = [f"[group:{EXAMPLE_GROUP}]", f"programs = {', '.join(EXAMPLE_PROGRAMS)}"]
+        for name, role in EXAMPLE_PROGRAMS.items():
+            command = shlex.join([sys.executable, "-I", example_app.__file__, role])
+            lines += ["", f"[program:{name}]", f"command = {_escape(command)}"]
+            lines += ["autostart = false", "autorestart = false", "redirect_stderr = true"]
+        return lines
+
+    def _state_dir(self) -> str:
+        default = self.reading.collected.state_dir
+        if default is not None and os.path.isdir(default):
+            return default
+        is_root = value_of(self.reading, "supervisord", "user") in ("", "root", "0")
+        is_free = other_owner(SYSTEM_DIRECTORY, self.reading.instance) is None
+        if self._is_system and is_root and is_free and "user" not in self.reading.collected.options:
+            return SYSTEM_DIRECTORY
+        if default is not None:
+            return default
+        if os.geteuid() == 0 and not is_root:  # only root can create a directory for that user
+            return f"{SYSTEM_DIRECTORY}-{self.reading.parser.saneget('supervisord', 'user')}"
+        raise CommandError(
+            f"there is no safe place for the keys, because the directory of {self.file} belongs "
+            "to another user or is writable for other users",
+            "run this command as root, or move the configuration to a directory of your own",
+        )
+
+    def _include_patterns(self) -> list[str]:
+        parser = self.reading.parser
+        here = os.path.dirname(self.file)
+        names = {"here": here, "host_node_name": platform.node(), **parser.expansions}
+        patterns = expand(value_of(self.reading, "include", "files"), names, "files")
+        return [os.path.join(here, pattern) for pattern in patterns.split()]
+
+    # --- validation ------------------------------------------------------------------------
+
+    def _read(self, added: bytes, problem: str = "") -> ConfReading:
+        text = (self._base if self.is_new else "") + added.decode()
+        reading = supervisor_conf.read(self.file, added=text)
+        mistakes = [m for complaint in reading.complaints for m in as_mistakes(complaint, reading)]
+        _reject(mistakes, problem or "Supervisor could not load the new configuration")
+        return reading
+
+    def _validate(self, reading: ConfReading, options: Mapping[str, str]) -> None:
+        for option, value in options.items():
+            if reading.collected.options.get(option) != value:
+                problem = f"Supervisor would misread {option} = {value}"
+                raise CommandError(problem, "use a path or name without ';' and '#'")
+        settings = self._key_target(reading).settings
+        faults, _ = examine_ports(reading, settings.event_port, settings.local)
+        if os.path.isdir(os.path.dirname(self.file)):  # otherwise it is created with the file
+            _reject(faults, "supervisord could not start with the new configuration")
+
+    def _key_target(self, reading: ConfReading) -> KeyTarget:
+        problem = "the agent could not start with the new configuration"
+        try:
+            settings, _ = settings_of(reading)
+        except ConfigError as error:
+            _reject(error.mistakes, problem)
+            raise
+        if settings.state_dir is None:
+            raise CommandError(
+                f"{self.block_file}: [supvisors] state_dir is none, but the keys need a directory",
+                "write an absolute path, for example: state_dir = %(here)s/state",
+            )
+        settings = _with_agent_user(reading, settings)
+        alone = replace(settings, addresses=(settings.local,), event_host=None)  # needs no keys yet
+        _reject(directory_check.examine(alone, locate_in_files(*reading.files)).faults, problem)
+        return KeyTarget(settings, KeyStore(settings.state_dir or ""))
+
+
+def has_factory(reading: ConfReading, factory: str) -> bool:
+    """Return whether an `[rpcinterface:NAME]` section loads this factory."""
+    sections = (name for name in reading.parser.sections() if name.startswith("rpcinterface:"))
+    return any(value_of(reading, name, FACTORY_OPTION) == factory for name in sections)
+
+
+def files_with(reading: ConfReading, block: MarkedBlock) -> list[str]:
+    """Return the files of a configuration that have this block."""
+    return [f for f in reading.files if os.path.isfile(f) and block.is_in(content_of(f))]
+
+
+def _with_agent_user(reading: ConfReading, settings: Settings) -> Settings:
+    """Name supervisord's user in `settings`, so that root creates the keys for that user."""
+    if settings.user is not None or not reading.parser.has_option("supervisord", "user"):
+        return settings
+    return replace(settings, user=reading.parser.saneget("supervisord", "user"))
+
+
+def _reject(mistakes: Sequence[Mistake], problem: str) -> None:
+    if mistakes:
+        raise CommandError(f"{problem}, so no file was changed", " ".join(map(str, mistakes)))
+
+
+def _matches(file: str, pattern: str) -> bool:
+    directory, wildcard = os.path.split(os.path.normpath(pattern))
+    return directory == os.path.dirname(file) and fnmatch.fnmatch(os.path.basename(file), wildcard)
+
+
+def _escape(value: str) -> str:
+    return value.replace("%", "%%")

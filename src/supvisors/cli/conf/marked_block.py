@@ -1,0 +1,56 @@
+"""The blocks of lines that `init` and `cluster join` append to a Supervisor configuration file.
+
+Supervisor merges sections that have the same name, and the later option wins, so a block only has
+to be at the end of the file. Removing a block restores the previous bytes exactly.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from dataclasses import dataclass
+from typing import Final
+
+from supvisors.cli.errors import CommandError
+
+
+@dataclass(frozen=True)
+class MarkedBlock:
+    """A pair of comment lines that enclose generated configuration."""
+
+    begin: bytes
+    end: bytes
+
+    def is_in(self, content: bytes | None) -> bool:
+        """Return whether a file's content has this block. None stands for a missing file."""
+        return self.begin in (content or b"")
+
+    def around(self, lines: Sequence[str]) -> bytes:
+        """Return the bytes to append to a file: `lines` between the two markers."""
+        return self.begin + "".join(f"{line}\n" for line in lines).encode() + self.end
+
+    def removed_from(self, content: bytes, file: str) -> bytes:
+        """Return `content` without this block.
+
+        Raises:
+            CommandError: the closing marker is missing. The message names `file`.
+        """
+        before, begin, rest = content.partition(self.begin)
+        _, end, after = rest.partition(self.end)
+        if begin and not end:
+            problem = f"{file} lacks the comment that marks the end of the generated lines"
+            raise CommandError(problem, f"add this line after them: {self.end.decode().strip()}")
+        return before + b"\n" * bool(after and before and not before.endswith(b"\n")) + after
+
+
+INIT: Final = MarkedBlock(
+    b"\n; >>> written by 'supvisors init'\n",
+    b"; <<< end of what 'supvisors init' wrote\n",
+)
+JOIN: Final = MarkedBlock(
+    b"\n; >>> written by 'supvisors cluster join', removed by 'supvisors cluster leave'\n",
+    b"; <<< end of what 'supvisors cluster join' wrote\n",
+)
+EXAMPLE: Final = MarkedBlock(
+    b"\n; >>> the example application of Supvisors\n",
+    b"; <<< end of the example application\n",
+)

@@ -1,0 +1,46 @@
+"""The marked lines of `cluster join` are added and removed without a trace."""
+
+from __future__ import annotations
+
+from pathlib import Path
+
+import pytest
+
+from supvisors.cli.conf.file_change import FileChange
+from supvisors.cli.conf.marked_block import JOIN
+from supvisors.cli.errors import CommandError
+
+BLOCK = JOIN.around(["[supvisors]"])
+
+
+@pytest.mark.parametrize("before", [b"", b"[a]\nb = c", b"[a]\r\nb = \xe9\r\n\r\n", b"[a]\n"])
+def test_the_file_is_as_before_byte_for_byte(tmp_path: Path, before: bytes) -> None:
+    real, link = tmp_path / "real.conf", tmp_path / "link.conf"
+    real.write_bytes(before)
+    real.chmod(0o640)
+    link.symlink_to(real)
+    FileChange(str(link), before, before + BLOCK).apply()
+    joined = real.read_bytes()
+    assert JOIN.is_in(joined)
+    FileChange(str(link), joined, JOIN.removed_from(joined, str(link))).apply()
+    assert (real.read_bytes(), real.stat().st_mode & 0o777) == (before, 0o640)
+    assert sorted(tmp_path.iterdir()) == [link, real]
+    assert link.is_symlink()
+
+
+def test_what_was_written_behind_the_lines_stays() -> None:
+    assert JOIN.removed_from(b"[a]" + BLOCK + b"[b]\n", "x.conf") == b"[a]\n[b]\n"
+
+
+def test_nothing_is_removed_without_the_last_mark() -> None:
+    damaged = b"[a]\n" + BLOCK.replace(JOIN.end, b"[b]\n")
+    with pytest.raises(CommandError, match=r"x\.conf lacks the comment.*; <<< end of"):
+        JOIN.removed_from(damaged, "x.conf")
+
+
+def test_a_file_that_was_edited_in_the_meantime_is_not_overwritten(tmp_path: Path) -> None:
+    file = tmp_path / "supervisord.conf"
+    file.write_bytes(b"[edited]\n")
+    with pytest.raises(CommandError, match="was edited"):
+        FileChange(str(file), b"[a]\n", b"[a]\n" + BLOCK).apply()
+    assert file.read_bytes() == b"[edited]\n"
