@@ -76,6 +76,7 @@ def init(
         needs_key = not store.has_own() and not setup.has_block(JOIN)
     has_work = bool(changes) or needs_key
     needs_reload = has_work or not activate.is_agent_running(setup.file)
+    pid = setup.check_interpreter(reload=reload) if needs_reload else 0
     if has_work:
         _show(changes, target, needs_key=needs_key, in_full=dry_run)
     else:
@@ -90,9 +91,10 @@ def init(
     if has_work:
         _apply(changes, target, needs_key=needs_key)
     if reload and needs_reload:
-        activate.reload_and_wait(setup.file, lambda status: not status["plans"])
+        activate.reload_and_wait(setup.file, pid, lambda status: not status["plans"])
         print(f"Supvisors is running on {target.settings.local.name}.")
-    _print_next_steps(setup, target, example=example, is_active=reload or not needs_reload)
+    step = activate.activation_step(setup.file, pid) if needs_reload and not reload else ""
+    _print_next_steps(setup, target, step, example=example)
 
 
 def _new_host(
@@ -226,9 +228,7 @@ def _interruptible() -> Iterator[None]:
             signal.signal(number, handler)
 
 
-def _print_next_steps(
-    setup: HostSetup, target: KeyTarget, *, example: bool, is_active: bool
-) -> None:
+def _print_next_steps(setup: HostSetup, target: KeyTarget, step: str, *, example: bool) -> None:
     settings = target.settings
     print()
     rules = examine_rules(settings.rules_file, None).rules if settings.rules_file else None
@@ -248,7 +248,7 @@ def _print_next_steps(
         print(f"If they are to join, first correct address_list in {setup.block_file}.")
     is_default = os.path.abspath(conf_file.find_default() or "") == setup.file
     invite = "supvisors cluster invite" + f" -c {shlex.quote(setup.file)}" * (not is_default)
-    if not is_active:
-        print(f"Next, {activate.activation_step(setup.file)}")
-    print(f"{'Next' if is_active else 'Then'}, add each further host. Failover needs three in all:")
+    if step:
+        print(f"Next, {step}")
+    print(f"{'Then' if step else 'Next'}, add each further host. Failover needs three in all:")
     print(f"    {invite} | ssh HOST supvisors cluster join -{' --example' * example} --reload")

@@ -61,6 +61,30 @@ def join_site(
     site = setup.key_target(local)
     _check_free(setup, site)
     setup.plan(JOIN, local, rules=_rules_change(setup, site, b""), example=example)
+    pid = setup.check_interpreter(reload=reload)
+    own, welcome = _register(setup, site, invitation, asked)
+    _store(site, welcome)
+    rules = _rules_change(setup, site, welcome.rules)
+    options = {**_cluster_options(own, welcome), **local}
+    if rules is not None:
+        options["rules_file"] = rules.file
+    for change in _with_backup(setup.plan(JOIN, options, rules=rules, example=example), rules):
+        change.apply()
+        print(f"{'Created' if change.before is None else 'Updated'} {change.file}")
+    print(f"{own.name} has joined the cluster of {invitation.director}.", flush=True)
+    _warn_of_other_rules(site, welcome, invitation.director)
+    if reload:
+        _reload(setup.file, pid, {own.name, invitation.director})
+    elif not example and activate.is_agent_running(setup.file):
+        print(f"Next, {_RESTART_AGENT}. Your programs keep running.")
+    else:
+        print(f"Next, {activate.activation_step(setup.file, pid)}")
+
+
+def _register(
+    setup: HostSetup, site: KeyTarget, invitation: Invitation, asked: AddressEntry
+) -> tuple[JoinRequest, Welcome]:
+    """Ask the inviting host to add this host; return the request and the response."""
     try:
         ip, own_ip = find_way(invitation)
         own = _own_entry(setup, site, asked, own_ip)
@@ -73,17 +97,7 @@ def join_site(
         raise CommandError(str(error)) from error
     if welcome.refusal:
         raise CommandError(welcome.refusal)
-    _store(site, welcome)
-    rules = _rules_change(setup, site, welcome.rules)
-    options = {**_cluster_options(request, welcome), **local}
-    if rules is not None:
-        options["rules_file"] = rules.file
-    for change in _with_backup(setup.plan(JOIN, options, rules=rules, example=example), rules):
-        change.apply()
-        print(f"{'Created' if change.before is None else 'Updated'} {change.file}")
-    print(f"{own.name} has joined the cluster of {invitation.director}.", flush=True)
-    _warn_of_other_rules(site, welcome, invitation.director)
-    _activate(setup, (own.name, invitation.director), example=example, reload=reload)
+    return request, welcome
 
 
 def _invitation(line: str) -> Invitation:
@@ -203,19 +217,14 @@ def _warn_of_other_rules(site: KeyTarget, welcome: Welcome, director: str) -> No
         )
 
 
-def _activate(setup: HostSetup, hosts: tuple[str, str], *, example: bool, reload: bool) -> None:
-    """Reload supervisord and wait until `hosts` are both running, or print how to do that."""
+def _reload(file: str, pid: int, hosts: set[str]) -> None:
+    """Reload supervisord, and wait until its agent reports `hosts` as running."""
 
     def running(status: Any) -> list[str]:
         return [e["address_name"] for e in status["addresses"] if e["statename"] == "RUNNING"]
 
-    if reload:
-        status = activate.reload_and_wait(setup.file, lambda s: set(hosts) <= set(running(s)))
-        print(f"Supvisors is running on {', '.join(running(status))}.")
-    elif not example and activate.is_agent_running(setup.file):
-        print(f"Next, {_RESTART_AGENT}. Your programs keep running.")
-    else:
-        print(f"Next, {activate.activation_step(setup.file)}")
+    status = activate.reload_and_wait(file, pid, lambda found: hosts <= set(running(found)))
+    print(f"Supvisors is running on {', '.join(running(status))}.")
 
 
 # --- leaving -------------------------------------------------------------------------------

@@ -19,6 +19,7 @@ from typing import Final
 
 from supvisors.cli.conf import conf_file, supervisor_conf
 from supvisors.cli.conf.file_change import FileChange, content_of
+from supvisors.cli.conf.interpreter import check_interpreter
 from supvisors.cli.conf.key_target import KeyTarget
 from supvisors.cli.conf.marked_block import EXAMPLE, MarkedBlock
 from supvisors.cli.conf.places import value_of
@@ -100,6 +101,30 @@ class HostSetup:
     @property
     def has_section(self) -> bool:
         return bool(self.reading.parser.has_section(SECTION))
+
+    def check_interpreter(self, *, reload: bool) -> int:
+        """Verify that supervisord can load the plugin; return its pid, or 0 if it is not running.
+
+        Args:
+            reload: the user asked for a reload, so supervisord must be running.
+
+        Raises:
+            CommandError: it cannot load the plugin, or that is unknown.
+        """
+        found = check_interpreter(self.reading)
+        if found.mistake is not None:
+            raise CommandError(
+                f"no file was changed: {found.mistake.problem}. {found.mistake.cure}. Then run "
+                "this command again"
+            )
+        pid = found.interpreter.pid if found.interpreter is not None else 0
+        if reload and not pid:
+            raise CommandError(
+                f"--reload needs a running supervisord, but none uses {self.file}, so no file was "
+                "changed",
+                "run this command without --reload, and start supervisord afterwards",
+            )
+        return pid
 
     def has_block(self, block: MarkedBlock) -> bool:
         """Return whether any file of the configuration has this block."""

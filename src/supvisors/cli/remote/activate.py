@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import os
+import signal
 import time
 from collections.abc import Callable
 from typing import Any, Final
@@ -30,45 +32,40 @@ def is_agent_running(file: str) -> bool:
     return True
 
 
-def is_supervisord_running(file: str) -> bool:
-    """Return whether the supervisord of a configuration answers."""
+def activation_step(file: str, pid: int) -> str:
+    """Return the instruction that makes supervisord load a changed configuration.
+
+    Args:
+        pid: that of the running supervisord, or 0.
+    """
+    if not pid:
+        return f"start supervisord, with its service or with 'supervisord -c {file}'."
     try:
         server.call(file, "supervisor.getPID")
-    except CommandError:
-        return False
-    return True
+    except CommandError:  # it has no HTTP server yet
+        return f"reload supervisord with 'kill -HUP {pid}'. {RELOAD_WARNING}"
+    return f"run 'supervisorctl -c {file} reload'. {RELOAD_WARNING}"
 
 
-def activation_step(file: str) -> str:
-    """Return the instruction that makes supervisord load a changed configuration."""
-    if is_supervisord_running(file):
-        return f"run 'supervisorctl -c {file} reload'. {RELOAD_WARNING}"
-    return (
-        f"start supervisord with 'systemctl start supervisor' or 'supervisord -c {file}'. "
-        "If it is running, restart it."
-    )
-
-
-def reload_and_wait(file: str, is_ready: Callable[[Any], bool]) -> Any:
+def reload_and_wait(file: str, pid: int, is_ready: Callable[[Any], bool]) -> Any:
     """Reload supervisord; return the cluster's status once it has a master and `is_ready(status)`.
 
     Raises:
-        CommandError: supervisord does not answer, or the agent is not ready in time.
+        CommandError: supervisord cannot be reloaded, or the agent is not ready in time.
     """
     where = server.find_server(file)
-    try:
-        server.ask(where, "supervisor.restart")
-    except CommandError as error:
-        problem = "the configuration is written, but supervisord could not be reloaded"
-        raise CommandError(problem, str(error)) from error
+    _reload(where, pid)
     print("Reloading supervisord and waiting for Supvisors...", flush=True)
     deadline_s = time.monotonic() + READY_TIMEOUT_S
     while True:
         time.sleep(POLL_PERIOD_S)
+        agent_state = None
         try:
+            # This fails until the reload is complete, so the previous agent is never asked.
+            agent_state = server.ask(where, "supervisor.getProcessInfo", AGENT)["state"]
             status = server.ask(where, "get_status")
         except CommandError as error:
-            if _has_agent_failed(where):
+            if agent_state == ProcessStates.FATAL:
                 problem = "supervisord was reloaded, but the agent cannot start"
                 raise CommandError(problem, str(error)) from error
             reason = str(error)
@@ -85,10 +82,12 @@ def reload_and_wait(file: str, is_ready: Callable[[Any], bool]) -> Any:
             )
 
 
-def _has_agent_failed(where: Server) -> bool:
+def _reload(where: Server, pid: int) -> None:
     try:
-        return bool(
-            server.ask(where, "supervisor.getProcessInfo", AGENT)["state"] == ProcessStates.FATAL
-        )
-    except CommandError:  # supervisord is still reloading
-        return False
+        server.ask(where, "supervisor.restart")
+    except CommandError:  # it may have no HTTP server yet
+        try:
+            os.kill(pid, signal.SIGHUP)
+        except OSError as error:
+            problem = f"the files are written, but supervisord (pid {pid}) cannot be reloaded"
+            raise CommandError(f"{problem} ({error.strerror})", "restart it as root") from error
