@@ -11,14 +11,14 @@ from typing import Any, NotRequired, TypedDict
 
 
 class StateBody(TypedDict):
-    """A state by code and name; alone, it is the body of `supvisors`."""
+    """A state as a numeric code and a name. This is also the body of a `supvisors` event."""
 
     statecode: int
     statename: str
 
 
 class AddressBody(StateBody):
-    """The body of `address` in the event interface."""
+    """The status of a host, as in an `address` event."""
 
     address_name: str
     remote_time: int
@@ -27,7 +27,7 @@ class AddressBody(StateBody):
 
 
 class ApplicationBody(StateBody):
-    """The body of `application` in the event interface."""
+    """The status of an application, as in an `application` event."""
 
     application_name: str
     major_failure: bool
@@ -35,7 +35,7 @@ class ApplicationBody(StateBody):
 
 
 class ProcessBody(StateBody):
-    """The body of `process` in the event interface."""
+    """The status of a process, as in a `process` event."""
 
     application_name: str
     process_name: str
@@ -45,7 +45,7 @@ class ProcessBody(StateBody):
 
 
 class StrategiesBody(TypedDict):
-    """The strategies in force, and all that there are."""
+    """The configured strategies, and the names of all available strategies."""
 
     auto_fence: bool
     starting_strategy: str
@@ -55,7 +55,7 @@ class StrategiesBody(TypedDict):
 
 
 class PlanBody(TypedDict):
-    """A plan under way."""
+    """A plan in progress: a sequence of starts and stops that the master is executing."""
 
     plan_id: str
     verb: str
@@ -66,7 +66,7 @@ class PlanBody(TypedDict):
 
 
 class IntentBody(TypedDict):
-    """The wish of an operator about a process or an address."""
+    """A state that an operator has requested for a process or a host."""
 
     kind: str
     name: str
@@ -77,7 +77,10 @@ class IntentBody(TypedDict):
 
 
 class LeaseBody(TypedDict):
-    """The lease of a hub. `holder` is empty after a resignation; `age_ms` is its last renewal's."""
+    """The master lease in NATS mode.
+
+    `holder` is empty after the master has resigned. `age_ms` is the time since the last renewal.
+    """
 
     holder: str
     token: int
@@ -85,9 +88,10 @@ class LeaseBody(TypedDict):
 
 
 class ClusterBody(TypedDict):
-    """The place of the asked agent in a star or on a hub.
+    """The role and connection of the called agent, in a star or in NATS mode.
 
-    `server` is empty without one. `through` names the director that has answered for a member.
+    `server` is the NATS server that it is connected to, or empty. If the agent is a member,
+    `through` is the director that answered on its behalf.
     """
 
     topology: str
@@ -98,7 +102,7 @@ class ClusterBody(TypedDict):
 
 
 class StatusBody(TypedDict):
-    """The whole site at one instant."""
+    """A consistent snapshot of the whole cluster."""
 
     supvisors: StateBody
     master: str
@@ -115,7 +119,7 @@ class StatusBody(TypedDict):
 
 
 class BoardBody(TypedDict):
-    """The state that events do not tell. `stream` is the identity of this agent's publisher."""
+    """The cluster state that events do not cover. `stream` identifies the event publisher."""
 
     address: str
     stream: str
@@ -131,7 +135,7 @@ class BoardBody(TypedDict):
 
 
 class HappeningBody(TypedDict):
-    """One line of the history of hosts, masters, plans, conflicts and orders."""
+    """One history entry about a host, an election, a plan, a conflict or a command."""
 
     date_ms: int
     kind: str
@@ -148,13 +152,13 @@ class _RuleBody(TypedDict):
 
 
 class ApplicationRuleBody(_RuleBody):
-    """The rule of an application, by the elements of the rules file."""
+    """The rules of an application. The keys are the element names of the rules file."""
 
     starting_strategy: str
 
 
 class ProcessRuleBody(_RuleBody):
-    """The rule of a process, by the elements of the rules file."""
+    """The rules of a process. The keys are the element names of the rules file."""
 
     addresses: list[str]
     instances: str
@@ -165,14 +169,14 @@ class ProcessRuleBody(_RuleBody):
 
 
 class NamedApplicationRule(ApplicationRuleBody):
-    """An application with its rule."""
+    """The name and the rules of an application."""
 
     application_name: str
     managed: bool
 
 
 class NamedProcessRule(ProcessRuleBody):
-    """A process with its rule."""
+    """The name and the rules of a process."""
 
     application_name: str
     process_name: str
@@ -180,7 +184,7 @@ class NamedProcessRule(ProcessRuleBody):
 
 
 class PlaceBody(TypedDict):
-    """An address, and why a process cannot start there; `refused` is empty when it can."""
+    """A candidate host for a process. `refused` is why it cannot start there, or empty."""
 
     address: str
     refused: str
@@ -192,7 +196,7 @@ TransitionBody = TypedDict(
 
 
 class WhyBody(StateBody):
-    """The reasons for the state of a process. The role `watch` does not see `arguments`."""
+    """The reasons for the state of a process. `arguments` is empty for the role `watch`."""
 
     namespec: str
     expected_exit: bool
@@ -211,7 +215,7 @@ class WhyBody(StateBody):
 
 
 class FactsBody(StateBody):
-    """The report of one address on one process."""
+    """The state and the last exit of one process on one host."""
 
     application_name: str
     process_name: str
@@ -230,7 +234,7 @@ class FactsBody(StateBody):
 
 
 class OrderBody(TypedDict):
-    """An order that the master would give. Orders of one `step` go out together."""
+    """A start or stop that the master would request. Those with the same `step` run together."""
 
     step: int
     verb: str
@@ -239,7 +243,7 @@ class OrderBody(TypedDict):
 
 
 class DryRunBody(TypedDict):
-    """The outcome of a dry run. `down` names processes that run now, and would run nowhere."""
+    """The result of a dry run. `down` lists running processes that would no longer run anywhere."""
 
     orders: list[OrderBody]
     down: list[str]
@@ -248,10 +252,10 @@ class DryRunBody(TypedDict):
 
 
 class OutputBody(TypedDict):
-    """A piece of a log. The next call passes `offset` and `file` back.
+    """Part of a log. Pass `offset` and `file` to the next call to continue reading.
 
-    `more` says that the next piece is there already. `gap` says that output before this piece may
-    be missing: the log was cleared or rotated away, or the process moved.
+    `more` is true if further output is already available. `gap` is true if output before this part
+    may be missing, because the log was cleared or rotated away, or the process moved.
     """
 
     address: str
@@ -271,10 +275,11 @@ class DiskBody(TypedDict):
 
 
 class HostStatistics(TypedDict):
-    """The use of one host. `cpu_percent` is of all processors; `load` is of 1, 5 and 15 minutes.
+    """The resource usage of one host.
 
-    Under a cgroup limit, the CPU or memory figures describe that cgroup. `unavailable` lists the
-    keys whose figure could not be read and is therefore 0.
+    `cpu_percent` is relative to all processors together. `load` has the load averages over 1, 5 and
+    15 minutes. Under a cgroup limit, the CPU or memory figures describe that cgroup. `unavailable`
+    lists the keys whose figure could not be read and is therefore 0.
     """
 
     date_ms: int
@@ -292,9 +297,10 @@ class HostStatistics(TypedDict):
 
 
 class ProcessStatistics(TypedDict):
-    """The use of one process with all its descendants. `cpu_percent` is of one processor.
+    """The resource usage of one process and all its descendants.
 
-    `memory_bytes` is the proportional set size (PSS), which counts shared pages once.
+    `cpu_percent` is relative to one processor. `memory_bytes` is the proportional set size (PSS),
+    which counts shared pages once.
     """
 
     date_ms: int
@@ -306,16 +312,18 @@ class ProcessStatistics(TypedDict):
 
 
 class StatisticsHistoryBody(TypedDict):
-    """The samples of the last ten minutes, the oldest first."""
+    """The samples of the last ten minutes, oldest first."""
 
     host: list[HostStatistics]
     process: list[ProcessStatistics]
 
 
 class VersionsBody(TypedDict):
-    """The versions of a host, empty where unknown. The two packages are those on its disk.
+    """The software versions on a host. An unknown version is empty.
 
-    `restart` is `supervisord`, `agent`, or empty when all that runs is what is installed.
+    `package` and `supervisor_package` are the installed versions; the others are running. `restart`
+    names the process to restart in order to run the installed versions: `supervisord`, `agent`, or
+    empty if none.
     """
 
     package: str
@@ -328,14 +336,14 @@ class VersionsBody(TypedDict):
 
 
 class FindingBody(TypedDict):
-    """A line of `supvisors check`; `severity` is `fault`, `warning` or `info`."""
+    """One finding of `supvisors check`. `severity` is `fault` (an error), `warning` or `info`."""
 
     severity: str
     text: str
 
 
 class CheckBody(TypedDict):
-    """What `supvisors check` finds on a host; `ok` is false with a fault."""
+    """The result of `supvisors check` on a host. `ok` is false if it found an error."""
 
     file: str
     ok: bool
@@ -343,7 +351,7 @@ class CheckBody(TypedDict):
 
 
 class RereadBody(TypedDict):
-    """The groups that an update would touch. `notes` tell what it leaves to the operator."""
+    """The groups that an update would change. `notes` lists changes that need a manual step."""
 
     added: list[str]
     changed: list[str]
@@ -370,11 +378,11 @@ class GroupHealthBody(TypedDict):
 
 
 class UpdateBody(TypedDict):
-    """The last update of a supervisord; `digest` is empty without one.
+    """The progress of the last update on a host. `digest` is empty if there has been none.
 
-    `done` and `waiting` are groups, and a `problem` has ended it. `starting` and `failed` tell of
-    the processes of the groups that are done. `groups` has every group of the host with a process
-    that runs or has failed, whether or not the update changed it.
+    `done` and `waiting` list groups. `problem` is the error that aborted the update, or empty.
+    `starting` and `failed` describe the processes of the updated groups. `groups` has every group
+    of the host with a process that runs or has failed, whether or not the update changed it.
     """
 
     digest: str
@@ -387,7 +395,10 @@ class UpdateBody(TypedDict):
 
 
 class HookBody(TypedDict):
-    """A hook with its counts. `problem` is its mistake or its last failure, else empty."""
+    """A hook and its delivery counts.
+
+    `problem` is its configuration error or its last delivery failure, or empty.
+    """
 
     name: str
     on: list[str]
@@ -404,10 +415,10 @@ class _Order(TypedDict):
 
 
 class OutcomeBody(_Order, total=False):
-    """The answer to a POST. Causes and logs name the `request`.
+    """The response to a POST. `request` identifies the request in the history and in logs.
 
-    `done` is missing when the work has only begun. It is false when a start or a stop failed.
-    `result` is that of a command which returns a struct.
+    `done` is missing if the work has only been started, and false if a start or a stop failed.
+    `result` is present for commands that return an object.
     `saved` is false when the command was applied but is not on disk yet, and missing otherwise.
     """
 

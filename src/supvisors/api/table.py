@@ -71,29 +71,39 @@ class CommandSpec:
         return f"{{{parameter.name}}}" in self.route
 
 
-_ADDRESS = Parameter("name", str, "The name of an address.")
+_ADDRESS = Parameter("name", str, "The name of a host in the cluster.")
 _APPLICATION = Parameter("name", str, "The name of an application.")
-_EITHER = Parameter("name", str, "An application, `group:name` or `group:*`.")
-_PROCESS = Parameter("namespec", str, "A process, `group:name`.")
-_PROCESSES = Parameter("namespec", str, "A process `group:name`, or a whole group `group:*`.")
-_STRATEGY = Parameter("strategy", str, "A strategy by name; empty for the one in force.", "")
-_ARGS = Parameter("args", str, "Arguments to add to the command line, as in a shell.", "")
-_WAIT = Parameter("wait", bool, "Answer when it is done, not when it is ordered.", default=True)
-_WHERE = Parameter("address", str, "The host; empty for where the process runs or ran last.", "")
+_EITHER = Parameter("name", str, "An application name, a process as `group:name`, or `group:*`.")
+_PROCESS = Parameter("namespec", str, "A process, as `group:name`.")
+_PROCESSES = Parameter("namespec", str, "A process as `group:name`, or a whole group as `group:*`.")
+_STRATEGY = Parameter("strategy", str, "The name of a strategy; empty for the configured one.", "")
+_ARGS = Parameter("args", str, "Extra command-line arguments, quoted as in a shell.", "")
+_WAIT = Parameter(
+    "wait", bool, "Wait for completion instead of returning once accepted.", default=True
+)
+_WHERE = Parameter(
+    "address", str, "The host; empty for the one where the process runs or last ran.", ""
+)
 _CHANNEL = Parameter("channel", str, "`stdout` or `stderr`.", "stdout")
-_LENGTH = Parameter("length", int, "Most bytes to read.", 1600)
-_OFFSET = Parameter("offset", int, "The first byte; a negative one counts from the end.", -1600)
-_FILE = Parameter("file", str, "`file` of the answer before, to follow a log that is rotated.", "")
-_SECONDS = Parameter("seconds", int, "How far to look back.")
-_AT_A_TIME = Parameter("at_a_time", int, "How many processes are down at a time.", 1)
-_HOST = Parameter("host", str, "Its host name or IP address.")
-_PORT = Parameter("port", int, "Its `internal_port`; 0 for that of the host that is asked.", 0)
-_KEY = Parameter("key", str, "Its public key; empty for the one that is held, or for none.", "")
-_MINUTES = Parameter("minutes", int, "How long the invitation counts.", 60)
-_DIGEST = Parameter("digest", str, "`digest` of the reading whose changes are meant.")
+_LENGTH = Parameter("length", int, "The maximum number of bytes to read.", 1600)
+_OFFSET = Parameter(
+    "offset", int, "The byte offset to start at; negative counts from the end.", -1600
+)
+_FILE = Parameter(
+    "file", str, "The `file` value of the previous response, to follow log rotation.", ""
+)
+_SECONDS = Parameter("seconds", int, "How many seconds of history to return.")
+_AT_A_TIME = Parameter("at_a_time", int, "How many processes to restart in each batch.", 1)
+_HOST = Parameter("host", str, "The DNS name or IP address of the host.")
+_PORT = Parameter(
+    "port", int, "The host's `internal_port`; 0 for the same as on the called host.", 0
+)
+_KEY = Parameter("key", str, "The host's public key; empty to keep the stored key, if any.", "")
+_MINUTES = Parameter("minutes", int, "How many minutes the invitation is valid.", 60)
+_DIGEST = Parameter("digest", str, "The `digest` returned by `reread_configuration`.")
 _HOOK = Parameter("name", str, "The name of a hook.")
 _ROLE = Parameter("role", str, "The role of the session.", "operate")
-_USER = Parameter("user", str, "The name that causes and logs show.", "local")
+_USER = Parameter("user", str, "The user name to show in the history and in logs.", "local")
 
 _WATCH, _VIEW, _OPERATE, _ADMIN = Role
 
@@ -101,152 +111,170 @@ _WATCH, _VIEW, _OPERATE, _ADMIN = Role
 _ROWS: Final = (
     # --- the site
     CommandSpec("get_api_version", _WATCH, "GET /version",
-                "Return the version of the commands.", (), str),
+                "Return the version of the API.", (), str),
     CommandSpec("get_status", _WATCH, "GET /status",
-                "Return the whole site at one instant.", (), results.StatusBody),
+                "Return a consistent snapshot of the whole cluster.", (), results.StatusBody),
     CommandSpec("get_supvisors_state", _WATCH, "GET /supvisors",
-                "Return the state of Supvisors.", (), results.StateBody),
+                "Return the state of the cluster.", (), results.StateBody),
     CommandSpec("get_master_address", _WATCH, "GET /master",
-                "Return the name of the master, empty without one.", (), str),
+                "Return the name of the master, or an empty string if there is none.", (), str),
     CommandSpec("get_strategies", _WATCH, "GET /strategies",
-                "Return the strategies.", (), results.StrategiesBody),
+                "Return the active and the available strategies.", (), results.StrategiesBody),
     CommandSpec("get_conflicts", _WATCH, "GET /conflicts",
-                "Return the processes that run too often.", (), list[results.ProcessBody]),
+                "Return the processes that run on more hosts than their rules allow.",
+                (), list[results.ProcessBody]),
     CommandSpec("get_plans", _WATCH, "GET /plans",
-                "Return the plans under way.", (), list[results.PlanBody]),
+                "Return the plans (sequences of starts and stops) in progress.",
+                (), list[results.PlanBody]),
     CommandSpec("get_warnings", _WATCH, "GET /warnings",
-                "Return all that an operator should look at.", (), list[str]),
+                "Return the current warnings.", (), list[str]),
     CommandSpec("get_board", _WATCH, "GET /board",
-                "Return all that the event port does not tell.", (), results.BoardBody),
+                "Return the master, plans, intents, conflicts and warnings.",
+                (), results.BoardBody),
     CommandSpec("get_history", _WATCH, "GET /happenings",
-                "Return the history of hosts, masters, plans and orders.",
+                "Return the history of host states, elections, plans and commands.",
                 (_SECONDS,), list[results.HappeningBody]),
     CommandSpec("conciliate", _OPERATE, "POST /conciliate",
                 "Resolve all conflicts.", (_STRATEGY,), only_begins=True),
     CommandSpec("invite", _ADMIN, "POST /site/invite",
-                "Return a line by which one new host joins the site.", (_MINUTES,), str),
+                "Create an invitation with which one new host can join the cluster.",
+                (_MINUTES,), str),
     CommandSpec("reload_rules", _ADMIN, "POST /rules/reload",
-                "Put the rules files in force, on all addresses or on none.", (), str),
+                "Reload the rules file on all hosts, or on none if one rejects it.", (), str),
     CommandSpec("restart", _ADMIN, "POST /site/restart",
-                "Stop everything in order, and restart every supervisord.", only_begins=True),
+                "Stop all applications in stop order, then restart every supervisord.",
+                only_begins=True),
     CommandSpec("shutdown", _ADMIN, "POST /site/shutdown",
-                "Stop everything in order, and shut every supervisord down.", only_begins=True),
+                "Stop all applications in stop order, then shut down every supervisord.",
+                only_begins=True),
     # --- addresses
     CommandSpec("get_all_addresses_info", _WATCH, "GET /addresses",
-                "Return all addresses.", (), list[results.AddressBody]),
+                "Return the status of all hosts.", (), list[results.AddressBody]),
     CommandSpec("get_address_info", _WATCH, "GET /addresses/{name}",
-                "Return one address.", (_ADDRESS,), results.AddressBody),
+                "Return the status of one host.", (_ADDRESS,), results.AddressBody),
     CommandSpec("get_host_statistics", _WATCH, "GET /addresses/{name}/statistics",
-                "Return CPU, memory, load, disks and network of a host.",
+                "Return the CPU, memory, load, disk and network usage of a host.",
                 (_ADDRESS,), results.HostStatistics),
     CommandSpec("get_process_statistics", _WATCH, "GET /addresses/{name}/statistics/processes",
-                "Return CPU and memory of the processes of a host.",
+                "Return the CPU and memory usage of each process on a host.",
                 (_ADDRESS,), list[results.ProcessStatistics]),
     CommandSpec("get_statistics_history", _WATCH, "GET /addresses/{name}/statistics/history",
-                "Return ten minutes of statistics of a host, and of one process there.",
+                "Return the last ten minutes of statistics for a host and one of its processes.",
                 (_ADDRESS, replace(_PROCESS, default="")), results.StatisticsHistoryBody),
     CommandSpec("drain", _OPERATE, "POST /addresses/{name}/drain",
-                "Move the programs of a host elsewhere, and start none there.", (_ADDRESS, _WAIT)),
+                "Move a host's managed programs to other hosts, and start no new ones on it.",
+                (_ADDRESS, _WAIT)),
     CommandSpec("undrain", _OPERATE, "POST /addresses/{name}/undrain",
-                "Let programs start on a drained host again.", (_ADDRESS,)),
+                "Allow programs to start on a drained host again.", (_ADDRESS,)),
     CommandSpec("fence", _ADMIN, "POST /addresses/{name}/fence",
-                "Shut an address out.", (_ADDRESS,)),
+                "Isolate a host from the cluster until it is unfenced.", (_ADDRESS,)),
     CommandSpec("unfence", _ADMIN, "POST /addresses/{name}/unfence",
-                "Let a fenced address come back.", (_ADDRESS,)),
+                "Allow a fenced host to rejoin the cluster.", (_ADDRESS,)),
     CommandSpec("absent", _ADMIN, "POST /addresses/{name}/absent",
-                "Say that a host is switched off, so that no quorum counts it.", (_ADDRESS,)),
+                "Declare that a host is switched off, so that the quorum does not count it.",
+                (_ADDRESS,)),
     CommandSpec("add_address", _ADMIN, "POST /addresses/{name}/add",
-                "Add an address to the site, or replace its key.", (_ADDRESS, _HOST, _PORT, _KEY)),
+                "Add a host to the cluster, or replace its key.", (_ADDRESS, _HOST, _PORT, _KEY)),
     CommandSpec("remove_address", _ADMIN, "POST /addresses/{name}/remove",
-                "Take an address out of the site.", (_ADDRESS,)),
+                "Remove a host from the cluster.", (_ADDRESS,)),
     # --- the upkeep of a host
     CommandSpec("get_versions", _WATCH, "GET /addresses/{name}/versions",
-                "Return what is installed on a host, what runs, and what is to be restarted.",
+                "Return the installed and running versions on a host, and what needs a restart.",
                 (_ADDRESS,), results.VersionsBody),
     CommandSpec("check_configuration", _ADMIN, "POST /addresses/{name}/check",
                 "Run `supvisors check` on a host.", (_ADDRESS,), results.CheckBody),
     CommandSpec("reread_configuration", _ADMIN, "POST /addresses/{name}/reread",
-                "Have a supervisord read its configuration; return what an update would do.",
+                "Reread a supervisord's configuration, and return the changes without applying "
+"them.",
                 (_ADDRESS,), results.RereadBody),
     CommandSpec("update_groups", _ADMIN, "POST /addresses/{name}/update",
-                "Begin the update that a reading has shown.",
+                "Start applying the changes that `reread_configuration` returned.",
                 (_ADDRESS, _DIGEST), results.UpdateBody, only_begins=True),
     CommandSpec("get_update", _ADMIN, "GET /addresses/{name}/update",
-                "Return how far the last update of a host is.", (_ADDRESS,), results.UpdateBody),
+                "Return the progress of the last update on a host.",
+                (_ADDRESS,), results.UpdateBody),
     # --- applications
     CommandSpec("get_all_applications_info", _WATCH, "GET /applications",
-                "Return all applications.", (), list[results.ApplicationBody]),
+                "Return the status of all applications.", (), list[results.ApplicationBody]),
     CommandSpec("get_application_info", _WATCH, "GET /applications/{name}",
-                "Return one application.", (_APPLICATION,), results.ApplicationBody),
+                "Return the status of one application.", (_APPLICATION,), results.ApplicationBody),
     CommandSpec("get_application_rules", _WATCH, "GET /applications/{name}/rules",
-                "Return the rule of an application.",
+                "Return the rules of an application.",
                 (_APPLICATION,), results.NamedApplicationRule),
     CommandSpec("start_application", _OPERATE, "POST /applications/{name}/start",
-                "Start an application in order.", (_STRATEGY, _APPLICATION, _WAIT)),
+                "Start an application, following its start sequence.",
+                (_STRATEGY, _APPLICATION, _WAIT)),
     CommandSpec("stop_application", _OPERATE, "POST /applications/{name}/stop",
-                "Stop an application in order.", (_APPLICATION, _WAIT)),
+                "Stop an application, following its stop sequence.", (_APPLICATION, _WAIT)),
     CommandSpec("restart_application", _OPERATE, "POST /applications/{name}/restart",
                 "Stop an application, then start it.", (_STRATEGY, _APPLICATION, _WAIT)),
     # --- processes
     CommandSpec("get_all_process_info", _WATCH, "GET /processes",
-                "Return all processes.", (), list[results.ProcessBody]),
+                "Return the status of all processes.", (), list[results.ProcessBody]),
     CommandSpec("get_process_info", _WATCH, "GET /processes/{namespec}",
-                "Return some processes.", (_PROCESSES,), list[results.ProcessBody]),
+                "Return the status of a process or a group.",
+                (_PROCESSES,), list[results.ProcessBody]),
     CommandSpec("get_process_rules", _WATCH, "GET /processes/{namespec}/rules",
-                "Return the rules of processes.", (_PROCESSES,), list[results.NamedProcessRule]),
+                "Return the rules of a process or a group.",
+                (_PROCESSES,), list[results.NamedProcessRule]),
     CommandSpec("get_process_facts", _WATCH, "GET /processes/{namespec}/facts",
-                "Return exit code, signal, run time and restarts, for each address.",
+                "Return a process's exit code, signal, run time and restart count on each host.",
                 (_PROCESSES,), list[results.FactsBody]),
     CommandSpec("why", _WATCH, "GET /processes/{namespec}/why",
-                "Return why a process is as it is.", (_PROCESS,), results.WhyBody),
+                "Explain the state and the placement of a process.", (_PROCESS,), results.WhyBody),
     CommandSpec("tail_process", _VIEW, "GET /processes/{namespec}/tail",
-                "Return the end of the output of a process.",
+                "Return the end of the log of a process.",
                 (_PROCESS, _WHERE, _CHANNEL, _LENGTH), str),
     CommandSpec("read_output", _VIEW, "GET /processes/{namespec}/output",
-                "Return the output of a process from an offset on.",
+                "Return part of the log of a process, starting at a byte offset.",
                 (_PROCESS, _WHERE, _CHANNEL, _OFFSET, replace(_LENGTH, default=OUTPUT_BYTES_MAX),
                  _FILE), results.OutputBody),
     CommandSpec("start_process", _OPERATE, "POST /processes/{namespec}/start",
-                "Start processes where their rules say.", (_STRATEGY, _PROCESSES, _ARGS, _WAIT)),
+                "Start processes on the hosts chosen by their rules and the strategy.",
+                (_STRATEGY, _PROCESSES, _ARGS, _WAIT)),
     CommandSpec("start_args", _OPERATE, "POST /processes/{namespec}/start-here",
-                "Start processes on the host that is asked.", (_PROCESSES, _ARGS, _WAIT)),
+                "Start processes on the host that receives the call.", (_PROCESSES, _ARGS, _WAIT)),
     CommandSpec("stop_process", _OPERATE, "POST /processes/{namespec}/stop",
                 "Stop processes wherever they run.", (_PROCESSES, _WAIT)),
     CommandSpec("restart_process", _OPERATE, "POST /processes/{namespec}/restart",
                 "Stop processes, then start them.", (_STRATEGY, _PROCESSES, _ARGS, _WAIT)),
     CommandSpec("rolling_restart", _OPERATE, "POST /processes/{namespec}/rolling-restart",
-                "Restart processes some at a time.", (_PROCESSES, _AT_A_TIME, _WAIT)),
+                "Restart processes in batches, stopping at the first failure.",
+                (_PROCESSES, _AT_A_TIME, _WAIT)),
     CommandSpec("enable", _OPERATE, "POST /processes/{namespec}/enable",
-                "Let processes be started again.", (_PROCESSES,)),
+                "Allow processes to be started again.", (_PROCESSES,)),
     CommandSpec("disable", _OPERATE, "POST /processes/{namespec}/disable",
-                "Let nobody start processes until they are enabled.", (_PROCESSES,)),
+                "Prevent processes from being started until they are enabled.", (_PROCESSES,)),
     # --- dry runs
     CommandSpec("plan_start", _WATCH, "GET /plans/start/{name}",
-                "Return the orders that a start would give.",
+                "Preview the steps of a start, without changing anything.",
                 (_EITHER, _STRATEGY), results.DryRunBody),
     CommandSpec("plan_stop", _WATCH, "GET /plans/stop/{name}",
-                "Return the orders that a stop would give.", (_EITHER,), results.DryRunBody),
+                "Preview the steps of a stop, without changing anything.",
+                (_EITHER,), results.DryRunBody),
     CommandSpec("plan_restart", _WATCH, "GET /plans/restart/{name}",
-                "Return the orders that a restart would give.",
+                "Preview the steps of a restart, without changing anything.",
                 (_EITHER, _STRATEGY), results.DryRunBody),
     CommandSpec("plan_rolling_restart", _WATCH, "GET /plans/rolling-restart/{namespec}",
-                "Return the orders that a rolling restart would give.",
+                "Preview the steps of a rolling restart, without changing anything.",
                 (_PROCESSES, _AT_A_TIME), results.DryRunBody),
     CommandSpec("plan_conciliate", _WATCH, "GET /plans/conciliate",
-                "Return the orders that a conciliation would give.",
+                "Preview how conflicts would be resolved, without changing anything.",
                 (_STRATEGY,), results.DryRunBody),
     CommandSpec("plan_drain", _WATCH, "GET /plans/drain/{name}",
-                "Return the orders that a drain would give.", (_ADDRESS,), results.DryRunBody),
+                "Preview the steps of draining a host, without changing anything.",
+                (_ADDRESS,), results.DryRunBody),
     CommandSpec("plan_loss", _WATCH, "GET /addresses/{name}/loss",
-                "Return the orders that would follow the loss of a host.",
+                "Preview what would happen if a host were lost.",
                 (_ADDRESS,), results.DryRunBody),
     # --- the door
     CommandSpec("get_hooks", _VIEW, "GET /hooks",
-                "Return the hooks of this host with their counts.", (), list[results.HookBody]),
+                "Return the hooks of this host with their delivery counts.",
+                (), list[results.HookBody]),
     CommandSpec("test_hook", _ADMIN, "POST /hooks/{name}/test",
                 "Send a test message through a hook.", (_HOOK,)),
     CommandSpec("open_session", _ADMIN, "",
-                "Return a link that signs a browser in, once.", (_ROLE, _USER), str),
+                "Create a one-time sign-in link for the web UI.", (_ROLE, _USER), str),
 )
 # fmt: on
 

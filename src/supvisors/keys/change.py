@@ -19,7 +19,7 @@ from supvisors.system.atomic_file import sync_directory, write_file
 
 NEXT_NAME: Final = "next"
 
-_NONE: Final = "no new key was made. Run 'supvisors keys rotate'"
+_NONE: Final = "no key rotation is in progress. Run 'supvisors keys rotate' to create a new key"
 _BAD: Final = "Remove the file, and run 'supvisors keys rotate' again"
 
 

@@ -45,15 +45,15 @@ def read_key(text: str) -> str:
     """
     key = text.strip()
     if len(key) != 40:
-        raise ValueError(f"a key has 40 characters, and this has {len(key)}")
+        raise ValueError(f"a key must have 40 characters, but this one has {len(key)}")
     if not _Z85_KEY.fullmatch(key):
-        raise ValueError("a key is written in Z85, and this has other characters")
+        raise ValueError("the key contains characters that are not valid in the Z85 encoding")
     try:
         data = z85.decode(key)
     except (ValueError, struct.error):
         data = b""
     if len(data) != 32:
-        raise ValueError("a key stands for 32 bytes, and this does not")
+        raise ValueError("the key does not decode to 32 bytes")
     return key
 
 
@@ -86,13 +86,13 @@ def read_secret(path: str, absent: str, none: str) -> str:
     if mode & 0o077:
         raise KeysError(
             path,
-            f"others may read or write this secret key (mode {mode:04o})",
-            f"Run 'chmod 600 {path}'; if others had access, make a new key",
+            f"this secret key is accessible to other users (mode {mode:04o})",
+            f"Run 'chmod 600 {path}', and create a new key if other users could have read this one",
         )
     try:
         return read_key(data.decode("ascii", "replace"))
     except ValueError as error:
-        raise KeysError(path, f"{error}, so it is no key", none) from None
+        raise KeysError(path, f"invalid secret key: {error}", none) from None
 
 
 def public_of(secret: str, path: str, none: str) -> str:
@@ -100,7 +100,7 @@ def public_of(secret: str, path: str, none: str) -> str:
     try:
         return zmq.curve_public(secret.encode("ascii")).decode("ascii")
     except zmq.ZMQError as error:
-        raise KeysError(path, f"it is no key ({error})", none) from error
+        raise KeysError(path, f"invalid secret key ({error})", none) from error
 
 
 def make_pair_file(path: str) -> str:
@@ -111,13 +111,13 @@ def make_pair_file(path: str) -> str:
     """
     public, secret = new_pair()
     with as_keys_error(
-        path, "cannot be written", "Name a file in a directory that you may write to"
+        path, "cannot be written", "Choose a file in a directory that you can write to"
     ):
         try:
             write_file(os.path.abspath(path), f"{secret}\n".encode(), replace=False)
         except FileExistsError:
-            cure = "Name another file, or remove it"
-            raise KeysError(path, "there is a file already", cure) from None
+            cure = "Choose another file name, or remove the file"
+            raise KeysError(path, "the file already exists", cure) from None
     return public
 
 
@@ -127,14 +127,17 @@ def public_of_file(path: str) -> str:
     Raises:
         KeysError: there is none, it is no key, or others may read it.
     """
-    cure = "'supvisors keys client make FILE' makes one"
-    return public_of(read_secret(path, f"there is no such file. {cure}", cure), path, cure)
+    cure = "Create a key file with 'supvisors keys client make FILE'"
+    return public_of(read_secret(path, f"the file does not exist. {cure}", cure), path, cure)
 
 
 # --- what the system refuses ---------------------------------------------------------------
 
-ACCESS: Final = "Run this as root or as the agent's user, and give him the files: chown, chmod"
-WRITE: Final = "Run this as the agent's user or as root, and see that the disk has room"
+ACCESS: Final = (
+    "Run the command as root or as the agent's user, and make sure that the agent's user owns "
+    "the key files and can read them"
+)
+WRITE: Final = "Run the command as root or as the agent's user, and check that the disk is not full"
 
 
 @contextmanager

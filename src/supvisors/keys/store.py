@@ -58,17 +58,17 @@ class KeyKind(Enum):
 
 #: How an operator comes by a key, and what to do with it.
 _SHOWN: Final = {
-    KeyKind.PEER: "'supvisors keys show' prints it on the host that it belongs to",
-    KeyKind.CLIENT: "'supvisors keys client make' prints it where the client runs",
+    KeyKind.PEER: "Run 'supvisors keys show' on that host to print its public key",
+    KeyKind.CLIENT: "Use the public key that 'supvisors keys client make' printed",
 }
 _SHOW_AND_ADD: Final = {
-    KeyKind.PEER: "Run 'supvisors keys show' on {name}, and add what it prints",
-    KeyKind.CLIENT: "Run 'supvisors keys client make' for {name}, and add what it prints",
+    KeyKind.PEER: "Run 'supvisors keys show' on {name}, and add the key that it prints",
+    KeyKind.CLIENT: "Run 'supvisors keys client make' for {name}, and add the key that it prints",
 }
 _ADD: Final = {KeyKind.PEER: "add", KeyKind.CLIENT: "client add"}
 _NAMES: Final = {
-    KeyKind.PEER: ("an address", "Write a name as address_list has it"),
-    KeyKind.CLIENT: ("a client", "Write letters, digits, '.', '_' and '-'"),
+    KeyKind.PEER: ("a host", "Use the name from address_list"),
+    KeyKind.CLIENT: ("a client", "Use only letters, digits, '.', '_' and '-'"),
 }
 
 
@@ -114,7 +114,7 @@ class KeyStore:
         Raises:
             KeysError: the directory may not be looked at.
         """
-        with as_keys_error(self.own_path, "cannot be looked at", ACCESS):
+        with as_keys_error(self.own_path, "cannot be accessed", ACCESS):
             try:
                 os.lstat(self.own_path)
             except FileNotFoundError:
@@ -135,9 +135,9 @@ class KeyStore:
             except FileExistsError:
                 raise KeysError(
                     self.own_path,
-                    "there is a key already, and it is never overwritten",
-                    "'supvisors keys show' prints its public half; to make another one, remove "
-                    "the file, and tell all other hosts",
+                    "this host already has a key, which is never overwritten",
+                    "Run 'supvisors keys show' to print the public key, or 'supvisors keys "
+                    "rotate' to replace the key",
                 ) from None
         return public
 
@@ -202,7 +202,7 @@ class KeyStore:
             except FileNotFoundError:
                 known = ", ".join(self.others(kind)) or "none"
                 raise KeysError(
-                    path, "there is no such key", f"Keys are held for: {known}"
+                    path, "no key is stored under this name", f"Keys are stored for: {known}"
                 ) from None
 
     def stored_ns(self, name: str) -> int:
@@ -332,17 +332,20 @@ class KeyStore:
                 with opened(path) as stream:
                     key = read_key(stream.read(FILE_BYTES_MAX).decode("ascii", "replace"))
                 if key == own:
-                    raise ValueError("this is our own key")
+                    raise ValueError("it contains this host's own key")
                 keys[name] = key
             except (OSError, ValueError) as error:
                 reason = error.strerror if isinstance(error, OSError) else error
                 cure = f"Run 'supvisors keys {_ADD[kind]} {name} KEY' again"
-                problems.append((f"{path} gives no key: {reason}", cure))
+                problems.append((f"the key file {path} is ignored: {reason}", cure))
         for name, key in list(keys.items()):
             if twins := [other for other, its in keys.items() if its == key and other != name]:
                 path = os.path.join(directory, f"{name}{SUFFIX}")
-                problem = f"{path} gives no key: it is also the key of {', '.join(twins)}"
-                problems.append((problem, "Remove the wrong one of them"))
+                problem = (
+                    f"the key file {path} is ignored: the same key is also stored for "
+                    f"{', '.join(twins)}"
+                )
+                problems.append((problem, "Remove the file that has the wrong key"))
         return {n: k for n, k in keys.items() if list(keys.values()).count(k) == 1}
 
     def _refuse_exposure(self) -> None:
@@ -351,22 +354,22 @@ class KeyStore:
             if os.path.isdir(directory) and (mode := os.stat(directory).st_mode) & 0o022:
                 raise KeysError(
                     directory,
-                    f"others may write to this directory (mode {stat.S_IMODE(mode):04o})",
+                    f"other users can write to this directory (mode {stat.S_IMODE(mode):04o})",
                     f"Run 'chmod 700 {directory}'",
                 )
 
     def _refuse_taken(self, path: str, name: str, key: str, kind: KeyKind) -> None:
         cure = _SHOW_AND_ADD[kind].format(name=name)
         if self.has_own() and key in (self.public(), self._secret()):
-            raise KeysError(path, "this is this host's own key", cure)
+            raise KeysError(path, "the given key is this host's own key", cure)
         for its_kind in KeyKind:
             for other, its in self.others(its_kind).items():
                 if its == key and (other, its_kind) != (name, kind):
                     who = other if its_kind is kind else f"the {its_kind.value} {other}"
-                    raise KeysError(path, f"this is the key of {who} already", cure)
+                    raise KeysError(path, f"the given key already belongs to {who}", cure)
         for other, its in self.coming().items():
             if its == key and (other, KeyKind.PEER) != (name, kind):
-                raise KeysError(path, f"this is the key to which {other} changes", cure)
+                raise KeysError(path, f"the given key is the pending new key of {other}", cure)
 
     def _directory(self, kind: KeyKind) -> str:
         return self._peers if kind is KeyKind.PEER else self._clients
@@ -375,7 +378,7 @@ class KeyStore:
         directory = self._directory(kind)
         if not _NAME.fullmatch(name):
             whose, cure = _NAMES[kind]
-            raise KeysError(directory, f"{name!r} is no name of {whose}", cure)
+            raise KeysError(directory, f"{name!r} is not a valid name for {whose}", cure)
         return os.path.join(directory, f"{name}{SUFFIX}")
 
     def _look(self) -> tuple[tuple[str, int, int, int], ...]:

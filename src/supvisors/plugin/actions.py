@@ -76,7 +76,11 @@ class SupervisorActions:
                 raise RPCError(Faults.UNKNOWN_METHOD, str(line.get("do")))
             until_ns = line.get("until_ns")
             if until_ns is not None and monotonic_ns() > until_ns:
-                raise RPCError(Faults.FAILED, "it came too late: supervisord did not run meanwhile")
+                raise RPCError(
+                    Faults.FAILED,
+                    "the request expired before supervisord read it; supervisord was blocked or "
+                    "suspended",
+                )
             result = verb(**arguments)
         except RPCError as error:
             return {**done, "fault": getFaultDescription(error.code), "text": error.text}
@@ -109,9 +113,12 @@ class SupervisorActions:
         logs = self._hooks(namespec).logs
         channel, length, *place = argument.split()
         if channel not in CHANNELS or int(length) < 0:
-            raise ValueError(f"'{argument}' is not such as 'stdout 4000' or 'stderr 4000'")
+            raise ValueError(
+                f"invalid log request '{argument}'; expected a channel and a size, such as "
+                "'stdout 4000'"
+            )
         if (log := logs.get(channel)) is None:
-            raise RPCError(Faults.NO_FILE, f"{namespec} has no file of its {channel}")
+            raise RPCError(Faults.NO_FILE, f"{namespec} has no {channel} log file")
         count = min(int(length), TAIL_BYTES_MAX)
         try:
             if place:
@@ -156,5 +163,7 @@ def failed(line: dict[str, Any]) -> dict[str, Any]:
 
     Without one, the agent would wait for ever.
     """
-    text = f"an error in supervisord while it performed '{line.get('do')}': see its log"
+    text = (
+        f"internal error in supervisord during the action '{line.get('do')}'; see supervisord's log"
+    )
     return {"type": "done", "id": line.get("id"), "fault": "FAILED", "text": text}

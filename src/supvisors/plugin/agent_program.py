@@ -75,18 +75,21 @@ class AgentProgram(OwnProgram):
             return f"the agent cannot start yet (retrying automatically): {self.wait_reason}"
         process = self.process()
         if process is None:
-            return "there is no [program:supvisors]: run 'supervisorctl update'"
+            return (
+                "supervisord has no program named supvisors, which runs the agent: run "
+                "'supervisorctl update' to add it"
+            )
         if process.state == ProcessStates.BACKOFF and self.deaths > 1:
             return (
-                f"the agent does not answer, it has exited {self.deaths} times in a row "
-                "(retrying automatically): 'supervisorctl tail supvisors' shows why"
+                f"the agent does not answer because it has exited {self.deaths} times in a row "
+                "(retrying automatically): run 'supervisorctl tail supvisors' to see why"
             )
         state = getProcessStateDescription(process.state)
         cure = "run 'supervisorctl start supvisors'"
         if process.state in COMING_BACK:
-            cure = "try again in some seconds"
-        return f"the agent does not answer, its program is {state}: {cure}, " + (
-            "or look at 'supervisorctl tail supvisors'"
+            cure = "try again in a few seconds"
+        return f"the agent does not answer, and its process is {state}: {cure}, " + (
+            "or check its log with 'supervisorctl tail supvisors'"
         )
 
     def fate(self) -> tuple[str, str]:
@@ -122,8 +125,8 @@ class AgentProgram(OwnProgram):
         self._silent_ticks = 0
         self._guard.say(
             "warn",
-            f"the agent (pid {process.pid}) has not answered for {SILENT_TICKS_MAX} ticks of 5 s: "
-            "replacing it",
+            f"the agent (pid {process.pid}) has not responded for {SILENT_TICKS_MAX * 5} s, so it "
+            "is killed and restarted",
         )
         os.kill(process.pid, signal.SIGKILL)
 

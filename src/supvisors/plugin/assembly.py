@@ -55,7 +55,9 @@ class Assembly:
         self._witness_file = WitnessFile(guard, lambda: self._pid_table.secret_path)
         self._orphans = Takeover(guard, self._pid_table)
         self._tap = Tap(guard, self._admit_spawn, self._orphans.changed, self._send_newest)
-        why_absent = guard.wrap(self._why_absent, "an error of ours: see supervisord's log")
+        why_absent = guard.wrap(
+            self._why_absent, "internal error in the Supvisors plugin; see supervisord's log"
+        )
         self._listener: TapListener | None = None
         self._socket_map: dict[int, Any] = {}
         self.calls = PendingCalls(why_absent, self._commands, lambda: self._socket_map)
@@ -79,8 +81,8 @@ class Assembly:
         for name in unknown_extras:
             self._guard.say(
                 "warn",
-                f"[rpcinterface:supvisors] has an option '{name}' that nobody "
-                "reads: options of Supvisors belong to [supvisors]",
+                f"the option '{name}' in [rpcinterface:supvisors] is ignored: move it to "
+                "[supvisors], or remove it",
             )
         events.subscribe(events.SupervisorRunningEvent, self._guard.wrap(self._on_running, None))
         events.subscribe(events.Tick5Event, self._guard.wrap(self._on_tick, None))

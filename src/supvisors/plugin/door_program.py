@@ -27,7 +27,7 @@ class DoorProgram(OwnProgram):
     """The door's process in one supervisord."""
 
     def __init__(self, guard: Guard) -> None:
-        super().__init__(guard, "the HTTP door", is_door)
+        super().__init__(guard, "the HTTP server", is_door)
 
     def admit_spawn(self, process: Any) -> bool:
         """Also keep the HTTP server away from the tokens and hooks of another supervisord."""

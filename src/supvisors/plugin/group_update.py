@@ -32,7 +32,10 @@ from supvisors.shared.expansion import strict_expansion, without_environment
 KILL_PATIENCE_S: Final = 30
 PROBLEM_LENGTH_MAX: Final = 800
 _DIGEST_LENGTH: Final = 16
-_LEAVING: Final = "supervisord is ending or reloading, and reads all anew when it starts"
+_LEAVING: Final = (
+    "supervisord is shutting down or reloading; it will load the whole configuration when it "
+    "starts again"
+)
 #: Connections have the numbers from 0 up.
 _callers: Final = itertools.count(-1, -1)
 
@@ -104,8 +107,10 @@ class GroupUpdate:
         if digest != self._run.digest or not digest:
             steps = [step for step in self._read() if not step.has_agent]
             if digest != self._digest(steps):
-                text = "its configuration or its groups are not what was shown: look at it again"
-                raise RPCError(Faults.FAILED, f"nothing was done, since {text}")
+                text = "the configuration or the active groups changed after the preview"
+                raise RPCError(
+                    Faults.FAILED, f"nothing was updated because {text}: run the update again"
+                )
             self._run = _Run(digest, deque(steps))
             self._hook()
         return self.progress()
@@ -133,17 +138,22 @@ class GroupUpdate:
     def _read(self) -> list[_Step]:
         """Return what differs, in the order of `supervisorctl update`."""
         if self._run.is_under_way:
-            text = f"an update is under way, at the group {self._run.steps[0].name}: try again"
+            text = (
+                f"another update is in progress (at the group {self._run.steps[0].name}): try "
+                "again when it has finished"
+            )
             raise RPCError(Faults.FAILED, text)
         if self._is_leaving():
-            raise RPCError(Faults.SHUTDOWN_STATE, "supervisord is ending or reloading: try again")
+            raise RPCError(
+                Faults.SHUTDOWN_STATE, "supervisord is shutting down or reloading: try again later"
+            )
         try:
             with strict_expansion(supervisor.options):
                 SupervisorNamespaceRPCInterface(self._supervisord).reloadConfig()
         except RPCError as error:
             words = without_environment(error.text.removeprefix("CANT_REREAD: "))
             words = " ".join(words.split())[:PROBLEM_LENGTH_MAX]
-            cure = "correct it; 'supvisors cluster check' tells more"
+            cure = "correct the configuration; run 'supvisors cluster check' for details"
             raise RPCError(Faults.CANT_REREAD, f"{words}: {cure}") from error
         added, changed, removed = self._supervisord.diff_to_active()
         groups = self._supervisord.process_groups
@@ -170,7 +180,7 @@ class GroupUpdate:
 
         def tick_and_advance(*arguments: Any, **options: Any) -> Any:
             if self._run.is_under_way and not advance():
-                self._run.problem = "an error in supervisord has ended it: see its log"
+                self._run.problem = "internal error in supervisord; see supervisord's log"
             return tick(*arguments, **options)
 
         self._supervisord.tick, self._is_hooked = tick_and_advance, True
@@ -182,7 +192,10 @@ class GroupUpdate:
         if self._is_leaving() and run.deadline_s is None:
             run.problem = _LEAVING
         elif (group.config if group else None) is not step.old:
-            run.problem = f"somebody else has added or removed {step.name}: look at it again"
+            run.problem = (
+                f"the group {step.name} was added or removed by another command during the "
+                "update: run the update again"
+            )
         elif group is None or self._remove(group):
             self._add(step)
         if run.problem:
@@ -198,12 +211,15 @@ class GroupUpdate:
         with own_caller(run.caller):
             for process in sorted(group.processes.values()):
                 if process.state in RUNNING_STATES and (problem := process.stop()):
-                    run.problem = f"{name} is not removed: {problem[:PROBLEM_LENGTH_MAX]}"
+                    run.problem = f"cannot remove the group {name}: {problem[:PROBLEM_LENGTH_MAX]}"
                     return False
             if self._supervisord.remove_process_group(name):
                 return True
         if time.monotonic() > run.deadline_s:
-            run.problem = f"{name} does not stop: see 'supervisorctl status' there"
+            run.problem = (
+                f"timed out waiting for the group {name} to stop: check 'supervisorctl status' on "
+                "that host"
+            )
         return False
 
     def _add(self, step: _Step) -> None:
@@ -216,7 +232,10 @@ class GroupUpdate:
             if step.new is not None:
                 self._supervisord.add_process_group(step.new)
         except (OSError, ValueError) as error:  # a log file, the socket of a FastCGI program
-            run.problem = f"{step.name} cannot be added ({error}): correct that, and update again"
+            run.problem = (
+                f"cannot add the group {step.name} ({error}): fix the cause and run the update "
+                "again"
+            )
             return
         run.done.append(run.steps.popleft())
         self._guard.say("info", f"the update has {step.word} the group {step.name}")
@@ -237,7 +256,7 @@ def _failure(process: Any) -> str:
         return f"is FATAL ({spawn_error_of(process)})"
     hooks = hooks_of(process)
     if process.state == ProcessStates.EXITED and hooks is not None and not hooks.reported.expected:
-        return f"has ended with status {process.exitstatus}"
+        return f"exited with status {process.exitstatus}"
     return ""
 
 

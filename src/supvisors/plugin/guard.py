@@ -82,10 +82,14 @@ class Guard:
         count = self.failures[where] = self.failures.get(where, 0) + 1
         if count > self.TRACEBACKS_LOGGED:
             return
-        last = "; further ones are only counted" if count == self.TRACEBACKS_LOGGED else ""
+        last = (
+            "; further errors at this place are counted but not logged"
+            if count == self.TRACEBACKS_LOGGED
+            else ""
+        )
         text = (
-            f"supvisors: an error inside the plugin, in {where}; supervisord goes on{last}: "
-            f"{traceback.format_exc()}"
+            f"supvisors: internal error in the plugin, in {where}; supervisord keeps "
+            f"running{last}: {traceback.format_exc()}"
         )
         # no line of it can be taken for another entry of the log
         text = printable_lines(text.rstrip()).replace("\n", "\n  ")

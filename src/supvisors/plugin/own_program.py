@@ -156,7 +156,9 @@ class OwnProgram:
             process.spawnerr = f"cannot start yet (retrying automatically): {self.wait_reason}"
         elif wait_s > 0:
             why = without_environment(process.spawnerr or "exited")
-            process.spawnerr = f"{why}: {self.deaths} times in a row, so again in {wait_s:.1f} s"
+            process.spawnerr = (
+                f"{why}: failed {self.deaths} times in a row, retrying in {wait_s:.1f} s"
+            )
             self._guard.say("warn", f"{self._title}: {process.spawnerr}")
 
     def _on_removed(self, _event: Any) -> None:

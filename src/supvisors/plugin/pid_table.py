@@ -93,8 +93,9 @@ class PidTable:
         except (OSError, ValueError) as error:
             self._guard.say(
                 "error",
-                f"cannot read {path} ({error}): if an earlier supervisord was killed, its "
-                "programs may still run, and autostart starts them a second time",
+                f"cannot read the PID table {path} ({error}): if an earlier supervisord was "
+                "killed, its programs may still be running and autostart will start them a "
+                "second time; check for duplicate processes",
             )
             return ()
 

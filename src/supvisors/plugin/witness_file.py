@@ -44,7 +44,7 @@ class WitnessFile:
             match json.loads(read_whole(self._path(), BYTES_MAX, {os.geteuid()})):
                 case [str(secret), str(host), int(port)]:
                     return secret, host, port
-            raise ValueError("it is damaged")
+            raise ValueError("the file is corrupt")
         except FileNotFoundError:
             pass
         except (OSError, ValueError) as error:
@@ -82,7 +82,8 @@ class WitnessFile:
         if not self._has_failed:
             self._guard.say(
                 "warn",
-                f"cannot {verb} {self._path()} ({error}): after a kill of supervisord, this host "
-                "counts as lost while its next agent is not heard",
+                f"cannot {verb} the liveness probe file {self._path()} ({error}): if supervisord "
+                "is killed and restarted, other hosts may declare this host lost until its new "
+                "agent connects to them",
             )
         self._has_failed = True

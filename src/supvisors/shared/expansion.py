@@ -59,8 +59,8 @@ def expand(text: str, names: Mapping[str, object], option: str) -> str:
         try:
             return form % {name: names[name]}
         except (TypeError, ValueError, OverflowError):
-            problem = f"{form} does not fit the type of its value"
-            raise ExpansionError(option, problem, f"Write %({name})s") from None
+            problem = f"{form} uses a format that does not match the type of the value"
+            raise ExpansionError(option, problem, f"Use %({name})s") from None
 
     return _PERCENT.sub(replace, text)
 

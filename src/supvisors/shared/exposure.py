@@ -53,15 +53,15 @@ def exposed(path: str, users: Collection[int], *, to_groups: bool = True) -> Exp
         info = os.lstat(place)
         if info.st_uid not in trusted:
             owner = f"-R {_name_of(max(users, default=0))}" if place == last else "root"
-            cure = f"Run 'chown {owner} {place}', or name another directory"
-            return Exposure(place, f"it belongs to {_name_of(info.st_uid)}", cure)
+            cure = f"Run 'chown {owner} {place}', or choose another directory"
+            return Exposure(place, f"it is owned by {_name_of(info.st_uid)}", cure)
         if not stat.S_ISDIR(info.st_mode) or (info.st_mode & stat.S_ISVTX and place != last):
             continue
         mode = f"(mode {stat.S_IMODE(info.st_mode):04o})"
         if info.st_mode & stat.S_IWOTH:
-            return Exposure(place, f"everybody may write there {mode}", _OTHERS.format(place))
+            return Exposure(place, f"it is writable by all users {mode}", _OTHERS.format(place))
         if to_groups and info.st_mode & stat.S_IWGRP and not _members(info.st_gid) <= trusted:
-            problem = f"the group {_group_name(info.st_gid)} may write there {mode}"
+            problem = f"it is writable by the group {_group_name(info.st_gid)} {mode}"
             return Exposure(place, problem, _GROUP.format(place))
     return None
 

@@ -37,13 +37,15 @@ def opened(path: str, *, follows: bool = True) -> Iterator[IO[bytes]]:
     """
     is_link = os.path.islink(path)
     if is_link and not follows:
-        raise UnreadableFileError(errno.ELOOP, "it is a link", path)
+        raise UnreadableFileError(errno.ELOOP, "refusing to follow a symbolic link", path)
     if is_link and os.lstat(path).st_uid not in (0, os.geteuid()):
-        raise UnreadableFileError(errno.ELOOP, "it is a link of another user", path)
+        raise UnreadableFileError(
+            errno.ELOOP, "refusing to follow a symbolic link owned by another user", path
+        )
     descriptor = os.open(path, _WITHOUT_WAITING | (0 if is_link else os.O_NOFOLLOW))
     try:
         if not stat.S_ISREG(os.fstat(descriptor).st_mode):
-            raise UnreadableFileError(errno.EINVAL, "it is no regular file", path)
+            raise UnreadableFileError(errno.EINVAL, "not a regular file", path)
         with open(descriptor, "rb", buffering=0, closefd=False) as stream:
             yield stream
     finally:
@@ -74,8 +76,12 @@ def read_whole(path: str, bytes_max: int, writers: Collection[int] | None = None
     with opened(path, follows=False) as stream:
         info = os.fstat(stream.fileno())
         if info.st_size > bytes_max:
-            raise UnreadableFileError(errno.EFBIG, f"it is longer than {bytes_max} bytes", path)
+            raise UnreadableFileError(
+                errno.EFBIG, f"the file is larger than {bytes_max} bytes", path
+            )
         is_open = info.st_mode & (stat.S_IWGRP | stat.S_IWOTH)
         if writers is not None and (is_open or info.st_uid not in (0, *writers)):
-            raise PermissionError(errno.EPERM, "another user may have written it", path)
+            raise PermissionError(
+                errno.EPERM, "the file is owned or writable by another user", path
+            )
         return stream.read(bytes_max)

@@ -33,9 +33,9 @@ from supvisors.shared.path_walk import open_walking
 BACKUPS_MAX: Final = 100
 
 _UNTRUSTED: Final = (
-    "it is not read, because another user may have put a link or a private file in its place: "
-    "remove any such link and restart the program, or let only supervisord's user write to the "
-    "directories of the log"
+    "refusing to read the log, because another user may have replaced it with a link or a "
+    "private file: remove any such link and restart the program, or let only supervisord's user "
+    "write to the directories that contain the log"
 )
 _DELETED: Final = (
     f"{os.strerror(errno.ENOENT)}: the log was deleted; send SIGUSR2 to supervisord to recreate it"
@@ -240,7 +240,7 @@ class ProgramLog:
         if (file := self._locate()) is not None:
             self._verify(file)  # the first attempt may have failed for a temporary reason
         elif self._open_stream() is not None:
-            raise UnreadableFileError(errno.EINVAL, "it is not a regular file", self.path)
+            raise UnreadableFileError(errno.EINVAL, "not a regular file", self.path)
         else:
             stream, info = self._open_name(self.path, self._files[-1] if self._files else None)
             stream.close()

@@ -85,7 +85,7 @@ class _Walk:
                 return self._open_file(name, entry)
             else:
                 os.close(self.descriptors.pop(0))
-        raise UnreadableFileError(errno.EINVAL, "it is not a regular file", path)
+        raise UnreadableFileError(errno.EINVAL, "not a regular file", path)
 
     def _examine(self, directory: os.stat_result, entry: os.stat_result) -> None:
         is_directory = stat.S_ISDIR(entry.st_mode)
@@ -109,7 +109,9 @@ class _Walk:
         self.facts.is_redirected = entry.st_nlink != 1 or leaves_owner
         self.descriptors.append(os.open(name, _READ, dir_fd=directory))
         if not os.path.samestat(entry, os.fstat(self.descriptors[-1])):
-            raise OSError(errno.EAGAIN, "it was replaced while it was being opened: try again")
+            raise OSError(
+                errno.EAGAIN, "the file was replaced while it was being opened: try again"
+            )
         return open(self.descriptors.pop(), "rb", buffering=0)
 
 

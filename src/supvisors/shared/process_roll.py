@@ -206,7 +206,7 @@ def survivors(path: str, dead_pid: int | None = None) -> tuple[RollEntry, ...]:
     try:
         return _living(data, dead_pid)
     except (KeyError, TypeError, IndexError, AttributeError) as error:
-        raise ValueError(f"it is no list of processes ({error!r})") from error
+        raise ValueError(f"the file is not a valid PID table ({error!r})") from error
 
 
 def _living(data: bytes, dead_pid: int | None) -> tuple[RollEntry, ...]:
@@ -214,7 +214,7 @@ def _living(data: bytes, dead_pid: int | None) -> tuple[RollEntry, ...]:
     lines = [json.loads(line) for line in data.splitlines(keepends=True) if line[-1:] == b"\n"]
     writer, changes = lines[0], lines[1:]
     if writer.get("v") != VERSION:
-        raise ValueError(f"it is not of version {VERSION}")
+        raise ValueError(f"unsupported file version, expected {VERSION}")
     if dead_pid is not None:
         if writer["pid"] != dead_pid:
             raise PidTableReplacedError

@@ -117,7 +117,9 @@ def open_cursor(directory: str) -> int:
     info = os.fstat(fd)
     if not stat.S_ISREG(info.st_mode) or info.st_uid != owner:
         os.close(fd)
-        raise PermissionError(errno.EPERM, "not a regular file of the agent's user", CURSOR_NAME)
+        raise PermissionError(
+            errno.EPERM, "not a regular file owned by the agent's user", CURSOR_NAME
+        )
     return fd
 
 
@@ -190,7 +192,9 @@ def _workshop(parent: str) -> Iterator[int]:
         with _entered(path) as made:
             try:
                 if os.fstat(made).st_uid != os.geteuid():
-                    raise PermissionError(errno.EPERM, "another user has replaced it", path)
+                    raise PermissionError(
+                        errno.EPERM, "another user has replaced the directory", path
+                    )
                 yield made
             finally:
                 with contextlib.suppress(FileNotFoundError):
@@ -212,7 +216,7 @@ def _of_user(directory: str, uid: int) -> Iterator[int]:
                 os.fchown(made, uid, -1)
     with _entered(directory) as place:
         if os.fstat(place).st_uid != uid:
-            raise PermissionError(errno.EPERM, "another user has replaced it", directory)
+            raise PermissionError(errno.EPERM, "another user has replaced the directory", directory)
         yield place
 
 

@@ -91,7 +91,9 @@ def other_owner(directory: str, instance: Instance) -> tuple[str, str] | None:
     if is_same or all(map(_is_gone, owner.conf)):
         return None
     record = os.path.join(directory, OWNER_NAME)
-    return problem, f"{SEPARATE_DIRECTORIES}, or remove {record} if this one replaces it"
+    return problem, (
+        f"{SEPARATE_DIRECTORIES}, or remove {record} if this supervisord replaces the other one"
+    )
 
 
 def _is_gone(path: str) -> bool:

@@ -304,10 +304,10 @@ class WitnessPort:
         except OSError as error:
             if self._is_inherited:
                 return
-            problem = f"the witness of supervisord cannot listen on port {self._port}: "
+            problem = f"cannot listen for liveness probes on port {self._port}: "
             problem += str(error.strerror or error)
             if problem != self.problem:
-                self.reporter.say("warn", f"{problem}; it tries again every 5 s")
+                self.reporter.say("warn", f"{problem}; retrying every 5 s")
             self.problem = problem
             return
         self.problem = ""

@@ -76,7 +76,7 @@ class SupvisorsControllerPlugin(ControllerPluginBase):  # type: ignore[misc]  # 
     def _lines(self, command: Command, about: str, params: list[object], result: Any) -> Lines:
         if command.done and result is True:
             waits = dict(zip(command.params.split(), params, strict=True)).get("wait", True)
-            done = command.done if waits else f"to be {command.done}"
+            done = command.done if waits else f"will be {command.done}"
             return [f"{about}: {done}" if about else done]
         if command.lines is None:
             return tree(result)
@@ -86,8 +86,8 @@ class SupvisorsControllerPlugin(ControllerPluginBase):  # type: ignore[misc]  # 
         text = fault.faultString
         if text == "UNKNOWN_METHOD":
             text = (
-                f"this supervisord does not know supvisors.{method}: add [rpcinterface:supvisors] "
-                "to its configuration, or restart it after an upgrade"
+                f"this supervisord has no method supvisors.{method}: add [rpcinterface:supvisors] "
+                "to its configuration, or restart it if you have upgraded Supvisors"
             )
         if fault.faultCode == Faults.SUCCESS:  # the command was applied, but not saved
             self._say(f"{about}: WARNING ({text.removeprefix('SUCCESS: ')})")
@@ -144,5 +144,7 @@ def make_supvisors_controller_plugin(controller: Any, **options: str) -> Supviso
         if isinstance(plugin, DefaultControllerPlugin):
             _tell_disabled(plugin)
     for name in sorted(options):
-        controller.output(f"supvisors: nobody reads '{name}' of [ctlplugin:supvisors]: remove it")
+        controller.output(
+            f"supvisors: the unknown option '{name}' in [ctlplugin:supvisors] is ignored: remove it"
+        )
     return SupvisorsControllerPlugin(controller)

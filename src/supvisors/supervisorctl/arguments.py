@@ -94,10 +94,10 @@ def _read_flags(names: list[str], line: str) -> tuple[dict[str, object], str]:
         line = rest[0] if rest else ""
         key, equals, text = word.partition("=")
         if key not in by_key:
-            raise UsageError(f"there is no {key}")
+            raise UsageError(f"unknown option {key}")
         flag = FLAGS[by_key[key]]
         if bool(equals) != (flag.read is not None):
-            raise UsageError(f"write {flag.usage}, not {word}")
+            raise UsageError(f"invalid option {word}; use {flag.usage}")
         try:
             values[by_key[key]] = flag.read(text) if flag.read is not None else not flag.value
         except ValueError as error:
@@ -116,5 +116,5 @@ def _read_words(names: list[str], line: str) -> dict[str, object]:
         values[name] = READ[name](word) if name in READ else word
         line = words[1] if len(words) > 1 else ""
     if line:
-        raise UsageError(f"'{line}' is too much")
+        raise UsageError(f"unexpected argument '{line}'")
     return values

@@ -38,25 +38,31 @@ class Command:
 
 
 COMMANDS = {
-    "sversion": Command("get_api_version", "Show the version of the commands."),
-    "sstate": Command("get_supvisors_state", "Show the state of Supvisors.", lines=rendering.state),
-    "smaster": Command("get_master_address", "Show which address is the master."),
-    "sstatus": Command("get_status", "Show all that is known.", lines=rendering.status),
+    "sversion": Command("get_api_version", "Show the version of the Supvisors API."),
+    "sstate": Command(
+        "get_supvisors_state", "Show the state of the cluster.", lines=rendering.state
+    ),
+    "smaster": Command("get_master_address", "Show which host is the master."),
+    "sstatus": Command(
+        "get_status",
+        "Show the state of all hosts, applications and processes.",
+        lines=rendering.status,
+    ),
     "saddresses": Command(
         "get_all_addresses_info",
-        "Show addresses.",
+        "Show the state of all hosts, or of the named hosts.",
         lines=rendering.addresses,
         one="get_address_info",
     ),
     "sapplications": Command(
         "get_all_applications_info",
-        "Show applications.",
+        "Show the state of all applications, or of the named applications.",
         lines=rendering.applications,
         one="get_application_info",
     ),
     "sprocesses": Command(
         "get_all_process_info",
-        "Show processes, and where they are.",
+        "Show the state of all or the named processes, and the hosts that run them.",
         lines=rendering.processes,
         one="get_process_info",
     ),
@@ -66,27 +72,29 @@ COMMANDS = {
     "sprocess_rules": Command("get_process_rules", "Show the rules of a process.", "namespec"),
     "sprocess_facts": Command(
         "get_process_facts",
-        "Show how a process ended, and how often it was restarted, on each address.",
+        "Show the last exit and the restart count of a process on each host.",
         "namespec",
     ),
-    "sstrategies": Command("get_strategies", "Show the strategies."),
-    "sconflicts": Command("get_conflicts", "Show what runs more often than its rule wants."),
-    "splans": Command("get_plans", "Show what is being started and stopped."),
-    "shistory": Command("get_history", "Show what happened to the system, and why.", "seconds"),
-    "swhy": Command("why", "Show why a process is where it is.", "namespec"),
+    "sstrategies": Command("get_strategies", "Show the active and the available strategies."),
+    "sconflicts": Command(
+        "get_conflicts", "Show processes that run on more hosts than their rules allow."
+    ),
+    "splans": Command("get_plans", "Show the starts and stops in progress."),
+    "shistory": Command("get_history", "Show the history of the cluster, with causes.", "seconds"),
+    "swhy": Command("why", "Explain the state and the placement of a process.", "namespec"),
     "stail": Command(
         "tail_process",
-        "Show the end of what a process wrote to stdout or stderr, on whatever address.",
+        "Show the end of the stdout or stderr log of a process on any host.",
         "namespec where channel bytes",
         lines=rendering.text,
     ),
     "soutput": Command(
         "read_output",
-        "Show what a process wrote from an offset on.",
+        "Show the log of a process, starting at a byte offset.",
         "namespec where channel offset bytes file",
     ),
-    "sboard": Command("get_board", "Show master, plans, conflicts and warnings."),
-    "swarnings": Command("get_warnings", "Show what an operator should look at."),
+    "sboard": Command("get_board", "Show the master, plans, conflicts and warnings."),
+    "swarnings": Command("get_warnings", "Show the current warnings."),
     "splan_start": Command("plan_start", "Show what a start would do.", "name strategy"),
     "splan_stop": Command("plan_stop", "Show what a stop would do.", "name"),
     "splan_restart": Command("plan_restart", "Show what a restart would do.", "name strategy"),
@@ -94,31 +102,37 @@ COMMANDS = {
         "plan_rolling_restart", "Show what a rolling restart would do.", "namespec at_a_time"
     ),
     "splan_conciliate": Command(
-        "plan_conciliate", "Show what a conciliation would do.", "conciliation_strategy"
+        "plan_conciliate", "Show what resolving the conflicts would do.", "conciliation_strategy"
     ),
-    "splan_drain": Command("plan_drain", "Show what a drain would do.", "address"),
-    "splan_loss": Command("plan_loss", "Show what would follow the loss of a host.", "address"),
-    "shost_stats": Command("get_host_statistics", "Show the use of a host.", "address"),
+    "splan_drain": Command("plan_drain", "Show what draining a host would do.", "address"),
+    "splan_loss": Command("plan_loss", "Show what would happen if a host were lost.", "address"),
+    "shost_stats": Command("get_host_statistics", "Show the resource usage of a host.", "address"),
     "sprocess_stats": Command(
-        "get_process_statistics", "Show CPU and memory of the processes of a host.", "address"
+        "get_process_statistics",
+        "Show the CPU and memory usage of each process on a host.",
+        "address",
     ),
     "sstats_history": Command(
-        "get_statistics_history", "Show ten minutes of statistics.", "address process"
+        "get_statistics_history",
+        "Show the resource usage of the last ten minutes.",
+        "address process",
     ),
     "sversions": Command(
-        "get_versions", "Show what is installed on a host, and what runs.", "address"
+        "get_versions", "Show the installed and the running versions on a host.", "address"
     ),
     "scheck": Command("check_configuration", "Check the configuration of a host.", "address"),
     "sreread": Command(
         "reread_configuration", "Show what an update would do on a host.", "address"
     ),
     "supdate": Command(
-        "update_groups", "Begin the update that sreread has shown.", "address digest"
+        "update_groups", "Start the update that sreread previewed.", "address digest"
     ),
-    "supdate_progress": Command("get_update", "Show how far the update of a host is.", "address"),
+    "supdate_progress": Command(
+        "get_update", "Show the progress of the last update on a host.", "address"
+    ),
     "shooks": Command("get_hooks", "Show the hooks of this host."),
     "stest_hook": Command("test_hook", "Send a test message through a hook.", "hook", "delivered"),
-    "spage": Command("open_session", "Show a link that signs a browser in.", "role user"),
+    "spage": Command("open_session", "Print a one-time sign-in link for the web UI.", "role user"),
     "sstart_application": Command(
         "start_application", "Start an application.", "strategy application wait", "started"
     ),
@@ -133,13 +147,13 @@ COMMANDS = {
     ),
     "sstart_process": Command(
         "start_process",
-        "Start a process where its rules and the strategy say.",
+        "Start a process on a host chosen by its rules and the strategy.",
         "strategy namespec arguments wait",
         "started",
     ),
     "sstart_args": Command(
         "start_args",
-        "Start a process of this address, with arguments added to its command line.",
+        "Start a process on this host, with extra command-line arguments.",
         "namespec arguments wait",
         "started",
     ),
@@ -148,47 +162,57 @@ COMMANDS = {
     ),
     "srestart_process": Command(
         "restart_process",
-        "Stop a process wherever it runs, and start it.",
+        "Stop a process wherever it runs, then start it again.",
         "strategy namespec arguments wait",
         "restarted",
     ),
     "srolling_restart": Command(
         "rolling_restart",
-        "Restart processes some at a time, until all are done or one fails.",
+        "Restart processes in batches, stopping at the first failure.",
         "namespec at_a_time wait",
         "restarted",
     ),
     "sconciliate": Command(
-        "conciliate", "Resolve the conflicts.", "conciliation_strategy", "conciliation begins"
+        "conciliate",
+        "Resolve all conflicts with a conciliation strategy.",
+        "conciliation_strategy",
+        "conciliation started",
     ),
-    "senable": Command("enable", "Let a process be started again.", "namespec", "enabled"),
+    "senable": Command("enable", "Allow a process to be started again.", "namespec", "enabled"),
     "sdisable": Command(
-        "disable", "Let nobody start a process until it is enabled.", "namespec", "disabled"
+        "disable",
+        "Prevent a process from being started until it is enabled.",
+        "namespec",
+        "disabled",
     ),
     "sdrain": Command(
-        "drain", "Move the programs of an address elsewhere.", "address wait", "drained"
+        "drain", "Move the managed programs of a host to other hosts.", "address wait", "drained"
     ),
-    "sundrain": Command("undrain", "End the drain of an address.", "address", "undrained"),
+    "sundrain": Command(
+        "undrain", "Allow programs to start on a drained host again.", "address", "undrained"
+    ),
     "sadd_address": Command(
-        "add_address", "Add an address to the site.", "address host port key", "added"
+        "add_address", "Add a host to the cluster.", "address host port key", "added"
     ),
     "sremove_address": Command(
-        "remove_address", "Take an address out of the site.", "address", "removed"
+        "remove_address", "Remove a host from the cluster.", "address", "removed"
     ),
-    "sinvite": Command("invite", "Show a line by which a new host joins the site.", "minutes"),
-    "sfence": Command("fence", "Isolate an address.", "address", "fenced"),
-    "sunfence": Command("unfence", "Let an address come back.", "address", "unfenced"),
-    "sabsent": Command("absent", "Say that an address is switched off.", "address", "absent"),
-    "sreload_rules": Command("reload_rules", "Read the rules file anew.", done="rules reloaded"),
+    "sinvite": Command("invite", "Print an invitation for one new host.", "minutes"),
+    "sfence": Command("fence", "Isolate a host from the cluster.", "address", "fenced"),
+    "sunfence": Command("unfence", "Allow a fenced host to rejoin.", "address", "unfenced"),
+    "sabsent": Command("absent", "Declare that a host is switched off.", "address", "absent"),
+    "sreload_rules": Command(
+        "reload_rules", "Reload the rules file on all hosts.", done="rules reloaded"
+    ),
     "srestart": Command(
         "restart",
-        "Stop everything in order, and restart every supervisord.",
+        "Stop all applications in stop order, then restart every supervisord.",
         done="restarting",
         asks="Really restart every supervisord y/N? ",
     ),
     "sshutdown": Command(
         "shutdown",
-        "Stop everything in order, and shut every supervisord down.",
+        "Stop all applications in stop order, then shut down every supervisord.",
         done="shutting down",
         asks="Really shut every supervisord down y/N? ",
     ),

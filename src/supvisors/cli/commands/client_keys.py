@@ -19,21 +19,24 @@ from supvisors.keys import KeyKind, make_pair_file, public_of_file
 
 client = typer.Typer(add_completion=False, rich_markup_mode=None, invoke_without_command=True)
 
-NameArgument = Annotated[str, typer.Argument(metavar="NAME", help="What the client is called.")]
+NameArgument = Annotated[
+    str, typer.Argument(metavar="NAME", help="A name that identifies the client.")
+]
 
 
 @client.callback()
 def _client(ctx: typer.Context) -> None:
-    """Say by their keys which clients on other hosts may hear the events.
+    """Manage the keys of event clients that run on other hosts.
 
     \b
-      supvisors keys client make FILE      where the client runs: make its pair of keys
-      supvisors keys client show FILE      there: print the public one again
-      supvisors keys client add NAME KEY   here: let it in, by the public key
-      supvisors keys client list           see who may come in
+      supvisors keys client make FILE      on the client: create its key pair
+      supvisors keys client show FILE      on the client: print its public key
+      supvisors keys client add NAME KEY   on this host: authorize the client
+      supvisors keys client list           on this host: list authorized clients
 
-    It needs the option event_host, and the key of this host, which 'supvisors keys show' prints.
-    A client's key opens no other door: with it nobody joins the system.
+    This host must have the event_host option set and a key of its own. The client also needs this
+    host's public key, which 'supvisors keys show' prints. A client key only allows receiving
+    events; it cannot be used to join the cluster.
     """
     if ctx.invoked_subcommand is None:
         print(ctx.get_help())
@@ -42,10 +45,10 @@ def _client(ctx: typer.Context) -> None:
 @client.command("make")
 def make(
     file: Annotated[
-        str, typer.Argument(metavar="FILE", help="For the secret key; must not exist.")
+        str, typer.Argument(metavar="FILE", help="New file to store the secret key in.")
     ],
 ) -> None:
-    """Make the pair of keys of a client. The public one is printed."""
+    """Create a key pair for a client, and print the public key."""
     with as_command_error():
         print(make_pair_file(file))
 
@@ -53,10 +56,10 @@ def make(
 @client.command("show")
 def show(
     file: Annotated[
-        str, typer.Argument(metavar="FILE", help="What 'supvisors keys client make' wrote.")
+        str, typer.Argument(metavar="FILE", help="A file created by 'supvisors keys client make'.")
     ],
 ) -> None:
-    """Print the public key that belongs to the secret one in a file."""
+    """Print the public key that matches the secret key in FILE."""
     with as_command_error():
         print(public_of_file(file))
 
@@ -65,27 +68,32 @@ def show(
 def add(
     name: NameArgument,
     key: Annotated[
-        str, typer.Argument(metavar="KEY", help="What 'supvisors keys client make' printed.")
+        str,
+        typer.Argument(
+            metavar="KEY", help="The public key printed by 'supvisors keys client make'."
+        ),
     ],
     conf: ConfOption = None,
     replace: Annotated[
         bool, typer.Option("--replace", help="Replace the key if the client already has one.")
     ] = False,
 ) -> None:
-    """Let a client in, by its public key.
+    """Add the public key of a client, allowing it to receive events.
 
-    Write the key between single quotes, since it has characters that a shell would read.
+    Put the key in single quotes, because it contains characters that are special to the shell.
     """
     site = site_of(conf)
     with site.open(makes=True) as store:
         store.add(name, key, KeyKind.CLIENT, replace=replace)
     if site.settings.event_host is None:
-        tell("event_host is not set, so no client comes in from another host before it is")
+        tell(
+            "the key is stored, but clients on other hosts cannot connect until you set event_host"
+        )
 
 
 @client.command("remove")
 def remove(name: NameArgument, conf: ConfOption = None) -> None:
-    """Shut a client out: it is cut off, from now on."""
+    """Remove the key of a client, and disconnect the client."""
     site = site_of(conf)
     with site.open() as store:
         store.remove(name, KeyKind.CLIENT)
@@ -96,7 +104,7 @@ def list_keys(
     conf: ConfOption = None,
     as_json: Annotated[bool, typer.Option("--json", help="Print one JSON object.")] = False,
 ) -> None:
-    """Show which clients have a key."""
+    """List the authorized clients and their public keys."""
     site = site_of(conf)
     with site.open() as store:
         held = store.others(KeyKind.CLIENT)

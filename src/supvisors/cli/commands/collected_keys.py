@@ -81,12 +81,12 @@ def read_key_file(file: str, known_names: Collection[str], hint: str) -> KeyFile
     try:
         data = sys.stdin.buffer.read() if file == "-" else Path(file).read_bytes()
     except OSError as error:
-        raise CommandError(f"{label} cannot be read: {error.strerror}", hint) from error
+        raise CommandError(f"cannot read {label}: {error.strerror}", hint) from error
     # Split only where awk does. With splitlines(), a host could begin an unprefixed line with "\r".
     texts = enumerate(data.decode(errors="replace").split("\n"), 1)
     rows = {f"{label}, line {number}": text.strip() for number, text in texts if text.strip()}
     if not rows:
-        raise CommandError(f"{label} has no key", hint)
+        raise CommandError(f"{label} contains no keys", hint)
     if any(text.startswith(_PREFIX) for text in rows.values()):
         return KeyFile([_bound_line(where, text, hint) for where, text in rows.items()], True)
     lines = [_line(where, text, hint) for where, text in rows.items()]

@@ -30,15 +30,17 @@ hooks = typer.Typer(add_completion=False, rich_markup_mode=None, invoke_without_
 
 
 def page(
-    role: Annotated[Role, typer.Option(help="The rights of the session.")] = Role.OPERATE,
-    no_browser: Annotated[bool, typer.Option("--no-browser", help="Only print the link.")] = False,
+    role: Annotated[Role, typer.Option(help="Role of the browser session.")] = Role.OPERATE,
+    no_browser: Annotated[
+        bool, typer.Option("--no-browser", help="Print the link without opening a browser.")
+    ] = False,
     as_json: JsonOption = False,
     conf: ConfOption = None,
 ) -> None:
     """Open the web UI in a browser and sign in.
 
-    The link works once, within a minute. It needs no password: a user that may open supervisord's
-    unix socket may give any order anyway.
+    The sign-in link can be used once and expires after a minute. No password is needed, because a
+    user who can open supervisord's unix socket can already run every command.
     """
     link = server.call(conf, "open_session", role.value, user_name())
     confirm("open_session", link, link, as_json)
@@ -65,7 +67,7 @@ def open_link(link: str) -> None:
         make_directory(str(file.parent))
         write_file(str(file), redirect.encode())
     except OSError as error:
-        complain(f"{file} cannot be written ({error.strerror}): open the link yourself")
+        complain(f"cannot write {file} ({error.strerror}): open the link in a browser yourself")
         return
     if not webbrowser.open(file.as_uri()):
         complain("no browser was found: open the link yourself")
@@ -80,7 +82,7 @@ def _hooks(ctx: typer.Context) -> None:
 
 @hooks.command("list")
 def list_hooks(as_json: JsonOption = False, conf: ConfOption = None) -> None:
-    """Show each hook with its counts, and why it fails."""
+    """List the hooks with their delivery counts and their last error."""
     found = server.call(conf, "get_hooks")
     keys = ("target", "waiting", "sent", "failed", "dropped", "problem")
     rows = ((h["name"], ", ".join(h["on"]), *(str(h[key]) for key in keys)) for h in found)
@@ -90,7 +92,7 @@ def list_hooks(as_json: JsonOption = False, conf: ConfOption = None) -> None:
         elif found:
             print_table(open_console(), ("HOOK", "ON", *map(str.upper, keys)), rows, is_first=True)
         else:
-            print("no hooks: add a section [supvisors_hook:NAME], then run 'supervisorctl update'")
+            print("no hooks: add a [supvisors_hook:NAME] section, then run 'supervisorctl update'")
 
 
 @hooks.command("test")
@@ -99,6 +101,6 @@ def try_hook(
     as_json: JsonOption = False,
     conf: ConfOption = None,
 ) -> None:
-    """Have the door send a test message, and show whether it was taken."""
+    """Send a test message through a hook, and report whether it was delivered."""
     done = server.ask(server.find_server(conf), "test_hook", name, timeout_s=server.WAIT_TIMEOUT_S)
-    confirm("test_hook", done, f"the hook {name} has delivered a test message", as_json)
+    confirm("test_hook", done, f"the hook {name} delivered a test message", as_json)

@@ -36,10 +36,10 @@ _AGAIN = collect_hint("supvisors keys export")
 def export(
     conf: ConfOption = None,
     every: Annotated[
-        bool, typer.Option("--all", help="Print also the keys of others that are held here.")
+        bool, typer.Option("--all", help="Also print the stored keys of the other hosts.")
     ] = False,
 ) -> None:
-    """Print the name and the public key of this host, as 'keys import' reads them."""
+    """Print this host's name and public key in the format of 'keys import'."""
     site = site_of(conf)
     with site.open() as store:
         change = KeyRotation(store)
@@ -51,14 +51,18 @@ def export(
 
 def take(
     file: Annotated[
-        str, typer.Argument(metavar="FILE", help="Lines of 'supvisors keys export'; - for stdin.")
+        str,
+        typer.Argument(
+            metavar="FILE",
+            help="Collected output of 'supvisors keys export', or - for standard input.",
+        ),
     ],
     conf: ConfOption = None,
     replace: Annotated[
         bool, typer.Option("--replace", help="Accept a new key for a host that already has one.")
     ] = False,
 ) -> None:
-    """Import the public keys of other hosts. The same file serves for every host.
+    """Import the public keys of other hosts. Every host can import the same file.
 
     Collect the file so that each line records which host printed it. A host can then only supply
     its own key:
@@ -66,7 +70,7 @@ def take(
     \b
       for host in $HOSTS; do
         ssh $host supvisors keys export | awk -v host=$host '{print "from=" host, $0}'
-      done > site.keys
+      done > cluster.keys
 
     A file without these prefixes can add missing keys, but cannot change known ones. Hosts that the
     file does not name keep their keys. If the file has an error, nothing is imported.
@@ -82,13 +86,16 @@ def take(
             for key in set(line) - set(held.get(name, ())):
                 store.check(name, key)
         news = [name for name, line in allowed.items() if _take(store, name, line, held.get(name))]
-    tell(f"{len(news)} of {len(keys)} keys are new here: {', '.join(news) or 'none'}")
+    tell(f"imported {len(news)} new keys out of {len(keys)}: {', '.join(news) or 'none'}")
     if news and not collected.is_bound:
         tell(f"warning: {UNBOUND_WARNING}; {_AGAIN}")
     known = {site.settings.local.name, *held, *keys}
     lacking = [name for name in site.names if name not in known]
     if lacking:
-        tell(f"still without a key: {', '.join(lacking)}; run 'supvisors keys export' there")
+        tell(
+            f"no key yet for {', '.join(lacking)}; run 'supvisors keys export' on those hosts and "
+            "import the output"
+        )
 
 
 def _held(store: KeyStore) -> dict[str, Line]:
@@ -154,21 +161,23 @@ def _checked(site: KeyTarget, file: str, collected: KeyFile) -> dict[str, Line]:
     for line in collected.lines:
         where, name, line_keys = line.where, line.name, line.value.split()
         if len(line_keys) not in (1, 2):
-            problem = f"{len(line_keys) + 1} words, not an address and its key"
+            problem = f"expected a host name and its key, but found {len(line_keys) + 1} fields"
             raise CommandError(f"{where}: {problem}", _AGAIN)
         try:
             its_keys = tuple(map(read_key, line_keys))
         except ValueError as error:
             raise CommandError(f"{where}: {error}", _AGAIN) from None
         if keys.setdefault(name, its_keys) != its_keys:
-            raise CommandError(f"{where}: {name} has another key further up", _AGAIN)
+            raise CommandError(f"{where}: an earlier line gives a different key for {name}", _AGAIN)
         twins = [o for o, its in keys.items() if o != name and set(its) & set(its_keys)]
         if twins:
-            raise CommandError(f"{where}: this is the key of {twins[0]} too", _AGAIN)
+            raise CommandError(f"{where}: the same key is also listed for {twins[0]}", _AGAIN)
     local = site.settings.local.name
     own = keys.pop(local, None)
     with site.open() as store:
         is_other = own is not None and store.has_own() and store.public() not in own
     if is_other:
-        raise CommandError(f"{file} has another key of {local} than this host", _AGAIN)
+        raise CommandError(
+            f"the key that {file} lists for this host ({local}) is not this host's key", _AGAIN
+        )
     return keys

@@ -31,7 +31,7 @@ keys.command("nats")(nats)
 keys.command("rotate")(rotate)
 
 AddressArgument = Annotated[
-    str, typer.Argument(metavar="ADDRESS", help="Its name, as address_list has it.")
+    str, typer.Argument(metavar="ADDRESS", help="Name of the host, as in address_list.")
 ]
 JsonOption = Annotated[bool, typer.Option("--json", help="Print one JSON object.")]
 
@@ -40,21 +40,23 @@ JsonOption = Annotated[bool, typer.Option("--json", help="Print one JSON object.
 def _keys(ctx: typer.Context) -> None:
     """Manage the keys that authenticate hosts and event clients.
 
-    Agents that are not all on loopback know each other by keys. Each host makes its own, once,
-    and is told the keys of the others:
+    Agents authenticate each other with keys, unless they all run on loopback addresses. Each host
+    creates its own key once, and needs the public keys of all other hosts:
 
     \b
-      supvisors keys init             on each host: make its key
-      supvisors keys show             on each host: print it, to be told to the others
-      supvisors keys add ADDRESS KEY  on each host, for each other one
-      supvisors keys list             see who lacks one
+      supvisors keys init             on each host: create its key
+      supvisors keys show             on each host: print its public key
+      supvisors keys add ADDRESS KEY  on each host: add every other host's key
+      supvisors keys list             show which keys are still missing
 
     For many hosts, collect the keys in one file: see 'supvisors keys import --help'.
 
-    A key of another host acts at once, as does its removal. The first own key acts when the
-    agent starts again; 'supvisors keys rotate' gives a host another one later. Keys lie in the
-    directory keys of state_dir. Clients on other hosts that hear events have keys of their own:
-    see 'supvisors keys client'. For a site on NATS servers see 'supvisors keys nats'.
+    Adding or removing another host's key takes effect immediately. After 'init', restart the
+    agent. To replace a host's key later, use 'supvisors keys rotate'. Keys are stored in the keys
+    subdirectory of state_dir.
+
+    Event clients on other hosts have their own keys: see 'supvisors keys client'. For a cluster in
+    NATS mode, see 'supvisors keys nats'.
     """
     if ctx.invoked_subcommand is None:
         print(ctx.get_help())
@@ -62,12 +64,12 @@ def _keys(ctx: typer.Context) -> None:
 
 @keys.command("init")
 def init(conf: ConfOption = None) -> None:
-    """Make the key of this host. An existing one is never overwritten."""
+    """Create the key of this host. An existing key is never overwritten."""
     site = site_of(conf)
     with site.open(makes=True) as store:
         public = store.init()
-    tell(f"made {site.store.own_path}; start the agent again: supervisorctl restart supvisors")
-    tell(f"on each other host: supvisors keys add {site.settings.local.name} '{public}'")
+    tell(f"created {site.store.own_path}; to use the key, run: supervisorctl restart supvisors")
+    tell(f"on each other host, run: supvisors keys add {site.settings.local.name} '{public}'")
 
 
 @keys.command("show")
@@ -85,7 +87,11 @@ def add(
     key: Annotated[
         str,
         typer.Argument(
-            metavar="KEY", help="What 'supvisors keys show' prints there; - to read it from stdin."
+            metavar="KEY",
+            help=(
+                "The output of 'supvisors keys show' on that host, or - to read it from "
+                "standard input."
+            ),
         ),
     ],
     conf: ConfOption = None,
@@ -93,24 +99,27 @@ def add(
         bool, typer.Option("--replace", help="Replace the key if the host already has one.")
     ] = False,
 ) -> None:
-    """Let an address in, by its public key.
+    """Add the public key of another host, allowing it to connect.
 
-    Write the key between single quotes, since it has characters that a shell would read.
+    Put the key in single quotes, because it contains characters that are special to the shell.
     """
     site = site_of(conf)
     key = sys.stdin.read() if key == "-" else key
     if address == site.settings.local.name:
-        cure = "add it on the other hosts; 'supvisors keys init' has made it here"
+        cure = "a host does not need its own public key; run this command on the other hosts"
         raise CommandError(f"{address} is this host", cure)
     with site.open(makes=True) as store:
         store.add(address, key, replace=replace)
     if address not in site.names:
-        tell(f"{address} is not in address_list, so its key is not used before it is there")
+        tell(
+            f"{address} is not in address_list; its key is stored, but is not used until you add "
+            "the host"
+        )
 
 
 @keys.command("remove")
 def remove(address: AddressArgument, conf: ConfOption = None) -> None:
-    """Shut an address out: its key is not taken any more, from now on."""
+    """Remove the key of a host. The key is rejected immediately."""
     site = site_of(conf)
     with site.open() as store:
         store.remove(address)

@@ -41,36 +41,43 @@ def nats(
     file: Annotated[
         str | None,
         typer.Argument(
-            metavar="[FILE]", help="A line NAME KEY for each host; - or none for stdin."
+            metavar="[FILE]",
+            help="File with a line NAME KEY for each host. Defaults to standard input.",
         ),
     ] = None,
     conf: ConfOption = None,
     init: Annotated[
-        bool, typer.Option("--init", help="Make the credential of this host, and print its line.")
+        bool,
+        typer.Option(
+            "--init",
+            help="Create this host's credential if it is missing, and print its NAME KEY line.",
+        ),
     ] = False,
 ) -> None:
-    """Print the users of the site, for the configuration of its NATS servers.
+    """Generate the user accounts for the NATS server configuration.
 
-    Each host may then speak under its own name alone:
+    Each host gets a NATS user that can publish only under that host's name. Collect the public keys
+    of the hosts, and generate the file:
 
     \b
       for host in $HOSTS; do
         ssh $host supvisors keys nats --init | awk -v host=$host '{print "from=" host, $0}'
-      done >> site.nkeys
-      supvisors keys nats site.nkeys > users.new && mv users.new users.conf
+      done >> cluster.nkeys
+      supvisors keys nats cluster.nkeys > users.new && mv users.new users.conf
 
-    The servers include users.conf. The prefix from=HOST lets a host supply only its own key. Keep
-    site.nkeys and append to it: a changed key is then rejected until you delete the old line.
+    Include users.conf in the configuration of each NATS server. The prefix from=HOST ensures that a
+    host can supply only its own key. Keep cluster.nkeys and append to it: a changed key is then
+    rejected until you delete the old line.
 
-    The name in the certificate of a host may stand for its key. A host without a line is shut
-    out when the servers reload.
+    For a host that authenticates with a TLS certificate, give the name in the certificate instead
+    of a key. A host that is not listed loses access when the NATS servers reload.
     """
     if init and file is not None:
-        raise typer.BadParameter("--init reads no file")
+        raise typer.BadParameter("--init cannot be combined with FILE")
     path, settings = settings_in(conf)
     if not settings.servers:
-        cure = "write for example: cluster = nats://n1,nats://n2,nats://n3"
-        raise CommandError(f"{path}: [supvisors] names no NATS server", cure)
+        cure = "set the cluster option, for example: cluster = nats://n1,nats://n2,nats://n3"
+        raise CommandError(f"{path}: [supvisors] cluster lists no NATS servers", cure)
     if init:
         print(settings.local.name, _own_key(path, settings))
         return
@@ -81,20 +88,26 @@ def nats(
         tell(f"warning: {UNBOUND_WARNING}; {_AGAIN}")
     print(account(settings.cluster_name, users, settings.directors), end="")
     if lacking := [name for name in settings.directors if name not in users]:
-        tell(f"these directors have no line, and are shut out: {', '.join(lacking)}; {_AGAIN}")
+        tell(
+            "these directors have no key in the input, so the NATS servers will reject them: "
+            f"{', '.join(lacking)}; {_AGAIN}"
+        )
 
 
 def _own_key(conf: str, settings: Settings) -> str:
     """Return the public key of this host, whose seed is made unless it is there."""
     path = settings.cluster_credentials
     if path is None:
-        cure = "write for example: cluster_credentials = %(here)s/nats.nk"
-        raise CommandError(f"{conf}: [supvisors] has no cluster_credentials", cure)
+        cure = "set it to a file path, for example: cluster_credentials = %(here)s/nats.nk"
+        raise CommandError(f"{conf}: [supvisors] cluster_credentials is not set", cure)
     owner = owner_of(settings) if settings.user is not None else None
     try:
         if not os.path.lexists(path):
             _write(path, new_seed(), owner)
-            tell(f"made {path}; give the line of each host to 'supvisors keys nats'")
+            tell(
+                f"created {path}; collect the line that each host prints, and pass them to "
+                "'supvisors keys nats'"
+            )
         with acting_as(owner):
             found = SEED.search(read_whole(os.path.realpath(path), FILE_BYTES_MAX))
         return public_nkey(found[0].strip() if found else b"")
@@ -102,11 +115,16 @@ def _own_key(conf: str, settings: Settings) -> str:
         problem = "creating or reading a NATS key requires nkeys, which is not installed"
         raise CommandError(problem, extra_hint("nats")) from error
     except ValueError as error:
-        cure = "it is never overwritten, so remove it or name another file"
-        raise CommandError(f"{path} has no nkey seed of a user", cure) from error
+        cure = (
+            "the file is never overwritten, so remove it or set cluster_credentials to another path"
+        )
+        raise CommandError(f"{path} does not contain an nkey user seed", cure) from error
     except OSError as error:
-        cure = "name a file in a directory that is there, and that the agent's user may read"
-        raise CommandError(f"{path} cannot be made or read ({error.strerror})", cure) from error
+        cure = (
+            "set cluster_credentials to a file in an existing directory that the agent's user "
+            "can read"
+        )
+        raise CommandError(f"cannot create or read {path} ({error.strerror})", cure) from error
 
 
 def _write(path: str, seed: bytes, owner: Owner | None) -> None:
@@ -139,19 +157,26 @@ def _users(collected: KeyFile) -> dict[str, str]:
         if problem := _problem(name, user):
             raise CommandError(f"{line.where}: {problem}", _AGAIN)
         if users.setdefault(name, user) != user:
-            fix = f"if you recreated the credential of {name}, delete its old lines; else {_AGAIN}"
-            raise CommandError(f"{line.where}: {name} has another key further up", fix)
+            fix = (
+                f"if you recreated the credential of {name}, delete its old lines; otherwise "
+                f"{_AGAIN}"
+            )
+            raise CommandError(
+                f"{line.where}: an earlier line gives a different key for {name}", fix
+            )
         if names.setdefault(user, name) != name:
-            raise CommandError(f"{line.where}: this is the key of {names[user]} too", _AGAIN)
+            raise CommandError(
+                f"{line.where}: the same key is also listed for {names[user]}", _AGAIN
+            )
     return users
 
 
 def _problem(name: str, user: str) -> str:
     """Return what is wrong with one line, without its words: they may be a secret."""
     if any(SEED.search(word.encode(errors="replace")) for word in (name, *user.split())):
-        return "this is a secret seed, which should not leave its host"
+        return "the line contains a secret seed, which must stay on its host"
     if not is_name(name) or not user or not user.isprintable():
-        return "this is not the name of an address and its key"
+        return "expected a host name followed by its key"
     if _KEY_LIKE.match(user) and not is_nkey(user):
-        return "this key is cut or mistyped"
+        return "the key is truncated or mistyped"
     return ""

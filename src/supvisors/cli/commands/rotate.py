@@ -18,10 +18,10 @@ from supvisors.cli.remote.key_probe import KeyProbeResult, KeyProbeTarget, ask
 from supvisors.keys.change import KeyRotation
 
 _WORDS = {
-    KeyProbeResult.KNOWS: "knows the new key",
-    KeyProbeResult.REFUSES: "does not know the new key",
-    KeyProbeResult.SILENT: "does not answer",
-    KeyProbeResult.STRANGER: "has no key here, so it cannot be asked",
+    KeyProbeResult.KNOWS: "accepts the new key",
+    KeyProbeResult.REFUSES: "does not accept the new key yet",
+    KeyProbeResult.SILENT: "does not respond",
+    KeyProbeResult.STRANGER: "cannot be checked, because its key is not stored on this host",
 }
 _HAND_ON = (
     "distribute the new key: collect the keys as 'supvisors keys import --help' shows, and import "
@@ -31,38 +31,48 @@ _HAND_ON = (
 
 def rotate(
     make: Annotated[
-        bool, typer.Option("--make", help="Only make the new key, if there is none yet.")
+        bool, typer.Option("--make", help="Only create the new key, unless one is already pending.")
     ] = False,
     without: Annotated[
         list[str] | None,
         typer.Option(
-            metavar="ADDRESS", help="Do not wait for this one, which loses this host. Repeatable."
+            metavar="ADDRESS",
+            help=(
+                "Switch even if this host does not accept the new key, which disconnects it "
+                "from the local host. Can be repeated."
+            ),
         ),
     ] = None,
     conf: ConfOption = None,
 ) -> int:
-    """Give this host another key, while its agent runs.
+    """Replace the key of this host without stopping its agent.
 
     \b
-      supvisors keys rotate                 here: make the new key
+      supvisors keys rotate                 on this host: create the new key
       supvisors keys import --replace FILE  on each other host: accept both keys
-      supvisors keys rotate                 here: use the new one
+      supvisors keys rotate                 on this host: switch to the new key
 
     'supvisors keys import --help' shows how to collect FILE.
 
-    The old key is in force until all others know the new one; hosts that do not are named. It may
-    be interrupted at any time, and done on many hosts at once.
+    The old key stays active until all other hosts accept the new one, and the command lists the
+    hosts that do not. You can interrupt a rotation at any time, and rotate many hosts at once.
 
-    It ends with 0 when the new key is in force, or made with --make, else with 1.
+    The exit status is 0 if the new key is active (or, with --make, has been created), and 1
+    otherwise.
     """
     site = site_of(conf)
     unknown = sorted(set(without or ()) - set(site.names))
     if unknown:
-        raise CommandError(f"{', '.join(unknown)}: not in address_list", "correct --without")
+        raise CommandError(
+            f"not in address_list: {', '.join(unknown)}", "correct the host name given to --without"
+        )
     with site.open() as store:
         change = KeyRotation(store)
         if change.begin():
-            tell("made a new key; the old one stays in force until all others know the new one")
+            tell(
+                "created a new key; the old key stays active until all other hosts accept the "
+                "new one"
+            )
             if not make and _peers(site):
                 tell(_HAND_ON)
                 return FAILURE
@@ -79,13 +89,16 @@ def rotate(
         return FAILURE
     with site.open() as store:
         KeyRotation(store).finish()
-    tell("the new key is in force; a running agent takes it within a second or two")
+    tell("the new key is now active; a running agent switches to it within a second or two")
     if lacking:
-        tell(f"{', '.join(lacking)}: without this host, until 'supvisors keys import' there")
+        tell(
+            f"{', '.join(lacking)} cannot connect to this host until you import the new key there "
+            "with 'supvisors keys import'"
+        )
     if site.settings.event_host is not None:
         tell(
-            "clients on other hosts know this host by the old key until its agent starts again; "
-            f"from then on they need this one: '{pair[0]}'"
+            "event clients on other hosts can use this host's old key until the agent restarts; "
+            f"after that they need the new key: '{pair[0]}'"
         )
     return SUCCESS
 

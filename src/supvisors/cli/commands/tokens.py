@@ -23,7 +23,9 @@ from supvisors.cli.show.tables import date_text, open_console, print_table
 from supvisors.shared.plain_text import json_text
 from supvisors.state.tokens import TokenStore, new_token, record_of
 
-TokenName = Annotated[str, typer.Argument(metavar="NAME", help="The name in causes and logs.")]
+TokenName = Annotated[
+    str, typer.Argument(metavar="NAME", help="Name of the token, shown in the history and in logs.")
+]
 
 tokens = typer.Typer(add_completion=False, rich_markup_mode=None, invoke_without_command=True)
 
@@ -32,8 +34,14 @@ tokens = typer.Typer(add_completion=False, rich_markup_mode=None, invoke_without
 def _tokens(ctx: typer.Context) -> None:
     """Manage the access tokens for the HTTP API and the web UI.
 
-    A change is in force within a second. The roles are watch (state, events, metrics), view (and
-    output), operate (and starts, stops, drains) and admin (and fences, rules, the whole site).
+    Changes take effect within a second. Each token has a role, and each role includes the ones
+    above it:
+
+    \b
+      watch    read states, events and metrics
+      view     read the output of programs
+      operate  start and stop programs, and drain hosts
+      admin    fence hosts, reload the rules, and manage the whole cluster
     """
     if ctx.invoked_subcommand is None:
         print(ctx.get_help())
@@ -42,19 +50,30 @@ def _tokens(ctx: typer.Context) -> None:
 @tokens.command()
 def add(
     name: TokenName,
-    role: Annotated[Role | None, typer.Option(help="Its rights; watch by default.")] = None,
+    role: Annotated[Role | None, typer.Option(help="Role of the token. Defaults to watch.")] = None,
     days: Annotated[
-        int | None, typer.Option(metavar="N", min=1, max=36_500, help="Let it expire then.")
+        int | None,
+        typer.Option(metavar="N", min=1, max=36_500, help="Expire the token after N days."),
     ] = None,
     line: Annotated[
         str | None,
-        typer.Option("--hash", metavar="LINE", help="Take the token that 'show' tells elsewhere."),
+        typer.Option(
+            "--hash",
+            metavar="LINE",
+            help=(
+                "Copy an existing token, using the output of 'supvisors tokens show' on another "
+                "host."
+            ),
+        ),
     ] = None,
     conf: ConfOption = None,
 ) -> None:
-    """Make a token and print it, once."""
+    """Create a token and print it. It cannot be shown again."""
     if line is not None and (role or days):
-        raise typer.BadParameter("the line of --hash has the role and the end: leave these out")
+        raise typer.BadParameter(
+            "--hash cannot be combined with --role or --days, because LINE already contains the "
+            "role and the expiry date"
+        )
     token, record = new_token(
         name, role or Role.WATCH, int(time.time()) + days * 86_400 if days else 0
     )
@@ -63,12 +82,15 @@ def add(
         store.add(record)
     if line is None:
         print(token, flush=True)
-    tell(f"{name} has the role {record.role} on this host; only the hash of the token is kept")
+    tell(
+        f"the token {name} has the role {record.role} on this host; only its hash is stored, so "
+        "the token cannot be shown again"
+    )
 
 
 @tokens.command("list")
 def list_tokens(as_json: JsonOption = False, conf: ConfOption = None) -> None:
-    """Show the names, their roles and their ends."""
+    """List the tokens with their roles and expiry dates."""
     with _store(conf, "") as store:
         found = [_entry(store, name) for name in store.names()]
     rows = [
@@ -79,12 +101,12 @@ def list_tokens(as_json: JsonOption = False, conf: ConfOption = None) -> None:
     elif rows:
         print_table(open_console(), ("NAME", "ROLE", "EXPIRES", "PROBLEM"), rows, is_first=True)
     else:
-        print("no tokens: 'supvisors tokens add NAME' makes one")
+        print("no tokens: create one with 'supvisors tokens add NAME'")
 
 
 @tokens.command()
 def show(name: TokenName, conf: ConfOption = None) -> None:
-    """Print the hash line, for 'add NAME --hash LINE' on other hosts."""
+    """Print a token's hash, for use with 'add NAME --hash LINE' on other hosts."""
     with _store(conf, name) as store:
         line = store.read(name).line
     print(line)
@@ -92,17 +114,17 @@ def show(name: TokenName, conf: ConfOption = None) -> None:
 
 @tokens.command()
 def remove(name: TokenName, conf: ConfOption = None) -> None:
-    """End a token on this host, and its open streams."""
+    """Revoke a token on this host, and close the streams that use it."""
     with _store(conf, name) as store:
         store.remove(name)
-    print(f"the token {name} is removed from this host")
+    print(f"removed the token {name} from this host")
 
 
 def _entry(store: TokenStore, name: str) -> dict[str, Any]:
     try:
         record = store.read(name)
     except (OSError, ValueError) as error:
-        return {"name": name, "role": "", "expires_ms": 0, "problem": f"{error}: remove it"}
+        return {"name": name, "role": "", "expires_ms": 0, "problem": f"{error}: remove this token"}
     problem = "expired" if record.is_expired else ""
     return {
         "name": name,
@@ -121,14 +143,17 @@ def _store(conf: str | None, name: str, *, makes: bool = False) -> Iterator[Toke
             yield store
         except FileExistsError as error:
             cure = f"choose another name, or run 'supvisors tokens remove {name}'"
-            raise CommandError(f"there is a token {name} already", cure) from error
+            raise CommandError(f"a token named {name} already exists", cure) from error
         except FileNotFoundError as error:
             known = ", ".join(store.names()) or "none"
-            raise CommandError(f"no token is named '{name}'; known: {known}") from error
+            raise CommandError(f"no token is named '{name}'; existing tokens: {known}") from error
         except OSError as error:
-            cure = "run as root or as the agent's user, and look at that disk"
+            cure = (
+                "run the command as root or as the agent's user, and check that the disk is "
+                "writable and not full"
+            )
             raise CommandError(
-                f"{store.directory} cannot be used ({error.strerror})", cure
+                f"cannot access the token directory {store.directory} ({error.strerror})", cure
             ) from error
         except ValueError as error:
-            raise CommandError(f"the token '{name}' is refused", str(error)) from error
+            raise CommandError(f"the token '{name}' is invalid", str(error)) from error

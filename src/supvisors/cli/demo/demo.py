@@ -61,34 +61,39 @@ def demo(
     addresses: Annotated[
         int | None,
         typer.Option(
-            min=1, max=len(NAMES), help="Number of hosts: 3, or 5 in a cluster.", metavar="N"
+            min=1,
+            max=len(NAMES),
+            help="Number of hosts. Defaults to 3, or 5 with --cluster.",
+            metavar="N",
         ),
     ] = None,
     seconds: Annotated[
-        float | None, typer.Option(min=1, help="End after S seconds.", metavar="S")
+        float | None, typer.Option(min=1, help="Exit after S seconds.", metavar="S")
     ] = None,
-    opens: Annotated[bool, typer.Option("--open", help="Open the page in a browser.")] = False,
+    opens: Annotated[bool, typer.Option("--open", help="Open the web UI in a browser.")] = False,
     pause: Annotated[
-        float, typer.Option(min=0, metavar="S", help="Seconds to look at the page between scenes.")
+        float,
+        typer.Option(min=0, metavar="S", help="Seconds to pause between the steps of the demo."),
     ] = 8,
     no_page: Annotated[
-        bool, typer.Option("--no-page", help="Print the events in place of a page.")
+        bool, typer.Option("--no-page", help="Print the events instead of serving the web UI.")
     ] = False,
     cluster: Annotated[
-        bool, typer.Option("--cluster", help="Join the hosts by three NATS servers.")
+        bool, typer.Option("--cluster", help="Connect the hosts through three NATS servers.")
     ] = False,
 ) -> None:
     """Run a temporary demo cluster on this machine.
 
-    Each host is a real supervisord with its agent and sample programs. On the live page you see
-    a stop, a host that is killed, a database that moves, and a conflict.
+    Each host is a real supervisord with a Supvisors agent and sample programs. In the web UI, you
+    watch the demo stop a program, kill a host so that its database moves to another host, and
+    resolve a conflict caused by a program that runs twice.
 
-    With --no-page all events are printed, while one host is killed and another is frozen.
+    With --no-page, the demo prints all events while it kills one host and freezes another.
 
-    Everything happens in a temporary directory and on loopback. Ctrl-C ends it.
+    The demo uses only a temporary directory and loopback addresses. Press Ctrl-C to end it.
     """
     if opens and no_page:
-        raise typer.BadParameter("--open goes without --no-page")
+        raise typer.BadParameter("--open cannot be combined with --no-page")
     server = _server() if cluster else None
     count = addresses or (len(NAMES) if cluster else TRIO)
     if not no_page and not all(map(importlib.util.find_spec, LIBRARIES)):
@@ -109,7 +114,7 @@ def demo(
             else:
                 scenes = _show_page(console, running, pause, opens)
                 asyncio.run(_attend(scenes, running, interrupt, deadline))
-        console.print("The demo has ended; nothing of it is left.")
+        console.print("The demo has ended. All its processes and files have been removed.")
 
 
 def _server() -> str:
@@ -128,8 +133,8 @@ def _introduce_hub(console: Console, names: Sequence[str]) -> None:
     directors = directors_of(names)
     members = ", ".join(names[len(directors) :])
     console.print(
-        "Three NATS servers join the hosts, and know each by a credential of its own.\n"
-        f"Directors: {', '.join(directors)}. Members: {members or 'none'}."
+        "The hosts connect through three NATS servers, each host with its own credential.\n"
+        f"Directors (can become master): {', '.join(directors)}. Members: {members or 'none'}."
     )
 
 
@@ -138,7 +143,10 @@ async def _show_page(
 ) -> None:
     first = running[0]
     names = ", ".join(host.name for host in running)
-    console.print(f"[bold]Supvisors demo[/bold]: a supervisord with its agent for each of {names}.")
+    console.print(
+        f"[bold]Supvisors demo[/bold]: the hosts {names} each run a supervisord and a Supvisors "
+        "agent."
+    )
     url = f"http://127.0.0.1:{first.http_port}"
     link = f"{url}/#token={add_token(running, 'visitor')}"
     async with Commands(url, token=add_token(running, COLLEAGUE)) as site:
@@ -148,10 +156,10 @@ async def _show_page(
         except TimeoutError:
             _check(running, is_heard=False)
         console.print(
-            f"Open the live page; this link signs you in:\n\n  {link}\n\n"
-            "Look at 'Problems' first: office:printer cannot start. Click any name to see\n"
-            "where it runs, why, and what it writes. The lines below say what to look at next.\n"
-            "The first scene waits a while for you to open the page.\n"
+            f"Open the web UI with this sign-in link:\n\n  {link}\n\n"
+            "Look at 'Problems' first: office:printer cannot start. Click a process name to\n"
+            "see where it runs, why, and its output. The demo describes each step below.\n"
+            "Before the first step, it waits a while for you to open the web UI.\n"
             f"In a second terminal: {_command()} top -c {first.configuration}\n"
             "Ctrl-C ends the demo.\n",
             soft_wrap=True,
@@ -184,14 +192,14 @@ def _tell(console: Console, sentence: str) -> None:
 def _introduce(console: Console, running: Sequence[SupervisordHost]) -> None:
     first = running[0]
     names = ", ".join(host.name for host in running)
-    others = " on each" if len(running) > 1 else ""
+    others = " on every host" if len(running) > 1 else ""
     probe = f", probe runs on {running[1].name}" if len(running) > 1 else ""
     console.print(
-        "[bold]Supvisors demo[/bold]: a supervisord with its agent for each of "
-        f"{names}, and two applications.\n"
+        f"[bold]Supvisors demo[/bold]: the hosts {names} each run a supervisord and a Supvisors "
+        "agent, with two applications.\n"
         f"  station   camera runs{others}, radio crashes now and then\n"
         f"  survey    loader exits as expected, worker is started and stopped{probe}\n"
-        f"The events of {first.name}, live. In a second terminal:\n"
+        f"Live events from {first.name} follow. In a second terminal, try:\n"
         f"  {_command()} events --port {first.event_port}\n"
         f"  {_command()} status -c {first.configuration}\n"
         "Ctrl-C ends the demo.\n"
@@ -255,12 +263,14 @@ def _check(running: Sequence[SupervisordHost], is_heard: bool) -> None:
         return
     if ended is not None:
         raise CommandError(
-            f"the demo's supervisord of {ended.name} has ended by itself; it logged last",
+            f"the supervisord of the demo host {ended.name} exited unexpectedly; its last log "
+            "line was",
             ended.last_words(),
         )
     first = running[0]
     raise CommandError(
-        f"nothing is heard of {first.name} after {START_TIMEOUT_S:.0f} s: this machine is busy, or "
-        f"its agent does not start. Try again with '--addresses 1'. Its supervisord logged last",
+        f"the agent of {first.name} did not respond within {START_TIMEOUT_S:.0f} s, because this "
+        "machine is overloaded or the agent cannot start. Try again with '--addresses 1'. The "
+        "last log line of its supervisord was",
         first.last_words(),
     )

@@ -185,7 +185,7 @@ class SupervisordHost:
         log = self.directory / "supervisord.log"
         lines = log.read_text().strip().splitlines() if log.exists() else []
         ours = [line for line in lines if " supvisors: " in line]
-        return next(iter(reversed(ours or lines)), "it logged nothing")
+        return next(iter(reversed(ours or lines)), "(the log is empty)")
 
     def reap(self) -> None:
         """Take note of the end of its supervisord, which was ended."""

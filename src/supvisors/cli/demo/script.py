@@ -79,20 +79,25 @@ def steps_for(hosts: Sequence[DemoHost]) -> list[DemoStep]:
             needs_all=True,
         ),
         DemoStep(
-            f"brings {lost.name} back: starts its supervisord",
+            f"brings {lost.name} back by starting its supervisord",
             lost.start,
             lost.name,
             running,
             needs_loss=True,
         ),
         DemoStep(
-            f"freezes {frozen.name}: SIGSTOP of its supervisord and its agent",
+            f"freezes {frozen.name}: SIGSTOP to its supervisord and its agent",
             frozen.freeze,
             frozen.name,
             silent,
             needs_all=True,
         ),
-        DemoStep(f"thaws {frozen.name}: SIGCONT of both", frozen.thaw, frozen.name, running),
+        DemoStep(
+            f"resumes {frozen.name}: SIGCONT to its supervisord and its agent",
+            frozen.thaw,
+            frozen.name,
+            running,
+        ),
     ]
 
 
@@ -139,17 +144,20 @@ class DemoScript:
         step = self._awaited
         if step is not None and self._states[step.address] is step.state:
             after_s = now - self._since_s
-            self._tell(f"{step.address} is told to be {step.state.name}, {after_s:.1f} s later")
+            self._tell(f"{step.address} is reported as {step.state.name} after {after_s:.1f} s")
             self._awaited, self._since_s = None, now
             if not self._steps:
-                self._tell("the demo has done all that it does; the hosts go on")
+                self._tell("all demo steps are done; the hosts keep running until you press Ctrl-C")
         if self._awaited is None and self._steps and self._may_begin(self._steps[0]):
             step = self._awaited = self._steps.pop(0)
             self._tell(f"the demo {step.says}")
             step.act()
             self._since_s = now
         if now - self._since_s > STEP_TIMEOUT_S and (self._awaited or self._steps):
-            raise CommandError(self._what_was_awaited(), "a machine this slow is not meant")
+            raise CommandError(
+                self._what_was_awaited(),
+                "this machine may be overloaded; try again with fewer hosts (--addresses)",
+            )
 
     def _may_begin(self, step: DemoStep) -> bool:
         if step.needs_loss:
@@ -171,9 +179,9 @@ class DemoScript:
 
     def _what_was_awaited(self) -> str:
         step = self._awaited
-        awaited = f"{step.address} {step.state.name}" if step else "OPERATION of all hosts"
+        awaited = f"{step.address} to become {step.state.name}" if step else "all hosts to be ready"
         told = ", ".join(f"{name} {state.name}" for name, state in self._states.items())
         return (
-            f"the demo waited {STEP_TIMEOUT_S:g} s for {awaited} in vain; told were Supvisors "
-            f"{self._supvisors.name}, {told}"
+            f"the demo timed out after {STEP_TIMEOUT_S:g} s waiting for {awaited}; the last "
+            f"states were: cluster {self._supvisors.name}, {told}"
         )

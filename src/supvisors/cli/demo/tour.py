@@ -83,13 +83,15 @@ class DemoTour:
                 await asyncio.sleep(self._pause_s)
                 await scene(await self.until(_is_calm))
             except (CommandFailed, Fault, OSError) as error:
-                why = str(error) or "the site did not become as the demo expected"
-                self._tell(f"the demo leaves a scene out: {why}")
-        self._tell("the demo has done all that it does; the hosts go on, and the buttons are yours")
+                why = str(error) or "the cluster did not reach the expected state in time"
+                self._tell(f"the demo skips a step: {why}")
+        self._tell(
+            "all demo steps are done; the hosts keep running, so try the buttons in the web UI"
+        )
 
     async def _stop(self, _status: StatusBody) -> None:
         await self._site.stop_process("office:reports")
-        self._tell(f"{COLLEAGUE} has stopped office:reports: click it under Processes")
+        self._tell(f"the user {COLLEAGUE} has stopped office:reports: click it under Processes")
 
     async def _failover(self, status: StatusBody) -> None:
         homes = _places(status, "database")
@@ -99,7 +101,7 @@ class DemoTour:
         with contextlib.suppress(TimeoutError):  # it may have been stopped; the host returns anyway
             status = await self.until(lambda now: set(_places(now, "database")) - {lost.name})
             where = ", ".join(_places(status, "database"))
-            self._tell(f"shop:database runs on {where} now: click it to see why")
+            self._tell(f"shop:database now runs on {where}: click it to see why")
         await asyncio.sleep(2 * self._pause_s)
         self._tell(f"the demo brings {lost.name} back")
         lost.start()
@@ -108,8 +110,13 @@ class DemoTour:
         other = min(self._hosts, key=lambda host: host.name in _places(status, "web_1"))
         await asyncio.to_thread(other.supervisor.startProcess, "shop:web_1")
         await self.until(lambda now: now["supvisors"]["statename"] == "CONCILIATION")
-        self._tell(f"a second shop:web_1 was started on {other.name} by hand: look at Conflicts")
+        self._tell(
+            f"a second copy of shop:web_1 was started manually on {other.name}: look at Conflicts"
+        )
         await asyncio.sleep(2 * self._pause_s)
         await self._site.conciliate(strategy="INFANTICIDE")
         await self.until(_is_calm)
-        self._tell(f"{COLLEAGUE} has conciliated, and the oldest copy stays: look at the Timeline")
+        self._tell(
+            f"the user {COLLEAGUE} has resolved the conflict by keeping the oldest copy: look at "
+            "the Timeline"
+        )

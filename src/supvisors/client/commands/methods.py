@@ -18,43 +18,43 @@ class CommandMethods:
         raise NotImplementedError
 
     async def get_api_version(self) -> str:
-        """Return the version of the commands."""
+        """Return the version of the API."""
         return cast(str, await self._call("get_api_version"))
 
     async def get_status(self) -> results.StatusBody:
-        """Return the whole site at one instant."""
+        """Return a consistent snapshot of the whole cluster."""
         return cast(results.StatusBody, await self._call("get_status"))
 
     async def get_supvisors_state(self) -> results.StateBody:
-        """Return the state of Supvisors."""
+        """Return the state of the cluster."""
         return cast(results.StateBody, await self._call("get_supvisors_state"))
 
     async def get_master_address(self) -> str:
-        """Return the name of the master, empty without one."""
+        """Return the name of the master, or an empty string if there is none."""
         return cast(str, await self._call("get_master_address"))
 
     async def get_strategies(self) -> results.StrategiesBody:
-        """Return the strategies."""
+        """Return the active and the available strategies."""
         return cast(results.StrategiesBody, await self._call("get_strategies"))
 
     async def get_conflicts(self) -> list[results.ProcessBody]:
-        """Return the processes that run too often."""
+        """Return the processes that run on more hosts than their rules allow."""
         return cast(list[results.ProcessBody], await self._call("get_conflicts"))
 
     async def get_plans(self) -> list[results.PlanBody]:
-        """Return the plans under way."""
+        """Return the plans (sequences of starts and stops) in progress."""
         return cast(list[results.PlanBody], await self._call("get_plans"))
 
     async def get_warnings(self) -> list[str]:
-        """Return all that an operator should look at."""
+        """Return the current warnings."""
         return cast(list[str], await self._call("get_warnings"))
 
     async def get_board(self) -> results.BoardBody:
-        """Return all that the event port does not tell."""
+        """Return the master, plans, intents, conflicts and warnings."""
         return cast(results.BoardBody, await self._call("get_board"))
 
     async def get_history(self, seconds: int) -> list[results.HappeningBody]:
-        """Return the history of hosts, masters, plans and orders."""
+        """Return the history of host states, elections, plans and commands."""
         return cast(list[results.HappeningBody], await self._call("get_history", seconds))
 
     async def conciliate(self, *, strategy: str = "") -> None:
@@ -62,35 +62,35 @@ class CommandMethods:
         await self._call("conciliate", strategy)
 
     async def invite(self, *, minutes: int = 60) -> str:
-        """Return a line by which one new host joins the site."""
+        """Create an invitation with which one new host can join the cluster."""
         return cast(str, await self._call("invite", minutes))
 
     async def reload_rules(self) -> str:
-        """Put the rules files in force, on all addresses or on none."""
+        """Reload the rules file on all hosts, or on none if one rejects it."""
         return cast(str, await self._call("reload_rules"))
 
     async def restart(self) -> None:
-        """Stop everything in order, and restart every supervisord."""
+        """Stop all applications in stop order, then restart every supervisord."""
         await self._call("restart")
 
     async def shutdown(self) -> None:
-        """Stop everything in order, and shut every supervisord down."""
+        """Stop all applications in stop order, then shut down every supervisord."""
         await self._call("shutdown")
 
     async def get_all_addresses_info(self) -> list[results.AddressBody]:
-        """Return all addresses."""
+        """Return the status of all hosts."""
         return cast(list[results.AddressBody], await self._call("get_all_addresses_info"))
 
     async def get_address_info(self, name: str) -> results.AddressBody:
-        """Return one address."""
+        """Return the status of one host."""
         return cast(results.AddressBody, await self._call("get_address_info", name))
 
     async def get_host_statistics(self, name: str) -> results.HostStatistics:
-        """Return CPU, memory, load, disks and network of a host."""
+        """Return the CPU, memory, load, disk and network usage of a host."""
         return cast(results.HostStatistics, await self._call("get_host_statistics", name))
 
     async def get_process_statistics(self, name: str) -> list[results.ProcessStatistics]:
-        """Return CPU and memory of the processes of a host."""
+        """Return the CPU and memory usage of each process on a host."""
         return cast(
             list[results.ProcessStatistics], await self._call("get_process_statistics", name)
         )
@@ -98,42 +98,42 @@ class CommandMethods:
     async def get_statistics_history(
         self, name: str, *, namespec: str = ""
     ) -> results.StatisticsHistoryBody:
-        """Return ten minutes of statistics of a host, and of one process there."""
+        """Return the last ten minutes of statistics for a host and one of its processes."""
         return cast(
             results.StatisticsHistoryBody,
             await self._call("get_statistics_history", name, namespec),
         )
 
     async def drain(self, name: str, *, wait: bool = True) -> None:
-        """Move the programs of a host elsewhere, and start none there."""
+        """Move a host's managed programs to other hosts, and start no new ones on it."""
         await self._call("drain", name, wait)
 
     async def undrain(self, name: str) -> None:
-        """Let programs start on a drained host again."""
+        """Allow programs to start on a drained host again."""
         await self._call("undrain", name)
 
     async def fence(self, name: str) -> None:
-        """Shut an address out."""
+        """Isolate a host from the cluster until it is unfenced."""
         await self._call("fence", name)
 
     async def unfence(self, name: str) -> None:
-        """Let a fenced address come back."""
+        """Allow a fenced host to rejoin the cluster."""
         await self._call("unfence", name)
 
     async def absent(self, name: str) -> None:
-        """Say that a host is switched off, so that no quorum counts it."""
+        """Declare that a host is switched off, so that the quorum does not count it."""
         await self._call("absent", name)
 
     async def add_address(self, name: str, host: str, *, port: int = 0, key: str = "") -> None:
-        """Add an address to the site, or replace its key."""
+        """Add a host to the cluster, or replace its key."""
         await self._call("add_address", name, host, port, key)
 
     async def remove_address(self, name: str) -> None:
-        """Take an address out of the site."""
+        """Remove a host from the cluster."""
         await self._call("remove_address", name)
 
     async def get_versions(self, name: str) -> results.VersionsBody:
-        """Return what is installed on a host, what runs, and what is to be restarted."""
+        """Return the installed and running versions on a host, and what needs a restart."""
         return cast(results.VersionsBody, await self._call("get_versions", name))
 
     async def check_configuration(self, name: str) -> results.CheckBody:
@@ -141,35 +141,35 @@ class CommandMethods:
         return cast(results.CheckBody, await self._call("check_configuration", name))
 
     async def reread_configuration(self, name: str) -> results.RereadBody:
-        """Have a supervisord read its configuration; return what an update would do."""
+        """Reread a supervisord's configuration, and return the changes without applying them."""
         return cast(results.RereadBody, await self._call("reread_configuration", name))
 
     async def update_groups(self, name: str, digest: str) -> results.UpdateBody:
-        """Begin the update that a reading has shown."""
+        """Start applying the changes that `reread_configuration` returned."""
         return cast(results.UpdateBody, await self._call("update_groups", name, digest))
 
     async def get_update(self, name: str) -> results.UpdateBody:
-        """Return how far the last update of a host is."""
+        """Return the progress of the last update on a host."""
         return cast(results.UpdateBody, await self._call("get_update", name))
 
     async def get_all_applications_info(self) -> list[results.ApplicationBody]:
-        """Return all applications."""
+        """Return the status of all applications."""
         return cast(list[results.ApplicationBody], await self._call("get_all_applications_info"))
 
     async def get_application_info(self, name: str) -> results.ApplicationBody:
-        """Return one application."""
+        """Return the status of one application."""
         return cast(results.ApplicationBody, await self._call("get_application_info", name))
 
     async def get_application_rules(self, name: str) -> results.NamedApplicationRule:
-        """Return the rule of an application."""
+        """Return the rules of an application."""
         return cast(results.NamedApplicationRule, await self._call("get_application_rules", name))
 
     async def start_application(self, name: str, *, strategy: str = "", wait: bool = True) -> None:
-        """Start an application in order."""
+        """Start an application, following its start sequence."""
         await self._call("start_application", strategy, name, wait)
 
     async def stop_application(self, name: str, *, wait: bool = True) -> None:
-        """Stop an application in order."""
+        """Stop an application, following its stop sequence."""
         await self._call("stop_application", name, wait)
 
     async def restart_application(
@@ -179,29 +179,29 @@ class CommandMethods:
         await self._call("restart_application", strategy, name, wait)
 
     async def get_all_process_info(self) -> list[results.ProcessBody]:
-        """Return all processes."""
+        """Return the status of all processes."""
         return cast(list[results.ProcessBody], await self._call("get_all_process_info"))
 
     async def get_process_info(self, namespec: str) -> list[results.ProcessBody]:
-        """Return some processes."""
+        """Return the status of a process or a group."""
         return cast(list[results.ProcessBody], await self._call("get_process_info", namespec))
 
     async def get_process_rules(self, namespec: str) -> list[results.NamedProcessRule]:
-        """Return the rules of processes."""
+        """Return the rules of a process or a group."""
         return cast(list[results.NamedProcessRule], await self._call("get_process_rules", namespec))
 
     async def get_process_facts(self, namespec: str) -> list[results.FactsBody]:
-        """Return exit code, signal, run time and restarts, for each address."""
+        """Return a process's exit code, signal, run time and restart count on each host."""
         return cast(list[results.FactsBody], await self._call("get_process_facts", namespec))
 
     async def why(self, namespec: str) -> results.WhyBody:
-        """Return why a process is as it is."""
+        """Explain the state and the placement of a process."""
         return cast(results.WhyBody, await self._call("why", namespec))
 
     async def tail_process(
         self, namespec: str, *, address: str = "", channel: str = "stdout", length: int = 1600
     ) -> str:
-        """Return the end of the output of a process."""
+        """Return the end of the log of a process."""
         return cast(str, await self._call("tail_process", namespec, address, channel, length))
 
     async def read_output(
@@ -214,7 +214,7 @@ class CommandMethods:
         length: int = 65536,
         file: str = "",
     ) -> results.OutputBody:
-        """Return the output of a process from an offset on."""
+        """Return part of the log of a process, starting at a byte offset."""
         return cast(
             results.OutputBody,
             await self._call("read_output", namespec, address, channel, offset, length, file),
@@ -223,11 +223,11 @@ class CommandMethods:
     async def start_process(
         self, namespec: str, *, strategy: str = "", args: str = "", wait: bool = True
     ) -> None:
-        """Start processes where their rules say."""
+        """Start processes on the hosts chosen by their rules and the strategy."""
         await self._call("start_process", strategy, namespec, args, wait)
 
     async def start_args(self, namespec: str, *, args: str = "", wait: bool = True) -> None:
-        """Start processes on the host that is asked."""
+        """Start processes on the host that receives the call."""
         await self._call("start_args", namespec, args, wait)
 
     async def stop_process(self, namespec: str, *, wait: bool = True) -> None:
@@ -243,51 +243,51 @@ class CommandMethods:
     async def rolling_restart(
         self, namespec: str, *, at_a_time: int = 1, wait: bool = True
     ) -> None:
-        """Restart processes some at a time."""
+        """Restart processes in batches, stopping at the first failure."""
         await self._call("rolling_restart", namespec, at_a_time, wait)
 
     async def enable(self, namespec: str) -> None:
-        """Let processes be started again."""
+        """Allow processes to be started again."""
         await self._call("enable", namespec)
 
     async def disable(self, namespec: str) -> None:
-        """Let nobody start processes until they are enabled."""
+        """Prevent processes from being started until they are enabled."""
         await self._call("disable", namespec)
 
     async def plan_start(self, name: str, *, strategy: str = "") -> results.DryRunBody:
-        """Return the orders that a start would give."""
+        """Preview the steps of a start, without changing anything."""
         return cast(results.DryRunBody, await self._call("plan_start", name, strategy))
 
     async def plan_stop(self, name: str) -> results.DryRunBody:
-        """Return the orders that a stop would give."""
+        """Preview the steps of a stop, without changing anything."""
         return cast(results.DryRunBody, await self._call("plan_stop", name))
 
     async def plan_restart(self, name: str, *, strategy: str = "") -> results.DryRunBody:
-        """Return the orders that a restart would give."""
+        """Preview the steps of a restart, without changing anything."""
         return cast(results.DryRunBody, await self._call("plan_restart", name, strategy))
 
     async def plan_rolling_restart(
         self, namespec: str, *, at_a_time: int = 1
     ) -> results.DryRunBody:
-        """Return the orders that a rolling restart would give."""
+        """Preview the steps of a rolling restart, without changing anything."""
         return cast(
             results.DryRunBody, await self._call("plan_rolling_restart", namespec, at_a_time)
         )
 
     async def plan_conciliate(self, *, strategy: str = "") -> results.DryRunBody:
-        """Return the orders that a conciliation would give."""
+        """Preview how conflicts would be resolved, without changing anything."""
         return cast(results.DryRunBody, await self._call("plan_conciliate", strategy))
 
     async def plan_drain(self, name: str) -> results.DryRunBody:
-        """Return the orders that a drain would give."""
+        """Preview the steps of draining a host, without changing anything."""
         return cast(results.DryRunBody, await self._call("plan_drain", name))
 
     async def plan_loss(self, name: str) -> results.DryRunBody:
-        """Return the orders that would follow the loss of a host."""
+        """Preview what would happen if a host were lost."""
         return cast(results.DryRunBody, await self._call("plan_loss", name))
 
     async def get_hooks(self) -> list[results.HookBody]:
-        """Return the hooks of this host with their counts."""
+        """Return the hooks of this host with their delivery counts."""
         return cast(list[results.HookBody], await self._call("get_hooks"))
 
     async def test_hook(self, name: str) -> None:
@@ -295,5 +295,5 @@ class CommandMethods:
         await self._call("test_hook", name)
 
     async def open_session(self, *, role: str = "operate", user: str = "local") -> str:
-        """Return a link that signs a browser in, once."""
+        """Create a one-time sign-in link for the web UI."""
         return cast(str, await self._call("open_session", role, user))

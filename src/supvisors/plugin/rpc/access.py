@@ -14,7 +14,7 @@ from __future__ import annotations
 from dataclasses import dataclass
 
 OPTION = "xmlrpc_commands"
-WHERE = f"{OPTION} of [rpcinterface:supvisors]"
+WHERE = f"{OPTION} in [rpcinterface:supvisors]"
 
 CLUSTER, LOCAL, OFF = "cluster", "local", "off"
 ALLOWED = (CLUSTER, LOCAL, OFF)
@@ -59,10 +59,13 @@ class RpcAccess:
         return "" if is_open else self.why
 
 
-CURE = "write cluster, local or off, or for each kind of server, such as 'unix:cluster, inet:local'"
+CURE = (
+    "use cluster, local or off, or one value for each kind of server, such as 'unix:cluster, "
+    "inet:local'"
+)
 
 #: Of a server that could not be looked at.
-SHUT = RpcAccess(OFF, "an error of ours: see supervisord's log")
+SHUT = RpcAccess(OFF, "internal error in the Supvisors plugin; see supervisord's log")
 
 
 def read_access(text: str, family: str, has_password: bool) -> RpcAccess:
@@ -74,13 +77,16 @@ def read_access(text: str, family: str, has_password: bool) -> RpcAccess:
         has_password: callers need one.
     """
     if problem := mistake_in(text):
-        why = f"{WHERE} is '{text}', and {problem}: {CURE}, and restart supervisord"
+        why = f"{WHERE} is '{text}', but {problem}: {CURE}, then restart supervisord"
         return RpcAccess(OFF, why, is_mistake=True)
     allows = _read(text).get(family)
     if allows is None:
         open_to_strangers = family == INET and not has_password
         return RpcAccess(LOCAL, NO_PASSWORD) if open_to_strangers else RpcAccess()
-    why = f"{WHERE} says '{allows}' for this HTTP server: call through another, or change that"
+    why = (
+        f"{WHERE} is '{allows}' for this HTTP server: use another of supervisord's HTTP servers, "
+        "or change the option"
+    )
     return RpcAccess() if allows == CLUSTER else RpcAccess(allows, why)
 
 
@@ -104,8 +110,8 @@ def _read(text: str) -> dict[str, str]:
         family, colon, allows = (word.strip().lower() for word in part.rpartition(":"))
         families = (family,) if colon else FAMILIES
         if allows not in ALLOWED or not set(families) <= set(FAMILIES):
-            raise ValueError(f"'{part.strip()}' is not understood")
+            raise ValueError(f"'{part.strip()}' is not a valid value")
         if not written.keys().isdisjoint(families):
-            raise ValueError(f"'{part.strip()}' says something twice")
+            raise ValueError(f"'{part.strip()}' sets a second value for the same kind of server")
         written.update(dict.fromkeys(families, allows))
     return written

@@ -87,10 +87,15 @@ class PendingCalls:
         """
         # no command takes others, and the agent could not read one of a thousand levels
         if any(isinstance(param, list | tuple | dict) for param in params):
-            raise fault(Faults.INCORRECT_PARAMETERS, f"{method} takes no arrays and no structs")
+            raise fault(
+                Faults.INCORRECT_PARAMETERS,
+                f"{method} does not accept arrays or structs as parameters",
+            )
         self._forget_abandoned()
         if len(self._calls) >= CALLS_MAX:
-            raise fault(Faults.FAILED, f"{CALLS_MAX} calls wait already: try again later")
+            raise fault(
+                Faults.FAILED, f"too many pending calls (the limit is {CALLS_MAX}): try again later"
+            )
         self._last_id += 1
         number = self._last_id
         content = {"type": "call", "id": number, "method": method, "params": params, "role": role}

@@ -53,36 +53,36 @@ class SupvisorsRPCInterface:
         return self._inform("get_api_version", ())
 
     def get_supvisors_state(self) -> Any:
-        """Return the state of Supvisors, with the keys of the `supvisors` status.
+        """Return the state of the cluster, with the same keys as a `supvisors` event.
 
         @return struct result  The state.
         """
         return self._inform("get_supvisors_state", ())
 
     def get_master_address(self) -> Any:
-        """Return the name of the address that is the master, empty when there is none.
+        """Return the name of the master, or an empty string if there is none.
 
-        @return string result  The name of the address.
+        @return string result  The name of the host.
         """
         return self._inform("get_master_address", ())
 
     def get_address_info(self, address_name: Any) -> Any:
-        """Return what is known of an address, with the keys of the `address` status.
+        """Return the status of a host, with the same keys as an `address` event.
 
-        @param string address_name  The name of the address.
+        @param string address_name  The name of the host.
         @return struct result  The status.
         """
         return self._inform("get_address_info", (address_name,))
 
     def get_all_addresses_info(self) -> Any:
-        """Return what is known of all addresses, in the order of `address_list`.
+        """Return the status of all hosts, in the order of `address_list`.
 
         @return array result  The statuses.
         """
         return self._inform("get_all_addresses_info", ())
 
     def get_application_info(self, application_name: Any) -> Any:
-        """Return what is known of an application, with the keys of the `application` status.
+        """Return the status of an application, with the same keys as an `application` event.
 
         @param string application_name  The name of the application.
         @return struct result  The status.
@@ -90,14 +90,14 @@ class SupvisorsRPCInterface:
         return self._inform("get_application_info", (application_name,))
 
     def get_all_applications_info(self) -> Any:
-        """Return what is known of all applications, by name.
+        """Return the status of all applications, sorted by name.
 
         @return array result  The statuses.
         """
         return self._inform("get_all_applications_info", ())
 
     def get_process_info(self, namespec: Any) -> Any:
-        """Return what is known of a process, with the keys of the `process` status.
+        """Return the status of a process or a group, with the same keys as a `process` event.
 
         @param string namespec  The name of the process, or `group:*` for a whole group.
         @return array result  The statuses.
@@ -105,32 +105,32 @@ class SupvisorsRPCInterface:
         return self._inform("get_process_info", (namespec,))
 
     def get_all_process_info(self) -> Any:
-        """Return what is known of all processes, by name.
+        """Return the status of all processes, sorted by name.
 
         @return array result  The statuses.
         """
         return self._inform("get_all_process_info", ())
 
     def get_status(self) -> Any:
-        """Return all that is known at one instant, and what an operator should look at.
+        """Return a consistent snapshot of the whole cluster.
 
         The keys `supvisors`, `addresses`, `applications` and `processes` hold the statuses.
-        `master` is the name of the master's address, empty when there is none, and `warnings` holds
-        sentences.
+        `master` is the name of the master, or empty if there is none. `warnings` is a list of
+        warning messages.
 
         @return struct result  The statuses.
         """
         return self._inform("get_status", ())
 
     def get_strategies(self) -> Any:
-        """Return which strategies are in force, and which there are.
+        """Return the active and the available strategies.
 
         @return struct result  The strategies.
         """
         return self._inform("get_strategies", ())
 
     def get_application_rules(self, application_name: Any) -> Any:
-        """Return what the rules say of an application.
+        """Return the rules of an application.
 
         @param string application_name  The name of the application.
         @return struct result  The rules.
@@ -138,7 +138,7 @@ class SupvisorsRPCInterface:
         return self._inform("get_application_rules", (application_name,))
 
     def get_process_rules(self, namespec: Any) -> Any:
-        """Return what the rules say of a process.
+        """Return the rules of a process or a group.
 
         @param string namespec  The name of the process, or `group:*` for a whole group.
         @return array result  The rules.
@@ -146,157 +146,157 @@ class SupvisorsRPCInterface:
         return self._inform("get_process_rules", (namespec,))
 
     def get_conflicts(self) -> Any:
-        """Return the processes that run more often than their rules want.
+        """Return the processes that run on more hosts than their rules allow.
 
         @return array result  The statuses of the processes.
         """
         return self._inform("get_conflicts", ())
 
     def get_plans(self) -> Any:
-        """Return the plans of the master that are under way, and how far they are.
+        """Return the plans (sequences of starts and stops) that the master is executing.
 
         @return array result  The plans.
         """
         return self._inform("get_plans", ())
 
     def get_history(self, seconds: Any) -> Any:
-        """Return what happened to hosts, masters, plans, conflicts and by operators.
+        """Return the history of host states, elections, plans, conflicts and commands.
 
-        @param int seconds  How long ago the first of it may be.
-        @return array result  What happened, oldest first.
+        @param int seconds  How many seconds of history to return.
+        @return array result  The history entries, oldest first.
         """
         return self._inform("get_history", (seconds,))
 
     def why(self, namespec: Any) -> Any:
-        """Return why a process is where it is, and why it is nowhere else.
+        """Explain the state and the placement of a process.
 
         @param string namespec  The name of the process.
-        @return struct result  The rule that applied, refused addresses, last transitions.
+        @return struct result  Its rules, the hosts that cannot run it, and recent state changes.
         """
         return self._inform("why", (namespec,))
 
     def get_process_facts(self, namespec: Any) -> Any:
-        """Return what each address knows of a process: exit code, signal, run time, restarts.
+        """Return a process's exit code, signal, run time and restart count on each host.
 
         @param string namespec  The name of the process, or `group:*` for a whole group.
-        @return array result  The facts; those that there are none of are empty.
+        @return array result  One struct per process and host. Missing values are empty strings.
         """
         return self._inform("get_process_facts", (namespec,))
 
     def get_warnings(self) -> Any:
-        """Return what an operator should look at.
+        """Return the current warnings.
 
-        @return array result  Sentences.
+        @return array result  The warning messages.
         """
         return self._inform("get_warnings", ())
 
     def get_board(self) -> Any:
-        """Return all that the event port does not tell.
+        """Return a summary of the cluster state that events do not cover.
 
         @return struct result  Master, plans, intents, conflicts and warnings.
         """
         return self._inform("get_board", ())
 
     def plan_start(self, name: Any, strategy: Any = "") -> Any:
-        """Return the orders that a start would give; nothing is done.
+        """Preview the steps of a start, without changing anything.
 
         @param string name  An application, `group:name` or `group:*`.
-        @param string strategy  A starting strategy, by name or number; empty for the rules'.
-        @return struct result  The orders, what would be down, problems and notes.
+        @param string strategy  A starting strategy, by name or number; empty for the default.
+        @return struct result  The steps, the processes left stopped, and any problems and notes.
         """
         return self._inform("plan_start", (name, strategy))
 
     def plan_stop(self, name: Any) -> Any:
-        """Return the orders that a stop would give; nothing is done.
+        """Preview the steps of a stop, without changing anything.
 
         @param string name  An application, `group:name` or `group:*`.
-        @return struct result  The orders, what would be down, problems and notes.
+        @return struct result  The steps, the processes left stopped, and any problems and notes.
         """
         return self._inform("plan_stop", (name,))
 
     def plan_restart(self, name: Any, strategy: Any = "") -> Any:
-        """Return the orders that a restart would give; nothing is done.
+        """Preview the steps of a restart, without changing anything.
 
         @param string name  An application, `group:name` or `group:*`.
-        @param string strategy  A starting strategy, by name or number; empty for the rules'.
-        @return struct result  The orders, what would be down, problems and notes.
+        @param string strategy  A starting strategy, by name or number; empty for the default.
+        @return struct result  The steps, the processes left stopped, and any problems and notes.
         """
         return self._inform("plan_restart", (name, strategy))
 
     def plan_rolling_restart(self, namespec: Any, at_a_time: Any = 1) -> Any:
-        """Return the orders that a rolling restart would give; nothing is done.
+        """Preview the steps of a rolling restart, without changing anything.
 
         @param string namespec  The name of the process, or `group:*` for a whole group.
-        @param int at_a_time  How many are down at a time.
-        @return struct result  The orders, what would be down, problems and notes.
+        @param int at_a_time  How many processes to restart in each batch.
+        @return struct result  The steps, the processes left stopped, and any problems and notes.
         """
         return self._inform("plan_rolling_restart", (namespec, at_a_time))
 
     def plan_conciliate(self, strategy: Any) -> Any:
-        """Return the orders that a conciliation would give; nothing is done.
+        """Preview how conflicts would be resolved, without changing anything.
 
         @param string strategy  A conciliation strategy, by name or number.
-        @return struct result  The orders, what would be down, problems and notes.
+        @return struct result  The steps, the processes left stopped, and any problems and notes.
         """
         return self._inform("plan_conciliate", (strategy,))
 
     def plan_drain(self, address_name: Any) -> Any:
-        """Return the orders that a drain would give; nothing is done.
+        """Preview the steps of draining a host, without changing anything.
 
-        @param string address_name  The name of the address.
-        @return struct result  The orders, what would be down, problems and notes.
+        @param string address_name  The name of the host.
+        @return struct result  The steps, the processes left stopped, and any problems and notes.
         """
         return self._inform("plan_drain", (address_name,))
 
     def plan_loss(self, address_name: Any) -> Any:
-        """Return the orders that would follow the loss of a host; nothing is done.
+        """Preview what would happen if a host were lost, without changing anything.
 
-        @param string address_name  The name of the address.
-        @return struct result  The orders, what would be down, problems and notes.
+        @param string address_name  The name of the host.
+        @return struct result  The steps, the processes left stopped, and any problems and notes.
         """
         return self._inform("plan_loss", (address_name,))
 
     def get_host_statistics(self, address_name: Any) -> Any:
-        """Return CPU, memory, load, disks and network of a host.
+        """Return the CPU, memory, load, disk and network usage of a host.
 
-        @param string address_name  The name of the address.
-        @return struct result  The numbers.
+        @param string address_name  The name of the host.
+        @return struct result  The measurements.
         """
         return self._inform("get_host_statistics", (address_name,))
 
     def get_process_statistics(self, address_name: Any) -> Any:
-        """Return CPU and memory of the processes of a host, children included.
+        """Return the CPU and memory usage of each process on a host, including its children.
 
-        @param string address_name  The name of the address.
-        @return array result  The numbers of each process that runs.
+        @param string address_name  The name of the host.
+        @return array result  The measurements of each running process.
         """
         return self._inform("get_process_statistics", (address_name,))
 
     def get_statistics_history(self, address_name: Any, namespec: Any = "") -> Any:
-        """Return ten minutes of statistics, which the HTTP door keeps.
+        """Return the last ten minutes of statistics. Requires the Supvisors HTTP server.
 
-        @param string address_name  The name of the address.
-        @param string namespec  A process there; empty for none.
+        @param string address_name  The name of the host.
+        @param string namespec  A process on that host; empty for the host only.
         @return struct result  The samples of the host and of the process.
         """
         return self._inform("get_statistics_history", (address_name, namespec))
 
     def get_versions(self, address_name: Any) -> Any:
-        """Return what is installed on a host, and what runs there.
+        """Return the installed and the running versions on a host.
 
-        @param string address_name  The name of the address.
-        @return struct result  The versions, and what is to be restarted.
+        @param string address_name  The name of the host.
+        @return struct result  The versions, and which process needs a restart.
         """
         return self._inform("get_versions", (address_name,))
 
     # --- what controls ---------------------------------------------------------------------
 
     def start_args(self, namespec: Any, extra_args: Any = "", wait: Any = True) -> Any:
-        """Start a process of this address with arguments added to its command line.
+        """Start a process on this host, with extra command-line arguments.
 
         @param string namespec  The name of the process, or `group:*` for a whole group.
-        @param string extra_args  The arguments, as in a shell; empty for none.
-        @param boolean wait  Return when it runs or has failed, not when it was ordered.
+        @param string extra_args  Extra arguments, quoted as in a shell; empty for none.
+        @param boolean wait  If true, wait until the start has succeeded or failed.
         @return boolean result  Always true unless there is a fault.
         """
         return self._control("start_args", (namespec, extra_args, wait), wait)
@@ -304,41 +304,41 @@ class SupvisorsRPCInterface:
     def tail_process(
         self, namespec: Any, address_name: Any = "", channel: Any = "stdout", length: Any = 1600
     ) -> Any:
-        """Return the end of what a process wrote, on whatever address.
+        """Return the end of the log of a process on any host.
 
         @param string namespec  The name of the process.
-        @param string address_name  Where; empty for where it runs.
-        @param string channel  What it wrote to: `stdout` or `stderr`.
-        @param int length  How many bytes.
+        @param string address_name  The host; empty for the one where the process runs or last ran.
+        @param string channel  `stdout` or `stderr`.
+        @param int length  The maximum number of bytes to read.
         @return string result  The text.
         """
         return self._control("tail_process", (namespec, address_name, channel, length))
 
     def start_application(self, strategy: Any, application_name: Any, wait: Any = True) -> Any:
-        """Start an application in the order of its rules.
+        """Start an application, following its start sequence.
 
-        @param string strategy  A starting strategy, by name or number; empty for the rules'.
+        @param string strategy  A starting strategy, by name or number; empty for the default.
         @param string application_name  The name of the application.
-        @param boolean wait  Return when it runs or has failed, not when it was ordered.
+        @param boolean wait  If true, wait until the start has succeeded or failed.
         @return boolean result  Always true unless there is a fault.
         """
         return self._control("start_application", (strategy, application_name, wait), wait)
 
     def stop_application(self, application_name: Any, wait: Any = True) -> Any:
-        """Stop an application in the order of its rules, wherever it runs.
+        """Stop an application on all hosts, following its stop sequence.
 
         @param string application_name  The name of the application.
-        @param boolean wait  Return when it has stopped, not when it was ordered.
+        @param boolean wait  If true, wait until the application has stopped.
         @return boolean result  Always true unless there is a fault.
         """
         return self._control("stop_application", (application_name, wait), wait)
 
     def restart_application(self, strategy: Any, application_name: Any, wait: Any = True) -> Any:
-        """Stop an application, then start it, both in the order of its rules.
+        """Stop an application and start it again, following its stop and start sequences.
 
-        @param string strategy  A starting strategy, by name or number; empty for the rules'.
+        @param string strategy  A starting strategy, by name or number; empty for the default.
         @param string application_name  The name of the application.
-        @param boolean wait  Return when it runs again or has failed, not when it was ordered.
+        @param boolean wait  If true, wait until the restart has succeeded or failed.
         @return boolean result  Always true unless there is a fault.
         """
         return self._control("restart_application", (strategy, application_name, wait), wait)
@@ -346,21 +346,21 @@ class SupvisorsRPCInterface:
     def start_process(
         self, strategy: Any, namespec: Any, extra_args: Any = "", wait: Any = True
     ) -> Any:
-        """Start a process where its rules and the strategy say.
+        """Start a process on a host chosen by its rules and the strategy.
 
-        @param string strategy  A starting strategy, by name or number; empty for the rules'.
+        @param string strategy  A starting strategy, by name or number; empty for the default.
         @param string namespec  The name of the process, or `group:*` for a whole group.
-        @param string extra_args  The arguments, as in a shell; empty for none.
-        @param boolean wait  Return when it runs or has failed, not when it was ordered.
+        @param string extra_args  Extra arguments, quoted as in a shell; empty for none.
+        @param boolean wait  If true, wait until the start has succeeded or failed.
         @return boolean result  Always true unless there is a fault.
         """
         return self._control("start_process", (strategy, namespec, extra_args, wait), wait)
 
     def stop_process(self, namespec: Any, wait: Any = True) -> Any:
-        """Stop a process on every address where it runs.
+        """Stop a process on every host where it runs.
 
         @param string namespec  The name of the process, or `group:*` for a whole group.
-        @param boolean wait  Return when it has stopped everywhere, not when it was ordered.
+        @param boolean wait  If true, wait until the process has stopped on all hosts.
         @return boolean result  Always true unless there is a fault.
         """
         return self._control("stop_process", (namespec, wait), wait)
@@ -368,28 +368,28 @@ class SupvisorsRPCInterface:
     def restart_process(
         self, strategy: Any, namespec: Any, extra_args: Any = "", wait: Any = True
     ) -> Any:
-        """Stop a process everywhere, then start it where its rules and the strategy say.
+        """Stop a process everywhere, then start it on a host chosen by its rules and the strategy.
 
-        @param string strategy  A starting strategy, by name or number; empty for the rules'.
+        @param string strategy  A starting strategy, by name or number; empty for the default.
         @param string namespec  The name of the process, or `group:*` for a whole group.
-        @param string extra_args  The arguments, as in a shell; empty for none.
-        @param boolean wait  Return when it runs again or has failed, not when it was ordered.
+        @param string extra_args  Extra arguments, quoted as in a shell; empty for none.
+        @param boolean wait  If true, wait until the restart has succeeded or failed.
         @return boolean result  Always true unless there is a fault.
         """
         return self._control("restart_process", (strategy, namespec, extra_args, wait), wait)
 
     def rolling_restart(self, namespec: Any, at_a_time: Any = 1, wait: Any = True) -> Any:
-        """Restart processes some at a time, and no more of them after one has failed.
+        """Restart processes in batches, stopping at the first failure.
 
         @param string namespec  The name of the process, or `group:*` for a whole group.
-        @param int at_a_time  How many are down at a time.
-        @param boolean wait  Return when all run again or one failed, not when it was ordered.
+        @param int at_a_time  How many processes to restart in each batch.
+        @param boolean wait  If true, wait until all processes have restarted or one has failed.
         @return boolean result  Always true unless there is a fault.
         """
         return self._control("rolling_restart", (namespec, at_a_time, wait), wait)
 
     def conciliate(self, strategy: Any) -> Any:
-        """Resolve the conflicts that wait for an operator.
+        """Resolve all conflicts, in which a process runs on more hosts than its rules allow.
 
         @param string strategy  A conciliation strategy, by name or number.
         @return boolean result  Always true unless there is a fault.
@@ -397,21 +397,21 @@ class SupvisorsRPCInterface:
         return self._control("conciliate", (strategy,))
 
     def restart(self) -> Any:
-        """Stop everything in the order of the rules, and restart every supervisord.
+        """Stop all applications in stop order, then restart every supervisord.
 
         @return boolean result  Always true unless there is a fault.
         """
         return self._control("restart", ())
 
     def shutdown(self) -> Any:
-        """Stop everything in the order of the rules, and shut every supervisord down.
+        """Stop all applications in stop order, then shut down every supervisord.
 
         @return boolean result  Always true unless there is a fault.
         """
         return self._control("shutdown", ())
 
     def enable(self, namespec: Any) -> Any:
-        """Let a process that was disabled, or stopped by an operator, be started again.
+        """Allow a process to be started again after an operator disabled or stopped it.
 
         @param string namespec  The name of the process, or `group:*` for a whole group.
         @return boolean result  Always true unless there is a fault.
@@ -419,7 +419,7 @@ class SupvisorsRPCInterface:
         return self._control("enable", (namespec,))
 
     def disable(self, namespec: Any) -> Any:
-        """Let nobody start a process until it is enabled; one that runs goes on.
+        """Prevent a process from being started until it is enabled. This does not stop it.
 
         @param string namespec  The name of the process, or `group:*` for a whole group.
         @return boolean result  Always true unless there is a fault.
@@ -427,77 +427,77 @@ class SupvisorsRPCInterface:
         return self._control("disable", (namespec,))
 
     def drain(self, address_name: Any, wait: Any = True) -> Any:
-        """Move the managed programs of an address elsewhere, and start none there.
+        """Move a host's managed programs to other hosts, and start no new ones on it.
 
-        @param string address_name  The name of the address.
-        @param boolean wait  Return when all have moved, not when it was ordered.
+        @param string address_name  The name of the host.
+        @param boolean wait  If true, wait until all programs have moved.
         @return boolean result  Always true unless there is a fault.
         """
         return self._control("drain", (address_name, wait), wait)
 
     def undrain(self, address_name: Any) -> Any:
-        """Let programs be started on an address again that was drained.
+        """Allow programs to start on a drained host again.
 
-        @param string address_name  The name of the address.
+        @param string address_name  The name of the host.
         @return boolean result  Always true unless there is a fault.
         """
         return self._control("undrain", (address_name,))
 
     def add_address(self, address_name: Any, host: Any, port: Any = 0, key: Any = "") -> Any:
-        """Add an address to the site, or replace its key.
+        """Add a host to the cluster, or replace its key.
 
-        @param string address_name  The name of the address.
-        @param string host  Its host name or IP address.
-        @param int port  Its internal_port; 0 for that of the host that is asked.
-        @param string key  Its public key; empty for the one that is held, or for none.
+        @param string address_name  The name of the host in the cluster.
+        @param string host  The DNS name or IP address of the host.
+        @param int port  The host's internal_port; 0 for the same as on the called host.
+        @param string key  The host's public key; empty to keep the stored key, if any.
         @return boolean result  Always true unless there is a fault.
         """
         return self._control("add_address", (address_name, host, port, key))
 
     def remove_address(self, address_name: Any) -> Any:
-        """Take an address out of the site.
+        """Remove a host from the cluster.
 
-        @param string address_name  The name of the address.
+        @param string address_name  The name of the host.
         @return boolean result  Always true unless there is a fault.
         """
         return self._control("remove_address", (address_name,))
 
     def invite(self, minutes: Any = 60) -> Any:
-        """Return a line by which one new host joins the site.
+        """Create an invitation with which one new host can join the cluster.
 
-        @param int minutes  How long the invitation counts.
-        @return string result  The line, which is a secret.
+        @param int minutes  How many minutes the invitation is valid.
+        @return string result  The invitation. Keep it secret.
         """
         return self._control("invite", (minutes,))
 
     def fence(self, address_name: Any) -> Any:
-        """Isolate an address from all others until it is unfenced; it goes on by itself.
+        """Isolate a host from the cluster until it is unfenced. The host itself keeps running.
 
-        @param string address_name  The name of another address than the one that is asked.
+        @param string address_name  The name of a host other than the one that receives the call.
         @return boolean result  Always true unless there is a fault.
         """
         return self._control("fence", (address_name,))
 
     def unfence(self, address_name: Any) -> Any:
-        """Let an address that was fenced come back.
+        """Allow a fenced host to rejoin the cluster.
 
-        @param string address_name  The name of another address than the one that is asked.
+        @param string address_name  The name of a host other than the one that receives the call.
         @return boolean result  Always true unless there is a fault.
         """
         return self._control("unfence", (address_name,))
 
     def absent(self, address_name: Any) -> Any:
-        """Say that an address is switched off: nobody waits for it until it is back.
+        """Declare that a host is switched off, so that the cluster does not wait for it.
 
-        @param string address_name  The name of another address than the one that is asked.
+        @param string address_name  The name of a host other than the one that receives the call.
         @return boolean result  Always true unless there is a fault.
         """
         return self._control("absent", (address_name,))
 
     def reload_rules(self) -> Any:
-        """Have the rules files read anew: they are in force on every address, or on none.
+        """Reload the rules file on all hosts, or on none if one of them rejects it.
 
-        @return string result  What became of it, a line for each address.
+        @return string result  The outcome, with one line for each host.
         """
         return self._control("reload_rules", ())
 
@@ -510,55 +510,55 @@ class SupvisorsRPCInterface:
         length: Any = 65536,
         file: Any = "",
     ) -> Any:
-        """Return what a process wrote from an offset on, on whatever address.
+        """Return part of the log of a process on any host, starting at a byte offset.
 
         @param string namespec  The name of the process.
-        @param string address_name  Where; empty for where it runs.
-        @param string channel  What it wrote to: `stdout` or `stderr`.
-        @param int offset  The first byte, from the end if negative; a string beyond 32 bits.
-        @param int length  Most bytes to read.
-        @param string file  The `file` of the answer before; empty at first.
-        @return struct result  The text, and the `offset` and `file` to go on with.
+        @param string address_name  The host; empty for the one where the process runs or last ran.
+        @param string channel  `stdout` or `stderr`.
+        @param int offset  Negative counts from the end. Pass a string if it exceeds 32 bits.
+        @param int length  The maximum number of bytes to read.
+        @param string file  The `file` value of the previous response; empty for the first call.
+        @return struct result  The text, and the `offset` and `file` for the next call.
         """
         return self._control("read_output", (namespec, address_name, channel, offset, length, file))
 
     def check_configuration(self, address_name: Any) -> Any:
         """Run `supvisors check` on a host.
 
-        @param string address_name  The name of the address.
-        @return struct result  Its file, whether it has no fault, and the findings.
+        @param string address_name  The name of the host.
+        @return struct result  The checked file, whether it is free of errors, and the findings.
         """
         return self._control("check_configuration", (address_name,), wait=True)
 
     def reread_configuration(self, address_name: Any) -> Any:
-        """Have a supervisord read its configuration anew; nothing is started or stopped.
+        """Make a supervisord reread its configuration, without starting or stopping anything.
 
-        @param string address_name  The name of the address.
-        @return struct result  The groups that an update would touch, and a digest of that.
+        @param string address_name  The name of the host.
+        @return struct result  The groups that an update would change, and a digest of the changes.
         """
         return self._control("reread_configuration", (address_name,))
 
     def update_groups(self, address_name: Any, digest: Any) -> Any:
-        """Begin on a host what `supervisorctl update` does there.
+        """Start the equivalent of `supervisorctl update` on a host.
 
-        @param string address_name  The name of the address.
-        @param string digest  That of the reading whose changes are meant.
-        @return struct result  How far it is.
+        @param string address_name  The name of the host.
+        @param string digest  The digest returned by `reread_configuration`.
+        @return struct result  The progress, as returned by `get_update`.
         """
         return self._control("update_groups", (address_name, digest))
 
     def get_update(self, address_name: Any) -> Any:
-        """Return how far the last update of a host is.
+        """Return the progress of the last update on a host.
 
-        @param string address_name  The name of the address.
-        @return struct result  Its groups, its problem, and what starts or has failed.
+        @param string address_name  The name of the host.
+        @return struct result  The updated and waiting groups, any error, and the health of groups.
         """
         return self._control("get_update", (address_name,))
 
     def get_hooks(self) -> Any:
         """Return the hooks of this host.
 
-        @return array result  Each hook with its counts and its problem.
+        @return array result  Each hook with its delivery counts and its last error.
         """
         return self._control("get_hooks", ())
 
@@ -571,12 +571,16 @@ class SupvisorsRPCInterface:
         return self._control("test_hook", (name,), wait=True)
 
     def open_session(self, role: Any = "operate", user: Any = "local") -> Any:
-        """Return a link that signs a browser in at the HTTP door, once and within a minute.
+        """Create a sign-in link for the web UI. It can be used once and expires after a minute.
 
         @param string role  `watch`, `view`, `operate` or `admin`.
-        @param string user  The name that causes and logs show.
+        @param string user  The user name to show in the history and in logs.
         @return string result  The link.
         """
-        elsewhere = "" if self._access.is_unix else "call it through [unix_http_server]"
+        elsewhere = (
+            ""
+            if self._access.is_unix
+            else "this method is available only through [unix_http_server]"
+        )
         refusal = self._access.refusal(controls=True) or elsewhere
         return self._forward("open_session", (role, user), refusal)

@@ -33,14 +33,20 @@ def why_foreign(header: Iterable[str], names: Collection[str]) -> str:
     for host in hosts:
         if not _is_ours(host, names):
             return (
-                f"it was sent to '{host}', and that is not known as a name of this host: "
-                "call it by its address"
+                f"the request was sent to '{host}', which is not a known name of this host: use "
+                "the host's IP address in the URL"
             )
     for origin in origins:
         if origin.partition("://")[2] not in hosts:
-            return f"a page of '{origin}' sent it: call from a program, not from a browser"
+            return (
+                f"the request came from a web page at '{origin}': call this method from a "
+                "program, not from a browser"
+            )
     if not set(sites).issubset(OWN_SITES):
-        return "a page of another site sent it: call from a program, not from a browser"
+        return (
+            "the request came from a web page on another site: call this method from a program, "
+            "not from a browser"
+        )
     return ""
 
 

@@ -62,8 +62,8 @@ class AutostartHold:
         except (OSError, ValueError, RecursionError) as error:
             self._guard.say(
                 "error",
-                f"cannot read {path} ({error}), so no program is held back: autostart may start "
-                "what an operator stopped; stop it again, and the agent writes the file anew",
+                f"cannot read {path} ({error}), so autostart may start programs that an operator "
+                "had stopped: stop them again, which makes the agent rewrite the file",
             )
 
     def why_held_back(self, namespec: str, was_removed: bool = False) -> str:
@@ -111,10 +111,10 @@ def of_processes(data: bytes) -> dict[str, dict[str, Any]]:
     """
     content = json.loads(data)
     if not isinstance(content, dict) or content.get("v") != VERSION:
-        raise ValueError(f"it is not of version {VERSION}")
+        raise ValueError(f"unsupported file version, expected {VERSION}")
     intents = content.get("intents")
     if not isinstance(intents, list) or not all(isinstance(i, dict) for i in intents):
-        raise ValueError("it has no list of intents")
+        raise ValueError("the file contains no valid list of intents")
     named = {str(i.get("name")): i for i in intents if i.get("kind") == "process"}
     here = content.get("address")
     return {n: i for n, i in named.items() if not here or n.partition(" at ")[2] in ("", here)}

@@ -34,7 +34,7 @@ def refuse_disabled(guard: Guard) -> None:
     def say_why_refused(supervisord: Any, name: str) -> str:
         why = _why_refused(supervisord, name)
         if why:
-            guard.say("warn", f"not started by a command: {why}")
+            guard.say("warn", f"rejected a start command: {why}")
         return why
 
     why_refused = guard.wrap(say_why_refused, "")
@@ -61,4 +61,4 @@ def _why_refused(supervisord: Any, name: str) -> str:
     if hooks is None or hooks.is_ordered or not hooks.is_disabled():
         return ""
     namespec = f"{hooks.group}:{hooks.name}"
-    return f"{namespec} is disabled: 'supvisors enable {namespec}' first"
+    return f"{namespec} is disabled: run 'supvisors enable {namespec}' first"

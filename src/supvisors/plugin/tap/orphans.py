@@ -140,8 +140,9 @@ class Takeover:
         self._adopted.append((process, entry))
         self._guard.say(
             "warn",
-            f"{entry.namespec} still runs as pid {entry.pid}, started by a supervisord that died: "
-            "it is taken over and not started again; what it prints is lost until it is restarted",
+            f"{entry.namespec} is still running as pid {entry.pid} after the previous supervisord "
+            "died: it is taken over and not started again; its output is lost until you restart "
+            "it",
         )
 
     def _replace(self, entry: RollEntry) -> None:

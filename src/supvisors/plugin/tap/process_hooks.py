@@ -282,7 +282,7 @@ class ProcessHooks:
         if status is None:
             return {"spawn_error": spawn_error} if backoff else None
         if status == UNKNOWN_STATUS:
-            spawn_error = "it ended, and how is not known: it outlived its supervisord"
+            spawn_error = "exit status unknown, because the process outlived its supervisord"
         return {
             "code": os.WEXITSTATUS(status) if os.WIFEXITED(status) else None,
             "signal": os.WTERMSIG(status) if os.WIFSIGNALED(status) else None,

@@ -159,7 +159,7 @@ class TapConnection:
 def _content(line: bytes) -> dict[str, Any]:
     content = json.loads(line)
     if not isinstance(content, dict):
-        raise ValueError(f"the agent says {line[:80]!r}, which is no JSON object")
+        raise ValueError(f"the agent sent {line[:80]!r}, which is not a JSON object")
     return content
 
 
@@ -394,15 +394,17 @@ class TapListener:
         credentials = sock.getsockopt(socket.SOL_SOCKET, socket.SO_PEERCRED, struct.calcsize("3i"))
         pid, _uid, _gid = struct.unpack("3i", credentials)
         if not self._is_agent(pid):
-            self._refuse(sock, pid, "it is not the agent")
+            self._refuse(sock, pid, "only the agent may connect")
         elif len(self._connections) >= CONNECTIONS_MAX:
-            self._refuse(sock, pid, f"it has {CONNECTIONS_MAX} already")
+            self._refuse(sock, pid, f"the agent already has {CONNECTIONS_MAX} connections")
         else:
             self._add(NewConnection(self, sock), sock.fileno())
 
     def _refuse(self, sock: socket.socket, pid: int, why: str) -> None:
         self.refused_connections += 1
-        self.guard.say("warn", f"refused a connection of process {pid}: {why}")
+        self.guard.say(
+            "warn", f"refused a connection to the plugin's socket from process {pid}: {why}"
+        )
         sock.close()
 
     # what the connections call

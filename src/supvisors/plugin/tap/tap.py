@@ -206,7 +206,9 @@ class Tap:
         hooks.hold_back(why)
         if not hooks.process.config.autostart:
             return
-        self._guard.say("info", f"autostart of {namespec} is held back, {why}")
+        self._guard.say(
+            "info", f"autostart of {namespec} is skipped because of an operator's request ({why})"
+        )
 
     def disable(self, namespecs: Iterable[str]) -> None:
         """Take from the agent what operators have disabled now: these, and nothing else."""
