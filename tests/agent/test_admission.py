@@ -124,7 +124,7 @@ def play(director: Director, story: Callable[[], Awaitable[None]]) -> None:
         (("a", "h", 65532, KEY), "is no internal_port"),
         (("a", "h", -1, KEY), "is no internal_port"),
         (("a", "h", 0, ""), "a has none"),
-        (("a", "h", 0, "short"), "a key has 40 characters"),
+        (("a", "h", 0, "short"), "a key must have 40 characters"),
         (("alpha", "h", 0, KEY), "alpha is this host"),
     ],
 )

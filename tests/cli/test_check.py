@@ -188,8 +188,9 @@ FINDINGS = {
     ),
     f"{BASE}xmlrpc_commands = lan\n": (
         "fault",
-        ":8: [rpcinterface:supvisors] xmlrpc_commands = 'lan': 'lan' is not understood. Write "
-        "cluster, local or off, or for each kind of server, such as 'unix:cluster, inet:local'.",
+        ":8: [rpcinterface:supvisors] xmlrpc_commands = 'lan': 'lan' is not a valid value. Use "
+        "cluster, local or off, or one value for each kind of server, such as 'unix:cluster, "
+        "inet:local'.",
     ),
     f"{BASE}[inet_http_server]\nport = *:23999\n": (
         "warning",

@@ -46,13 +46,15 @@ def test_a_client_is_let_in_and_shut_out(conf: Path, tmp_path: Path) -> None:
     assert listed == {"clients": [{"name": "viewer", "key": public}]}
     assert run("keys", "client", "remove", "viewer", "-c", conf).returncode == 0
     assert store(conf).load().clients == {}
-    check_one_line(run("keys", "client", "remove", "viewer", "-c", conf), 1, "there is no such key")
+    check_one_line(
+        run("keys", "client", "remove", "viewer", "-c", conf), 1, "no key is stored under this name"
+    )
 
 
 def test_a_pair_is_never_overwritten(tmp_path: Path) -> None:
     file = tmp_path / "viewer.key"
     file.write_text("mine")
-    check_one_line(run("keys", "client", "make", file), 1, "there is a file already")
+    check_one_line(run("keys", "client", "make", file), 1, "the file already exists")
     assert file.read_text() == "mine"
 
 
@@ -60,7 +62,7 @@ def test_no_key_opens_both_doors(conf: Path) -> None:
     store(conf).init()
     key = run("keys", "client", "make", conf.parent / "a").stdout.strip()
     store(conf).add("beta", key)
-    words = ("this is the key of the address beta already", "'supvisors keys client make'")
+    words = ("already belongs to the host beta", "'supvisors keys client make'")
     check_one_line(run("keys", "client", "add", "viewer", key, "-c", conf), 1, *words)
     assert store(conf).others(KeyKind.CLIENT) == {}
 
@@ -71,7 +73,7 @@ def test_without_event_host_it_is_said(tmp_path: Path) -> None:
     key = run("keys", "client", "make", tmp_path / "a").stdout.strip()
     done = run("keys", "client", "add", "viewer", key, "-c", conf)
     assert done.returncode == 0
-    assert "event_host is not set" in done.stderr
+    assert "until you set event_host" in done.stderr
 
 
 def test_event_host_needs_a_key(conf: Path) -> None:
@@ -100,7 +102,7 @@ def test_the_public_key_is_printed_again(
     show(str(file))
     assert capsys.readouterr().out == f"{public}\n"
     file.chmod(0o640)
-    with pytest.raises(CommandError, match="others may read or write this secret key"):
+    with pytest.raises(CommandError, match="this secret key is accessible to other users"):
         show(str(file))
-    with pytest.raises(CommandError, match=r"there is no such file.*keys client make FILE"):
+    with pytest.raises(CommandError, match=r"does not exist.*keys client make FILE"):
         show(str(tmp_path / "none"))

@@ -37,9 +37,9 @@ def test_it_tells_a_supervisord_that_has_ended_from_a_slow_start(
     monkeypatch.setattr(SupervisordHost, "has_ended", lambda _: has_ended)
     with pytest.raises(CommandError) as error:
         demo._check([host], is_heard=False)
-    words = "has ended by itself" if has_ended else "this machine is busy"
+    words = "exited unexpectedly" if has_ended else "this machine is overloaded"
     assert words in str(error.value)
-    assert str(error.value).endswith("logged last: it logged nothing")
+    assert str(error.value).endswith("was: (the log is empty)")
 
 
 def test_a_cluster_is_refused_without_its_server_or_its_extra(

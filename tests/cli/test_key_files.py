@@ -38,10 +38,10 @@ def test_the_same_file_serves_every_host(confs: dict[str, Path], tmp_path: Path)
     for name, conf in confs.items():
         done = run("keys", "import", file, "-c", conf)
         assert (done.returncode, done.stdout) == (0, "")
-        assert "2 of 2 keys are new here" in done.stderr
+        assert "imported 2 new keys out of 2" in done.stderr
         assert store(conf).peers() == {n: store(confs[n]).public() for n in NAMES if n != name}
     again = run("keys", "import", file, "-c", confs["alpha"])
-    assert "0 of 2 keys are new here: none" in again.stderr
+    assert "imported 0 new keys out of 2: none" in again.stderr
     whole = run("keys", "export", "--all", "-c", confs["alpha"]).stdout
     assert sorted(whole.splitlines()) == sorted("".join(lines).splitlines())
 
@@ -51,7 +51,7 @@ def test_who_is_still_missing_is_named(confs: dict[str, Path], tmp_path: Path) -
     file.write_text(f"beta {new_key()}\n")
     done = run("keys", "import", file, "-c", confs["alpha"])
     assert done.returncode == 0
-    assert "still without a key: gamma; run 'supvisors keys export' there" in done.stderr
+    assert "no key yet for gamma; run 'supvisors keys export'" in done.stderr
 
 
 KEY, OTHER = new_key(), new_key()
@@ -60,12 +60,12 @@ KEY, OTHER = new_key(), new_key()
 @pytest.mark.parametrize(
     ("text", "said"),
     [
-        ("", "has no key"),
-        (f"beta {KEY}\ngamma x", "line 2: a key has 40 characters, and this has 1"),
-        (f"beta {KEY}\ngamma", "line 2: 1 words, not an address and its key"),
-        (f"beta {KEY}\nbeta {OTHER}", "line 2: beta has another key further up"),
-        (f"beta {KEY}\ngamma {KEY}", "line 2: this is the key of beta too"),
-        (f"beta {KEY}\nalpha {OTHER}", "has another key of alpha than this host"),
+        ("", "contains no keys"),
+        (f"beta {KEY}\ngamma x", "line 2: a key must have 40 characters, but this one has 1"),
+        (f"beta {KEY}\ngamma", "line 2: expected a host name and its key, but found 1"),
+        (f"beta {KEY}\nbeta {OTHER}", "line 2: an earlier line gives a different key for beta"),
+        (f"beta {KEY}\ngamma {KEY}", "line 2: the same key is also listed for beta"),
+        (f"beta {KEY}\nalpha {OTHER}", "(alpha) is not this host's key"),
     ],
     ids=range(6),
 )
@@ -81,7 +81,7 @@ def test_a_file_with_a_mistake_changes_nothing(
 
 def test_a_file_that_is_not_there(confs: dict[str, Path], tmp_path: Path) -> None:
     done = run("keys", "import", tmp_path / "none", "-c", confs["alpha"])
-    check_one_line(done, 1, "cannot be read: No such file")
+    check_one_line(done, 1, "none: No such file")
 
 
 REAL, FORGED = new_key(), new_key()
@@ -151,7 +151,7 @@ def test_a_file_without_prefixes_does_not_finish_a_rotation(confs: dict[str, Pat
 def test_nothing_is_imported_if_a_host_claims_a_known_key(confs: dict[str, Path]) -> None:
     conf = confs["alpha"]
     store(conf).add("gamma", REAL)
-    with pytest.raises(CommandError, match="the key of gamma already"):
+    with pytest.raises(CommandError, match="already belongs to gamma"):
         import_text(conf, f"from=delta delta {KEY}\nfrom=beta beta {REAL}\n")
     assert store(conf).peers() == {"gamma": REAL}
 

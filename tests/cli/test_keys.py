@@ -56,7 +56,7 @@ def test_init_says_what_to_do_next(conf: Path) -> None:
     done = run("keys", "init", "-c", conf)
     assert (done.returncode, done.stdout) == (0, "")
     public = store(conf).public()
-    assert f"on each other host: supvisors keys add alpha '{public}'" in done.stderr
+    assert f"on each other host, run: supvisors keys add alpha '{public}'" in done.stderr
     assert "supervisorctl restart supvisors" in done.stderr
     assert store(conf).load().secret not in done.stderr
     words = ("never overwritten", store(conf).own_path, "'supvisors keys show'")
@@ -70,7 +70,7 @@ def test_remove_forgets_a_key(name: str, conf: Path) -> None:
     store(conf).add(name, new_key())
     assert run("keys", "remove", name, "-c", conf).returncode == 0
     assert store(conf).peers() == {}
-    check_one_line(run("keys", "remove", name, "-c", conf), 1, "there is no such key")
+    check_one_line(run("keys", "remove", name, "-c", conf), 1, "no key is stored under this name")
 
 
 def test_list_shows_who_has_a_key_and_who_lacks_one(conf: Path) -> None:
@@ -155,10 +155,10 @@ def test_an_address_that_is_not_listed_is_taken_with_a_word(conf: Path) -> None:
     ("args", "said"),
     [
         (["show"], ["keys/self: this host has no key yet", "Run 'supvisors keys init'"]),
-        (["add", "beta", "x"], ["beta.pub: a key has 40 characters, and this has 1"]),
-        (["add", "alpha", "x"], ["alpha is this host", "add it on the other hosts"]),
-        (["add", "../self", "x"], ["'../self' is no name of an address"]),
-        (["remove", "beta"], ["beta.pub: there is no such key"]),
+        (["add", "beta", "x"], ["beta.pub: a key must have 40 characters, but this one has 1"]),
+        (["add", "alpha", "x"], ["alpha is this host", "run this command on the other hosts"]),
+        (["add", "../self", "x"], ["'../self' is not a valid name for a host"]),
+        (["remove", "beta"], ["beta.pub: no key is stored under this name"]),
     ],
 )
 def test_what_cannot_be_done_is_one_line_with_the_cure(
@@ -170,7 +170,7 @@ def test_what_cannot_be_done_is_one_line_with_the_cure(
 def test_the_own_key_is_not_added(conf: Path) -> None:
     store(conf).init()
     done = run("keys", "add", "beta", store(conf).public(), "-c", conf)
-    check_one_line(done, 1, "this is this host's own key")
+    check_one_line(done, 1, "the given key is this host's own key")
 
 
 @pytest.mark.parametrize(

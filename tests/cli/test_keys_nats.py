@@ -51,9 +51,12 @@ def test_the_seed_belongs_to_the_user_of_the_agent(mode: int) -> None:
 @pytest.mark.parametrize(
     ("text", "words"),
     [
-        (f"{BASE}[supvisors]\n", "names no NATS server: write for example: cluster ="),
-        (HUB, "has no cluster_credentials: write"),
-        (f"{HUB}cluster_credentials = %(here)s/no/nats.nk\n", "cannot be made or read"),
+        (
+            f"{BASE}[supvisors]\n",
+            "lists no NATS servers: set the cluster option, for example: cluster =",
+        ),
+        (HUB, "cluster_credentials is not set: set it"),
+        (f"{HUB}cluster_credentials = %(here)s/no/nats.nk\n", "cannot create or read"),
         (f"{HUB}cluster_credentials = %(here)s/supervisord.conf\n", "never overwritten"),
     ],
 )
@@ -77,14 +80,17 @@ def test_a_server_takes_the_users_that_are_printed(tmp_path: Path) -> None:
 @pytest.mark.parametrize(
     ("lines", "words"),
     [
-        ("", "standard input has no key"),
-        ("alpha\n", "line 1: this is not the name of an address and its key"),
-        (f"a*b {KEY}\n", "line 1: this is not the name"),
-        (f"alpha {KEY[:-1]}\n", "line 1: this key is cut or mistyped"),
-        (f"alpha {KEY[:9]}{'B' if KEY[9] == 'A' else 'A'}{KEY[10:]}\n", "cut or mistyped"),
-        (f"alpha {SEED.decode()}\n", "line 1: this is a secret seed"),
-        (f"alpha {KEY}\nalpha {OTHER}\n", "line 2: alpha has another key further up"),
-        (f"alpha {KEY}\nbeta {KEY}\n", "line 2: this is the key of alpha too"),
+        ("", "standard input contains no keys"),
+        ("alpha\n", "line 1: expected a host name followed by its key"),
+        (f"a*b {KEY}\n", "line 1: expected a host name"),
+        (f"alpha {KEY[:-1]}\n", "line 1: the key is truncated or mistyped"),
+        (f"alpha {KEY[:9]}{'B' if KEY[9] == 'A' else 'A'}{KEY[10:]}\n", "truncated or mistyped"),
+        (f"alpha {SEED.decode()}\n", "line 1: the line contains a secret seed"),
+        (
+            f"alpha {KEY}\nalpha {OTHER}\n",
+            "line 2: an earlier line gives a different key for alpha",
+        ),
+        (f"alpha {KEY}\nbeta {KEY}\n", "line 2: the same key is also listed for alpha"),
     ],
     ids=["empty", "no key", "no name", "cut", "mistyped", "secret", "two keys", "two names"],
 )
@@ -123,7 +129,10 @@ def test_only_a_new_key_needs_the_extra(tmp_path: Path) -> None:
         "keys", "nats", "-", "-c", conf, stdin=f"beta {KEY}\n", PYTHONPATH=without
     )
     assert done.stdout == account("shop", {"beta": KEY}, ["alpha"])
-    assert "these directors have no line, and are shut out: alpha" in done.stderr
+    assert (
+        "these directors have no key in the input, so the NATS servers will reject them: alpha"
+        in done.stderr
+    )
     done = run_in_new_interpreter("keys", "nats", "--init", "-c", conf, PYTHONPATH=without)
     assert (done.returncode, done.stdout) == (1, "")
     assert "-m pip install 'nats-py" in done.stderr

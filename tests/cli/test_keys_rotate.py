@@ -43,27 +43,28 @@ def test_who_is_down_for_days_holds_it_up_until_the_user_goes_on(
     host = Host(tmp_path)
     host.store.add("beta", new_key())
     assert rotate(False, None, host.conf) == 1
-    assert "made a new key; the old one stays in force" in capsys.readouterr().err
+    assert "created a new key; the old key stays active" in capsys.readouterr().err
     export(host.conf)
     name, key, new = capsys.readouterr().out.split()
     assert (name, key) == ("alpha", host.key)
 
     assert rotate(False, ["beta"], host.conf) == 1
-    said = "beta   does not answer\ngamma  has no key here, so it cannot be asked\n"
+    said = (
+        "beta   does not respond\ngamma  cannot be checked, because its key is not stored on this "
+        "host\n"
+    )
     assert capsys.readouterr().out == said
     assert rotate(True, None, host.conf) == 0, "--make changes nothing now"
     assert host.store.public() == host.key
 
     assert rotate(False, ["beta", "gamma"], host.conf) == 0
     assert host.store.public() == new
-    assert (
-        "beta, gamma: without this host, until 'supvisors keys import'" in capsys.readouterr().err
-    )
+    assert "beta, gamma cannot connect to this host until you import" in capsys.readouterr().err
 
 
 def test_who_is_no_address_is_not_left_out(tmp_path: Path) -> None:
     host = Host(tmp_path)
-    with pytest.raises(CommandError, match="delta: not in address_list: correct --without"):
+    with pytest.raises(CommandError, match=r"delta is not in address_list: correct .* --without"):
         rotate(False, ["beta", "delta"], host.conf)
 
 

@@ -86,14 +86,14 @@ def test_the_whole_plan() -> None:
     assert show.hear(12.0 + 2 * STEP_TIMEOUT_S) == []
     assert [line.partition(":")[0] for line in show.told] == [
         "the demo kills beta",
-        "beta is told to be SILENT, 4.0 s later",
+        "beta is reported as SILENT after 4.0 s",
         "the demo brings beta back",
-        "beta is told to be RUNNING, 2.0 s later",
+        "beta is reported as RUNNING after 2.0 s",
         "the demo freezes gamma",
-        "gamma is told to be SILENT, 3.5 s later",
-        "the demo thaws gamma",
-        "gamma is told to be RUNNING, 0.5 s later",
-        "the demo has done all that it does; the hosts go on",
+        "gamma is reported as SILENT after 3.5 s",
+        "the demo resumes gamma",
+        "gamma is reported as RUNNING after 0.5 s",
+        "all demo steps are done; the hosts keep running until you press Ctrl-C",
     ]
 
 
@@ -116,7 +116,7 @@ def test_one_host_is_left_alone() -> None:
 def test_hosts_that_never_become_one_system_end_it() -> None:
     show = Show("alpha", "beta")
     show.hear(STEP_TIMEOUT_S, AddressStatus("alpha", RUNNING))
-    with pytest.raises(CommandError, match=r"OPERATION of all hosts in vain.*beta UNKNOWN"):
+    with pytest.raises(CommandError, match=r"all hosts to be ready.*beta UNKNOWN"):
         show.hear(STEP_TIMEOUT_S + 0.1)
 
 
@@ -124,5 +124,5 @@ def test_a_loss_that_nobody_tells_ends_it() -> None:
     show = Show("alpha", "beta")
     show.hear(50.0, OPERATION, CAMERA, *BOTH_RUN)
     show.hear(50.0 + STEP_TIMEOUT_S)
-    with pytest.raises(CommandError, match=r"for beta SILENT in vain.*OPERATION, alpha RUNNING"):
+    with pytest.raises(CommandError, match=r"for beta to become SILENT.*OPERATION, alpha RUNNING"):
         show.hear(50.1 + STEP_TIMEOUT_S)

@@ -74,7 +74,7 @@ def run(server: Server, line: str, interactive: bool = False) -> tuple[str, int]
         (
             "sstart_application --nowait --strategy=LESS_LOADED eyes",
             ("start_application", "LESS_LOADED", "eyes", False),
-            "eyes: to be started",
+            "eyes: will be started",
         ),
         (
             "srestart_application --strategy=1 eyes",
@@ -92,7 +92,7 @@ def run(server: Server, line: str, interactive: bool = False) -> tuple[str, int]
         (
             "sstart_args --nowait n -v",
             ("start_args", "n", "-v", False),
-            "n: to be started",
+            "n: will be started",
         ),
         ("sstop_process g:*", ("stop_process", "g:*", True), "g:*: stopped"),
         (
@@ -100,12 +100,12 @@ def run(server: Server, line: str, interactive: bool = False) -> tuple[str, int]
             ("rolling_restart", "g:*", 2, True),
             "g:*: restarted",
         ),
-        ("sconciliate 3", ("conciliate", 3), "3: conciliation begins"),
-        ("sconciliate", ("conciliate", ""), "conciliation begins"),
-        ("sconciliate STOP", ("conciliate", "STOP"), "STOP: conciliation begins"),
+        ("sconciliate 3", ("conciliate", 3), "3: conciliation started"),
+        ("sconciliate", ("conciliate", ""), "conciliation started"),
+        ("sconciliate STOP", ("conciliate", "STOP"), "STOP: conciliation started"),
         ("senable g:n", ("enable", "g:n"), "g:n: enabled"),
         ("sdisable g:n", ("disable", "g:n"), "g:n: disabled"),
-        ("sdrain --nowait beta", ("drain", "beta", False), "beta: to be drained"),
+        ("sdrain --nowait beta", ("drain", "beta", False), "beta: will be drained"),
         ("sundrain beta", ("undrain", "beta"), "beta: undrained"),
         ("sfence beta", ("fence", "beta"), "beta: fenced"),
         ("sunfence beta", ("unfence", "beta"), "beta: unfenced"),
@@ -143,11 +143,11 @@ def test_a_tail_is_printed_as_it_is(server: Server, line: str, call: tuple[Any, 
     [
         ("sstart_application", "<application> is missing"),
         ("sstart_application --nowait", "<application> is missing"),
-        ("sstart_application eyes ears", "'ears' is too much"),
-        ("sstate now", "'now' is too much"),
-        ("sstop_process --strategy=STOP n", "there is no --strategy"),
-        ("sstop_process --nowait=1 n", "write --nowait, not --nowait=1"),
-        ("sstart_process --strategy n", "write --strategy=STRATEGY, not --strategy"),
+        ("sstart_application eyes ears", "unexpected argument 'ears'"),
+        ("sstate now", "unexpected argument 'now'"),
+        ("sstop_process --strategy=STOP n", "unknown option --strategy"),
+        ("sstop_process --nowait=1 n", "invalid option --nowait=1; use --nowait"),
+        ("sstart_process --strategy n", "invalid option --strategy; use --strategy=STRATEGY"),
         ("srolling_restart --at-a-time=two n", "--at-a-time=two: invalid literal"),
     ],
 )
@@ -214,7 +214,7 @@ def test_a_fault_is_printed_with_its_reason(server: Server, fault: str, status: 
 def test_a_supervisord_without_the_plugin_is_named(server: Server) -> None:
     server.answers["get_plans"] = Fault(Faults.UNKNOWN_METHOD, "UNKNOWN_METHOD")
     printed, status = run(server, "splans")
-    assert "does not know supvisors.get_plans: add [rpcinterface:supvisors]" in printed
+    assert "has no method supvisors.get_plans: add [rpcinterface:supvisors]" in printed
     assert status == LSBInitExitStatuses.UNIMPLEMENTED_FEATURE
 
 

@@ -42,7 +42,7 @@ def test_refusals(tmp_path: Path) -> None:
     for name, words in (("bot", "tokens remove bot"), ("../keys", "letters, digits")):
         with pytest.raises(CommandError, match=words):
             add(name, conf=conf)
-    with pytest.raises(CommandError, match="known: bot"):
+    with pytest.raises(CommandError, match="existing tokens: bot"):
         remove("boot", conf)
     with pytest.raises(
         CommandError, match="state_dir is none, so there is no directory to store tokens"

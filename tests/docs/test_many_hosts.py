@@ -116,7 +116,7 @@ def test_the_nats_loop_rejects_a_changed_or_forged_key(page: str, tmp_path: Path
     before = users.read_text()
     assert key in before
     collected = (tmp_path / "site.nkeys").read_text()
-    for name, error in ("alpha", "has another key"), ("beta", "its own name"):
+    for name, error in ("alpha", "a different key"), ("beta", "its own name"):
         (tmp_path / "site.nkeys").write_text(collected)
         status, said = run(tmp_path, "bash", "-c", hostile_ssh(f"{name} {other}\n") + script)
         assert status == 1
@@ -159,6 +159,6 @@ def test_the_playbook(stores: dict[str, KeyStore], tmp_path: Path) -> None:
     # one run has all of it; the last task needs agents
     status, said = run(tmp_path, *words, "-e", "rotate=yes")
     assert status != 0
-    assert "does not answer" in said
+    assert "does not respond" in said
     assert all_know_each_other(stores), "the old keys are in force"
     assert all(len(store.coming()) == 1 for store in stores.values())

@@ -37,11 +37,13 @@ def test_the_old_key_stays_until_the_new_one_takes_its_place(store: KeyStore) ->
 
 def test_without_a_new_key_nothing_takes_the_place_of_the_old_one(store: KeyStore) -> None:
     public = store.public()
-    with pytest.raises(KeysError, match=r"no new key was made. Run 'supvisors keys rotate'"):
+    with pytest.raises(
+        KeysError, match=r"no key rotation is in progress. Run 'supvisors keys rotate'"
+    ):
         KeyRotation(store).finish()
     Path(store.directory, "next").write_text("half a k")
     os.chmod(Path(store.directory, "next"), 0o600)
-    with pytest.raises(KeysError, match="so it is no key"):
+    with pytest.raises(KeysError, match="invalid secret key"):
         KeyRotation(store).finish()
     assert store.public() == public
 
@@ -102,11 +104,11 @@ def test_a_coming_key_belongs_to_one_alone(store: KeyStore) -> None:
     store.add("gamma", new_key())
     store.expect("beta", key)
     for kind in KeyKind:
-        with pytest.raises(KeysError, match="this is the key to which beta changes"):
+        with pytest.raises(KeysError, match="the pending new key of beta"):
             store.add("gamma", key, kind)
-    with pytest.raises(KeysError, match="this is the key to which beta changes"):
+    with pytest.raises(KeysError, match="the pending new key of beta"):
         store.expect("gamma", key)
-    with pytest.raises(KeysError, match="this is this host's own key"):
+    with pytest.raises(KeysError, match="the given key is this host's own key"):
         store.expect("gamma", store.public())
     Path(store.directory, "peers", "gamma.next").write_text(key)
     assert store.load().coming == {}, "whose it is cannot be known"

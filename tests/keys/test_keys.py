@@ -52,7 +52,7 @@ def test_the_secret_is_not_shown(store: KeyStore) -> None:
 
 def test_init_never_overwrites(store: KeyStore) -> None:
     before = Path(store.own_path).read_bytes()
-    with pytest.raises(KeysError, match="there is a key already, and it is never overwritten"):
+    with pytest.raises(KeysError, match="this host already has a key, which is never overwritten"):
         store.init()
     assert Path(store.own_path).read_bytes() == before
     assert sorted(os.listdir(store.directory)) == ["peers", "self"]
@@ -91,18 +91,21 @@ def test_keys_of_clients_are_no_keys_of_peers(store: KeyStore) -> None:
 @pytest.mark.parametrize(
     ("text", "said"),
     [
-        ("", "a key has 40 characters, and this has 0"),
-        ("x" * 41, "a key has 40 characters, and this has 41"),
-        ('"' * 40, "a key is written in Z85, and this has other characters"),
-        ("\N{GREEK SMALL LETTER ALPHA}" * 40, "a key is written in Z85"),
-        ("#" * 40, "a key stands for 32 bytes, and this does not"),
+        ("", "a key must have 40 characters, but this one has 0"),
+        ("x" * 41, "a key must have 40 characters, but this one has 41"),
+        ('"' * 40, "the key contains characters that are not valid in the Z85 encoding"),
+        (
+            "\N{GREEK SMALL LETTER ALPHA}" * 40,
+            "the key contains characters that are not valid in the Z85",
+        ),
+        ("#" * 40, "the key does not decode to 32 bytes"),
     ],
 )
 def test_what_is_no_key_is_refused(text: str, said: str, store: KeyStore) -> None:
     with pytest.raises(KeysError) as caught:
         store.add("beta", text)
     assert str(caught.value).startswith(f"{peer_file(store, 'beta')}: {said}")
-    assert "'supvisors keys show' prints it" in str(caught.value)
+    assert "Run 'supvisors keys show' on that host" in str(caught.value)
     assert store.peers() == {}
 
 
@@ -122,7 +125,7 @@ def test_every_key_is_read(data: bytes) -> None:
 
 def test_the_own_key_is_refused_both_halves(store: KeyStore) -> None:
     for half in (store.public(), store.load().secret):
-        with pytest.raises(KeysError, match="this is this host's own key"):
+        with pytest.raises(KeysError, match="the given key is this host's own key"):
             store.add("beta", half)
 
 
@@ -130,22 +133,24 @@ def test_a_key_of_another_address_is_refused(store: KeyStore) -> None:
     key = new_key()
     store.add("beta", key)
     store.add("beta", key)
-    with pytest.raises(KeysError, match="this is the key of beta already"):
+    with pytest.raises(KeysError, match="already belongs to beta"):
         store.add("gamma", key)
 
 
 @pytest.mark.parametrize("name", ["", ".", "..", "../self", "a/b", "a b", "-x", "a\n"])
 def test_what_is_no_name_reaches_no_file(name: str, store: KeyStore) -> None:
-    with pytest.raises(KeysError, match="is no name of an address"):
+    with pytest.raises(KeysError, match="is not a valid name for a host"):
         store.add(name, new_key())
-    with pytest.raises(KeysError, match="is no name of an address"):
+    with pytest.raises(KeysError, match="is not a valid name for a host"):
         store.remove(name)
     assert store.has_own()
 
 
 def test_a_key_that_is_not_there_cannot_be_removed(store: KeyStore) -> None:
     store.add("beta", new_key())
-    with pytest.raises(KeysError, match=r"there is no such key. Keys are held for: beta"):
+    with pytest.raises(
+        KeysError, match=r"no key is stored under this name. Keys are stored for: beta"
+    ):
         store.remove("gamma")
 
 
@@ -165,8 +170,9 @@ def test_an_own_key_that_others_may_read_is_refused(mode: int, store: KeyStore) 
     with pytest.raises(KeysError) as caught:
         store.load()
     assert str(caught.value) == (
-        f"{store.own_path}: others may read or write this secret key (mode {mode:04o}). "
-        f"Run 'chmod 600 {store.own_path}'; if others had access, make a new key."
+        f"{store.own_path}: this secret key is accessible to other users (mode {mode:04o}). Run "
+        f"'chmod 600 {store.own_path}', and create a new key if other users could have read this "
+        "one."
     )
     os.chmod(store.own_path, 0o600)
     store.load()
@@ -177,7 +183,7 @@ def test_a_directory_that_others_may_write_to_is_refused(folder: str, store: Key
     directory = os.path.join(store.directory, folder).rstrip("/")
     os.chmod(directory, 0o770)
     with pytest.raises(
-        KeysError, match=r"others may write to this directory .mode 0770."
+        KeysError, match=r"other users can write to this directory .mode 0770."
     ) as caught:
         store.load()
     assert caught.value.file == directory
@@ -186,7 +192,7 @@ def test_a_directory_that_others_may_write_to_is_refused(folder: str, store: Key
 @pytest.mark.parametrize("content", [b"", b"\xff" * 40, b"x", b"#" * 40])
 def test_an_own_key_that_is_none_is_refused(content: bytes, store: KeyStore) -> None:
     Path(store.own_path).write_bytes(content)
-    with pytest.raises(KeysError, match=r"so it is no key. Restore the file, or remove it"):
+    with pytest.raises(KeysError, match=r"invalid secret key: .*Restore the file, or remove it"):
         store.load()
 
 
@@ -197,7 +203,7 @@ def test_what_is_no_file_in_the_place_of_a_key_is_told(
     store = KeyStore(str(tmp_path))
     os.mkdir(store.directory)
     make(store.own_path)
-    with pytest.raises(KeysError, match=r"cannot be read .it is no regular file."):
+    with pytest.raises(KeysError, match=r"cannot be read .not a regular file."):
         store.load()
 
 
@@ -211,10 +217,11 @@ def test_a_bad_file_of_one_peer_takes_no_other_its_key(store: KeyStore) -> None:
     keys = store.load()
     assert keys.peers == {"beta": key}
     assert [problem for problem, _ in keys.problems] == [
-        f"{peer_file(store, 'delta')} gives no key: it is no regular file",
-        f"{peer_file(store, 'epsilon')} gives no key: this is our own key",
-        f"{peer_file(store, 'gamma')} gives no key: a key has 40 characters, and this has 7",
-        f"{peer_file(store, 'zeta')} gives no key: it is no regular file",
+        f"the key file {peer_file(store, 'delta')} is ignored: not a regular file",
+        f"the key file {peer_file(store, 'epsilon')} is ignored: it contains this host's own key",
+        f"the key file {peer_file(store, 'gamma')} is ignored: "
+        "a key must have 40 characters, but this one has 7",
+        f"the key file {peer_file(store, 'zeta')} is ignored: not a regular file",
     ]
     assert keys.problems[2][1] == "Run 'supvisors keys add gamma KEY' again"
 
@@ -226,7 +233,9 @@ def test_a_key_that_two_files_hold_belongs_to_neither(store: KeyStore) -> None:
     keys = store.load()
     assert keys.peers == {"delta": other}
     assert len(keys.problems) == 2
-    assert keys.problems[0][0].endswith("beta.pub gives no key: it is also the key of gamma")
+    assert keys.problems[0][0].endswith(
+        "beta.pub is ignored: the same key is also stored for gamma"
+    )
 
 
 def test_other_files_are_left_alone(store: KeyStore) -> None:

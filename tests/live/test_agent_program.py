@@ -221,7 +221,10 @@ def test_fact_10_the_socket_is_the_agents_alone(site: Site, probe: Probe) -> Non
         stranger.connect(str(path))
         stranger.settimeout(10)
         assert stranger.recv(1) == b""
-    assert f"refused a connection of process {os.getpid()}: it is not the agent" in site.log()
+    assert (
+        f"refused a connection to the plugin's socket from process {os.getpid()}: only the agent "
+        "may connect"
+    ) in site.log()
     assert probe.do("stop", namespec="sleeper") == ("", "")
 
 
@@ -301,7 +304,7 @@ def test_an_agent_that_is_slow_to_start_is_not_replaced(site: Site) -> None:
     """
     )
     site.start()
-    assert "replacing it" not in site.log()
+    assert "killed and restarted" not in site.log()
 
 
 @pytest.mark.parametrize(("startsecs", "state"), [(1, "RUNNING"), (600, "STARTING")])
@@ -330,4 +333,4 @@ def test_fact_16_a_hanging_agent_is_replaced(
     assert time.monotonic() - began_s < 30
     assert site.agent_pid() != agent
     probe.told.wait("ProcessChanged", 2, name="sleeper", state=RUNNING)
-    assert f"the agent (pid {agent}) has not answered" in site.log()
+    assert f"the agent (pid {agent}) has not responded" in site.log()

@@ -87,7 +87,7 @@ def test_killed_thirty_times_in_several_rhythms_it_comes_back(
         kill(site)
     site.wait_ready()
     assert "FATAL" not in site.log()
-    assert "so again in 0.8 s" not in site.log(), "the short back-off is in force"
+    assert "retrying in 0.8 s" not in site.log(), "the short back-off is in force"
 
 
 def test_killed_five_times_within_two_seconds_it_comes_back(site: Site) -> None:
@@ -96,7 +96,7 @@ def test_killed_five_times_within_two_seconds_it_comes_back(site: Site) -> None:
     for _ in range(5):
         kill(site)
     site.wait_ready()
-    assert "5 times in a row, so again in 0.8 s" in site.log()
+    assert "5 times in a row, retrying in 0.8 s" in site.log()
     assert "FATAL" not in site.log()
 
 

@@ -132,17 +132,17 @@ def test_it_kills_a_host_brings_it_back_and_freezes_another(
 ) -> None:
     demo = Demo(tmp_path)
     demos.append(demo)
-    wait_for(lambda: demo.has("the demo has done all"), demo.text, timeout_s=150)
+    wait_for(lambda: demo.has("all demo steps are done"), demo.text, timeout_s=150)
     in_order = (
         r"supvisors .*OPERATION",
         r">>> +the demo kills beta",
         r"address +beta +SILENT",
-        r"beta is told to be SILENT, ",
+        r"beta is reported as SILENT after ",
         r">>> +the demo brings beta back",
         r"address +beta +RUNNING",
         r">>> +the demo freezes gamma",
         r"address +gamma +SILENT",
-        r">>> +the demo thaws gamma",
+        r">>> +the demo resumes gamma",
         r"address +gamma +RUNNING",
     )
     position = 0
@@ -168,7 +168,7 @@ def test_a_cluster_has_servers_and_a_member_and_nothing_is_left_of_it(
 ) -> None:
     demo = Demo(tmp_path, "--cluster", "--addresses", "2")
     demos.append(demo)
-    demo.wait_text("Directors: alpha. Members: beta.", "OPERATION", r"address +beta +RUNNING")
+    demo.wait_text("Directors.*: alpha. Members: beta.", "OPERATION", r"address +beta +RUNNING")
     (users,) = demo.tmpdir.glob("*/nats/n0.conf")
     assert users.read_text().count("nkey:") == 2
     demo.process.kill()
@@ -203,7 +203,7 @@ def test_it_ends_on_a_signal(tmp_path: Path, demos: list[Demo], number: signal.S
     assert len(demo.descendants()) > 3
     demo.process.send_signal(number)
     demo.check_ends_soon()
-    assert "nothing of it is left" in demo.text()
+    assert "processes and files have been removed" in demo.text()
     assert "Traceback" not in demo.text()
 
 

@@ -25,7 +25,7 @@ PROGRAMS = """
     command = sleep 1000
     startsecs = 0
 """
-CURE = "disabled: 'supvisors enable band:off' first"
+CURE = "disabled: run 'supvisors enable band:off' first"
 
 
 def states(site: Site) -> tuple[str, str]:
@@ -62,7 +62,7 @@ def reloaded(site: Site) -> None:
     """Its autostart is held back, and then it is refused as before."""
     site.wait_executed()
     site.rpc().supervisor.restart()
-    wait_for(lambda: site.log().count("autostart of band:off is held back") == 1)
+    wait_for(lambda: site.log().count("autostart of band:off is skipped") == 1)
     site.wait_ready()
     site.wait_state("band:on", "RUNNING")
     assert states(site) == ("STOPPED", "RUNNING")
@@ -84,4 +84,4 @@ def refused(site: Site) -> None:
         assert states(site) == ("EXITED", "RUNNING")
     said = ctl(site, "start", "band:off", status=LSBInitExitStatuses.NOT_RUNNING)
     assert said == f"band:off: ERROR ({CURE})\n"
-    assert "not started by a command: band:off is disabled" in site.log()
+    assert "rejected a start command: band:off is disabled" in site.log()

@@ -38,8 +38,8 @@ def outcome(proxy: Any, method: str, *params: object) -> str:
     [
         ("", ("", ""), ("", "has no password")),
         ("cluster", ("", ""), ("", "")),
-        ("unix: local, inet: off", ("", "says 'local'"), ("says 'off'", "says 'off'")),
-        ("unix: cluster, inet: lan", ("is not understood",) * 2, ("is not understood",) * 2),
+        ("unix: local, inet: off", ("", "is 'local'"), ("is 'off'", "is 'off'")),
+        ("unix: cluster, inet: lan", ("is not a valid value",) * 2, ("is not a valid value",) * 2),
     ],
 )
 def test_what_each_server_lets_through(
@@ -60,7 +60,7 @@ def test_what_each_server_lets_through(
                 assert bool(words) is bool(text)
         assert over_tcp.system.listMethods() == site.rpc().system.listMethods()
     assert ("supvisors: xmlrpc_commands" in site.log()) is ("lan" in option)
-    assert "nobody reads" not in site.log()
+    assert "is ignored" not in site.log()
 
 
 LOGIN = {"Authorization": "Basic " + b64encode(b"me:secret").decode()}
@@ -111,9 +111,12 @@ def test_a_page_in_a_browser_reaches_nothing(ports: tuple[int, int], probe: Prob
     for port, login in ((unguarded, {}), (guarded, LOGIN)):
         for method in ("get_address_info", "fence"):
             sent = refusal(port, method, "beta", Origin="http://evil.example", **login)
-            assert f"{method} is refused: a page of 'http://evil.example' sent it" in sent
+            assert (
+                f"{method} is refused: the request came from a web page at 'http://evil.example'"
+                in sent
+            )
             rebound = refusal(port, method, "beta", Host=f"evil.example:{port}", **login)
-            assert f"{method} is refused: it was sent to 'evil.example:{port}'" in rebound
+            assert f"{method} is refused: the request was sent to 'evil.example:{port}'" in rebound
         own = f"localhost:{port}"
         assert not refusal(
             port, "get_address_info", "beta", Host=own, Origin=f"http://{own}", **login

@@ -149,7 +149,7 @@ def only_what_was_shown_is_done(hosts: Cluster) -> None:
     write(hosts, shop("stopwaitsecs = 8"), "beta")
     shown = rpc.reread_configuration("beta")
     write(hosts, shop("stopwaitsecs = 9"), "beta")
-    with pytest.raises(Fault, match="not what was shown"):
+    with pytest.raises(Fault, match="changed after the preview"):
         rpc.update_groups("beta", shown["digest"])
     assert "mail:mail" not in hosts.sites["beta"].states()
 
@@ -246,7 +246,7 @@ def an_update_outlives_the_agent(hosts: Cluster) -> None:
     with ThreadPoolExecutor(1) as pool:
         said = pool.submit(say, hosts, fleet.update, only=["beta"], yes=True)
         old = beta.wait_state("shop:web", "STOPPING")["pid"]
-        with pytest.raises(Fault, match="an update is under way, at the group shop"):
+        with pytest.raises(Fault, match=r"update is in progress \(at the group shop\)"):
             hosts.sites["alpha"].rpc().supvisors.reread_configuration("beta")
         hosts.signal_agent("beta", signal.SIGKILL)
         (beta.directory / "go").touch()

@@ -75,9 +75,12 @@ def assert_held_back(site: Site, probe: Probe) -> None:
 def test_at_the_start_of_supervisord(site: Site, held: Probe) -> None:
     wait_others(held, 1)
     assert_held_back(site, held)
-    held_back = "autostart of band:stopped is held back, wanted stopped: a test␊2026-01-01"
+    held_back = (
+        "autostart of band:stopped is skipped because of an operator's request (wanted stopped: "
+        "a test␊2026-01-01"
+    )
     assert held_back in site.log()
-    assert site.log().count("is held back") == 2, "the agent is not"
+    assert site.log().count("is skipped") == 2, "the agent is not"
 
 
 def test_after_a_reload(site: Site, held: Probe) -> None:

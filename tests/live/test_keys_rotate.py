@@ -65,11 +65,14 @@ def test_keys_change_and_no_host_is_lost(
         # one host, of which another does not know yet
         assert operator.rotate("alpha") == (1, "")
         operator.hand_on("beta")
-        said = "beta   knows the new key\ngamma  does not know the new key\n"
+        said = "beta   accepts the new key\ngamma  does not accept the new key yet\n"
         assert operator.rotate("alpha") == (1, said)
         assert store(hosts, "alpha").public() == old["alpha"]
         operator.hand_on("gamma")
-        assert operator.rotate("alpha") == (0, said.replace("does not know", "knows"))
+        assert operator.rotate("alpha") == (
+            0,
+            said.replace("does not accept the new key yet", "accepts the new key"),
+        )
 
         # then all at once
         for name in hosts.names:

@@ -42,7 +42,7 @@ def host(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Site]:
     try:
         site.start()
         yield site
-        assert "an error inside the plugin" not in site.log()
+        assert "internal error inside the plugin" not in site.log()
     finally:
         site.clean()
 

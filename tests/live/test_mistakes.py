@@ -150,7 +150,7 @@ def test_unknown_options_of_the_interface_are_reported(site: Site) -> None:
     factory = "supvisors.plugin:make_supvisors_rpcinterface\n"
     site.conf.write_text(text.replace(factory, f"{factory}event_port = 65002\n"))
     site.start()
-    assert "option 'event_port' that nobody reads" in site.log()
+    assert "option 'event_port' in [rpcinterface:supvisors] is ignored" in site.log()
 
 
 def test_included_files_and_expansions(site: Site, tmp_path: Path, heard: Heard) -> None:

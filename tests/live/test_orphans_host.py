@@ -96,7 +96,7 @@ def test_its_end_is_told_at_once_and_autorestart_holds(
     os.kill(sleeper, signal.SIGKILL)
     end = probe.told.wait("ProcessChanged", name="sleeper", state=EXITED)
     assert (end["expected"], end["again"]) == (False, True)
-    assert "how is not known" in end["exit"]["spawn_error"]
+    assert "exit status unknown" in end["exit"]["spawn_error"]
     again = probe.told.wait("ProcessChanged", 2, name="sleeper", state=RUNNING)
     assert again["cause"] == BY_AUTORESTART
     assert copies(site) == [again["pid"]]
@@ -203,7 +203,11 @@ def test_what_ended_meanwhile_is_started(site: Site, probe: Probe) -> None:
 
 @pytest.mark.parametrize(
     ("content", "why"),
-    [(b"nonsense\n", "Expecting value"), (b'{"v": 7}\n', "not of version 1"), (None, "regular")],
+    [
+        (b"nonsense\n", "Expecting value"),
+        (b'{"v": 7}\n', "unsupported file version, expected 1"),
+        (None, "regular"),
+    ],
 )
 def test_a_damaged_roll_is_said_and_starts_everything(
     site: Site, probe: Probe, content: bytes | None, why: str

@@ -221,7 +221,7 @@ def test_fact_06_without_an_http_server_there_is_no_plugin(site: Site, probe: Pr
     wait_for(lambda: "success: sleeper" in site.log(), "the program runs")
     assert site.stop() == 0
     assert "spawned: 'supvisors'" not in site.log()
-    assert "add [unix_http_server]" in site.log()
+    assert "add a [unix_http_server] section" in site.log()
 
 
 def test_fact_07_reloads_leave_no_descriptor_behind_and_all_works(site: Site, probe: Probe) -> None:

@@ -75,7 +75,7 @@ def demo(tmp_path_factory: pytest.TempPathFactory) -> Iterator[RunningDemo]:
         )
     try:
         made = RunningDemo(process, directory / "output")
-        made.find("the demo has done all")
+        made.find("all demo steps are done")
         yield made
     finally:
         with suppress(ProcessLookupError):
@@ -86,7 +86,7 @@ def demo(tmp_path_factory: pytest.TempPathFactory) -> Iterator[RunningDemo]:
 def test_four_questions_are_answered_from_the_screen(
     context: BrowserContext, demo: RunningDemo
 ) -> None:
-    assert "leaves a scene out" not in demo.output.read_text()
+    assert "skips a step" not in demo.output.read_text()
     assert "Look at 'Problems'" in demo.output.read_text()
     page = context.new_page()
     page.goto(demo.find(r"opens (file:\S+)\n"), wait_until="commit")

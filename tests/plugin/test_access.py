@@ -36,9 +36,9 @@ def test_a_mistake_shuts_the_door_and_is_explained(text: str, family: str) -> No
     shut = read_access(text, family, has_password=True)
     assert (shut.allows, shut.is_mistake) == (OFF, True)
     refusal = shut.refusal(controls=False)
-    for words in ("xmlrpc_commands of [rpcinterface:supvisors]", f"'{text}'"):
+    for words in ("xmlrpc_commands in [rpcinterface:supvisors]", f"'{text}'"):
         assert words in refusal
-    assert "write cluster, local or off" in refusal
+    assert "use cluster, local or off" in refusal
 
 
 def test_a_refusal_names_the_reason_and_the_cure() -> None:
@@ -48,5 +48,5 @@ def test_a_refusal_names_the_reason_and_the_cure() -> None:
     assert "set username and password in [inet_http_server]" in refusal
     off = read_access("off", UNIX, has_password=False)
     for controls in (True, False):
-        assert "says 'off' for this HTTP server" in off.refusal(controls=controls)
+        assert "is 'off' for this HTTP server" in off.refusal(controls=controls)
         assert read_access("cluster", INET, has_password=False).refusal(controls=controls) == ""

@@ -124,14 +124,14 @@ def test_a_damaged_file_holds_nothing_back_and_is_told(
     assert not intents.why_held_back("g:n")
     log = logger.getvalue().decode()
     assert f"ERRO supvisors: cannot read {tmp_path / FILE_NAME}" in log
-    assert "stop it again" in log
+    assert "stop them again" in log
     assert guard.failures == {}
 
 
 def test_a_pipe_in_its_place_is_no_wait(tmp_path: Path, guard: Guard, logger: Any) -> None:
     os.mkfifo(tmp_path / FILE_NAME)
     AutostartHold(guard).read({"state_dir": str(tmp_path)}, OWN)
-    assert b"no regular file" in logger.getvalue()
+    assert b"not a regular file" in logger.getvalue()
 
 
 @pytest.mark.parametrize("state_dir", [None, "", "relative", "/nothing/there"])
@@ -154,6 +154,6 @@ def test_what_another_user_has_written_holds_nothing_back(
     intents = AutostartHold(guard)
     intents.read(options, OWN)
     assert (intents.why_held_back("g:n"), intents.argument("g:n")) == ("", "")
-    assert b"another user may have written it" in logger.getvalue()
+    assert b"writable by another user" in logger.getvalue()
     intents.read(options, NOBODY.pw_uid)
     assert (bool(intents.why_held_back("g:n")), intents.argument("g:n")) == (True, "-x")

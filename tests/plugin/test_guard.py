@@ -40,7 +40,7 @@ def test_an_error_becomes_the_default_and_is_logged_with_its_place(
     assert guard.wrap(fail, 7)("the disk is gone") == 7
     assert guard.failures == {"fail": 1}
     logged = logger.getvalue().decode()
-    assert logged.startswith("CRIT supvisors: an error inside the plugin, in fail;")
+    assert logged.startswith("CRIT supvisors: internal error inside the plugin, in fail;")
     assert "Traceback" in logged
     assert "RuntimeError: the disk is gone" in logged
 
@@ -74,8 +74,8 @@ def test_a_repeated_error_is_only_counted_in_the_end(guard: Guard, logger: Any) 
         guarded()
     logged = logger.getvalue().decode()
     assert logged.count("Traceback") == Guard.TRACEBACKS_LOGGED
-    assert logged.count("further ones are only counted") == 1
-    assert logged.rindex("further ones are only counted") > logged.rindex("CRIT")
+    assert logged.count("are counted but not logged") == 1
+    assert logged.rindex("are counted but not logged") > logged.rindex("CRIT")
     assert guard.failures["fail"] == Guard.TRACEBACKS_LOGGED + 20
 
 

@@ -169,7 +169,7 @@ def test_a_crowd_is_refused_until_some_are_answered() -> None:
     agent = Agent()
     calls = calls_to(agent)
     asks = [calls.forward("method", ()) for _ in range(CALLS_MAX)]
-    with pytest.raises(RPCError, match=f"{CALLS_MAX} calls wait already"):
+    with pytest.raises(RPCError, match=f"too many pending calls .*{CALLS_MAX}"):
         calls.forward("method", ())
     calls.answered({"id": agent.lines[0]["id"], "result": 1})
     assert asks[0]() == 1

@@ -349,7 +349,10 @@ def test_a_stranger_is_refused(tap: Tap) -> None:
     assert stranger.returncode == 0, "it reads the end of the connection"
     assert tap.listener.refused_connections == 1
     logged = tap.loop.logger.getvalue().decode()
-    assert f"refused a connection of process {stranger.pid}: it is not the agent" in logged
+    assert (
+        f"refused a connection to the plugin's socket from process {stranger.pid}: only the agent "
+        "may connect"
+    ) in logged
 
 
 def test_more_connections_than_an_agent_needs_are_refused(tap: Tap) -> None:
@@ -358,7 +361,7 @@ def test_more_connections_than_an_agent_needs_are_refused(tap: Tap) -> None:
         assert shape(tap.hear(peer)) == ["hello", (0, 0, None)]
     one_more = tap.connect()
     tap.loop.until(lambda: tap.is_ended(one_more))
-    assert "it is not the agent" not in tap.loop.logger.getvalue().decode()
+    assert "only the agent may connect" not in tap.loop.logger.getvalue().decode()
     peers[0].close()
     tap.loop.until(lambda: len(tap.loop.socket_map) == CONNECTIONS_MAX)
     assert shape(tap.hear(tap.stream())) == ["hello", (0, 0, None)]

@@ -29,19 +29,19 @@ def test_what_a_program_or_a_page_of_this_server_sends(header: list[str]) -> Non
     ("header", "why"),
     [
         (["Host: evil.example:9001"], "'evil.example:9001'"),
-        (["Host: alpha.evil.example", "Origin: http://alpha.evil.example"], "not known as a name"),
+        (["Host: alpha.evil.example", "Origin: http://alpha.evil.example"], "not a known name"),
         (["Host: alpha", "Host: evil.example"], "'evil.example'"),
-        (["Host: 127.0.0.1.evil.example"], "call it by its address"),
+        (["Host: 127.0.0.1.evil.example"], "use the host's IP address"),
         (["Host:"], "sent to ''"),
         (
             ["Host: 127.0.0.1:9001", "Origin: http://evil.example"],
-            "a page of 'http://evil.example'",
+            "a web page at 'http://evil.example'",
         ),
-        (["Host: 127.0.0.1:9001", "Origin: http://127.0.0.1:8000"], "a page of"),
-        (["Host: 127.0.0.1:9001", "Origin: null"], "a page of 'null'"),
-        (["Origin: http://127.0.0.1:9001"], "a page of"),
-        (["Host: 127.0.0.1:9001", "Sec-Fetch-Site: cross-site"], "a page of another site"),
-        (["Host: 127.0.0.1:9001", "Sec-Fetch-Site: same-site"], "a page of another site"),
+        (["Host: 127.0.0.1:9001", "Origin: http://127.0.0.1:8000"], "a web page at"),
+        (["Host: 127.0.0.1:9001", "Origin: null"], "a web page at 'null'"),
+        (["Origin: http://127.0.0.1:9001"], "a web page at"),
+        (["Host: 127.0.0.1:9001", "Sec-Fetch-Site: cross-site"], "a web page on another site"),
+        (["Host: 127.0.0.1:9001", "Sec-Fetch-Site: same-site"], "a web page on another site"),
     ],
 )
 def test_what_a_page_of_another_site_sends(header: list[str], why: str) -> None:

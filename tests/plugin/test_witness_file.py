@@ -71,7 +71,7 @@ def test_what_is_damaged_or_open_to_others_is_not_believed(
     beside.path.chmod(mode)
 
     assert beside.supervisord().read() is None
-    assert f"cannot read {beside.path}" in beside.log.getvalue().decode()
+    assert f"cannot read the liveness probe file {beside.path}" in beside.log.getvalue().decode()
 
 
 def test_a_file_that_cannot_be_written_is_said_once(tmp_path: Path) -> None:

@@ -41,9 +41,9 @@ def test_a_whole_file_is_no_link_and_no_longer_than_it_may_be(tmp_path: Path) ->
     (tmp_path / "file").write_bytes(b"0123456789")
     (tmp_path / "link").symlink_to("file")
     assert read_whole(str(tmp_path / "file"), 10) == read_end(str(tmp_path / "link"), 10)
-    with pytest.raises(UnreadableFileError, match="longer than 9 bytes"):
+    with pytest.raises(UnreadableFileError, match="larger than 9 bytes"):
         read_whole(str(tmp_path / "file"), 9)
-    with pytest.raises(UnreadableFileError, match="it is a link"):
+    with pytest.raises(UnreadableFileError, match="refusing to follow a symbolic link"):
         read_whole(str(tmp_path / "link"), 10)
 
 
@@ -52,7 +52,7 @@ def test_what_others_may_have_written_is_not_believed(tmp_path: Path) -> None:
     file.write_bytes(b"1")
     assert read_whole(str(file), 10, {os.geteuid()}) == b"1"
     file.chmod(0o620)
-    with pytest.raises(PermissionError, match="another user may have written it"):
+    with pytest.raises(PermissionError, match="owned or writable by another user"):
         read_whole(str(file), 10, {os.geteuid()})
 
 
@@ -62,7 +62,7 @@ def test_a_file_of_another_user_is_not_believed(tmp_path: Path) -> None:
     file.write_bytes(b"1")
     os.chown(file, NOBODY.pw_uid, -1)
     assert read_whole(str(file), 10, {NOBODY.pw_uid}) == b"1"
-    with pytest.raises(PermissionError, match="another user may have written it"):
+    with pytest.raises(PermissionError, match="owned or writable by another user"):
         read_whole(str(file), 10, {os.geteuid()})
 
 
@@ -72,5 +72,5 @@ def test_a_link_of_another_user_is_not_followed(tmp_path: Path) -> None:
     (tmp_path / "log").symlink_to("shadow")
     assert read_end(str(tmp_path / "log"), 6) == b"secret"
     os.chown(tmp_path / "log", NOBODY.pw_uid, -1, follow_symlinks=False)
-    with pytest.raises(UnreadableFileError, match="a link of another user"):
+    with pytest.raises(UnreadableFileError, match="link owned by another user"):
         read_end(str(tmp_path / "log"), 6)

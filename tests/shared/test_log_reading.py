@@ -280,7 +280,7 @@ def test_later_content_of_a_file_that_supervisord_was_led_to_is_not_read(
     symlink(program.path, secret)
     program.start()
     secret.write_text(SECRET)
-    with pytest.raises(UnreadableFileError, match="another user may have put a link"):
+    with pytest.raises(UnreadableFileError, match="another user may have replaced it with a link"):
         program.follow()
 
 

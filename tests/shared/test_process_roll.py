@@ -123,7 +123,7 @@ def test_a_line_that_was_being_written_counts_for_nothing(tmp_path: Path, begin:
 def test_what_is_no_roll_is_refused(tmp_path: Path, content: str) -> None:
     path = tmp_path / "roll"
     path.write_text(content.replace("BOOT", Path(process_roll._BOOT_ID).read_text().strip()))
-    with pytest.raises(ValueError, match=r"version|no list|Expecting"):
+    with pytest.raises(ValueError, match=r"version|not a valid PID table|Expecting"):
         survivors(str(path))
 
 
@@ -133,7 +133,7 @@ def test_a_line_that_is_no_process_is_refused(tmp_path: Path, line: str) -> None
     written_by_the_dead(path)
     with path.open("a") as stream:
         stream.write(f"{line}\n")
-    with pytest.raises(ValueError, match=r"version|no list|Expecting"):
+    with pytest.raises(ValueError, match=r"version|not a valid PID table|Expecting"):
         survivors(str(path))
 
 
@@ -146,7 +146,7 @@ def test_what_another_user_may_have_written_is_not_believed(tmp_path: Path, begi
     path.chmod(0o644)
     link = tmp_path / "link"
     link.symlink_to(path)
-    with pytest.raises(OSError, match="it is a link"):
+    with pytest.raises(OSError, match="refusing to follow a symbolic link"):
         survivors(str(link))
 
 

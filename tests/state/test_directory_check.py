@@ -93,8 +93,8 @@ def test_a_key_that_is_not_as_it_must_be_is_a_fault_on_loopback_too(tmp_path: Pa
     store.init()
     os.chmod(store.own_path, 0o644)
     (fault,) = map(str, look(NEAR, tmp_path).faults)
-    assert f"{store.own_path}: others may read or write this secret key" in fault
-    assert fault.endswith("make a new key.")
+    assert f"{store.own_path}: this secret key is accessible to other users" in fault
+    assert fault.endswith("could have read this one.")
 
 
 def test_a_wrong_key_of_a_peer_is_a_warning(tmp_path: Path) -> None:
@@ -103,7 +103,7 @@ def test_a_wrong_key_of_a_peer_is_a_warning(tmp_path: Path) -> None:
     Path(store.directory, "peers", "beta.pub").write_text("rubbish")
     told = [str(warning) for warning in look(FAR, tmp_path).warnings]
     assert len(told) == 2
-    assert "beta.pub gives no key: a key has 40 characters, and this has 7. Run" in told[0]
+    assert "beta.pub is ignored: a key must have 40 characters, but this one has 7. Run" in told[0]
     assert "no key is held for beta" in told[1]
 
 
@@ -144,12 +144,12 @@ def test_a_directory_that_others_may_write_to_is_refused(tmp_path: Path) -> None
     tmp_path.chmod(0o777)
     (fault,) = map(str, look(NEAR, tmp_path).faults)
     assert fault == (
-        f"{FILE}:7: [supvisors] state_dir = '{tmp_path}': everybody may write there (mode 0777), "
-        f"so others could change what the agent believes. Run 'chmod o-w {tmp_path}'."
+        f"{FILE}:7: [supvisors] state_dir = '{tmp_path}': it is writable by all users (mode "
+        f"0777), so others could change what the agent believes. Run 'chmod o-w {tmp_path}'."
     )
     (fault,) = map(str, look(NEAR, tmp_path / "a" / "state").faults)
-    assert f"state_dir = '{tmp_path}/a/state': {tmp_path}: everybody may write there" in fault
-    with pytest.raises(StartupError, match=r"everybody may write there .mode 0777."):
+    assert f"state_dir = '{tmp_path}/a/state': {tmp_path}: it is writable by all users" in fault
+    with pytest.raises(StartupError, match=r"it is writable by all users .mode 0777."):
         keys_in(security_of(settings(NEAR, tmp_path), hello()), Heard())
 
 
@@ -159,7 +159,7 @@ def test_a_directory_of_another_user_is_refused(tmp_path: Path) -> None:
     state.mkdir()
     os.chown(state, NOBODY.pw_uid, NOBODY.pw_gid)
     assert look(NEAR, state).faults == (), "the agent may run as he"
-    with pytest.raises(StartupError, match=r"it belongs to nobody, so .* Run 'chown -R root /"):
+    with pytest.raises(StartupError, match=r"it is owned by nobody, so .* Run 'chown -R root /"):
         keys_in(security_of(settings(NEAR, state), hello()), Heard())
 
 
@@ -235,11 +235,11 @@ def test_nobody_else_chooses_on_which_file_the_agent_writes(tmp_path: Path) -> N
     directory.chmod(0o777)
     (fault,) = map(str, examine_logfile(logged, where))
     assert fault == (
-        f"{FILE}:7: [supvisors] logfile = '{path}': {directory}: everybody may write there (mode "
-        "0777), so others could have the agent write on any file of its user. Run 'chmod o-w "
-        f"{directory}'."
+        f"{FILE}:7: [supvisors] logfile = '{path}': {directory}: it is writable by all users "
+        "(mode 0777), so others could have the agent write on any file of its user. Run 'chmod "
+        f"o-w {directory}'."
     )
-    with pytest.raises(StartupError, match="everybody may write there"):
+    with pytest.raises(StartupError, match="it is writable by all users"):
         open_log(logged, hello(), log)
     assert not path.exists()
     directory.chmod(0o775)  # as /var/log is where its group is of those who log

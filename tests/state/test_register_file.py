@@ -144,7 +144,10 @@ def test_what_is_no_file_is_set_aside_without_waiting(
 ) -> None:
     make(tmp_path / "fences.json")
     state = StateFile(str(tmp_path), KIND)
-    with pytest.raises(StateError, match=r"is damaged .it is (no regular file|a link)., so"):
+    with pytest.raises(
+        StateError,
+        match=r"is damaged .(not a regular file|refusing to follow a symbolic link)., so",
+    ):
         state.load()
     assert os.listdir(tmp_path) == ["fences.json.damaged"]
     state.save(FENCES)

@@ -81,7 +81,7 @@ def test_an_asset_that_is_a_link_is_not_followed(tmp_path: Path) -> None:
     async def get() -> None:
         await asset_routes(str(tmp_path))[0].handle(Request({"type": "http", "headers": []}))
 
-    with pytest.raises(HttpError, match="it is a link") as refused:
+    with pytest.raises(HttpError, match="refusing to follow a symbolic link") as refused:
         asyncio.run(get())
     assert refused.value.status == 404
 

@@ -52,7 +52,7 @@ _BAD_OWN: Final = "Restore the file, or remove it and run 'supvisors keys init'"
 class KeyKind(Enum):
     """The use of another's key: the bus, or the events. No key opens both."""
 
-    PEER = "address"
+    PEER = "host"
     CLIENT = "client"
 
 

@@ -88,7 +88,7 @@ class Guard:
             else ""
         )
         text = (
-            f"supvisors: internal error in the plugin, in {where}; supervisord keeps "
+            f"supvisors: internal error inside the plugin, in {where}; supervisord keeps "
             f"running{last}: {traceback.format_exc()}"
         )
         # no line of it can be taken for another entry of the log

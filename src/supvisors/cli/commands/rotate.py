@@ -64,7 +64,8 @@ def rotate(
     unknown = sorted(set(without or ()) - set(site.names))
     if unknown:
         raise CommandError(
-            f"not in address_list: {', '.join(unknown)}", "correct the host name given to --without"
+            f"{', '.join(unknown)} is not in address_list",
+            "correct the host name given to --without",
         )
     with site.open() as store:
         change = KeyRotation(store)

@@ -79,7 +79,7 @@ def steps_for(hosts: Sequence[DemoHost]) -> list[DemoStep]:
             needs_all=True,
         ),
         DemoStep(
-            f"brings {lost.name} back by starting its supervisord",
+            f"brings {lost.name} back: it starts the host's supervisord",
             lost.start,
             lost.name,
             running,
