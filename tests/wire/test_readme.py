@@ -76,7 +76,8 @@ def test_reasons() -> None:
 
 
 @pytest.mark.parametrize(
-    ("section", "kind"), [("Meta", Meta), ("Stand", Positions), ("Pages", PageMeta)]
+    ("section", "kind"),
+    [("Metadata", Meta), ("Publisher position", Positions), ("Pages", PageMeta)],
 )
 def test_keys_of_dialect_2(section: str, kind: type[msgspec.Struct]) -> None:
     keys = [key for line in table(section) for key in line[0].replace("`", "").split(", ")]
@@ -84,7 +85,7 @@ def test_keys_of_dialect_2(section: str, kind: type[msgspec.Struct]) -> None:
 
 
 def test_facts_of_dialect_2() -> None:
-    told = SECTIONS["Meta"].partition("\n`facts`: ")[2]
+    told = SECTIONS["Metadata"].partition("\n`facts` has these keys:")[2]
     assert all(f"`{key}`" in told for key in ProcessFacts.__slots__)
 
 
@@ -92,12 +93,12 @@ def test_numbers_of_dialect_2() -> None:
     assert f"longer than {TOPIC_BYTES_MAX} bytes" in SECTIONS["Dialect 2"]
     assert f"`<slot>`: 0 to {SLOTS - 1}." in SECTIONS["Dialect 2"]
     assert f"at most {PAGE_RECORDS_MAX:,} records" in SECTIONS["Pages"]
-    machine = " ".join(SECTIONS["The synchroniser"].split())
-    assert f"{WAITING_MAX:,} at the most" in machine
+    machine = " ".join(PAGE.partition("## The synchroniser")[2].split())
+    assert f"at most {WAITING_MAX:,} events" in machine
     assert "after 1 s, then 2, 4, 8, 16, 16 s" in machine
     assert (RETRY_FIRST_S, RETRY_LAST_S, PAST_STREAMS, LIVES_MAX) == (1, 16, 8, 4)
     assert "the last eight streams" in machine
-    assert "the last four lives" in machine
+    assert "the last four boot IDs" in machine
 
 
 def test_flags() -> None:
