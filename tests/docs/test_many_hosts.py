@@ -90,12 +90,14 @@ def test_the_loop_does_not_let_a_host_supply_the_key_of_another(
     page: str, stores: dict[str, KeyStore], tmp_path: Path
 ) -> None:
     loop = re.search(
-        r"^for host in \$HOSTS; do\n.*?site\.keys$", (PAGE.parent / page).read_text(), re.M | re.S
+        r"^for host in \$HOSTS; do\n.*?> (\w+\.keys)$",
+        (PAGE.parent / page).read_text(),
+        re.M | re.S,
     )
     assert loop is not None
     script = hostile_ssh(f"beta {new_pair()[0]}\n") + loop[0]
     status, said = run(
-        tmp_path, "bash", "-c", f"{script}\ncd alpha; supvisors keys import ../site.keys"
+        tmp_path, "bash", "-c", f"{script}\ncd alpha; supvisors keys import ../{loop[1]}"
     )
     assert status == 1
     assert "alpha printed a line that does not begin with its own name" in said
@@ -115,9 +117,10 @@ def test_the_nats_loop_rejects_a_changed_or_forged_key(page: str, tmp_path: Path
     (users,) = tmp_path.glob("*users.conf")
     before = users.read_text()
     assert key in before
-    collected = (tmp_path / "site.nkeys").read_text()
+    (keys_file,) = tmp_path.glob("*.nkeys")
+    collected = keys_file.read_text()
     for name, error in ("alpha", "a different key"), ("beta", "its own name"):
-        (tmp_path / "site.nkeys").write_text(collected)
+        keys_file.write_text(collected)
         status, said = run(tmp_path, "bash", "-c", hostile_ssh(f"{name} {other}\n") + script)
         assert status == 1
         assert error in said

@@ -64,12 +64,12 @@ def test_every_state_has_its_row() -> None:
 @pytest.mark.long("live-long")
 def test_the_playbook_puts_programs_in_force(tmp_path: Path) -> None:
     (book,) = re.findall(r"^```yaml\n(.*?)^```$", TEXT, re.M | re.S)
-    (tmp_path / "site.yml").write_text(book)
+    (tmp_path / "cluster.yml").write_text(book)
     (tmp_path / "programs.conf").write_text("[program:radio]\ncommand = sleep 1000\n")
     local = f"ansible_connection=local ansible_python_interpreter={sys.executable}"
     (tmp_path / "hosts").write_text(f"[supvisors]\nalpha {local}\n")
     with serving(tmp_path, "[include]\nfiles = conf.d/*.conf\n") as site:
-        words = ("-i", "hosts", "site.yml", "--tags", "programs", "-e", f"etc={tmp_path}")
+        words = ("-i", "hosts", "cluster.yml", "--tags", "programs", "-e", f"etc={tmp_path}")
         status, said = run(tmp_path, "ansible-playbook", *words)
         assert status == 0, said
         assert "changed=2" in said
