@@ -100,7 +100,7 @@ class Trial:
         site.wait_starts(PROCESSES + PROCESSES // 5, RULES_PATIENCE_S)
         table.add("restart of an application of a fifth of them, s", time.monotonic() - began_s)
         table.add("SILENT meanwhile", site.verdicts(), most=0)
-        table.add("leases given up", site.logged("the lease is given up"), most=0)
+        table.add("leases given up", site.logged("master lease released"), most=0)
         self.rest()
 
     def rest(self) -> None:

@@ -114,16 +114,16 @@ def play(director: Director, story: Callable[[], Awaitable[None]]) -> None:
 @pytest.mark.parametrize(
     ("entry", "words"),
     [
-        (("a b", "h", 0, KEY), "is no name of an address"),
-        (("../a", "h", 0, KEY), "is no name of an address"),
-        (("a" * 254, "h", 0, KEY), "is no name of an address"),
-        (("a", "", 0, KEY), "is no host"),
-        (("a", "h, i", 0, KEY), "is no host"),
-        (("a", "h:1", 0, KEY), "is no host"),
-        (("a", "1.2.3", 0, KEY), "is no host"),
-        (("a", "h", 65532, KEY), "is no internal_port"),
-        (("a", "h", -1, KEY), "is no internal_port"),
-        (("a", "h", 0, ""), "a has none"),
+        (("a b", "h", 0, KEY), "is not a valid name for a host"),
+        (("../a", "h", 0, KEY), "is not a valid name for a host"),
+        (("a" * 254, "h", 0, KEY), "is not a valid name for a host"),
+        (("a", "", 0, KEY), "is not a valid host name"),
+        (("a", "h, i", 0, KEY), "is not a valid host name"),
+        (("a", "h:1", 0, KEY), "is not a valid host name"),
+        (("a", "1.2.3", 0, KEY), "is not a valid host name"),
+        (("a", "h", 65532, KEY), "is not a valid internal_port"),
+        (("a", "h", -1, KEY), "is not a valid internal_port"),
+        (("a", "h", 0, ""), "no key was given for a"),
         (("a", "h", 0, "short"), "a key must have 40 characters"),
         (("alpha", "h", 0, KEY), "alpha is this host"),
     ],
@@ -164,24 +164,24 @@ def test_an_entry_gets_our_port_and_the_key_that_is_held(tmp_path: Path) -> None
     held = it.store.peers()["beta"]
     assert it.admission.entry("beta", "0::1", 0, "") == RosterEntry("beta", 0, "::1", it.port, held)
     for key, owner in ((held, "beta"), (it.store.public(), "alpha")):
-        with pytest.raises(CommandRejectedError, match=f"the key of {owner} already"):
+        with pytest.raises(CommandRejectedError, match=f"already belongs to {owner}"):
             it.admission.entry("gamma", "gamma", 0, key)
 
 
 def test_without_keys_nothing_leaves_loopback(tmp_path: Path) -> None:
     admission = Director(tmp_path, has_keys=False).admission
     assert admission.entry("gamma", "localhost", 7, "").key == ""
-    with pytest.raises(CommandRejectedError, match="agents have no keys here"):
+    with pytest.raises(CommandRejectedError, match="the agents of this cluster do not use keys"):
         admission.entry("gamma", HOST, 7, KEY)
-    with pytest.raises(CommandRejectedError, match=r"leave loopback, as for far.*keys init"):
+    with pytest.raises(CommandRejectedError, match=r"far is not a loopback address.*keys init"):
         admission.entry("gamma", "far", 7, "")
 
 
 @pytest.mark.parametrize(
     ("options", "words"),
     [
-        ({"cluster": "nats://n1", "directors": "alpha"}, "needs no invitation.*keys nats"),
-        ({"directors": "beta"}, "alpha is no director: invite at beta"),
+        ({"cluster": "nats://n1", "directors": "alpha"}, "not used in NATS mode.*keys nats"),
+        ({"directors": "beta"}, "alpha is not a director: create the invitation on one of beta"),
         ({"address_list": "alpha"}, "agents need keys"),
     ],
 )
@@ -197,7 +197,7 @@ def test_every_change_of_a_line_is_noticed() -> None:
     assert read_invitation(f" {line}\n") == invitation
     for at in range(len(line) - 1):  # the last character has bits that say nothing
         for other in (line[:at], line[:at] + "AB"[line[at] == "A"] + line[at + 1 :]):
-            with pytest.raises(ValueError, match=r"damaged|no invitation"):
+            with pytest.raises(ValueError, match=r"damaged|not an invitation"):
                 read_invitation(other)
 
 
@@ -236,23 +236,25 @@ def test_an_invitation_counts_once_and_for_its_time(tmp_path: Path) -> None:
     async def story() -> None:
         line, short = it.admission.invite(60), it.admission.invite(1)
         assert "the name is taken" in await it.join(line, gamma, "beta")
-        assert "beta is another host's name" in await it.join(line, it.host("beta"), "other")
+        assert "beta is already another host's name" in await it.join(
+            line, it.host("beta"), "other"
+        )
         assert "sets quorum" in await it.join(line, it.host("own", "[supvisors]\nquorum = 1"))
         assert await it.join(line, gamma) == ""
         for _ in range(2):
-            assert "was used by gamma" in await it.join(line, delta)
+            assert "was already used by gamma" in await it.join(line, delta)
         for lines in (it.log.lines, it.admission.warnings()):
-            for words in ("the name is taken", "was used by gamma"):
+            for words in ("the name is taken", "was already used by gamma"):
                 assert sum(words in each for each in lines) == 1
         it.later_s = 61
-        assert "too old" in await it.join(short, delta)
+        assert "has expired" in await it.join(short, delta)
         old = msgspec.structs.replace(read_invitation(short), expires_s=1)
         assert "too old" in await it.join(old.line, delta)
         it.later_s = 3601
         it.admission.look()
-        assert "nobody takes invitations" in await it.join(line, delta)
+        assert "cannot connect to the invitation port" in await it.join(line, delta)
         it.admission.invite(60)
-        assert "of another site" in await it.join(line, delta)
+        assert "belongs to another cluster" in await it.join(line, delta)
 
     play(it, story)
     assert [entry.name for entry in it.roster] == ["alpha", "beta", "gamma"]
@@ -291,12 +293,12 @@ def test_only_the_secret_adds_a_host_which_may_ask_again(tmp_path: Path) -> None
             stranger.sendall(os.urandom(1000))
         asked = JoinRequest(invitation.secret, "gamma", HOST, 7001, KEY)
         for data in (b"", b"\xff", b"[" * 4000, b'{"secret": 1}'):
-            assert "cannot be read" in await refusal(data)
+            assert "cannot be decoded" in await refusal(data)
         for wrong in (replace(asked, secret=b""), replace(asked, name="a b")):
             assert await refusal(encode_join(wrong))
         assert len(it.roster) == 2
         assert [await refusal(encode_join(asked)) for _ in range(2)] == ["", ""]
-        assert "was used" in await refusal(encode_join(replace(asked, key=new_pair()[0])))
+        assert "was already used" in await refusal(encode_join(replace(asked, key=new_pair()[0])))
         assert len(it.roster) == 3
 
     play(it, story)

@@ -37,7 +37,7 @@ def test_endless_work_and_too_much_work_are_refused() -> None:
         return list(map(str, await asyncio.gather(*works, return_exceptions=True)))
 
     *endless, last = asyncio.run(flood())
-    assert all("no result within 0.1 s" in text for text in endless)
+    assert all("timed out after 0.1 s" in text for text in endless)
     assert "try again later" in last
 
 

@@ -130,7 +130,7 @@ def test_each_end_is_told_once_and_the_last_one_ends_it(play: Play) -> None:
         assert (end.seq, end.number, end.boot) == (9, 7, "b")
         assert (end.expected, end.again, end.cause) == (False, False, "a test")
         assert end.exit is not None
-        assert "how is not known" in end.exit.spawn_error
+        assert "exit status unknown" in end.exit.spawn_error
         assert not it.ended.is_set()
         it.running["two"].kill()
         await it.until(it.ended.is_set)
@@ -198,7 +198,7 @@ def test_nothing_is_started_and_strangers_are_not_stopped(play: Play) -> None:
         it.spawn("one", STAYS)
         keeper = it.keep()
         refused = await keeper.do("start", namespec="g:one", cause="", extra_args="")
-        assert (refused.fault, refused.text[:30]) == ("FAILED", "the supervisord of alpha is de")
+        assert (refused.fault, refused.text[:30]) == ("FAILED", "the supervisord on alpha is de")
         unknown = await keeper.do("stop", namespec="g:two")
         assert unknown.fault == "NOT_RUNNING"
         keeper.close()

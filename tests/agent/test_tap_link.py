@@ -64,7 +64,7 @@ async def test_it_asks_for_what_comes_after_the_cursor(path: str) -> None:
 
 @story
 async def test_no_tap_is_an_error_at_once(path: str) -> None:
-    with pytest.raises(TapError, match=r"no answer from supervisord at .*tap\.sock"):
+    with pytest.raises(TapError, match=r"no response from supervisord at .*tap\.sock"):
         await Agent(path).link.open()
 
 
@@ -91,7 +91,7 @@ async def test_a_tap_that_hangs_up_is_an_error_at_once(
     async with tap_and_agent(path) as (tap, agent):
         opening = asyncio.ensure_future(agent.link.open())
         await cut(tap)
-        with pytest.raises(TapError, match="no answer from supervisord"):
+        with pytest.raises(TapError, match="no response from supervisord"):
             await asyncio.wait_for(opening, 5)
 
 
@@ -110,7 +110,7 @@ async def test_a_tap_that_hangs_up_at_once_leaves_no_error_behind(path: str) -> 
 async def test_another_version_is_refused_with_the_cure(path: str) -> None:
     async with tap_and_agent(path) as (tap, agent):
         served = asyncio.ensure_future(tap.stream(v=TAP_VERSION + 1))
-        with pytest.raises(TapError, match="restart supervisord after an upgrade"):
+        with pytest.raises(TapError, match="restart supervisord to complete the upgrade"):
             await agent.link.open()
         assert await (await served).ended(), "and nothing stays open"
 

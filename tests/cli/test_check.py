@@ -178,8 +178,8 @@ FINDINGS = {
     "directors = beta\n": (
         "fault",
         ":10: [supvisors] state_dir = '/tmp/no/such': there is no key in /tmp/no/such/keys/self, "
-        "and agents need keys where they leave loopback, as for alpha:65001, "
-        "<beta>192.0.2.2:65001. Run 'supvisors keys init'.",
+        "but agents need keys to communicate over the network (with alpha:65001, "
+        "<beta>192.0.2.2:65001). Run 'supvisors keys init'.",
     ),
     f"{BASE}event_port = 65002\n": (
         "warning",

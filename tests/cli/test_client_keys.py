@@ -79,11 +79,11 @@ def test_without_event_host_it_is_said(tmp_path: Path) -> None:
 def test_event_host_needs_a_key(conf: Path) -> None:
     done = run("check", conf)
     assert done.returncode == 1
-    assert "event clients on 127.0.0.9 (event_host) are let in by keys only" in done.stdout
+    assert ("event clients on 127.0.0.9 (event_host) must authenticate with keys") in done.stdout
     store(conf).init()
     done = run("check", conf)
     assert done.returncode == 0
-    assert "no client has a key, so none is let in on 127.0.0.9" in done.stdout
+    assert "no client key is configured, so no event client can connect on 127.0.0.9" in done.stdout
 
 
 def test_a_key_that_others_may_read_is_refused(tmp_path: Path) -> None:

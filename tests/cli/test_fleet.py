@@ -49,7 +49,7 @@ def begun(stub: Stub) -> list[str]:
 def test_a_thousand_hosts_take_a_few_lines(tmp_path: Path, capsys: Capture) -> None:
     def read(name: str) -> object:
         if name in ("h7", "h900"):
-            raise refused("FAILED", f"{name} is SILENT: nobody can be asked")
+            raise refused("FAILED", f"{name} is SILENT and cannot be queried")
         return {**READING, "added": ["mail"] if name == "h500" else [], "digest": name}
 
     with serving(site([f"h{n}" for n in range(1000)], reread_configuration=read), tmp_path) as conf:
@@ -61,7 +61,7 @@ def test_a_thousand_hosts_take_a_few_lines(tmp_path: Path, capsys: Capture) -> N
         "  changed: shop",
         "  added: mail",
         "h7, h900:",
-        "  failed: it is SILENT: nobody can be asked",
+        "  failed: it is SILENT and cannot be queried",
     ]
 
 

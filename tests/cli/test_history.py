@@ -73,7 +73,7 @@ def test_it_is_told_between_events(tmp_path: Path) -> None:
 
 def test_it_is_told_of_what_is_asked_for(tmp_path: Path) -> None:
     told: list[str] = []
-    lost = {**LOST, "what": "is lost: shop:web_1, shop:web_2 ran there", "why": ""}
+    lost = {**LOST, "what": "is lost; it was running shop:web_1, shop:web_2", "why": ""}
     with serving(Stub(get_history=[LOST, lost]), tmp_path) as conf:
         for about in ("shop:web_1", "shop:*", "shop:web", "gamma"):
             InterleavedHistory(conf, timedelta(hours=1), told.append, [about]).before(math.inf)

@@ -222,7 +222,7 @@ def test_a_snapshot_that_is_lost_is_asked_for_again_and_then_no_more(
 
 
 def test_what_is_no_cursor_is_refused(context: zmq.Context[Any]) -> None:
-    with pytest.raises(ValueError, match="not a cursor"):
+    with pytest.raises(ValueError, match="invalid cursor"):
         Listener(context, 1, cursor="nonsense")
     with pytest.raises(ValueError, match="synchronised"):
         SupvisorsEventInterface(context, 1, logging.Logger("test"), cursor="x")

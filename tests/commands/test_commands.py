@@ -220,7 +220,7 @@ def test_an_order_is_one_input_and_then_answered(
             "get_address_info",
             ["gamma"],
             "BAD_NAME",
-            "no address is named 'gamma'; known: alpha, beta",
+            "no host is named 'gamma'; known: alpha, beta",
         ),
         (
             VIEW,
@@ -255,111 +255,111 @@ def test_an_order_is_one_input_and_then_answered(
             "get_master_address",
             ["x"],
             "INCORRECT_PARAMETERS",
-            "get_master_address takes nothing",
+            "wrong parameters: get_master_address takes no parameters",
         ),
         (
             VIEW,
             "get_address_info",
             [],
             "INCORRECT_PARAMETERS",
-            "get_address_info takes string",
+            "wrong parameters: get_address_info takes string",
         ),
         (
             VIEW,
             "get_address_info",
             [1],
             "INCORRECT_PARAMETERS",
-            "get_address_info takes string",
+            "wrong parameters: get_address_info takes string",
         ),
         (
             VIEW,
             "get_address_info",
             [["alpha"]],
             "INCORRECT_PARAMETERS",
-            "get_address_info takes string",
+            "wrong parameters: get_address_info takes string",
         ),
         (
             FENCED,
             "fence",
             ["omega"],
             "BAD_NAME",
-            "no address is named 'omega'; known: alpha, beta, delta, gamma",
+            "no host is named 'omega'; known: alpha, beta, delta, gamma",
         ),
         (
             FENCED,
             "unfence",
             ["omega"],
             "BAD_NAME",
-            "no address is named 'omega'; known: alpha, beta, delta, gamma",
+            "no host is named 'omega'; known: alpha, beta, delta, gamma",
         ),
         (
             FENCED,
             "fence",
             ["alpha"],
             "BAD_NAME",
-            "alpha is this address, and none is isolated by itself: "
-            "run 'supvisors fence alpha' at another address",
+            "alpha is this host, and a host cannot fence itself: run 'supvisors fence alpha' on "
+            "another host",
         ),
         (
             FENCED,
             "unfence",
             ["alpha"],
             "BAD_NAME",
-            "alpha is this address, and none is isolated by itself: "
-            "run 'supvisors unfence alpha' at another address",
+            "alpha is this host, and a host cannot unfence itself: run 'supvisors unfence alpha' "
+            "on another host",
         ),
         (
             FENCED,
             "fence",
             ["gamma"],
             "FAILED",
-            "gamma is fenced already: 'supvisors unfence gamma' ends it",
+            "gamma is already fenced: run 'supvisors unfence gamma' to undo that",
         ),
         (
             FENCED,
             "unfence",
             ["beta"],
             "FAILED",
-            "beta is not fenced, it is SILENT: there is nothing to lift",
+            "beta is not fenced (it is SILENT): there is nothing to undo",
         ),
         (
             FENCED,
             "unfence",
             ["delta"],
             "FAILED",
-            "delta is not fenced here: it is ISOLATED since it fences alpha; "
-            "run 'supvisors unfence alpha' at delta",
+            "delta is not fenced by this host: it is ISOLATED because it has fenced alpha; run "
+            "'supvisors unfence alpha' on delta",
         ),
-        (FENCED, "fence", [], "INCORRECT_PARAMETERS", "fence takes string"),
+        (FENCED, "fence", [], "INCORRECT_PARAMETERS", "wrong parameters: fence takes string"),
         (
             FENCED,
             "absent",
             ["alpha"],
             "FAILED",
-            "alpha is RUNNING: only who is not there can be absent",
+            "alpha is RUNNING: only a host that is down can be marked as absent",
         ),
         (
             dataclasses.replace(FENCED, absences=(Absence("beta", True, 7, "alpha"),)),
             "absent",
             ["beta"],
             "FAILED",
-            "beta is known to be absent: its next beat ends that",
+            "beta is already marked as absent: the mark is removed when the host comes back",
         ),
         (
             VIEW,
             "start_process",
             [True, "web:web_1", "", True],
             "INCORRECT_PARAMETERS",
-            "start_process takes string or int, string, string, boolean",
+            "wrong parameters: start_process takes string or int, string, string, boolean",
         ),
         (
             VIEW,
             "rolling_restart",
             ["web:*", "2", True],
             "INCORRECT_PARAMETERS",
-            "rolling_restart takes string, int, boolean",
+            "wrong parameters: rolling_restart takes string, int, boolean",
         ),
-        (EMPTY, "fence", ["beta"], "BAD_NAME", "no address is named 'beta'; known: none"),
+        (EMPTY, "fence", ["beta"], "BAD_NAME", "no host is named 'beta'; known: none"),
     ],
 )
 def test_what_cannot_be_done_is_refused(
@@ -376,7 +376,7 @@ def test_a_refusal_does_not_list_a_whole_site() -> None:
     with pytest.raises(CommandRejectedError) as error:
         perform(see(VIEW, addresses=addresses), "get_address_info", ["x"])
     known = ", ".join(f"host_{n:02}" for n in range(8))
-    assert error.value.text == f"no address is named 'x'; known: {known} …"
+    assert error.value.text == f"no host is named 'x'; known: {known} …"
 
 
 def test_the_door_offers_every_command_with_its_parameters() -> None:

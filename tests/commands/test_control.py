@@ -210,7 +210,7 @@ def test_arguments_are_added_where_rules_and_options_let_one(allowed: ExtraArgs)
         if may:
             assert asked_for(sight, name, *params)
         else:
-            with pytest.raises(CommandRejectedError, match="web:web_1 takes"):
+            with pytest.raises(CommandRejectedError, match="web:web_1 accepts"):
                 perform(sight, name, params)
 
 
@@ -297,7 +297,7 @@ def test_what_a_master_does_needs_one(name: str, params: list[object]) -> None:
 def test_nothing_is_begun_while_everything_ends(name: str, params: list[object]) -> None:
     fault, text = refusal(of(ENDING, conflicts=("web:web_1",)), name, *params)
     assert fault == "SHUTDOWN_STATE"
-    assert text.startswith("Supvisors is SHUTTING_DOWN, so nothing else is begun: ")
+    assert text.startswith("Supvisors is SHUTTING_DOWN and accepts no new commands: ")
 
 
 @pytest.mark.parametrize(("name", "params"), OF_MASTER)
@@ -307,7 +307,7 @@ def test_what_starts_something_needs_a_quorum(name: str, params: list[object]) -
         fault, text = refusal(sight, name, *params)
         assert fault == "FAILED"
         assert text.startswith("no quorum: 1 of 2 addresses are RUNNING and 2 are needed")
-        assert "lower quorum" in text
+        assert "lower the 'quorum' option" in text
     else:
         assert isinstance(perform(sight, name, params), Deferred)
 
@@ -320,8 +320,8 @@ def test_what_acts_directly_needs_neither(sight: CommandContext) -> None:
 
 
 UNMANAGED = (
-    "cron is not managed: no rule says in which order its processes start and stop. Name it in "
-    "the rules file, or start and stop its processes, 'cron:*'"
+    "cron is not managed: the rules file does not define its start and stop order. Add it to the "
+    "rules file, or use 'cron:*' to start or stop its processes directly"
 )
 UNRANKED = see(VIEW, FixedRules(applications={"web": ApplicationRule()}))
 
@@ -344,24 +344,24 @@ UNRANKED = see(VIEW, FixedRules(applications={"web": ApplicationRule()}))
             "start_application",
             ["", "web", True],
             "FAILED",
-            "no process of web has a start_sequence above 0, so starting it would start nothing: "
-            "write ranks into the rules file, or start 'web:*'",
+            "no process of web has a start_sequence above 0, so nothing would start: set "
+            "start_sequence in the rules file, or start 'web:*'",
         ),
         (
             SIGHT,
             "start_process",
             ["FASTEST", "web:web_1", "", True],
             "BAD_ARGUMENTS",
-            "no starting strategy is 'FASTEST'; known: 0 CONFIG, 1 LESS_LOADED, 2 MOST_LOADED; "
-            "or nothing, for the one in force",
+            "unknown starting strategy 'FASTEST'; choose one of 0 CONFIG, 1 LESS_LOADED, 2 "
+            "MOST_LOADED, or omit it to use the configured strategy",
         ),
         (
             SIGHT,
             "start_application",
             [3, "web", True],
             "BAD_ARGUMENTS",
-            "no starting strategy is '3'; known: 0 CONFIG, 1 LESS_LOADED, 2 MOST_LOADED; "
-            "or nothing, for the one in force",
+            "unknown starting strategy '3'; choose one of 0 CONFIG, 1 LESS_LOADED, 2 MOST_LOADED, "
+            "or omit it to use the configured strategy",
         ),
         (
             SIGHT,
@@ -375,164 +375,165 @@ UNRANKED = see(VIEW, FixedRules(applications={"web": ApplicationRule()}))
             "start_process",
             ["", "web:web_1", LONG, True],
             "BAD_ARGUMENTS",
-            "more than 8000 characters of arguments",
+            "the extra arguments are too long: the limit is 8000 characters",
         ),
         (
             of(SIGHT, infos=knows("web:web_1")),
             "start_args",
             ["web:web_1", LONG, True],
             "BAD_ARGUMENTS",
-            "more than 8000 characters of arguments",
+            "the extra arguments are too long: the limit is 8000 characters",
         ),
         (
             of(SIGHT, infos=knows("web:web_1", address="beta")),
             "start_args",
             ["web:web_1", "", True],
             "BAD_NAME",
-            "web:web_1 is not a program of this address, alpha: ask one that has it",
+            "web:web_1 is not configured on this host (alpha): run the command on a host that has "
+            "the program",
         ),
         (
             disabled("web:web_1"),
             "start_process",
             ["", "web:web_1", "", True],
             "FAILED",
-            "web:web_1 is disabled: 'supvisors enable web:web_1' first",
+            "web:web_1 is disabled: run 'supvisors enable web:web_1' first",
         ),
         (
             disabled("web:web_1", "web:web_2"),
             "rolling_restart",
             ["web:*", 1, True],
             "FAILED",
-            "web:* is disabled: 'supvisors enable web:*' first",
+            "web:* is disabled: run 'supvisors enable web:*' first",
         ),
         (
             disabled("web:web_1"),
             "start_args",
             ["web:web_1", "", True],
             "FAILED",
-            "web:web_1 is disabled: 'supvisors enable web:web_1' first",
+            "web:web_1 is disabled: run 'supvisors enable web:web_1' first",
         ),
         (
             SIGHT,
             "rolling_restart",
             ["web:*", 0, True],
             "BAD_ARGUMENTS",
-            "0 processes at a time: nothing would be done; say 1 or more",
+            "cannot restart 0 processes at a time: the number must be 1 or more",
         ),
         (
             SIGHT,
             "rolling_restart",
             ["web:web_2", 1, True],
             "NOT_RUNNING",
-            "web:web_2 runs nowhere: start it with 'supvisors start web:web_2'",
+            "web:web_2 is not running on any host: start it with 'supvisors start web:web_2'",
         ),
         (
             see(disabled("web:web_2", wanted="stopped").view, RULES, processes=(WEB_2,)),
             "stop_application",
             ["web", True],
             "NOT_RUNNING",
-            "no process of web runs, and no rule starts one: nothing to stop",
+            "no process of web is running or due to start: there is nothing to stop",
         ),
         (
             SIGHT,
             "conciliate",
             ["SENICIDE"],
             "FAILED",
-            "no process runs more often than its rule wants: there is nothing to do",
+            "there is no conflict to resolve: no process runs on more hosts than its rule allows",
         ),
         (
             CONFLICT,
             "conciliate",
             [""],
             "BAD_ARGUMENTS",
-            "USER leaves conflicts to you: say one of SENICIDE, INFANTICIDE, STOP, RESTART, "
-            "RUNNING_FAILURE",
+            "the USER strategy does not resolve conflicts: choose one of SENICIDE, INFANTICIDE, "
+            "STOP, RESTART, RUNNING_FAILURE",
         ),
         (
             CONFLICT,
             "conciliate",
             ["x"],
             "BAD_ARGUMENTS",
-            "no conciliation strategy is 'x'; known: 0 SENICIDE, 1 INFANTICIDE, 2 STOP, "
-            "3 RESTART, 4 RUNNING_FAILURE, 5 USER; or nothing, for the one in force",
+            "unknown conciliation strategy 'x'; choose one of 0 SENICIDE, 1 INFANTICIDE, 2 STOP, "
+            "3 RESTART, 4 RUNNING_FAILURE, 5 USER, or omit it to use the configured strategy",
         ),
         (
             SIGHT,
             "drain",
             ["omega", True],
             "BAD_NAME",
-            "no address is named 'omega'; known: alpha, beta",
+            "no host is named 'omega'; known: alpha, beta",
         ),
         (
             disabled("beta", wanted="drained", kind="address"),
             "drain",
             ["beta", True],
             "FAILED",
-            "beta is drained already: 'supvisors undrain beta' ends it",
+            "beta is already drained: run 'supvisors undrain beta' to undo that",
         ),
         (
             SIGHT,
             "undrain",
             ["beta"],
             "FAILED",
-            "beta is not drained: there is nothing to lift",
+            "beta is not drained: there is nothing to undo",
         ),
         (
             SIGHT,
             "undrain",
             ["omega"],
             "BAD_NAME",
-            "no address is named 'omega'; known: alpha, beta",
+            "no host is named 'omega'; known: alpha, beta",
         ),
         (
             SIGHT,
             "enable",
             ["web:web_1"],
             "FAILED",
-            "web:web_1 is neither disabled nor stopped by an operator: nothing to lift",
+            "web:web_1 is neither disabled nor stopped by an operator: there is nothing to enable",
         ),
         (
             disabled("web:web_1"),
             "disable",
             ["web:web_1"],
             "FAILED",
-            "web:web_1 is disabled already: 'supvisors enable web:web_1' ends that",
+            "web:web_1 is already disabled: run 'supvisors enable web:web_1' to undo that",
         ),
         (
             SIGHT,
             "tail_process",
             ["web:*", "", "stdout", 100],
             "BAD_NAME",
-            "'web:*' is a whole group, and one process is asked for: "
-            "name one of web:web_1, web:web_2",
+            "'web:*' is a group, but this command needs a single process: choose one of "
+            "web:web_1, web:web_2",
         ),
         (
             SIGHT,
             "tail_process",
             ["web:web_1", "omega", "stdout", 100],
             "BAD_NAME",
-            "no address is named 'omega'; known: alpha, beta",
+            "no host is named 'omega'; known: alpha, beta",
         ),
         (
             SIGHT,
             "tail_process",
             ["web:web_1", "", "stdin", 100],
             "BAD_ARGUMENTS",
-            "no output is 'stdin': say stdout or stderr",
+            "unknown channel 'stdin': use stdout or stderr",
         ),
         (
             SIGHT,
             "tail_process",
             ["web:web_1", "", "stdout", 65537],
             "BAD_ARGUMENTS",
-            "65537 bytes: say 1 to 65536",
+            "invalid length 65537: it must be from 1 to 65536 bytes",
         ),
         (
             SIGHT,
             "tail_process",
             ["cron", "", "stdout", 100],
             "BAD_NAME",
-            "no address tells of cron:cron: name one",
+            "no host has reported a state for cron:cron: specify the host",
         ),
     ],
 )

@@ -240,7 +240,7 @@ def test_an_unknown_process_is_refused(name: str) -> None:
 
 
 def test_why_is_asked_of_one_process() -> None:
-    with pytest.raises(CommandRejectedError, match="'web:\\*' is a whole group"):
+    with pytest.raises(CommandRejectedError, match="'web:\\*' is a group"):
         perform(SIGHT, "why", ["web:*"])
 
 

@@ -23,5 +23,5 @@ def test_a_follower_is_told_when_the_process_has_moved(file: str, place: str, ga
     "said", ["", "[1]", '{"cpu_percent":NaN}', "\ud800", '{"x":' + "[" * 99_999], ids=len
 )
 def test_a_bad_answer_is_a_refusal(said: str) -> None:
-    with pytest.raises(CommandRejectedError, match="the answer of beta cannot be read"):
+    with pytest.raises(CommandRejectedError, match="the response from beta cannot be decoded"):
         remote.host_statistics(see(VIEW), "beta").answer(said)

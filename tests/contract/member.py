@@ -224,7 +224,7 @@ class Member:
         try:
             said = self._codec.decode(self._codec.encode(envelope))
             if self._session.screen(NAME, said, self._now_ms) is None:
-                raise PeerMessageError("value", self._why_not)
+                raise PeerMessageError("invalid value", self._why_not)
         except PeerMessageError as error:
             self.dropped[str(error)] = self.dropped.get(str(error), 0) + 1
             self._seq -= isinstance(envelope, RecordEnvelope)

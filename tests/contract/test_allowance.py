@@ -13,7 +13,7 @@ from supvisors.core.messages import Heartbeat
 from supvisors.model import ProcessInfo, ProcessState, SupvisorsState
 
 NOW_MS = 1_800_000_000_000
-TOO_MUCH = ("beta", "more than it may say at a time")
+TOO_MUCH = ("beta", "rate limit exceeded")
 
 
 def test_a_burst_is_followed_by_so_much_in_a_second() -> None:

@@ -191,7 +191,7 @@ EXIT_PATH = "body.record.ProcessChanged.exit"
     ],
 )
 def test_a_value_that_no_agent_sends(envelope: Envelope, path: str, value: object) -> None:
-    assert reason(bent(envelope, path, value)) == "value"
+    assert reason(bent(envelope, path, value)) == "invalid value"
 
 
 @pytest.mark.parametrize(
@@ -218,7 +218,7 @@ def test_a_value_that_no_agent_sends(envelope: Envelope, path: str, value: objec
     ],
 )
 def test_a_shape_that_no_agent_sends(envelope: Envelope, path: str, value: object) -> None:
-    assert reason(bent(envelope, path, value)) == "not an envelope"
+    assert reason(bent(envelope, path, value)) == "invalid message format"
 
 
 def reason(data: bytes) -> str:
@@ -241,11 +241,11 @@ def reason(data: bytes) -> str:
     ],
 )
 def test_no_json_of_ours(data: bytes) -> None:
-    assert reason(data) == "not an envelope"
+    assert reason(data) == "invalid message format"
 
 
 def test_a_message_that_is_too_long() -> None:
-    assert reason(b" " * (ANSWER_BYTES_MAX + 1)) == "too long"
+    assert reason(b" " * (ANSWER_BYTES_MAX + 1)) == "message too long"
 
 
 # --- versions --------------------------------------------------------------------------------
@@ -273,14 +273,16 @@ def test_what_an_older_version_lacked_has_its_default() -> None:
 
 
 def test_a_version_that_is_too_new() -> None:
-    assert reason(Codec(VERSION + 2).encode(TICK)) == "version"
+    assert reason(Codec(VERSION + 2).encode(TICK)) == "incompatible protocol version"
 
 
 def test_a_shape_of_a_version_that_is_too_new_is_told_as_one() -> None:
-    assert reason(b'{"v":9,"since":8,"body":{"kind":"hologram"}}') == "version"
+    assert (
+        reason(b'{"v":9,"since":8,"body":{"kind":"hologram"}}') == "incompatible protocol version"
+    )
 
 
 @pytest.mark.parametrize("head", [(1, 0), (1, -1), (0, 1), (1, 2)])
 def test_a_version_that_contradicts_itself(head: tuple[int, int]) -> None:
     content = json.loads(CODEC.encode(TICK)) | {"v": head[0], "since": head[1]}
-    assert reason(msgspec.json.encode(content)) == "version"
+    assert reason(msgspec.json.encode(content)) == "incompatible protocol version"

@@ -128,7 +128,7 @@ def test_a_tick_tells_each_beat_once_and_in_order(
         beta.tick(number=number)
     driver.until(lambda: len(alpha.of(HeartbeatReceived)) == 4)
     assert [tick.beat.number for tick in alpha.of(HeartbeatReceived)] == [1, 2, 4, 5]
-    assert dropped(alpha, "late tick") == 3
+    assert dropped(alpha, "late heartbeat") == 3
 
 
 # --- a stream --------------------------------------------------------------------------------
@@ -241,7 +241,7 @@ def test_an_answer_that_comes_twice_is_taken_once(
     followed(driver, alpha, beta)
     beta.give_list(0)
     beta.give_list(7)
-    driver.until(lambda: dropped(alpha, "late answer") == 2)
+    driver.until(lambda: dropped(alpha, "late response") == 2)
     assert alpha.story() == ["list 0"]
 
 
@@ -300,7 +300,7 @@ def test_late_messages_of_a_dead_agent_change_nothing(
     facts = list(alpha.facts)
     beta.record(1, 2, boot="b1")
     beta.tick("b1", seq=9)
-    driver.until(lambda: dropped(alpha, "old boot") == 3)
+    driver.until(lambda: dropped(alpha, "sent before the agent restarted") == 3)
     assert alpha.facts == facts
     beta.record(1, boot="b2")
     driver.until(lambda: alpha.of(StreamRecordReceived))
@@ -318,7 +318,7 @@ def test_the_agent_that_lives_is_heard_again_after_the_last_beat_of_the_one_befo
         beta.tick("new")
     driver.until(lambda: len(alpha.of(HeartbeatReceived)) == 3)
     assert [beat.incarnation for beat in alpha.of(HeartbeatReceived)] == ["new", "outlived", "new"]
-    assert dropped(alpha, "old boot") == 2 * DOUBTS - 1
+    assert dropped(alpha, "sent before the agent restarted") == 2 * DOUBTS - 1
 
 
 def test_the_last_boots_that_were_left_are_remembered(
@@ -328,7 +328,7 @@ def test_the_last_boots_that_were_left_are_remembered(
         met(driver, alpha, beta, boot=f"b{number}")
     for number in range(LEFT_MAX):
         beta.tick(f"b{number}")
-    driver.until(lambda: dropped(alpha, "old boot") == LEFT_MAX)
+    driver.until(lambda: dropped(alpha, "sent before the agent restarted") == LEFT_MAX)
     assert len(alpha.of(HeartbeatReceived)) == LEFT_MAX + 1
     met(driver, alpha, beta, boot="c")
     met(driver, alpha, beta, boot="b0")  # the first one is forgotten: memory is bounded
@@ -355,7 +355,7 @@ def test_a_late_beat_of_an_agent_that_we_never_met_does_not_displace_the_living_
     beta.tick("b2", number=3, sent_ms=102)
     driver.until(lambda: len(alpha.of(HeartbeatReceived)) == 3)
     assert [tick.incarnation for tick in alpha.of(HeartbeatReceived)] == ["b2"] * 3
-    assert dropped(alpha, "doubtful boot") == 3
+    assert dropped(alpha, "unconfirmed agent restart") == 3
 
 
 def test_a_new_agent_whose_clock_was_set_back_is_heard_soon(
@@ -472,7 +472,9 @@ def test_a_peer_that_was_cut_is_not_heard_until_it_is_joined(
     other.tick()
     alpha.fetch("beta", "b1")
     other.fetch("alpha", "b1")
-    driver.until(lambda: dropped(alpha, "cut"), lambda: other.fetch("alpha", "b1"))
+    driver.until(
+        lambda: dropped(alpha, "the sender is isolated"), lambda: other.fetch("alpha", "b1")
+    )
     assert alpha.facts == facts
     assert other.of(SnapshotReceived, "alpha") == []
     alpha.join("beta")
@@ -598,7 +600,7 @@ def test_nobody_is_called_who_was_cut(driver: Driver, alpha: Agent, other: Agent
     load(driver, alpha, "beta")
     other.cut("alpha")
     alpha.call("beta", a_call(1))
-    driver.until(lambda: dropped(other, "cut", "alpha"))
+    driver.until(lambda: dropped(other, "the sender is isolated", "alpha"))
     alpha.cut("beta")
     alpha.call("beta", a_call(2))
     other.join("alpha")
@@ -623,7 +625,7 @@ def test_requests_are_answered_in_any_order_and_once(
     long = b'"%b"' % (b"x" * 2 * STREAM_BYTES_MAX)
     for index, answer in ((1, long), (0, b"1"), (0, b"2")):
         other.run(partial(other.requests[index][2], answer))
-    driver.until(lambda: dropped(alpha, "late answer"))
+    driver.until(lambda: dropped(alpha, "late response"))
     assert (first, second) == ([b"1"], [long])
 
 
@@ -639,7 +641,7 @@ def test_the_oldest_request_is_given_up_for_a_new_one(
     for index in (0, 1):
         other.run(partial(other.requests[index][2], b"%d" % index))
     driver.until(lambda: answers)
-    assert (answers, dropped(alpha, "late answer")) == ([b"1"], 1)
+    assert (answers, dropped(alpha, "late response")) == ([b"1"], 1)
 
 
 def test_a_request_of_a_peer_that_was_cut_is_not_served(
@@ -648,7 +650,7 @@ def test_a_request_of_a_peer_that_was_cut_is_not_served(
     load(driver, alpha, "beta")
     other.cut("alpha")
     alpha.request("beta", b"0", print)
-    driver.until(lambda: dropped(other, "cut", "alpha"))
+    driver.until(lambda: dropped(other, "the sender is isolated", "alpha"))
     assert other.requests == []
 
 
@@ -669,7 +671,7 @@ def test_a_member_hears_the_short_beats_of_directors_and_nothing_else(driver: Dr
     assert (beat.heard, beat.troubles) == ((), ())
     assert member.story("alpha") == ["list 0"]
     assert member.of(HeartbeatReceived, "gamma") == []
-    assert not dropped(member, "late tick", "alpha")
+    assert not dropped(member, "late heartbeat", "alpha")
 
 
 def test_a_director_hears_all_of_members_and_of_directors_once(driver: Driver) -> None:
@@ -682,7 +684,7 @@ def test_a_director_hears_all_of_members_and_of_directors_once(driver: Driver) -
         peer.record(1)
         driver.until(partial(alpha.of, StreamRecordReceived, peer.name))
         assert {tick.beat.heard for tick in beats()} == {("alpha",)}
-        assert not dropped(alpha, "late tick", peer.name)
+        assert not dropped(alpha, "late heartbeat", peer.name)
 
 
 # --- the longest message ---------------------------------------------------------------------
@@ -699,7 +701,7 @@ def test_the_longest_record_leaves_and_a_longer_one_is_counted(
     driver.until(lambda: alpha.of(StreamGap))
     assert dropped(other, "record too long") == 1
     # the first one has arrived, and was refused there for the length of its name
-    assert sum(n for (_, why), n in alpha.bus.counts.items() if why != "late answer") == 1
+    assert sum(n for (_, why), n in alpha.bus.counts.items() if why != "late response") == 1
 
 
 # --- the past --------------------------------------------------------------------------------
@@ -717,7 +719,7 @@ def test_nobody_is_told_of_the_past_who_was_cut(driver: Driver, alpha: Agent, ot
     load(driver, alpha, "beta")
     other.cut("alpha")
     alpha.ask_past("beta", PastWanted(1, "beta", "b1", 0))
-    driver.until(lambda: dropped(other, "cut", "alpha"))
+    driver.until(lambda: dropped(other, "the sender is isolated", "alpha"))
     assert alpha.of(PastReceived) == []
 
 
@@ -798,7 +800,7 @@ def test_an_answer_about_a_peer_counts_only_from_whom_it_was_asked(
     driver.until(lambda: len(gamma.asks) > count, lambda: alpha.fetch("gamma", "b1"))
     gamma.asks.append(beta.asks[-1])  # the number of what beta was asked
     gamma.give_list(9, address="beta")
-    driver.until(lambda: dropped(alpha, "late answer"))
+    driver.until(lambda: dropped(alpha, "late response"))
     assert alpha.of(SnapshotReceived) == []
 
 
@@ -834,12 +836,12 @@ def test_nonsense_is_dropped_and_counted(driver: Driver, alpha: Agent, beta: Pup
     facts = len(alpha.facts)
     driver.until(lambda: sum(alpha.bus.counts.values()) == 9)
     assert dict(alpha.bus.counts) == {
-        ("beta", "not an envelope"): 1,
-        ("beta", "version"): 1,
-        ("beta", "foreign record"): 1,
-        ("beta", "wrong kind"): 3,
-        ("beta", "unknown boot"): 1,
-        ("beta", "unknown address"): 2,
+        ("beta", "invalid message format"): 1,
+        ("beta", "incompatible protocol version"): 1,
+        ("beta", "a record that belongs to another host"): 1,
+        ("beta", "unexpected message type"): 3,
+        ("beta", "from an unknown run of the agent"): 1,
+        ("beta", "refers to an unknown host"): 2,
     }
     assert len(alpha.facts) == facts
 
@@ -851,7 +853,7 @@ def test_a_flood_before_the_list_is_bounded(driver: Driver, alpha: Agent, beta: 
         beta.record(number)
         if number % 100 == 0:  # what is in the socket is bounded as well
             met(driver, alpha, beta)
-    driver.until(lambda: dropped(alpha, "held too many") == 10)
+    driver.until(lambda: dropped(alpha, "too many messages were waiting for an earlier one") == 10)
     ask(driver, alpha, beta)
     beta.give_list(1)
     met(driver, alpha, beta, seq=numbers[-1])

@@ -231,14 +231,14 @@ def test_an_unknown_key_is_refused_and_told_on_both_sides() -> None:
             await until(lambda: alpha.log.lines and beta.log.lines)
             assert alpha.log.lines == [
                 line(
-                    "refused a key that is not in the store",
+                    "rejected an unknown key",
                     [
                         ("key", beta.keys.public),
                         ("from", "127.0.0.1"),
-                        ("door", "bus"),
+                        ("port", "bus"),
                         (
-                            "cure",
-                            "if 'supvisors keys show' prints this key on one of your hosts: "
+                            "fix",
+                            "if 'supvisors keys show' prints this key on one of your hosts, run: "
                             f"supvisors keys add ADDRESS '{beta.keys.public}'; during a key "
                             "rotation, follow 'supvisors keys rotate --help' instead",
                         ),
@@ -246,7 +246,7 @@ def test_an_unknown_key_is_refused_and_told_on_both_sides() -> None:
                 )
             ]
             assert beta.has_said(
-                "a peer refuses our key address=alpha",
+                "another host rejected this host's key address=alpha",
                 f"on that host: supvisors keys add beta '{beta.keys.public}'",
             )
             assert alpha.security.refused == 1
@@ -279,12 +279,12 @@ def test_a_wrong_key_of_the_server_is_told_on_both_sides() -> None:
             dealer.send(b"hello")
             await until(lambda: alpha.log.lines and beta.log.lines)
             assert alpha.has_said(
-                "somebody called with another key for us than ours",
+                "an incoming connection used a wrong key for this host",
                 f"supvisors keys add alpha '{alpha.keys.public}'",
             )
             assert beta.has_said(
-                "a peer breaks off the handshake: the key held for it is not its own, or it has "
-                "none address=alpha",
+                "another host aborted the handshake: the key stored for it is wrong, or it has no "
+                "key address=alpha",
                 "supvisors keys add alpha KEY",
             )
             assert await is_quiet(router)
@@ -354,7 +354,11 @@ def test_without_the_key_of_a_peer_nothing_is_said_to_it_in_the_clear() -> None:
             port = clear.bind_to_random_port("tcp://127.0.0.1")
             dealer = beta.connected("alpha", port)
             dealer.send(b"secret")
-            await until(lambda: beta.has_said("no key is held for this address", "address=alpha"))
+            await until(
+                lambda: beta.has_said(
+                    "cannot connect to a host because its key is missing", "address=alpha"
+                )
+            )
             assert await is_quiet(clear)
             assert len(beta.log.lines) == 1
 
@@ -489,13 +493,17 @@ def test_the_key_of_an_event_client_does_not_open_the_bus() -> None:
             alpha.keys = replace(alpha.keys, peers={}, clients={"viewer": beta.keys.public})
             router, port = alpha.bound()
             beta.connected("alpha", port).send(b"hello")
-            await until(lambda: alpha.has_said("refused a key that belongs elsewhere", "viewer"))
+            await until(
+                lambda: alpha.has_said(
+                    "rejected a key that is not authorised for this port", "viewer"
+                )
+            )
             assert await is_quiet(router)
 
     run(test)
 
 
-@pytest.mark.parametrize(("door", "opens"), [(b"events", True), (b"bus", False), (b"x", False)])
+@pytest.mark.parametrize(("port", "opens"), [(b"events", True), (b"bus", False), (b"x", False)])
 def test_a_key_opens_the_door_that_it_was_given_for(door: bytes, opens: bool) -> None:
     async def test() -> None:
         async with hosts() as (alpha, beta):
@@ -573,17 +581,17 @@ def test_a_crowd_of_keys_does_not_fill_the_log() -> None:
     now = 60.0
     complaints.refuse("bus", "one key", "192.0.2.1", "")
     assert log.lines[20:] == [
-        "more connections were refused than are told count=981 seconds=60",
+        "more connections were rejected but not logged individually count=981 seconds=60",
         line(
-            "refused a key that is not in the store",
+            "rejected an unknown key",
             [
                 ("key", "one key"),
                 ("from", "192.0.2.1"),
-                ("door", "bus"),
+                ("port", "bus"),
                 (
-                    "cure",
-                    "if 'supvisors keys show' prints this key on one of your hosts: supvisors "
-                    "keys add ADDRESS 'one key'; during a key rotation, follow "
+                    "fix",
+                    "if 'supvisors keys show' prints this key on one of your hosts, run: "
+                    "supvisors keys add ADDRESS 'one key'; during a key rotation, follow "
                     "'supvisors keys rotate --help' instead",
                 ),
             ],

@@ -54,14 +54,14 @@ def test_hosts_start_without_a_server_and_find_it_again_and_again(
     hosts: HubHosts, hub: NatsServers
 ) -> None:
     alpha, member = (hosts.start(name, hub.urls) for name in ("alpha", "m"))
-    hosts.told(alpha, "refused: start the server", "this host goes on alone")
+    hosts.told(alpha, "refused: start the server", "this host keeps running on its own")
     assert hosts.lease(alpha).outcome == "failed"
     member.tick(leads=True)
     for count in (1, 2):
         hub.start()
         hears(hosts, alpha, member)
         hears(hosts, member, alpha)
-        assert alpha.shown("no server") == []
+        assert alpha.shown("no NATS server") == []
         hub.kill()
         hosts.until(lambda: not alpha.engine.server and not member.engine.server)
         assert [link.is_up for link in alpha.links] == [True, False] * count
@@ -80,7 +80,7 @@ def test_a_frozen_server_is_given_up_before_any_peer_could_be_judged(
     judged: list[bool] = []
     hosts.loop.call_later(5, judged.append, True)
     hosts.until(lambda: not alpha.engine.server)
-    assert (alpha.links[-1], judged) == (HubLink(False, "the server is silent"), [])
+    assert (alpha.links[-1], judged) == (HubLink(False, "the server stopped responding"), [])
     hub.processes[0].send_signal(signal.SIGCONT)
     hosts.until(lambda: alpha.engine.server)
 
@@ -93,9 +93,9 @@ def test_reports_a_server_name_that_does_not_resolve(hosts: HubHosts) -> None:
 @pytest.mark.parametrize(
     ("greeting", "cause"),
     [
-        (b"SSH-2.0-OpenSSH\r\n", "is no NATS server"),
-        (b"INFO []\r\n", "is no NATS server"),
-        (b"", "no greeting of a NATS server"),
+        (b"SSH-2.0-OpenSSH\r\n", "is not a NATS server"),
+        (b"INFO []\r\n", "is not a NATS server"),
+        (b"", "timed out waiting for the NATS server"),
     ],
     ids=["ssh", "nonsense", "mute"],
 )
@@ -114,7 +114,11 @@ def test_the_port_for_other_servers_is_a_wrong_port(hosts: HubHosts, tmp_path: P
     with servers(tmp_path, 2, started=False) as hub:
         hub.start(0)
         url = f"nats://127.0.0.1:{hub.places[0].route_port}"
-        hosts.told(hosts.start("m", [url]), "that port is for other servers", "look at the port")
+        hosts.told(
+            hosts.start("m", [url]),
+            "the port for connections between NATS servers",
+            "use the client port",
+        )
 
 
 def test_the_later_of_two_agents_of_one_name_waits_until_the_first_ends(
@@ -122,9 +126,13 @@ def test_the_later_of_two_agents_of_one_name_waits_until_the_first_ends(
 ) -> None:
     alpha, first = hosts.up("alpha", [hub_url]), hosts.up("m", [hub_url])
     later, here = hosts.start("m", [hub_url], "b2"), socket.gethostname()
-    hosts.until(lambda: later.shown("older agent"), later.tick)
-    hosts.told(later, f"an older agent at {here} uses the name m", f"one at {here} is refused")
-    hosts.told(first, f"a later agent at {here} uses the name m", "another identifier")
+    hosts.until(lambda: later.shown("already uses the name"), later.tick)
+    hosts.told(
+        later,
+        f"an agent on {here} already uses the name m",
+        f"agent on {here} has been disconnected",
+    )
+    hosts.told(first, f"an agent on {here} also tried to use the name m", "a different identifier")
     later.tick()
     hears(hosts, alpha, first)
     assert {tick.incarnation for tick in alpha.of(HeartbeatReceived, "m")} == {"b1"}
@@ -132,7 +140,7 @@ def test_the_later_of_two_agents_of_one_name_waits_until_the_first_ends(
     first.close()
     hosts.until(lambda: later.engine.server)
     hosts.until(lambda: alpha.of(HeartbeatReceived, "m")[-1].incarnation == "b2", later.tick)
-    assert later.shown("older agent") == []
+    assert later.shown("already uses the name") == []
 
 
 # --- lengths, names, floods ------------------------------------------------------------------
@@ -147,8 +155,8 @@ def test_only_an_answer_may_be_longer_than_the_server_takes(
     assert alpha.bus.bytes_max == 4096
     answers: list[bytes] = []
     alpha.request("beta", b'"%b"' % (b"x" * 4096), print)
-    hosts.told(alpha, "over the server's max_payload of 4096", "raise that")
-    assert alpha.bus.counts == {("alpha", "too long for the server"): 1}
+    hosts.told(alpha, "exceeds the NATS server's max_payload of 4096", "raise max_payload")
+    assert alpha.bus.counts == {("alpha", "larger than the NATS server's max_payload"): 1}
     alpha.request("beta", b"0", answers.append)
     hosts.until(lambda: beta.requests)
     long = json.dumps(list(range(50_000))).encode()
@@ -172,7 +180,7 @@ def test_parts_that_make_no_answer_are_dropped(hosts: HubHosts, hub_url: str) ->
     send(f"0 {len(whole)}", whole[:9])
     send(f"9 {len(whole)}", whole[9:])
     hosts.until(lambda: answers == [b"7"])
-    assert alpha.bus.counts == {("beta", "late answer"): 3}
+    assert alpha.bus.counts == {("beta", "late response"): 3}
 
 
 @pytest.mark.parametrize("name", ["a.b", "*", ">", "a b", "a\tb", "%2E", "é", "::1", "$SYS"])
@@ -208,7 +216,10 @@ def test_ten_megabytes_and_floods_are_dropped_and_counted(hosts: HubHosts, hub_u
         beta.tell(b"x")
     beta.tick()
     hosts.until(lambda: alpha.of(HeartbeatReceived))
-    assert alpha.bus.counts == {("beta", "too long"): 2, ("beta", "not an envelope"): 10_000}
+    assert alpha.bus.counts == {
+        ("beta", "message too long"): 2,
+        ("beta", "invalid message format"): 10_000,
+    }
     assert len(alpha.logged("dropped")) == 1 + 5
     assert len(alpha.links) == 1
 
@@ -265,17 +276,17 @@ def test_a_write_that_is_begun_with_the_close_still_leaves(hosts: HubHosts, hub_
 
 def test_one_replica_is_warned_of(hosts: HubHosts, hub_url: str) -> None:
     alpha = hosts.up("alpha", [hub_url])
-    hosts.told(alpha, "the lease has 1 of 3 replicas", "run three servers")
+    hosts.told(alpha, "the master lease has 1 of 3 replicas", "run three NATS servers")
     hosts.told(alpha, "_ev has 1 of 3 replicas", "_ev --replicas 3")
     assert hosts.lease(alpha, 0).outcome == "done"
-    assert alpha.shown("no credential")
+    assert alpha.shown("without a credential")
     assert alpha.shown("not encrypted")
 
 
 def test_two_servers_are_warned_of(hosts: HubHosts, tmp_path: Path) -> None:
     with servers(tmp_path, 2) as hub:
         alpha = hosts.up("alpha", hub.urls)
-        hosts.told(alpha, "the lease has 2 of 3 replicas", "run three servers")
+        hosts.told(alpha, "the master lease has 2 of 3 replicas", "run three NATS servers")
 
 
 @pytest.mark.slow
@@ -292,7 +303,9 @@ def test_a_server_that_is_gone_is_named_until_it_is_back(
         logs = [(hub.directory / f"n{index}.log").read_text() for index in range(3)]
         index = ["stream leader for '$G > KV_" in log for log in logs].index(is_leader)
         hub.kill(index)
-        hosts.until(lambda: alpha.shown(f"the server n{index} has no current copy of the lease"))
+        hosts.until(
+            lambda: alpha.shown(f"the NATS server n{index} has no current copy of the master lease")
+        )
         hub.start(index)
         hosts.until(lambda: not alpha.shown("no current copy"))
         assert alpha.logged("no current copy")
@@ -302,7 +315,7 @@ def test_a_trouble_too_many_is_shown_when_another_one_ends() -> None:
     troubles = HubTroubles(Heard())
     for number in range(TROUBLES_MAX + 1):
         troubles.say(str(number), f"trouble {number}")
-    assert "there are more troubles" in troubles.lines()[-1]
+    assert "further NATS problems are not shown" in troubles.lines()[-1]
     troubles.end("0")
     troubles.say("last", "the last one")
     assert "the last one" in troubles.lines()
@@ -313,11 +326,11 @@ def test_a_bucket_in_memory_is_no_lease_until_it_is_deleted(hosts: HubHosts, hub
     config = {"name": stream, "subjects": [hosts.subjects.key(">")], "storage": "memory"}
     operator.request(api("CREATE", stream), config)
     alpha = hosts.up("alpha", [hub_url])
-    hosts.told(alpha, "is in memory", "no master: delete it")
+    hosts.told(alpha, "is stored in memory", "no master: delete the bucket")
     assert hosts.lease(alpha, 0).outcome == "failed"
     operator.request(api("DELETE", stream), None)
     assert hosts.read(alpha).value is None
-    assert alpha.shown("is in memory") == []
+    assert alpha.shown("is stored in memory") == []
 
 
 def test_a_bucket_of_an_operator_serves_with_a_warning(hosts: HubHosts, hub_url: str) -> None:
@@ -326,7 +339,7 @@ def test_a_bucket_of_an_operator_serves_with_a_warning(hosts: HubHosts, hub_url:
         config = {"name": stream, "subjects": [hosts.subjects.key(">")]}
         operator.request(api("CREATE", stream), config)
     alpha = hosts.up("alpha", [hub_url])
-    hosts.told(alpha, "members can spoil the lease", "delete it")
+    hosts.told(alpha, "members could corrupt the master lease", "delete the bucket")
     assert hosts.lease(alpha, 0).outcome == "done"
 
 
@@ -341,7 +354,7 @@ def test_a_bucket_that_is_deleted_is_made_anew_and_told(hosts: HubHosts, hub_url
     assert hosts.lease(beta, 0).outcome == "done"
     hosts.until(lambda: hosts.read(alpha).value == LeaseValue("beta", "b1", 1))
     for host in (alpha, beta):
-        hosts.told(host, "deleted or made anew", "the master steps down")
+        hosts.told(host, "deleted or recreated", "the master steps down")
 
 
 def test_a_server_without_jetstream_carries_beats_and_is_told(
@@ -351,7 +364,9 @@ def test_a_server_without_jetstream_carries_beats_and_is_told(
     hub.configure("", has_jetstream=False)
     hub.start()
     alpha, member = hosts.up("alpha", hub.urls), hosts.up("m", hub.urls)
-    hosts.told(alpha, "the servers do not keep the lease", "jetstream { store_dir: DIR }")
+    hosts.told(
+        alpha, "the NATS servers cannot store the master lease", "jetstream { store_dir: DIR }"
+    )
     assert hosts.lease(alpha).outcome == "failed"
     hears(hosts, alpha, member)
 
@@ -362,7 +377,7 @@ def test_an_old_server_carries_beats_and_gives_no_lease(hosts: HubHosts, tmp_pat
     hub.start()
     try:
         alpha, member = hosts.up("alpha", hub.urls), hosts.up("m", hub.urls)
-        hosts.told(alpha, "the server is NATS 2.", "no master: upgrade it to 2.11")
+        hosts.told(alpha, "the server runs NATS 2.", "no master: upgrade it to 2.11")
         assert hosts.lease(alpha, 0).outcome == "failed"
         hears(hosts, alpha, member)
     finally:

@@ -32,7 +32,7 @@ pytestmark = pytest.mark.slow  # each test has a server
 NAMES = (*DIRECTORS, "m", "other")
 BEAT = CODEC.encode(HeartbeatEnvelope("b1", 0, 1, Heartbeat(1, SupvisorsState.OPERATION)))
 REQUEST = CODEC.encode(RelayRequest(1, msgspec.Raw(b"0")))
-CURE = "give the servers the output of 'supvisors keys nats', and reload them"
+CURE = "add the output of 'supvisors keys nats' to the NATS servers' configuration, and reload them"
 
 
 @pytest.fixture
@@ -166,7 +166,7 @@ def test_no_header_and_no_reply_subject_ends_the_link_of_a_director(
         member.publish(subject, b"x", reply)
     member.publish(hosts.subjects.say("m", "\xff"), b"x")
     all_has_come(hosts, alpha, member)
-    assert alpha.bus.counts == {("", "unreadable"): 5, ("m", "not an envelope"): 3}
+    assert alpha.bus.counts == {("", "unreadable"): 5, ("m", "invalid message format"): 3}
 
 
 # --- credentials -----------------------------------------------------------------------------
@@ -178,7 +178,7 @@ def test_a_wrong_credential_is_told(hosts: HubHosts, hub: NatsServers, tmp_path:
     hosts.told(hosts.start("m", hub.urls, credentials="/no/nats.nk"), "/no/nats.nk cannot be read")
     (tmp_path / "cut.nk").write_text("SU")
     cut = hosts.start("m", hub.urls, credentials=str(tmp_path / "cut.nk"))
-    hosts.told(cut, "cluster_credentials has no seed", "supvisors keys nats --init")
+    hosts.told(cut, "cluster_credentials file contains no nkey seed", "supvisors keys nats --init")
 
 
 def test_a_credential_is_revoked_and_given_back_by_a_reload(
@@ -272,7 +272,7 @@ def jwt(issuer: Any, subject: Any, **claims: object) -> str:
 
 def test_tls_against_a_plain_server_is_told(hosts: HubHosts, hub_url: str) -> None:
     host = hosts.start("m", [hub_url.replace("nats:", "tls:")])
-    hosts.told(host, "the server has no TLS", "write nats:// in cluster")
+    hosts.told(host, "the server does not offer TLS", "use nats:// in the 'cluster' option")
 
 
 @pytest.mark.needs("openssl")
@@ -295,8 +295,8 @@ def test_a_certificate_is_a_credential(hosts: HubHosts, bare: NatsServers, tmp_p
     alpha, member = (hosts.up(name, urls, ca=ca, **made(name, *signed)) for name in ("alpha", "m"))
     hosts.until(lambda: alpha.of(HeartbeatReceived, "m"), member.tick)
     assert member.shown("") == []
-    hosts.told(hosts.start("x", bare.urls), "the server wants TLS", "set cluster_ca")
-    hosts.told(hosts.start("x", urls, ca=ca), "TLS fails", "cluster_cert")
+    hosts.told(hosts.start("x", bare.urls), "the server requires TLS", "set cluster_ca")
+    hosts.told(hosts.start("x", urls, ca=ca), "the TLS handshake failed", "cluster_cert")
     hosts.told(hosts.start("x", urls, ca=ca, **made("x", *signed)), "is wrong or revoked", CURE)
     forger = hosts.start("beta", urls, ca=ca, **made("m", *signed))
     hosts.told(forger, f"publish on {hosts.subjects.claim('beta')}", CURE)

@@ -28,8 +28,8 @@ from tests.contract.member import BOOT, NAME, Member
 from tests.core.stage import LOCAL
 
 SEEDS = range(8)
-TOO_FAR = "value: a count or a date that is too far ahead"
-NOT_ITS_OWN = "value: an order or a wish in the name of another address"
+TOO_FAR = "invalid value: a counter or timestamp is too far in the future"
+NOT_ITS_OWN = "invalid value: a command or desired state was sent in the name of another host"
 
 
 @pytest.mark.parametrize("seed", SEEDS)

@@ -109,7 +109,7 @@ def test_without_keys_it_runs_on_the_loopback_network_only(
     driver: MeshDriver, own: str, peer: str, hosts: tuple[str, ...]
 ) -> None:
     with pytest.raises(
-        NotLoopbackError, match="no keys, and not on the loopback network"
+        NotLoopbackError, match="keys are required for hosts outside the loopback network"
     ) as caught:
         made(driver, Endpoint("alpha", own, 21000), [Endpoint("beta", peer, 21000)])
     assert caught.value.hosts == hosts
@@ -164,8 +164,8 @@ def test_a_port_that_is_taken_is_named(driver: MeshDriver, offset: int) -> None:
             made(driver, end, [driver.ends["beta"]])
         assert (caught.value.host, caught.value.port) == (end.host, end.port + offset)
         assert (
-            str(caught.value)
-            == f"port {end.port + offset} of {end.host} is taken by another process"
+            str(caught.value) == f"port {end.port + offset} of {end.host} is in use by another "
+            "process"
         )
     with socket.socket() as probe:  # and nothing was left open
         driver.until(lambda: probe.connect_ex((end.host, end.port)) != 0)
@@ -208,9 +208,9 @@ def test_a_host_name_is_looked_up_until_it_is_found(driver: MeshDriver) -> None:
     assert security.servers == 2
     assert isinstance(driver.log, Lines)
     assert driver.log.lines == [
-        f'warn peer\'s host name not found {facts} why="no such host"',
-        f'warn peer\'s host name not found {facts} why="it has no IP address"',
-        f"info peer's host name found {facts} ip=127.0.0.1",
+        f'warn cannot resolve another host\'s name {facts} why="no such host"',
+        f'warn cannot resolve another host\'s name {facts} why="it has no IP address"',
+        f"info resolved another host's name {facts} ip=127.0.0.1",
     ]
     driver.run(mesh.close)
 
@@ -299,12 +299,12 @@ def test_a_message_of_more_than_one_frame_is_none(driver: MeshDriver) -> None:
     alpha = driver.agent("alpha")
     beta = driver.puppet("beta", alpha)
     beta._publisher.send_multipart([TICK, TICK])  # type: ignore[attr-defined]
-    driver.until(lambda: alpha.bus.counts == {("beta", "not an envelope"): 1})
+    driver.until(lambda: alpha.bus.counts == {("beta", "invalid message format"): 1})
     with driver.context.socket(zmq.DEALER) as dealer:
         dealer.setsockopt(zmq.ROUTING_ID, b"beta")
         dealer.connect(f"tcp://127.0.0.1:{driver.ends['alpha'].ask_port}")
         dealer.send_multipart([TICK, TICK])
-        driver.until(lambda: alpha.bus.counts.get(("", "not an envelope")))
+        driver.until(lambda: alpha.bus.counts.get(("", "invalid message format")))
 
 
 def test_a_record_that_is_too_long_is_fetched_as_a_list(driver: MeshDriver) -> None:
@@ -324,10 +324,11 @@ def test_what_is_dropped_is_told_ever_less_often(driver: MeshDriver) -> None:
     beta = driver.puppet("beta", alpha)
     for number in range(1, 121):
         beta.record(number, boot="b9")
-    driver.until(lambda: alpha.bus.counts.get(("beta", "unknown boot")) == 120)
+    driver.until(lambda: alpha.bus.counts.get(("beta", "from an unknown run of the agent")) == 120)
     assert isinstance(driver.log, Lines)
     assert driver.log.lines == [
-        f'info message of a peer dropped peer=beta why="unknown boot" total={total}'
+        'info message from another host dropped peer=beta why="from an unknown run of the agent" '
+        f"total={total}"
         for total in (1, 10, 100)
     ]
 
@@ -432,7 +433,7 @@ def test_an_error_of_ours_costs_one_message_and_names_its_sender(driver: MeshDri
     mesh = driver.loop.run_until_complete(make())
     beta = driver.puppet("beta")
     driver.until(lambda: len(heard) > 1, beta.tick)
-    reason = "they caused an error of ours, which is in the log"
+    reason = "they caused an internal error (see the agent's log)"
     assert mesh.counts["beta", reason] == 1
     assert isinstance(driver.log, Lines)
     assert any("peer=beta" in line and "what it said" in line for line in driver.log.lines)

@@ -77,7 +77,9 @@ async def refused_while_the_monitors_rest() -> None:
     await until(lambda: alpha.is_linked() and beta.is_linked(), alpha, beta)
     beta.security.reload(Keys(beta.keys.public, beta.keys.secret, {}, {}))
     beta.bus.renew()
-    await until(lambda: any("refuses our key" in line for line in alpha.log.lines), alpha, beta)
+    await until(
+        lambda: any("rejected this host's key" in line for line in alpha.log.lines), alpha, beta
+    )
     beta.security.reload(beta.keys)
     alpha.facts.clear()
     await until(alpha.is_linked, alpha, beta)
@@ -90,7 +92,7 @@ async def without_descriptors(spare: int) -> None:
     resource.setrlimit(resource.RLIMIT_NOFILE, (200, 200))
     taken = [os.open(os.devnull, os.O_RDONLY) for _ in range(200 - len(open_files()) + 1 - spare)]
     await until(
-        lambda: any("no socket to a peer" in line for line in alpha.log.lines + beta.log.lines)
+        lambda: any("cannot create a socket" in line for line in alpha.log.lines + beta.log.lines)
     )
     for file in taken:
         os.close(file)

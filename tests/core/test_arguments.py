@@ -192,7 +192,7 @@ def test_another_host_adds_arguments_only_where_all_may(allowed: ExtraArgs, by_r
     is_all = allowed is ExtraArgs.ALL
     assert [each.argument for each in of(RunLocal, it.outputs)] == ["--other"] * is_all
     faults = [each.answer.text for each in of(SendCallResult, it.outputs)]
-    assert faults == [] if is_all else faults[0].startswith(f"{WEB} takes")
+    assert faults == [] if is_all else faults[0].startswith(f"{WEB} accepts")
     it.forget()
     it.turn(ask_of(it, ""))
     assert [each.argument for each in of(RunLocal, it.outputs)] == [""]
@@ -203,7 +203,7 @@ def test_nor_does_the_master_take_them(allowed: ExtraArgs) -> None:
     it = shut(allowed)
     response = it.response(it.ask_master("restart_process", WEB, argument=GIVEN))
     assert response is not None
-    assert response.text.startswith(f"{WEB} takes")
+    assert response.text.startswith(f"{WEB} accepts")
     assert it.obey() == []
 
 

@@ -98,21 +98,21 @@ def test_every_move_is_explained() -> None:
     core.handle(0.0, source.loaded())
     assert notes(core.handle(0.0, source.beat())) == [
         LogEntry(
-            "address state changed",
+            "host state changed",
             (
                 ("address", "alpha"),
                 ("from", "UNKNOWN"),
                 ("to", "CHECKING"),
-                ("because", "a beat came from it"),
+                ("because", "heartbeat received"),
             ),
         ),
         LogEntry(
-            "address state changed",
+            "host state changed",
             (
                 ("address", "alpha"),
                 ("from", "CHECKING"),
                 ("to", "RUNNING"),
-                ("because", "its process list is loaded"),
+                ("because", "its process list was loaded"),
             ),
         ),
         LogEntry("master changed", (("master", "alpha"), ("epoch", 1))),
@@ -121,7 +121,7 @@ def test_every_move_is_explained() -> None:
             (
                 ("from", "INITIALIZATION"),
                 ("to", "DEPLOYMENT"),
-                ("because", "the local address is running and there is a master"),
+                ("because", "this host is running and a master is elected"),
             ),
         ),
         LogEntry(
@@ -129,7 +129,7 @@ def test_every_move_is_explained() -> None:
             (
                 ("from", "DEPLOYMENT"),
                 ("to", "OPERATION"),
-                ("because", "no automatic start is left to do"),
+                ("because", "all automatic starts have finished"),
             ),
         ),
     ]
@@ -240,7 +240,7 @@ def test_a_process_that_the_list_lacks_is_added_with_a_warning() -> None:
     outputs = core.handle(1.0, source.change("shop", "db", S.FATAL))
     assert notes(outputs) == [
         LogEntry(
-            "a process changed that the list of its address lacks: added",
+            "state change of a process that was not in its host's process list; process added",
             (("address", "alpha"), ("process", "shop:db")),
             "warn",
         )
@@ -267,7 +267,7 @@ def test_a_new_list_publishes_only_what_differs() -> None:
     ]
     assert notes(outputs) == [
         LogEntry(
-            "process events are missing: nobody has them",
+            "process events were lost; no host has a copy",
             (("address", "alpha"), ("first", 1), ("last", 1)),
             "warn",
         ),
@@ -392,7 +392,8 @@ def test_the_agent_alone_leaves_and_nothing_changes() -> None:
     outputs = core.handle(1.0, AgentLeaving())
     assert outputs == [
         LogEntry(
-            "the agent is leaving and supervisord stays: the Supvisors state does too",
+            "the agent is exiting while supervisord keeps running; the Supvisors state is "
+            "unchanged",
             (("state", "OPERATION"),),
         )
     ]
@@ -415,7 +416,9 @@ def test_one_supervisord_of_several_does_not_decide_for_all() -> None:
     outputs = core.handle(1.0, heard("alpha", beta.leaving("shutdown")))
     assert bodies(outputs) == []
     assert notes(outputs) == [
-        LogEntry("supervisord is leaving", (("address", "beta"), ("mode", "shutdown")))
+        LogEntry(
+            "supervisord is shutting down or reloading", (("address", "beta"), ("mode", "shutdown"))
+        )
     ]
 
 
@@ -428,7 +431,7 @@ def test_inputs_of_an_unlisted_address_are_dropped_and_counted() -> None:
     first = core.handle(1.0, heard("alpha", stranger.change("shop", "web", S.RUNNING)))
     assert first == [
         LogEntry(
-            "dropped: the address is not in the address list",
+            "message dropped: the sender is not in address_list",
             (("address", "omega"),),
             "warn",
         )

@@ -42,7 +42,7 @@ def test_what_has_failed_with_its_reason_until_it_runs() -> None:
     it.tell(WEB, LOCAL, S.EXITED, expected=False)
     (warning,) = warnings(it)
     assert warning.startswith("shop:web is EXITED for 0 s: it ended, on alpha; ")
-    assert "'supvisors start shop:web' starts it" in warning
+    assert "run 'supvisors start shop:web' to start it" in warning
     it.ask_master("start_process", WEB)
     it.obey()
     assert warnings(it) == []
@@ -80,7 +80,9 @@ def test_what_was_lost_with_its_host() -> None:
     it.lose("beta")
     (warning,) = warnings(it, WEB)
     assert "shop:web is FATAL" in warning
-    assert "it was lost with beta; 'supvisors why shop:web' shows where it may run" in warning
+    assert (
+        "its host beta was lost; run 'supvisors why shop:web' to see where it may run"
+    ) in warning
 
 
 def test_what_fits_nowhere() -> None:
@@ -90,7 +92,7 @@ def test_what_fits_nowhere() -> None:
     it.obey()
     it.seconds(5)
     (warning,) = warnings(it, WEB)
-    assert "no address fits" in warning
+    assert "no host can run it" in warning
     assert "beta is drained" in warning
 
 
@@ -99,7 +101,7 @@ def test_what_an_operator_stopped_is_no_matter_unless_what_runs_needs_it() -> No
     it.wish("stopped", WEB)
     it.tell(WEB, LOCAL, S.STOPPING, S.STOPPED, cause=BY_COMMAND)
     (warning,) = warnings(it)
-    assert "stopped by an operator at alpha; 'supvisors start shop:web'" in warning
+    assert ("stopped by an operator on alpha; run 'supvisors start shop:web'") in warning
     it.wish("disabled", WEB)
     assert "'supvisors enable shop:web'" in warnings(it)[0]
     it.wish("stopped", DB)
@@ -111,7 +113,7 @@ def test_a_stop_that_is_no_wish() -> None:
     it = shop(required=False)
     it.tell(WEB, LOCAL, S.STOPPING, S.STOPPED, cause=BY_LOCAL_COMMAND)
     (warning,) = warnings(it, WEB)
-    assert f"{BY_LOCAL_COMMAND}, on alpha; 'supvisors start shop:web' starts it" in warning
+    assert f"{BY_LOCAL_COMMAND}, on alpha; run 'supvisors start shop:web' to start it" in warning
 
 
 def test_an_optional_program_that_an_operator_stopped() -> None:
@@ -166,8 +168,8 @@ def test_a_copy_that_lacks() -> None:
     assert warnings(it) == []
     it.tell(WEB, "beta", S.STOPPING, S.STOPPED, cause="drain of beta")
     assert warnings(it) == [
-        "shop:web does not run on beta, and its rule wants a copy there: "
-        "'supvisors start shop:web --here' there starts it"
+        "shop:web is not running on beta, although its rule requires a copy there: to start it, "
+        "run 'supvisors start shop:web --here' on that host"
     ]
     it.wish("drained", "beta")
     assert warnings(it) == []

@@ -78,5 +78,5 @@ def test_an_operator_is_told_where_it_may_run(verb: RequestVerb, name: str) -> N
     it.live(30)
     response = it.response(it.ask_master(verb, name))
     assert response is not None
-    assert response.text.startswith("shop:web may run on gamma, which others hear")
+    assert response.text.startswith("shop:web may be running on gamma, which other hosts can reach")
     assert it.live(2) == []

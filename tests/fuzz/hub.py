@@ -97,7 +97,7 @@ class Hub(Door):
         acts = (*[self._message] * 5, self._lease, self._bucket, self._past, self._relayed)
         word = await self.chance.choice(acts)(self._engine)
         assert (self._errors, [x for x in self._log.lines if x.startswith("critical")]) == ([], [])
-        assert self._engine.server or "older agent" in self._engine.warnings()[0]
+        assert self._engine.server or "already uses the name" in self._engine.warnings()[0]
         assert all(line.isprintable() for line in self._engine.troubles() + self._engine.warnings())
         return word
 

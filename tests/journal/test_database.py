@@ -117,7 +117,7 @@ def test_a_database_of_another_format_is_damaged(tmp_path: Path) -> None:
     with closing(sqlite3.connect(tmp_path / NAME)) as other, other:
         other.execute("UPDATE about SET format = 99")
     other.close()
-    with pytest.raises(CorruptJournalError, match="of another format"):
+    with pytest.raises(CorruptJournalError, match="unsupported format"):
         Database(str(tmp_path))
 
 

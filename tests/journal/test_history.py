@@ -25,25 +25,33 @@ def told(history: SystemHistory) -> list[tuple[str, str, str]]:
     [
         (
             note(
-                "address state changed",
+                "host state changed",
                 **{"address": "b", "from": "RUNNING", "to": "SILENT"},
                 because="no beat",
             ),
             ("b", "RUNNING → SILENT", "no beat"),
         ),
         (note("master changed", master="b", epoch=2), ("b", "leads", "")),
-        (note("master changed", master=None, epoch=2), ("", "nobody leads", "")),
+        (note("master changed", master=None, epoch=2), ("", "there is no master", "")),
         (
-            note("wish heard", name="shop:db", wanted="stopped", why="an operator", by="a"),
-            ("shop:db", "stopped", "an operator, told by a"),
+            note(
+                "desired state received",
+                name="shop:db",
+                wanted="stopped",
+                why="an operator",
+                by="a",
+            ),
+            ("shop:db", "stopped", "an operator, reported by a"),
         ),
         (
-            note("wish heard", name="shop:db", wanted="auto", why="an operator", by="a"),
-            ("shop:db", "rules decide again", "an operator, told by a"),
+            note(
+                "desired state received", name="shop:db", wanted="auto", why="an operator", by="a"
+            ),
+            ("shop:db", "is controlled by its rules again", "an operator, reported by a"),
         ),
         (
-            note("wish heard", name="beta", wanted="auto", why="an operator", by="a"),
-            ("beta", "drained no more", "an operator, told by a"),
+            note("desired state received", name="beta", wanted="auto", why="an operator", by="a"),
+            ("beta", "is no longer drained", "an operator, reported by a"),
         ),
         (
             note("a plan has failed", who="shop", verb="start", why="", text="no host"),
@@ -60,8 +68,8 @@ def test_a_note_reads_as_a_happening(of_the_core: LogEntry, line: tuple[str, str
 
 def test_a_declared_loss_has_its_own_kind() -> None:
     history = SystemHistory(None)
-    history.take(note("an agent was started again", address="a"))
-    history.take(note("host lost", address="b", ran="shop:db"))
+    history.take(note("a host's agent restarted", address="a"))
+    history.take(note("host lost", address="b", processes="shop:db"))
     assert [(each.kind, each.who) for each in history.since(0)] == [("address", "a"), ("loss", "b")]
 
 

@@ -64,7 +64,7 @@ def test_a_file_that_is_no_journal_is_set_aside(directory: Path, damage: str) ->
         assert desk.take(4)
         desk.settle()
         assert sources(desk.read(desk.journal.last - 1))[-1][1:] == ("alpha", "b1", 4)
-        assert any("the journal is damaged, and a new one is begun" in s for s in desk.log.lines)
+        assert any("the journal is damaged; starting a new one" in s for s in desk.log.lines)
     finally:
         desk.close()
 
@@ -113,7 +113,7 @@ def test_what_is_no_file_makes_room(directory: Path, name: str, make: object) ->
     try:
         assert desk.take(4)
         desk.settle()
-        assert any(f"set aside path={directory / name}" in s for s in desk.log.lines)
+        assert any(f"suffix .unfit path={directory / name}" in s for s in desk.log.lines)
     finally:
         desk.close()
 

@@ -135,8 +135,8 @@ def test_a_stream_that_is_behind_is_said_once_and_so_is_its_return(
             await until(lambda: host.outbox.behind == 0 and not host.outbox.warnings())
             await stored(hub)
             began, ended = host.log.lines
-            assert "the durable stream is behind by 3 events" in began
-            assert "the durable stream takes events again" in ended
+            assert "3 events of this host are not yet stored" in began
+            assert "the NATS event stream accepts events again" in ended
 
     with servers(tmp_path, 1, started=False) as hub:
         asyncio.run(behind(hub))
@@ -153,7 +153,7 @@ def test_events_that_the_journal_has_let_go_are_counted(tmp_path: Path, kept: in
             await until(lambda: host.outbox.behind == 0)
             assert len(await stored(hub)) == kept
             (warning,) = host.outbox.warnings()
-            assert f"the durable stream lacks {10 - kept} events of this host" in warning
+            assert f"the NATS event stream is missing {10 - kept} events of this host" in warning
             assert sum(warning in line for line in host.log.lines) == 1
 
     with servers(tmp_path, 1) as hub:

@@ -36,7 +36,7 @@ OPTIONS: Final = "conciliation_strategy = SENICIDE\nlogfile = %(here)s/agent.log
 
 _START_OR_STOP: Final = re.compile(r"(?:spawned|stopped|exited): '?of_\w+.*")
 _MASTER: Final = re.compile(r"master changed master=(\w+) epoch=(\d+)")
-_ORDER: Final = re.compile(r"asked by=(\w+) verb=(?:start|stop) ")
+_ORDER: Final = re.compile(r"command received by=(\w+) action=(?:start|stop) ")
 
 
 class Observer:
@@ -150,7 +150,7 @@ class Observer:
                     highest = token
                 elif order := _ORDER.search(line):
                     assert order[1] == master, f"{name} obeys {master!r}: {line}"
-        assert not self.lines("error of ours")
+        assert not self.lines("internal error")
 
 
 def _is_well(status: dict[str, Any], names: Sequence[str], truth: list[tuple[str, str]]) -> bool:

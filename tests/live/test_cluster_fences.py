@@ -52,18 +52,18 @@ def _restart_agent(hosts: Cluster, name: str) -> None:
 def test_a_fence_is_mutual_and_outlives_the_agents(tmp_path: Path) -> None:
     with cluster(tmp_path, options=STATE) as hosts:
         hosts.start()
-        assert "none is isolated by itself" in _refused(hosts, "alpha", "fence", "alpha")
+        assert "a host cannot fence itself" in _refused(hosts, "alpha", "fence", "alpha")
         assert "known: alpha, beta, gamma" in _refused(hosts, "alpha", "fence", "delta")
         assert "is not fenced" in _refused(hosts, "alpha", "unfence", "beta")
 
         _order(hosts, "gamma", "fence", "beta")
-        assert "is fenced already" in _refused(hosts, "gamma", "fence", "beta")
+        assert "is already fenced" in _refused(hosts, "gamma", "fence", "beta")
         _wait_isolated(hosts, "alpha", "beta")
         _wait_isolated(hosts, "gamma", "beta")
         _wait_isolated(hosts, "beta", "alpha", "gamma")
-        assert "run 'supvisors unfence beta' at" in _refused(hosts, "beta", "unfence", "alpha")
+        assert "run 'supvisors unfence beta' on" in _refused(hosts, "beta", "unfence", "alpha")
         warnings = hosts.status("beta")["warnings"]
-        assert any("alpha has fenced this address" in warning for warning in warnings), warnings
+        assert any("alpha has fenced this host" in warning for warning in warnings), warnings
         hosts.wait_alike("alpha", "gamma")
 
         fenced = now()
@@ -112,7 +112,7 @@ def test_a_fence_acts_though_the_disk_is_full(tmp_path: Path) -> None:
         wait_for(lambda: "cannot be written" in hosts.sites["alpha"].agent_log(), hosts.logs)
         wait_for(lambda: "cannot be written" in str(hosts.status("alpha")["warnings"]), hosts.logs)
         warnings = "\n".join(hosts.status("alpha")["warnings"])
-        assert "Make room on its disk" in warnings
+        assert "Free space on its disk" in warnings
         assert "applied, but not saved" in _refused(hosts, "alpha", "unfence", "beta")
         hosts.wait_operation()
         hosts.wait_true()

@@ -62,9 +62,9 @@ def test_a_flood_of_one_peer_harms_nobody_else(tmp_path: Path) -> None:
                 print(f"{name}: {growth} kB more")
                 assert growth < MEMORY_GROWTH_MAX_KB
                 drops = _drops(hosts, name)
-                assert any("of gamma were dropped: not an envelope" in drop for drop in drops), (
-                    drops
-                )
+                assert any(
+                    "from gamma were dropped: invalid message format" in drop for drop in drops
+                ), drops
         strangers = [drop for drop in _drops(hosts, "alpha") if "unknown sender" in drop]
         assert strangers, hosts.status("alpha")["warnings"]
         told = hosts.lost_since(begin, *healthy)

@@ -50,7 +50,7 @@ def test_an_agent_that_ends_alone_is_no_loss_of_its_host(tmp_path: Path, name: s
         assert not hosts.lost_since(begin, *others), hosts.logs()
         for other in others:
             log = hosts.sites[other].agent_log()
-            good_byes = [line for line in log.splitlines() if "good-bye" in line]
+            good_byes = [line for line in log.splitlines() if "leave notice received" in line]
             assert len(good_byes) == 1, log
             assert f"address={name} leaving=agent" in good_byes[0]
             events = hosts.heard[other].bodies("event", address=name, name="camera")

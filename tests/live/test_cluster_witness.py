@@ -62,7 +62,7 @@ def refused(site: Site) -> Iterator[str]:
     site.conf.write_text(re.sub(r"event_port = \d+", "event_port = sixty", text))
     site.ctl("reread")
     site.ctl("restart", "supvisors")
-    yield "refused"
+    yield "failed to start"
     site.conf.write_text(text)
     site.ctl("reread")
     site.ctl("start", "supvisors")
@@ -82,7 +82,7 @@ def killed(site: Site) -> Iterator[str]:
     thread = threading.Thread(target=kill)
     thread.start()
     try:
-        yield "it dies again and again"
+        yield "it keeps crashing"
     finally:
         is_over.set()
         thread.join()
@@ -117,7 +117,7 @@ def test_nothing_moves_while_an_agent_is_down(
             assert database(shown) == ("RUNNING", [name])
             for other in others:
                 warnings = "\n".join(hosts.status(other)["warnings"])
-                assert f"the agent of {name} is down ({word}" in warnings, warnings
+                assert f"the agent on {name} is down ({word}" in warnings, warnings
             for other in others:
                 assert not [c for c in changes(hosts, other, began) if c[0] == DATABASE]
 
@@ -149,7 +149,7 @@ def test_a_supervisord_that_dies_is_told_of_at_once(tmp_path: Path, is_agent_dow
         running = [at for at, body in told(hosts, "alpha", "event", began) if body["state"] == 20]
         print("RUNNING elsewhere after", round(running[0] - began, 2))
         log = hosts.sites["alpha"].agent_log()
-        assert "answer=gone" in log
+        assert "result=gone" in log
 
 
 def written() -> str:

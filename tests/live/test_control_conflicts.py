@@ -99,7 +99,7 @@ def test_each_strategy_of_an_operator(tmp_path: Path) -> None:
         wait_copies(hosts, "app:each", hosts.names)
         wait_copies(hosts, f"{PLAIN}:{PLAIN}", hosts.names)
         wait_copies(hosts, SINGLE, ["alpha"])
-        with pytest.raises(Fault, match="FAILED: no process runs more often"):
+        with pytest.raises(Fault, match="FAILED: there is no conflict to resolve"):
             hosts.sites["beta"].rpc().supvisors.conciliate("SENICIDE")
         user_waits(hosts)
         stop_and_restart(hosts)

@@ -72,7 +72,7 @@ def two_hosts_come_back(hosts: Cluster) -> None:
     wait_copies(hosts, "e:e", ["alpha", "gamma"])
     assert rpc.start_application("CONFIG", "e", True) is True
     wait_copies(hosts, "e:e", hosts.names)
-    with pytest.raises(Fault, match="e runs already"):
+    with pytest.raises(Fault, match="e is already running"):
         rpc.start_application("CONFIG", "e", True)
 
 

@@ -90,8 +90,8 @@ def stop_of_the_rest(hosts: Cluster, heard: list[tuple[str, str, str]]) -> int:
 def local_is_last(hosts: Cluster, verb: str) -> None:
     """The master tells every supervisord, and its own one last."""
     log = hosts.sites["alpha"].agent_log
-    wait_for(lambda: f"ordered address=alpha verb={verb} " in log(), log)
-    told = re.findall(rf"ordered address=(\w+) verb={verb} ", log())
+    wait_for(lambda: f"command sent address=alpha action={verb} " in log(), log)
+    told = re.findall(rf"command sent address=(\w+) action={verb} ", log())
     assert sorted(told) == sorted(hosts.names)
     assert told[-1] == "alpha"
 

@@ -45,7 +45,7 @@ def two_start_the_same(hosts: Cluster) -> None:
     with ThreadPoolExecutor(2) as pool:
         told = sorted(pool.map(start, ("beta", "gamma")))
     assert told[0] == ""
-    assert "conflicting request is under way" in told[1] or "ALREADY_STARTED" in told[1]
+    assert "conflicting request is in progress" in told[1] or "ALREADY_STARTED" in told[1]
     assert len(copies(hosts, NAME)) == 1
 
     def starts() -> list[Change]:

@@ -82,10 +82,10 @@ def a_failed_start_tries_the_next_host(hosts: Cluster) -> None:
 def a_disabled_program_runs_on(hosts: Cluster) -> None:
     rpc, pid = hosts.sites["alpha"].rpc().supvisors, pid_of(hosts, "shop:db", "gamma")
     rpc.disable("shop:db")
-    with pytest.raises(Fault, match="shop:db runs on at gamma"):
+    with pytest.raises(Fault, match="shop:db was left running on gamma"):
         rpc.drain("gamma", True)
     rpc.undrain("gamma")
-    with pytest.raises(Fault, match="shop:db runs on at gamma"):
+    with pytest.raises(Fault, match="shop:db was left running on gamma"):
         rpc.restart_application("CONFIG", "shop", True)
     runs(hosts, "shop:web", ["beta"])
     begin = now()
@@ -98,7 +98,7 @@ def a_disabled_program_runs_on(hosts: Cluster) -> None:
 
 def a_disabled_loader_ends_a_start(hosts: Cluster) -> None:
     rpc = hosts.sites["alpha"].rpc().supvisors
-    with pytest.raises(Fault, match="shop runs already"):
+    with pytest.raises(Fault, match="shop is already running"):
         rpc.start_application("CONFIG", "shop", True)
     assert rpc.stop_application("shop", True) is True
     rpc.disable("shop:loader")

@@ -65,7 +65,7 @@ def drained(hosts: Cluster) -> None:
             (there, "RUNNING"),
         ]
         assert heard[first : first + 4] == [(name, *step) for step in moved], heard
-    with pytest.raises(Fault, match="is drained already"):
+    with pytest.raises(Fault, match="is already drained"):
         rpc.drain("gamma", True)
 
 

@@ -43,11 +43,14 @@ def test_only_a_director_gives_orders(tmp_path: Path) -> None:
             hosts.names, "beta"
         )
         alpha, beta = (hosts.sites[name].rpc().supvisors for name in ("alpha", "beta"))
-        with pytest.raises(Fault, match="alpha gives no orders to other hosts: order it at beta"):
+        with pytest.raises(
+            Fault,
+            match=r"alpha is not a director.*run the command on one of beta",
+        ):
             alpha.start_process("CONFIG", "shop:db", "", True)
         assert beta.start_process("CONFIG", "shop:db", "", True) is True
         wait_copies(hosts, "shop:db", ["gamma"])
-        with pytest.raises(Fault, match="gamma takes orders of beta alone, the directors"):
+        with pytest.raises(Fault, match=r"gamma accepts commands only from the directors .beta."):
             alpha.stop_process("shop:db", True)
         wait_copies(hosts, "shop:db", ["gamma"])
 

@@ -57,7 +57,7 @@ NAMES: Final = [
     Call("fence", ("nobody",), "fence nobody"),
     Call("unfence", ("nobody",), "unfence nobody"),
 ]
-_UNDER_WAY: Final = "a conflicting request is under way"
+_UNDER_WAY: Final = "a conflicting request is in progress"
 REFUSED: Final = [
     *((call, "is named '") for call in NAMES),
     # no such strategy
@@ -73,18 +73,24 @@ REFUSED: Final = [
     (Call("rolling_restart", (SLOW, 1, True), f"restart {SLOW} --rolling 1"), _UNDER_WAY),
     (Call("drain", ("alpha", True), "drain alpha"), _UNDER_WAY),
     # nothing to do
-    (Call("start_application", ("CONFIG", "app", True), "start app"), "runs already"),
+    (Call("start_application", ("CONFIG", "app", True), "start app"), "is already running"),
     (Call("start_application", ("CONFIG", "ntp", True), "start ntp"), "is not managed"),
     (Call("stop_application", ("other", True), "stop other"), "nothing to stop"),
-    (Call("stop_process", (IDLE, True), f"stop {IDLE}"), "runs nowhere"),
-    (Call("start_process", ("CONFIG", "app:base", "", True), "start app:base"), "runs already"),
-    (Call("rolling_restart", (IDLE, 1, True), f"restart {IDLE} --rolling 1"), "runs nowhere"),
-    (Call("conciliate", ("STOP",), "conciliate STOP"), "there is nothing to do"),
-    (Call("conciliate", ("USER",), "conciliate USER"), "USER leaves conflicts to you"),
-    (Call("enable", (HEAVY,), f"enable {HEAVY}"), "nothing to lift"),
+    (Call("stop_process", (IDLE, True), f"stop {IDLE}"), "is not running on any host"),
+    (
+        Call("start_process", ("CONFIG", "app:base", "", True), "start app:base"),
+        "is already running",
+    ),
+    (
+        Call("rolling_restart", (IDLE, 1, True), f"restart {IDLE} --rolling 1"),
+        "is not running on any host",
+    ),
+    (Call("conciliate", ("STOP",), "conciliate STOP"), "there is no conflict to resolve"),
+    (Call("conciliate", ("USER",), "conciliate USER"), "USER strategy does not resolve conflicts"),
+    (Call("enable", (HEAVY,), f"enable {HEAVY}"), "nothing to enable"),
     (Call("undrain", ("gamma",), "undrain gamma"), "is not drained"),
     (Call("unfence", ("gamma",), "unfence gamma"), "is not fenced"),
-    (Call("fence", ("beta",), "fence beta"), "is this address"),
+    (Call("fence", ("beta",), "fence beta"), "is this host"),
 ]
 
 

@@ -138,7 +138,7 @@ def test_a_client_elsewhere_comes_in_by_its_key(site: Site) -> None:
         wait_for(lambda: socket.poll(100), "an address status")
         store.remove("viewer", KeyKind.CLIENT)
         wait_for(
-            lambda: "other keys of clients are in force clients=0 gone=1" in site.agent_log(),
+            lambda: "client keys reloaded clients=0 removed=1" in site.agent_log(),
             "the key is out of force",
         )
         while socket.poll(100):  # what was on its way

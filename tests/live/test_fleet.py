@@ -191,7 +191,7 @@ def the_agent_is_spared(hosts: Cluster) -> None:
     write(hosts, usual, "alpha", options=f"{hosts.options}\nloglevel = debug")
     assert "another loglevel: run 'supervisorctl restart supvisors'" in say(hosts, fleet.reread)
     write(hosts, f"{usual}[program:supvisors]\ncommand = false\n", "alpha")
-    assert "run 'supervisorctl update supvisors' there" in say(hosts, fleet.update, yes=True)
+    assert "run 'supervisorctl update supvisors' on that host" in say(hosts, fleet.update, yes=True)
     assert begin(hosts, "alpha") == alpha.rpc().supvisors.get_update("alpha")["digest"]
     assert alpha.agent_pid() == pid
     write(hosts, usual, "alpha")

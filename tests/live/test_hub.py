@@ -89,7 +89,7 @@ def started(tmp_path_factory: pytest.TempPathFactory) -> Iterator[HubSite]:
                 hosts.sites[name].launch()
             for name in NAMES:
                 hosts.heard[name].wait("process", process_name="ntp", statename="RUNNING")
-                site.wait_warning(name, "no server of .* answers")
+                site.wait_warning(name, "no NATS server .* has responded")
             hosts.poke(MEMBER, witnesses=[MEMBER])
             assert not site.observer.running()
             hub.start()
@@ -125,7 +125,9 @@ def test_without_any_server_nothing_is_touched(site: HubSite, outage_s: int) -> 
             site.hosts.poke(name, witnesses=[name])
             shown = site.status(name)
             assert "on a hub; no server" in shown
-            assert re.search(r"answers since \d+ s .* others are shown as last heard", shown)
+            assert re.search(
+                r"has responded for \d+ s .* last known state of the other hosts", shown
+            )
         pause(begin + outage_s - now())
         wait_for(lambda: site.observer.obeyed(master) is None, site.observer.story)
         site.hub.start()
@@ -161,7 +163,7 @@ def test_the_token_of_a_master_that_was_frozen_is_refused(site: HubSite) -> None
         master, token = site.observer.wait_master(others, above=old.epoch)
         site.hosts.signal_agent(old.address, signal.SIGCONT)
         site.wait_master(now(), above=old.epoch)
-    refusal = f"is not its master of epoch {old.epoch}, {master} is, in epoch {token}"
+    refusal = f"as master of epoch {old.epoch}, but its master is {master} (epoch {token})"
     wait_for(  # until the member knows the old master as RUNNING, it has another reason
         lambda: refusal in site.probe.order_start(MEMBER, "station:radio", old).text,
         site.observer.story,
@@ -206,12 +208,12 @@ def test_a_master_that_is_told_to_end_resigns(site: HubSite) -> None:
 
 def test_the_token_rises_over_the_deletion_of_the_bucket(site: HubSite) -> None:
     master, token = site.observer.wait_master()
-    before = site.observer.lines("the lease is given up", master)
+    before = site.observer.lines("master lease released", master)
     with site.observer.untouched():
         site.probe.delete_bucket()
         site.observer.wait_master(above=token)
         site.observer.wait_whole()
-    assert site.observer.lines("the lease is given up", master) != before
+    assert site.observer.lines("master lease released", master) != before
 
 
 @pytest.mark.long("live-long")
@@ -221,10 +223,12 @@ def test_a_full_stream_is_behind_and_catches_up(site: HubSite) -> None:
     site.probe.make_full(True)
     site.hosts.poke(MEMBER, witnesses=NAMES)
     for name in (MEMBER, DIRECTORS[0]):
-        site.wait_warning(name, "the durable stream is behind by 4 events")
+        site.wait_warning(name, "4 events of this host are not yet stored")
     site.probe.make_full(False)
     site.wait_stored(MEMBER)
-    wait_for(lambda: "behind" not in str(site.hosts.status(MEMBER)["warnings"]), every_s=ROUND_S)
+    wait_for(
+        lambda: "not yet stored" not in str(site.hosts.status(MEMBER)["warnings"]), every_s=ROUND_S
+    )
 
 
 def test_a_member_that_no_list_names_joins(site: HubSite) -> None:

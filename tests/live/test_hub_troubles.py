@@ -24,7 +24,9 @@ from tests.live.managed import programs
 pytestmark = pytest.mark.slow
 
 NAME: Final = "alpha"
-CURE: Final = "give the servers the output of 'supvisors keys nats', and reload them"
+CURE: Final = (
+    "add the output of 'supvisors keys nats' to the NATS servers' configuration, and reload them"
+)
 
 
 @contextmanager
@@ -64,7 +66,7 @@ def test_a_wrong_credential_and_a_missing_permission_are_mended_at_the_server(
         hub.configure(hub.users(SITE, ["other"], ["other"]))
         hub.start()
         with host_on(hub, tmp_path, as_user(hub, NAME)) as hosts:
-            wait_told(hosts, f"the credential of this host is wrong or revoked: {CURE}")
+            wait_told(hosts, f"this host's NATS credential is wrong or revoked: {CURE}")
             assert logged(hosts, "is wrong or revoked") == 1
             hub.configure(hub.users(SITE, [NAME, "other"], ["other"]))
             hub.reload()
@@ -72,8 +74,8 @@ def test_a_wrong_credential_and_a_missing_permission_are_mended_at_the_server(
             hub.configure(as_director)
             hub.reload()
             hosts.wait_operation()
-            wait_told(hosts, "the lease has 1 of 3 replicas")
-            assert logged(hosts, "the lease has 1 of 3 replicas") == 1
+            wait_told(hosts, "the master lease has 1 of 3 replicas")
+            assert logged(hosts, "the master lease has 1 of 3 replicas") == 1
 
 
 def test_a_credential_is_replaced_and_one_that_others_can_read_is_refused(tmp_path: Path) -> None:
@@ -127,8 +129,11 @@ def test_the_stream_catches_up_after_a_full_disk(tmp_path: Path, store: Path) ->
         resize(store, (disk.f_blocks - disk.f_bfree) * disk.f_frsize)
         for _ in range(6):  # more than the last page of a file has room for
             hosts.poke(NAME)
-        wait_told(hosts, r"the durable stream is behind by \d+ events")
-        wait_for(lambda: logged(hosts, "the durable stream is behind") == 1, every_s=ROUND_S)
+        wait_told(hosts, r"\d+ events of this host are not yet stored")
+        wait_for(
+            lambda: logged(hosts, "are not yet stored in the NATS event stream") == 1,
+            every_s=ROUND_S,
+        )
         resize(store, "1g")
         hub.kill()  # its log calls the failed write critical
         hub.start()
@@ -140,4 +145,6 @@ def test_the_stream_catches_up_after_a_full_disk(tmp_path: Path, store: Path) ->
             return sum(event.body.name == "radio" for event in stored)
 
         wait_for(lambda: of_radio() == 7 * 4, lambda: str(of_radio()), every_s=ROUND_S)
-        wait_for(lambda: "behind" not in str(hosts.status(NAME)["warnings"]), every_s=ROUND_S)
+        wait_for(
+            lambda: "not yet stored" not in str(hosts.status(NAME)["warnings"]), every_s=ROUND_S
+        )

@@ -50,27 +50,27 @@ class Flood(NamedTuple):
 
 
 SHORT = [
-    Flood("events", "empty-parts", "a multi-part message"),
+    Flood("events", "empty-parts", "the client sent a multi-part message"),
     Flood("curve-events", "parts", "event port of event_host were closed"),
-    Flood("broadcasts", "subscriptions", "(internal_port) were closed"),
-    Flood("requests", "large-parts", "(internal_port + 2) were closed"),
+    Flood("broadcasts", "subscriptions", "internal_port were closed"),
+    Flood("requests", "large-parts", "internal_port + 2 were closed"),
     Flood("invitations", "parts", "invitation port were closed because their"),
 ]
 ALL = [
     *SHORT,
-    Flood("events", "parts", "a multi-part message"),
+    Flood("events", "parts", "the client sent a multi-part message"),
     Flood("events", "subscriptions", "too many subscriptions"),
     Flood("events", "snapshots", "too many messages per second"),
     Flood("events", "connections", "too many connections"),
     Flood("curve-events", "empty-parts", "event port of event_host were closed"),
     Flood("curve-events", "subscriptions", "too many subscriptions"),
     Flood("curve-events", "connections", "too many"),
-    Flood("requests", "large-messages", "messages of gamma were dropped"),
+    Flood("requests", "large-messages", "messages from gamma were dropped"),
     Flood("requests", "connections", "connections"),
     Flood("invitations", "connections", "invitation port were closed because there"),
-    Flood("broadcasts", "empty-parts", "(internal_port) were closed", has_keys=False),
-    Flood("requests", "empty-parts", "(internal_port + 2) were closed", has_keys=False),
-    Flood("peer", "empty-parts", "(links to other hosts) were closed", has_keys=False),
+    Flood("broadcasts", "empty-parts", "internal_port were closed", has_keys=False),
+    Flood("requests", "empty-parts", "internal_port + 2 were closed", has_keys=False),
+    Flood("peer", "empty-parts", "links to other hosts were closed", has_keys=False),
 ]
 
 

@@ -13,7 +13,7 @@ from tests.live.mesh import peers_of, running, write_mesh
 
 pytestmark = pytest.mark.needs("open-files")
 
-REFUSAL = "171 addresses need 1488 open files, and the agent may have 1024, which is enough for 113"
+REFUSAL = "171 hosts need 1488 open files, but the agent's limit is 1024, which is enough for 113"
 
 
 def check(site: Site) -> subprocess.CompletedProcess[str]:
@@ -41,6 +41,6 @@ def test_a_list_that_does_not_fit_is_refused_with_the_number_that_does(site: Sit
     site.start(ready=False)
     told = site.wait_state("supvisors", "FATAL")["spawnerr"]
     assert REFUSAL in told
-    assert "Write minfds = 1488 in [supervisord]" in told
+    assert "set minfds = 1488 in [supervisord]" in told
     site.conf.write_text(site.conf.read_text().replace("nodaemon", "minfds = 1488\nnodaemon"))
     assert "open files" not in check(site).stdout

@@ -136,7 +136,9 @@ def test_status_and_clients_of_a_member_have_the_whole_site(site: tuple[Cluster,
 def test_a_console_orders_and_a_plain_member_only_asks(site: tuple[Cluster, Caller]) -> None:
     hosts, door = site
     far = hosts.sites["far"]
-    with pytest.raises(Fault, match=r"far gives no orders to other hosts.*option consoles"):
+    with pytest.raises(
+        Fault, match=r"far is not allowed to send commands to other hosts.*'consoles' option"
+    ):
         far.rpc().supvisors.stop_application("shop", True)
     assert far.rpc().supvisors.tail_process("shop:db", "", "stdout", 100) == ""  # its own
     assert door.post("applications/shop/stop").status == 200
@@ -264,9 +266,11 @@ def test_without_a_director_a_member_shows_its_own_host_and_why(
         hosts.sites[name].rpc().supervisor.stopProcess("supvisors")
     wait_for(lambda: through(hosts, "far") == "", hosts.logs, every_s=EVERY_S)
     status = hosts.status("far")
-    assert status["warnings"][0].startswith("no director is heard here (d1, d2, d3), so only far")
+    assert status["warnings"][0].startswith(
+        "this host cannot reach any director (d1, d2, d3), so only far"
+    )
     assert {name for each in status["processes"] for name in each["addresses"]} == {"far"}
-    with pytest.raises(Fault, match="desk hears no director"):
+    with pytest.raises(Fault, match="desk cannot reach any director"):
         hosts.sites["desk"].rpc().supvisors.stop_application("shop", True)
     hosts.wait_address("desk", "UNKNOWN", "far")
     heard = len(hosts.heard["far"].bodies("event", name="ntp"))

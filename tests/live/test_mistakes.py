@@ -36,7 +36,9 @@ def check_refused(site: Site, *words: str) -> None:
     with pytest.raises(Fault) as fault:
         site.rpc().supvisors.get_supvisors_state()
     line = next(line for line in site.log().splitlines() if f"[supvisors] {words[0]}" in line)
-    agent_line = next(line for line in site.agent_log().splitlines() if "refused" in line)
+    agent_line = next(
+        line for line in site.agent_log().splitlines() if "invalid configuration" in line
+    )
     status = site.info("supvisors")["spawnerr"]
     for text in (fault.value.faultString, line, agent_line, status, site.ctl("status")):
         for word in (*words, str(site.conf)):
@@ -56,7 +58,7 @@ def test_on_reload_and_the_cure(site: Site, heard: Heard) -> None:
     pid = site.pid
     site.write(CAMERA, supvisors="event_port = sixty\n")
     site.rpc().supervisor.restart()
-    wait_for(lambda: "refused" in site.agent_log(), site.log)
+    wait_for(lambda: "invalid configuration" in site.agent_log(), site.log)
     check_refused(site, "event_port", "sixty")
     assert site.pid == pid
 
@@ -113,7 +115,7 @@ def test_a_mistake_in_the_rules_file_on_reload_and_the_cure(
     pid = site.pid
     rules.write_text("<root>\n")
     site.rpc().supervisor.restart()
-    wait_for(lambda: "refused" in site.agent_log(), site.log)
+    wait_for(lambda: "invalid configuration" in site.agent_log(), site.log)
     check_rules_refused(site, f"{rules}:2: no XML")
     assert site.pid == pid
 
@@ -138,9 +140,9 @@ def test_an_operator_can_try_again(site: Site) -> None:
     site.write(CAMERA, supvisors="event_port = sixty\n")
     site.start(ready=False)
     check_refused(site, "event_port")
-    before = site.agent_log().count("refused")
+    before = site.agent_log().count("invalid configuration")
     site.ctl("start", "supvisors")
-    wait_for(lambda: site.agent_log().count("refused") > before, site.agent_log)
+    wait_for(lambda: site.agent_log().count("invalid configuration") > before, site.agent_log)
     check_refused(site, "event_port")
 
 

@@ -53,7 +53,10 @@ def test_five_hosts_agree_and_a_late_one_joins(tmp_path: Path, keys: Path) -> No
         shown = hosts.wait_alike(*four)
         assert shown["master"] in four, "they wait for 2 s only, so the first with a quorum leads"
         assert shown["addresses"][late] == "SILENT"
-        wait_for(lambda: "bus not bound yet" in hosts.sites[late].agent_log(), hosts.logs)
+        wait_for(
+            lambda: "cannot listen for other hosts yet, retrying" in hosts.sites[late].agent_log(),
+            hosts.logs,
+        )
         hosts.wait_address(late, "RUNNING", late)  # alone, so that it leads nobody
         assert hosts.status(late)["supvisors"]["statename"] == "INITIALIZATION"
         _wait_warned(hosts, late, "other hosts cannot connect to this agent")
@@ -83,8 +86,10 @@ def test_two_that_do_not_hear_each_other_go_through_a_third(
             hosts.net.cut = {("alpha", "beta"), ("beta", "alpha")}
         else:  # beta does not hear alpha, but alpha hears beta
             hosts.net.mute = {("alpha", "beta", INTERNAL_PORT)}
-        _wait_warned(hosts, "beta", "alpha is not heard here since")
-        _wait_warned(hosts, "alpha", "beta is " + ("not heard here" if both_ways else "heard here"))
+        _wait_warned(hosts, "beta", "alpha has been unreachable from this host for")
+        _wait_warned(
+            hosts, "alpha", "beta " + ("has been unreachable" if both_ways else "does not receive")
+        )
         delays = hosts.poke("alpha")
         print("heard after", {name: round(delay, 2) for name, delay in delays.items()})
         hosts.poke("beta")

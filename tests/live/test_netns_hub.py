@@ -123,7 +123,7 @@ def test_a_partition_heals(tmp_path: Path, name: str, auto_fence: bool) -> None:
             hosts.net.heal()
             _wait_healed(observer, now())
             pause(LIMIT_S)
-        assert not observer.lines("is fenced")
+        assert not observer.lines("host fenced")
 
 
 def _lose(hosts: NetCluster, observer: Observer, partition: Partition, auto_fence: bool) -> None:
@@ -148,7 +148,7 @@ def _lose(hosts: NetCluster, observer: Observer, partition: Partition, auto_fenc
     _wait_healed(observer, now())
     assert observer.running() == sorted([second, *(each for each in before if each[1] != lost)])
     assert sum(map(len, observer.starts_and_stops().values())) == len(NAMES) + 2
-    for words in ("host lost", "is fenced"):
+    for words in ("host lost", "host fenced"):
         assert not observer.lines(words, lost), observer.story()
         assert all(f"address={lost}" in line for line in observer.lines(words)), observer.story()
 
@@ -172,11 +172,14 @@ def test_programs_that_outlive_supervisord_are_not_doubled_without_a_server(tmp_
 
         with observer.untouched():
             hosts.net.cut = _between([name], SERVERS)
-            wait_for(lambda: observer.lines("answer=lives", master), observer.story)
+            wait_for(lambda: observer.lines("result=alive", master), observer.story)
             site.kill()
-            wait_spared(f"the supervisord of {name} died alone, and its agent is not heard")
+            wait_spared(
+                f"the supervisord on {name} died without stopping its programs, and its agent is "
+                "unreachable"
+            )
             site.launch()
-            wait_spared(f"the agent of {name} is down (it runs and is not heard)")
+            wait_spared(f"the agent on {name} is down (running but unreachable)")
             hosts.net.heal()
             observer.wait_whole()
         assert "cannot listen" not in site.log()
@@ -194,7 +197,7 @@ def test_a_slow_and_lossy_network_moves_nothing(tmp_path: Path, auto_fence: bool
             hosts.poke(MEMBERS[0])
             hosts.net.delay_s = hosts.net.loss = 0.0
             _wait_healed(observer, now())
-        print(len(observer.lines("the lease is given up")), "times the lease was given up")
+        print(len(observer.lines("master lease released")), "times the lease was given up")
 
 
 @pytest.mark.long("live-long")
@@ -208,4 +211,4 @@ def test_a_network_that_comes_late_starts_everything_once(tmp_path: Path, auto_f
             hosts.net.attach(name)
         _wait_healed(observer, now())
         assert sum(map(len, observer.starts_and_stops().values())) == len(NAMES)
-        assert not observer.lines("is fenced"), observer.story()
+        assert not observer.lines("host fenced"), observer.story()

@@ -64,9 +64,15 @@ def test_a_key_that_is_removed_acts_at_once_and_so_does_its_return(
             _keys(hosts, name, "remove", "gamma")
         hosts.wait_address("gamma", "SILENT", since=removed)
         for name in ("alpha", "beta"):
-            _wait_warned(hosts, name, "no key of gamma is known here")
-            _wait_logged(hosts, name, "no key is held for this address", "gamma", "keys add gamma")
-        _wait_logged(hosts, "gamma", "a peer refuses our key", "keys add gamma")
+            _wait_warned(hosts, name, "this host has no key for gamma")
+            _wait_logged(
+                hosts,
+                name,
+                "cannot connect to a host because its key is missing",
+                "gamma",
+                "keys add gamma",
+            )
+        _wait_logged(hosts, "gamma", "another host rejected this host's key", "keys add gamma")
         hosts.wait_address("alpha", "SILENT", "gamma", since=removed)
         assert hosts.wait_alike("alpha", "beta")["master"] == "alpha"
         added = now()
@@ -99,11 +105,13 @@ def test_a_wrong_and_a_missing_key_are_told_with_their_cure(
         hosts.wait_address("gamma", "SILENT", since=begin)
         for name in ("alpha", "beta"):
             if wrong:
-                _wait_logged(hosts, name, "breaks off the handshake", "gamma", "keys add gamma KEY")
-                _wait_warned(hosts, name, "connections were refused for their key")
+                _wait_logged(
+                    hosts, name, "another host aborted the handshake", "gamma", "keys add gamma KEY"
+                )
+                _wait_warned(hosts, name, "connections were rejected because of their key")
             else:
-                _wait_warned(hosts, name, "no key of gamma is known here")
-            _wait_logged(hosts, name, "refused a key that is not in the store", key)
+                _wait_warned(hosts, name, "this host has no key for gamma")
+            _wait_logged(hosts, name, "rejected an unknown key", key)
             assert "RUNNING" not in hosts.states_of("gamma", name)
             _keys(hosts, name, "add", "gamma", key, *["--replace"] * wrong)
         hosts.wait_address("gamma", "RUNNING", since=begin)

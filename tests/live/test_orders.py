@@ -69,7 +69,7 @@ def test_orders_between_hosts(tmp_path: Path) -> None:
         assert rpc.stop_process("stubborn:*", True) is True
         assert {site.states()["stubborn:stubborn"] for site in hosts.sites.values()} == {"STOPPED"}
 
-        with pytest.raises(Fault, match=r"NOT_RUNNING.*runs nowhere"):
+        with pytest.raises(Fault, match=r"NOT_RUNNING.*is not running on any host"):
             rpc.stop_process("camera", True)
         with pytest.raises(Fault, match=r"BAD_NAME.*known"):
             rpc.stop_process("nobody", False)

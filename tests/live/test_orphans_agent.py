@@ -55,7 +55,7 @@ def test_the_next_supervisord_finds_the_ports_free_at_once(
     assert not alive(pids["supvisors"])
     assert site.agent_pid() != pids["supvisors"]
     assert site.info("radio")["pid"] == pids["radio"]
-    assert "another process listens" not in site.log()
+    assert "another process is listening" not in site.log()
     status = site.rpc().supvisors.get_process_info("camera")
     assert status[0]["statename"] == "RUNNING"
     assert heard.bodies("event", name="camera", state=100) == []

@@ -111,7 +111,10 @@ def test_what_is_to_be_moved_is_ended_first_and_the_rest_runs_on(watched: Watche
         status = hosts.status(witness)
         (shown,) = (p for p in status["processes"] if p["process_name"] == "cache")
         assert (shown["statename"], shown["addresses"]) == ("RUNNING", ["beta"])
-        assert any("the supervisord of beta died alone" in line for line in status["warnings"])
+        assert any(
+            "the supervisord on beta died without stopping its programs" in line
+            for line in status["warnings"]
+        )
 
 
 @pytest.mark.long("live-long")

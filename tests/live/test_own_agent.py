@@ -75,6 +75,6 @@ def test_no_agent_is_asked_to_end_itself(
     shared: Site, method: str, params: tuple[object, ...]
 ) -> None:
     """It would take those of all hosts with it."""
-    with pytest.raises(Fault, match="no agent can tell of its own end"):
+    with pytest.raises(Fault, match="the agent cannot be stopped or restarted through the cluster"):
         getattr(shared.rpc().supvisors, method)(*params)
     shared.wait_state(AGENT, "RUNNING")  # it answers before its startsecs are over

@@ -62,14 +62,14 @@ def test_all_or_none(tmp_path: Path) -> None:
 
         write(hosts, "2", "gamma")
         said = reload(hosts, "gamma")
-        assert "alpha, beta have another rules file than gamma" in said
-        assert f"alpha: {first} as before" in said
+        assert "alpha, beta have a different rules file from gamma" in said
+        assert f"alpha: {first} (unchanged)" in said
         assert in_force(hosts) == [1, 1, 1]
 
         write(hosts, "2")
         write(hosts, "two", "gamma")
         said = reload(hosts, "beta")
-        assert "nothing is changed: gamma: refused: " in said
+        assert "the rules were not reloaded: gamma: invalid rules: " in said
         assert "'two'" in said
         assert in_force(hosts) == [1, 1, 1]
         assert set(digests(hosts, "alpha").values()) == {first}
@@ -89,11 +89,11 @@ def a_host_that_is_away(hosts: Cluster) -> None:
     hosts.kill_host("gamma")
     hosts.wait_address("gamma", "SILENT", "alpha", "beta")
     write(hosts, "3", "alpha", "beta")
-    assert "gamma: it is SILENT and was not asked" in reload(hosts, "beta")
+    assert "gamma: skipped because it is SILENT" in reload(hosts, "beta")
     assert in_force(hosts, ("alpha", "beta")) == [3, 3]
 
     def told(name: str) -> bool:
-        return any("other rules in force" in each for each in hosts.status(name)["warnings"])
+        return any("uses different rules" in each for each in hosts.status(name)["warnings"])
 
     hosts.start("gamma")
     wait_for(lambda: told("alpha") and told("gamma"), hosts.logs)

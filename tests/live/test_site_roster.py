@@ -138,7 +138,7 @@ class Growing:
                 return None
             states = [(each["address_name"], each["statename"]) for each in status["addresses"]]
             # a host that was told later than another one has refused its key for a moment
-            warnings = [w for w in status["warnings"] if "refused for their key" not in w]
+            warnings = [w for w in status["warnings"] if "rejected because of their key" not in w]
             return states, status["supvisors"]["statename"], warnings
 
         well: object = [(name, "RUNNING") for name in names], "OPERATION", []
@@ -208,7 +208,7 @@ def grow(site: Growing) -> bytes:
     assert site.findings("delta") == []
     site.bare("epsilon")
     done = run("site", "join", "-", "-c", site.conf("epsilon"), stdin=line)
-    check_one_line(done, 1, "was used by delta", "site invite")
+    check_one_line(done, 1, "was already used by delta", "cluster invite")
     site.join("epsilon", at="alpha")
 
     site.bare("zeta")
@@ -235,7 +235,7 @@ def shrink(site: Growing, plain: bytes) -> None:
     assert hosts.sites["delta"].conf.read_bytes() == plain
     assert site.store("delta").peers() == {}
     assert not (hosts.directory / "delta/state/roster.json").exists()
-    assert "delta was removed from the site" in hosts.status("delta")["warnings"][0]
+    assert "delta was removed from the cluster" in hosts.status("delta")["warnings"][0]
 
     # a host that was removed by mistake, and whose key is forgotten, comes back as it runs
     roster.remove("epsilon", conf=site.conf("alpha"))
@@ -247,7 +247,9 @@ def shrink(site: Growing, plain: bytes) -> None:
     hosts.sites["zeta"].stop()
     for name in ("zeta", "epsilon"):
         roster.remove(name, conf=site.conf("beta"))
-    with pytest.raises(CommandError, match=r"shop:worker_19 may run on gamma.*drain gamma"):
+    with pytest.raises(
+        CommandError, match=r"shop:worker_19 may still be running on gamma.*drain gamma"
+    ):
         roster.remove("gamma", conf=site.conf("alpha"))
     hosts.sites["alpha"].rpc().supvisors.drain("gamma", True)
     roster.leave(conf=site.conf("gamma"))
@@ -349,7 +351,7 @@ def test_one_host_grows_to_two(tmp_path: Path, capsys: pytest.CaptureFixture[str
         alone = beta.conf.read_bytes()
         hosts.start("alpha")
         beta.start()
-        with pytest.raises(CommandError, match="agents need keys where they leave loopback"):
+        with pytest.raises(CommandError, match="agents need keys to communicate over the network"):
             roster.add("far", "192.0.2.1", conf=site.conf("alpha"))
         before = site.pids("alpha", "beta")
         site.join("beta", at="alpha")
@@ -383,7 +385,7 @@ def test_a_star_gets_a_member(tmp_path: Path, capsys: pytest.CaptureFixture[str]
         member.launch()
         site.wait_site("alpha", "m1")
         hosts.poke("m1", witnesses=["alpha"])
-        with pytest.raises(CommandError, match=r"m1 gives no orders.*--force"):
+        with pytest.raises(CommandError, match=r"m1 cannot send commands.*--force"):
             roster.leave(conf=site.conf("m1"))
         roster.remove("m1", conf=site.conf("alpha"))
         roster.leave(force=True, conf=site.conf("m1"))

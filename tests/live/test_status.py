@@ -95,9 +95,9 @@ def test_without_a_file_it_asks_where_supervisorctl_would(shared: Site) -> None:
 @pytest.mark.parametrize(
     ("command", "words"),
     [
-        (["fence", "alpha"], ["alpha is this address", "'supvisors fence alpha'"]),
-        (["unfence", "alpha"], ["alpha is this address", "'supvisors unfence alpha'"]),
-        (["fence", "nobody"], ["no address is named 'nobody'", "known: alpha"]),
+        (["fence", "alpha"], ["alpha is this host", "'supvisors fence alpha'"]),
+        (["unfence", "alpha"], ["alpha is this host", "'supvisors unfence alpha'"]),
+        (["fence", "nobody"], ["no host is named 'nobody'", "known: alpha"]),
     ],
 )
 def test_a_refusal_is_the_agents_words(shared: Site, command: list[str], words: list[str]) -> None:
@@ -199,7 +199,7 @@ def test_an_address_is_fenced_and_comes_back(tmp_path: Path) -> None:
         done = run("status", "-c", conf)
         assert (done.returncode, done.stderr) == (0, "")
         assert re.search(r"^beta +ISOLATED ", done.stdout, re.M), done.stdout
-        check_one_line(run("fence", "beta", "-c", conf), 1, "fenced already", "'supvisors unfence")
+        check_one_line(run("fence", "beta", "-c", conf), 1, "already fenced", "'supvisors unfence")
 
         since = time.monotonic()
         done = run("unfence", "beta", "-c", conf)

@@ -28,21 +28,23 @@ def test_many_connections_end_no_agent_and_part_no_hosts(tmp_path: Path) -> None
             connected_as_nobody(hosts.port("alpha"), MANY),
             connected_as_nobody(hosts.port("alpha") + 2, MANY),
         ):
-            said = f"connections of uid {NOBODY.pw_uid} to the ports between agents were cut"
+            said = f"connections from uid {NOBODY.pw_uid} to the agent's internal ports were closed"
             wait_for(
                 lambda: any(said in warning for warning in hosts.status("alpha")["warnings"]),
                 hosts.logs,
             )
             hosts.poke("beta")
         assert alpha.agent_pid() == pid
-        assert "without keys agents talk to programs of these users alone" in alpha.agent_log()
+        assert (
+            "no keys are configured, so the agent accepts connections only from these local users"
+        ) in alpha.agent_log()
 
 
 def test_the_status_says_that_agents_talk_without_keys(tmp_path: Path) -> None:
     with cluster(tmp_path, names=("alpha", "beta")) as hosts:
         hosts.start()
         done = run("status", "-c", hosts.sites["alpha"].conf)
-        assert "note: agents talk without keys" in done.stdout
+        assert "note: agents communicate without keys" in done.stdout
 
 
 def test_no_umask_opens_our_files_to_others(site: Site) -> None:

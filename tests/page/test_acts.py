@@ -58,7 +58,7 @@ def test_a_process_is_stopped_started_restarted_disabled_and_enabled(tab: Tab, s
     for label in ("Enable", "Start"):
         tab.button(label).click()
         expect(tab.order(f"{label} shop:db")).to_contain_text(
-            re.compile("done|runs already|conflicting")
+            re.compile("done|is already running|conflicting")
         )
     wait_copies(shop.cluster, "shop:db", ["beta"])
     second = shop.pids("shop:db")

@@ -164,7 +164,7 @@ def test_a_host_without_journal_and_statistics_says_so(
         bare.write(options="journal_max_mb = 0\nstatistics = false")
         bare.start()
         tab = Tab(context, bare.anonymous, "hosts?show=host:alpha&tab=statistics")
-        expect(tab.detail).to_contain_text("alpha has no statistics")
+        expect(tab.detail).to_contain_text("no statistics are available for alpha")
         bare.spawn("radio")
         tab.go("timeline")
         expect(tab.grid("Timeline")).to_contain_text("radio:radio● RUNNING")

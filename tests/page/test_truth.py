@@ -112,7 +112,7 @@ def test_the_door_dies_under_an_order_which_is_not_repeated(
     shop.gate.unlink()
     wait_copies(shop.cluster, "shop:web_10", ["alpha"])
     tab.wait_true(shop.conf)
-    assert run("history", "-c", shop.conf).stdout.count("asks for restart_application") == 1
+    assert run("history", "-c", shop.conf).stdout.count("requested restart_application") == 1
 
 
 def test_the_cable_to_the_browser_is_pulled(context: BrowserContext, shop: Shop) -> None:

@@ -121,12 +121,14 @@ def test_a_client_with_a_key_hears_and_others_do_not(tmp_path: Path) -> None:
             assert await site.hears(site.client(mine))
             await site.until(lambda: len(site.log.lines) >= 3)
             await site.until(lambda: any(strangers[0] in line for line in site.log.lines))
-            await site.until(lambda: any("one door only" in line for line in site.log.lines))
+            await site.until(
+                lambda: any("cannot be used as a client key" in line for line in site.log.lines)
+            )
             assert await site.hears(site.client(mine))
             assert not any(client.poll(0) for client in outside)
             said = " ".join(site.log.lines)
             assert f"supvisors keys client add NAME '{strangers[0]}'" in said
-            assert "a key opens one door only" in said
+            assert "a host key cannot be used as a client key" in said
 
     asyncio.run(run())
 
@@ -199,7 +201,9 @@ def test_who_was_refused_gets_in_when_his_key_comes(tmp_path: Path) -> None:
             site.publisher.cut_keys(site.auth.look())
             assert await site.hears(client)
             # who was refused may have been between two tries
-            assert site.port.cut_counts["the keys changed"] <= 1, "the other one stays"
+            assert site.port.cut_counts["the client's key was removed or replaced"] <= 1, (
+                "the other one stays"
+            )
 
     asyncio.run(run())
 

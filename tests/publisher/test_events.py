@@ -224,7 +224,9 @@ def test_what_was_cut_for_a_limit_is_told_to_operators() -> None:
                 greedy.subscribe(b"%d" % number)
             greedy.connect(f"tcp://{HOST}:{port}")
             deadline = time.monotonic() + TIMEOUT_S
-            while not any("were cut: too many subscriptions" in told for told in events.warnings()):
+            while not any(
+                "were closed: too many subscriptions" in told for told in events.warnings()
+            ):
                 assert time.monotonic() < deadline
                 await asyncio.sleep(0.01)
             greedy.close()

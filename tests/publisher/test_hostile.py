@@ -26,7 +26,7 @@ from tests.publisher.harness import BODIES, Socket, Stage, stage
 from tests.soak.peers import zmtp30
 
 CUT_MANY = "too many subscriptions"
-CUT_ALIEN = "a message that is no subscription"
+CUT_ALIEN = "the client sent a message that is not a subscription"
 CUT_CROWD = "too many connections"
 
 
@@ -254,7 +254,7 @@ def test_1000_connections_find_a_door_that_is_full(it: Stage, good: Socket) -> N
         it.until(lambda: it.port.cut_counts[CUT_CROWD] > 0)
         it.until(lambda: len(it.port._connections) <= CONNECTIONS_MAX)
         (warning,) = it.publisher.warnings()
-        assert f"of {CONNECTIONS_MAX} places for clients of {HOST}:{it.port_number}" in warning
+        assert f"of {CONNECTIONS_MAX} client connections to {HOST}:{it.port_number}" in warning
         check(it, good)
     finally:
         for raw in raws:
@@ -290,7 +290,7 @@ def test_one_user_cannot_take_the_places_of_others(it: Stage, good: Socket) -> N
                 it.turn()
                 it.publish(BODIES[0])
         (warning,) = it.publisher.warnings()
-        assert f"by uid {NOBODY.pw_uid}, and who has the most is cut" in warning
+        assert f"by uid {NOBODY.pw_uid}; at the limit" in warning
         it.publish(BODIES[1])
         while tuple(good.recv_multipart()) != encode(BODIES[1]):
             pass

@@ -100,7 +100,7 @@ def test_an_order_that_the_director_does_not_know_fails_and_is_not_repeated(
             director.relay = director.new_relay()
         console.commands.look()
         (answer,) = console.answers
-        assert "whether it was done is unknown" in str(answer["text"])
+        assert "the command may or may not have been executed" in str(answer["text"])
         assert len(director.calls) == is_restarted
 
     play(story, tmp_path)

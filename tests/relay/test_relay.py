@@ -286,12 +286,12 @@ def test_a_member_without_clients_asks_nothing(
     ("member", "method", "age_ms", "words"),
     [
         ("m", "get_status", 60_000, ""),
-        ("m", "stop_application", 0, "m gives no orders to other hosts"),
-        ("m", "tail_process", 0, "name m in the option consoles"),
+        ("m", "stop_application", 0, "m is not allowed to send commands to other hosts"),
+        ("m", "tail_process", 0, "add m to the 'consoles' option"),
         ("desk", "stop_application", 0, ""),
-        ("desk", "stop_application", 60_000, "read it too late"),
-        ("desk", "start_args", 0, "does no 'start_args' for a member"),
-        ("desk", "open_session", 0, "does no 'open_session' for a member"),
+        ("desk", "stop_application", 60_000, "timed out before"),
+        ("desk", "start_args", 0, "does not accept 'start_args' from members"),
+        ("desk", "open_session", 0, "does not accept 'open_session' from members"),
     ],
 )
 def test_a_member_asks_and_only_a_console_orders(

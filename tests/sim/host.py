@@ -353,7 +353,14 @@ class Agent:
             return
         number, text = self.held
         if number != order.argument:  # another master had them read meanwhile
-            self.turn(LocalResult(order.call_id, "FAILED", "these rules were not read here"))
+            self.turn(
+                LocalResult(
+                    order.call_id,
+                    "FAILED",
+                    "this host has not read the rules that it was asked to apply: reload the "
+                    "rules again",
+                )
+            )
             return
         self.host.rules_taken.append(number)
         self.turn(RulesRead(self.host.setting.site.rules, text, number))  # the same rules

@@ -71,8 +71,8 @@ def test_a_disk_that_hangs_is_said_and_gets_the_last_in_the_end(
     monkeypatch.setattr(module, "PATIENCE_S", 3600.0)
     kept.save(THIRD)  # does not wait again
     assert kept.warnings() == [
-        f"{tmp_path}: its disk does not answer. Look after it; until it does, fences do not "
-        "outlive this agent."
+        f"{tmp_path}: its disk does not respond. Check the disk; until it recovers, changes to "
+        "fences are lost if the agent restarts."
     ]
     assert on_disk(tmp_path) == FIRST
     disk.set()
@@ -80,8 +80,8 @@ def test_a_disk_that_hangs_is_said_and_gets_the_last_in_the_end(
     wait_for(lambda: kept.warnings() == [], "nothing more is to be said")
     wait_for(lambda: len(log.lines) > 1, "the end of it is in the log")
     said = " ".join(log.lines)
-    assert "the disk has not taken the fences yet, and they are in force" in said
-    assert "the disk answers again" in said
+    assert "changes to fences.json are applied, but the disk has not finished saving them" in said
+    assert "the disk responds again" in said
 
 
 def test_what_the_disk_refuses_is_said(tmp_path: Path) -> None:
@@ -89,7 +89,7 @@ def test_what_the_disk_refuses_is_said(tmp_path: Path) -> None:
     (tmp_path / "file").write_text("")
     kept.save(FIRST)
     (warning,) = kept.warnings()
-    assert "cannot be written (Not a directory). Make room on its disk" in warning
+    assert "cannot be written (Not a directory). Free space on its disk" in warning
     (tmp_path / "file").unlink()
     kept.save(SECOND)
     assert kept.warnings() == []

@@ -30,8 +30,8 @@ def test_servers_elsewhere_need_a_credential() -> None:
     [
         (SEED, 0o600, ""),
         (f"-----BEGIN USER NKEY SEED-----\n{SEED}\n------END", 0o400, ""),
-        (SEED, 0o640, "others can read it (mode 0640). Run 'chmod 600 "),
-        ("U" + "A" * 55, 0o600, "it has no nkey seed of a user"),
+        (SEED, 0o640, "other users can read it (mode 0640). Run 'chmod 600 "),
+        ("U" + "A" * 55, 0o600, "it contains no NATS user nkey seed"),
         (None, 0, "No such file or directory). Run 'supvisors keys nats --init'"),
     ],
 )

@@ -53,16 +53,16 @@ def test_one_address_off_loopback_needs_them(far: str, tmp_path: Path) -> None:
     found = look(f"<alpha>127.0.0.1, <beta>{far}", None)
     (fault,) = map(str, found.faults)
     assert fault == (
-        f"{FILE}:7: [supvisors] state_dir: it is not set, and agents need keys where they leave "
-        f"loopback, as for <beta>{far}:65001. Write an absolute path, for example: state_dir = "
-        "%(here)s/state; then run 'supvisors keys init'."
+        f"{FILE}:7: [supvisors] state_dir: it is not set, but agents need keys to communicate "
+        f"over the network (with <beta>{far}:65001). Set an absolute path, for example: state_dir "
+        "= %(here)s/state; then run 'supvisors keys init'."
     )
     found = look(f"<alpha>127.0.0.1, <beta>{far}", tmp_path)
     (fault,) = map(str, found.faults)
     assert fault == (
         f"{FILE}:7: [supvisors] state_dir = '{tmp_path}': there is no key in "
-        f"{tmp_path}/keys/self, and agents need keys where they leave loopback, as for "
-        f"<beta>{far}:65001. Run 'supvisors keys init'."
+        f"{tmp_path}/keys/self, but agents need keys to communicate over the network (with "
+        f"<beta>{far}:65001). Run 'supvisors keys init'."
     )
 
 
@@ -74,9 +74,9 @@ def test_with_a_key_of_our_own_only_the_others_are_missed(tmp_path: Path) -> Non
     assert found.faults == ()
     (warning,) = map(str, found.warnings)
     assert warning == (
-        f"{FILE}:7: [supvisors] state_dir = '{tmp_path}': no key is held for beta, so the agent "
-        "does not talk to them. Run for each 'supvisors keys add ADDRESS KEY', with what "
-        "'supvisors keys show' prints there."
+        f"{FILE}:7: [supvisors] state_dir = '{tmp_path}': there is no key for beta, so the agent "
+        "cannot connect to them. For each host, run 'supvisors keys show' there, then 'supvisors "
+        "keys add ADDRESS KEY' here."
     )
     store.add("beta", zmq.curve_keypair()[0].decode())
     assert look(FAR, tmp_path) == StateDir(store.load(), (), ())
@@ -104,7 +104,7 @@ def test_a_wrong_key_of_a_peer_is_a_warning(tmp_path: Path) -> None:
     told = [str(warning) for warning in look(FAR, tmp_path).warnings]
     assert len(told) == 2
     assert "beta.pub is ignored: a key must have 40 characters, but this one has 7. Run" in told[0]
-    assert "no key is held for beta" in told[1]
+    assert "there is no key for beta" in told[1]
 
 
 @pytest.mark.parametrize("parts", [("state",), ("no", "such", "state")])
@@ -116,9 +116,9 @@ def test_a_file_in_its_place_is_told(tmp_path: Path) -> None:
     (tmp_path / "state").write_text("")
     (warning,) = map(str, look(NEAR, tmp_path / "state").warnings)
     assert warning == (
-        f"{FILE}:7: [supvisors] state_dir = '{tmp_path}/state': {tmp_path}/state is no "
-        "directory, so fences do not outlive a restart of the agent, and there is no journal. "
-        "Write the path of a directory."
+        f"{FILE}:7: [supvisors] state_dir = '{tmp_path}/state': {tmp_path}/state is not a "
+        "directory, so saved state such as fences is lost when the agent restarts, and there is "
+        "no event journal. Set the path of a directory."
     )
 
 
@@ -127,12 +127,12 @@ def test_a_user_that_may_not_write_there_is_told(tmp_path: Path) -> None:
     daemon = pwd.getpwnam("daemon")  # who is alone in his group
     (warning,) = map(str, look(NEAR, tmp_path, "daemon").warnings)
     assert warning == (
-        f"{FILE}:7: [supvisors] state_dir = '{tmp_path}': daemon may not write to {tmp_path}, "
-        "so fences do not outlive a restart of the agent, and there is no journal. "
-        f"Run 'chown -R daemon {tmp_path}'."
+        f"{FILE}:7: [supvisors] state_dir = '{tmp_path}': user daemon cannot write to {tmp_path}, "
+        "so saved state such as fences is lost when the agent restarts, and there is no event "
+        f"journal. Run 'chown -R daemon {tmp_path}'."
     )
     (inside,) = look(NEAR, tmp_path / "state", "daemon").warnings
-    assert inside.cure == f"Make {tmp_path}/state, and let it belong to daemon"
+    assert inside.cure == (f"Create {tmp_path}/state, and make daemon its owner")
     for mode, owner in ((0o700, daemon.pw_uid), (0o770, 0)):
         os.chmod(tmp_path, mode)
         os.chown(tmp_path, owner, daemon.pw_gid)
@@ -145,7 +145,8 @@ def test_a_directory_that_others_may_write_to_is_refused(tmp_path: Path) -> None
     (fault,) = map(str, look(NEAR, tmp_path).faults)
     assert fault == (
         f"{FILE}:7: [supvisors] state_dir = '{tmp_path}': it is writable by all users (mode "
-        f"0777), so others could change what the agent believes. Run 'chmod o-w {tmp_path}'."
+        "0777), so other users could tamper with the agent's keys and saved state. Run 'chmod o-w "
+        f"{tmp_path}'."
     )
     (fault,) = map(str, look(NEAR, tmp_path / "a" / "state").faults)
     assert f"state_dir = '{tmp_path}/a/state': {tmp_path}: it is writable by all users" in fault
@@ -176,7 +177,9 @@ def test_a_key_that_is_not_the_users_is_a_fault(tmp_path: Path) -> None:
     store.init()
     os.chown(tmp_path, nobody.pw_uid, nobody.pw_gid)
     (fault,) = map(str, look(NEAR, tmp_path, "nobody").faults)
-    assert f"{store.own_path}: it does not belong to nobody, as whom the agent runs" in fault
+    assert (
+        f"{store.own_path}: it does not belong to nobody, the user that the agent runs as"
+    ) in fault
     assert f"Run 'chown -R nobody {tmp_path}'" in fault
     os.chown(store.own_path, nobody.pw_uid, nobody.pw_gid)
     assert look(NEAR, tmp_path, "nobody").faults == ()
@@ -189,7 +192,7 @@ def hello() -> HelloFrame:
 def test_the_agent_refuses_with_these_words() -> None:
     log = Heard()
     with pytest.raises(
-        StartupError, match=f"^{FILE}: .supvisors. state_dir: it is not set, and agents"
+        StartupError, match=f"^{FILE}: .supvisors. state_dir: it is not set, but agents"
     ):
         keys_in(security_of(settings(FAR, None), hello()), log)
     assert log.lines == []
@@ -203,7 +206,7 @@ def test_the_agent_logs_what_is_only_to_be_looked_at(tmp_path: Path) -> None:
         == KeyStore(str(tmp_path)).load()
     )
     (said,) = log.lines
-    assert "no key is held for beta" in said
+    assert "there is no key for beta" in said
 
 
 def test_the_agent_talks_in_the_clear_on_loopback_alone(tmp_path: Path) -> None:
@@ -213,13 +216,13 @@ def test_the_agent_talks_in_the_clear_on_loopback_alone(tmp_path: Path) -> None:
 def test_event_host_needs_a_key_of_this_host_and_warns_without_clients(tmp_path: Path) -> None:
     here = replace(settings("alpha", tmp_path), event_host="192.0.2.1")
     (fault,) = map(str, examine(here, where).faults)
-    assert "event clients on 192.0.2.1 (event_host) are let in by keys only" in fault
+    assert ("event clients on 192.0.2.1 (event_host) must authenticate with keys") in fault
     assert "Run 'supvisors keys init'." in fault
     KeyStore(str(tmp_path)).init()
     found = examine(here, where)
     assert found.faults == ()
     (warning,) = map(str, found.warnings)
-    assert "no client has a key, so none is let in on 192.0.2.1" in warning
+    assert "no client key is configured, so no event client can connect on 192.0.2.1" in warning
     assert "client add NAME KEY" in warning
 
 
@@ -236,8 +239,8 @@ def test_nobody_else_chooses_on_which_file_the_agent_writes(tmp_path: Path) -> N
     (fault,) = map(str, examine_logfile(logged, where))
     assert fault == (
         f"{FILE}:7: [supvisors] logfile = '{path}': {directory}: it is writable by all users "
-        "(mode 0777), so others could have the agent write on any file of its user. Run 'chmod "
-        f"o-w {directory}'."
+        "(mode 0777), so other users could make the agent overwrite any file that its user can "
+        f"write to. Run 'chmod o-w {directory}'."
     )
     with pytest.raises(StartupError, match="it is writable by all users"):
         open_log(logged, hello(), log)

@@ -171,7 +171,9 @@ def test_a_full_disk_is_told_and_the_last_save_holds(full_disk: Path) -> None:
     state = StateFile(str(full_disk), KIND)
     state.save(FENCES)
     fill(full_disk)
-    with pytest.raises(StateError, match=r"cannot be written .No space left on device.. Make room"):
+    with pytest.raises(
+        StateError, match=r"cannot be written .No space left on device.. Free space"
+    ):
         state.save(OTHERS)
     assert state.load() == FENCES
     assert sorted(os.listdir(full_disk)) == ["fences.json", "filling"]

@@ -30,7 +30,7 @@ from tests.sim.witness import LOOK_S, Witnessing
 DELAY_S: Final = 0.001
 #: Said in other words, or of no interest where several hosts are concerned.
 UNTOLD: Final = {"process list loaded", "agent ready"}
-STATES: Final = {"address state changed": "address ", "Supvisors state changed": "supvisors "}
+STATES: Final = {"host state changed": "address ", "Supvisors state changed": "supvisors "}
 
 
 class Steady(Random):

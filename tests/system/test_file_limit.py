@@ -24,5 +24,5 @@ def test_files() -> None:
         [sys.executable, "-c", FULL], capture_output=True, text=True, timeout=120, check=True
     )
     near, far = done.stdout.splitlines()
-    assert near.startswith("['the agent has 80 of 100 files open, and each further address")
+    assert near.startswith("['the agent has 80 of 100 allowed files open, and each additional host")
     assert far == "[]"

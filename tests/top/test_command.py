@@ -121,5 +121,5 @@ def test_an_agent_is_frozen_killed_stopped_and_started(site: Site) -> None:
         top.press("xy")
         top.wait("✓ radio:radio was stopped")
         top.press("gt")
-        top.wait(f"{USER} +asks for stop_process radio:radio")
+        top.wait(f"{USER} +requested stop_process radio:radio")
     assert site.info("radio")["statename"] == "STOPPED"

@@ -77,7 +77,7 @@ def test_a_start_goes_as_its_dry_run_said_and_names_its_caller_everywhere(doors:
     for _, _, name, address in planned:
         wait_copies(doors.cluster, name, [address])
     assert b"(alice by http)" in doors.hosts["beta"].alice.get("processes/shop:web/facts").body
-    gamma.alice.get("plans/start/shop").refuses(409, "runs already")
+    gamma.alice.get("plans/start/shop").refuses(409, "is already running")
     assert gamma.alice.get("plans/drain/beta").json["orders"][-1]["address"] == "gamma"
 
 
@@ -103,7 +103,7 @@ def test_tails_follow_several_programs_of_other_hosts(doors: Doors, tmp_path: Pa
     beta.spawn("tool:zeros")
     wait_for(lambda: Path(beta.site.info("tool:zeros")["stdout_logfile"]).stat().st_size == 70_000)
     assert gamma.alice.get("processes/tool:zeros/output?offset=0&address=beta").body == bytes(65536)
-    assert "verb=tail" not in doors.cluster.logs()
+    assert "action=tail" not in doors.cluster.logs()
 
 
 def test_statistics_come_from_any_host_unless_they_are_off(doors: Doors) -> None:
@@ -114,7 +114,7 @@ def test_statistics_come_from_any_host_unless_they_are_off(doors: Doors) -> None
     assert (web["pid"], web["children"]) == (doors.hosts["beta"].pid("shop:web"), 1)
     done = run("stats", "-c", gamma.site.conf)
     assert done.returncode == 1
-    assert "gamma has no statistics: write statistics = true" in done.stderr
+    assert "no statistics are available for gamma: set statistics = true" in done.stderr
     assert ["shop:web", "beta", str(web["pid"])] in [
         row.split()[:3] for row in done.stdout.splitlines()
     ]

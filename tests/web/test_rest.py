@@ -38,7 +38,7 @@ def test_an_order_is_done_and_names_its_caller(host: Host) -> None:
         wait_for(lambda: f"outcome=OK request={request}" in host.log())  # noqa: B023
     assert "by=alice role=operate from=127.0.0.1 command=stop_process" in host.log()
     told = [(each["who"], each["what"]) for each in host.site.rpc().supvisors.get_history(600)]
-    assert ("alice by http", "asks for stop_process radio:radio") in told
+    assert ("alice by http", "requested stop_process radio:radio") in told
 
 
 def test_a_wish_names_its_caller(host: Host) -> None:

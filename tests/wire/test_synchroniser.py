@@ -113,5 +113,5 @@ def test_every_output_occurs() -> None:
 def test_a_contradiction_is_refused(
     headers: tuple[str, ...], cursor: Cursor | None, since_ms: int | None
 ) -> None:
-    with pytest.raises(ValueError, match=r"header|beginnings|ask for it"):
+    with pytest.raises(ValueError, match=r"header|cannot be combined"):
         Synchroniser("c", headers, cursor, since_ms)

@@ -63,5 +63,5 @@ def test_only_some_lives_are_kept() -> None:
     ["", "{}", "[]", b"\xff", '{"journal":"","seq":1,"high":{}}', '{"journal":"j","seq":-1}'],
 )
 def test_what_is_no_cursor(text: str | bytes) -> None:
-    with pytest.raises(ValueError, match="not a cursor"):
+    with pytest.raises(ValueError, match="invalid cursor"):
         Cursor.decode(text)

@@ -72,7 +72,7 @@ export function entryOfGap({ from, to, source }: Gap, dateMs: number): Entry {
 
 export function entryOfHappening({ date_ms, kind, who, what, why }: Happening): Entry {
   const isBad =
-    /→ (SILENT|ISOLATED)|^is lost|has failed|FATAL|^runs more often|^nobody leads|are missing/.test(
+    /→ (SILENT|ISOLATED)|^is lost|has failed|FATAL|^runs on more hosts|^there is no master|are missing/.test(
       what,
     );
   return {

@@ -45,7 +45,7 @@ INVITATIONS_MAX: Final = 1000
 SECRET_BYTES: Final = 16
 #: So many refusals are logged and shown in a minute; each host is told its own.
 REFUSALS_MAX: Final = 8
-_AGAIN: Final = "run 'supvisors cluster invite' for another one"
+_AGAIN: Final = "run 'supvisors cluster invite' to create a new one"
 
 
 @dataclass(frozen=True, slots=True)
@@ -108,18 +108,23 @@ class Admission:
         """
         settings = self._services.settings()
         if len(self._tickets) >= INVITATIONS_MAX:
-            text = f"{INVITATIONS_MAX} invitations have not expired yet: wait, or invite elsewhere"
+            text = (
+                f"too many open invitations ({INVITATIONS_MAX}): wait until one expires, or "
+                "create the invitation on another host"
+            )
             raise CommandRejectedError("FAILED", text)
         own = Endpoint(settings.local.name, settings.local.host, settings.internal_port)
         port = own.port + INVITATION_PORT_OFFSET
         try:
             self._port = self._port or ReceptionPort(own.bind_host, port, self._asked, self._log)
         except BusPortInUseError as error:
-            raise CommandRejectedError("FAILED", f"{error}: end it, or invite elsewhere") from error
+            raise CommandRejectedError(
+                "FAILED", f"{error}: stop that process, or create the invitation on another host"
+            ) from error
         expires_s = int(self._services.clock_s()) + 60 * minutes
         secret = secrets.token_bytes(SECRET_BYTES)
         self._tickets.append(_Ticket(secret, expires_s))
-        self._log.write("info", "a host is invited", [("minutes", minutes), ("port", port)])
+        self._log.write("info", "invitation created", [("minutes", minutes), ("port", port)])
         key = self._port.key
         return Invitation(own.name, own.host, port, key, secret, expires_s, self._has_keys).line
 
@@ -155,14 +160,16 @@ class Admission:
         try:
             if asked is None:
                 raise CommandRejectedError(
-                    "FAILED", "the request cannot be read: compare the versions"
+                    "FAILED",
+                    "the join request cannot be decoded: check that both hosts run the same "
+                    "Supvisors version",
                 )
             self._take(self._ticket(asked.secret), asked, answer)
         except CommandRejectedError as refused:
             self._refuse(answer, refused.text)
 
     def _refuse(self, answer: Answered, why: str) -> None:
-        line = f"a host that wants to join is refused ({' '.join(why.split())[:300]})"
+        line = f"rejected a host's request to join the cluster ({' '.join(why.split())[:300]})"
         if line not in (shown := self.warnings()) and len(shown) < REFUSALS_MAX:
             self._refusals[line] = time.monotonic() + RECENT_S
             self._log.write("warn", line)
@@ -171,7 +178,7 @@ class Admission:
     def _ticket(self, secret: bytes) -> _Ticket:
         found = [ticket for ticket in self._tickets if hmac.compare_digest(ticket.secret, secret)]
         if not found or self._services.clock_s() >= found[0].expires_s:
-            raise CommandRejectedError("FAILED", f"the invitation is too old: {_AGAIN}")
+            raise CommandRejectedError("FAILED", f"the invitation has expired: {_AGAIN}")
         return found[0]
 
     def _take(self, ticket: _Ticket, asked: JoinRequest, answer: Answered) -> None:
@@ -180,15 +187,16 @@ class Admission:
             is_same = (used.name, used.port, used.key) == (asked.name, asked.port, asked.key)
             if not is_same or used.name in self._services.settings().removed:
                 raise CommandRejectedError(
-                    "FAILED", f"the invitation was used by {used.name}: {_AGAIN}"
+                    "FAILED", f"the invitation was already used by {used.name}: {_AGAIN}"
                 )
             ticket.answer = answer
             self._welcome_if_listed(ticket)
             return
         if asked.identifier != asked.name and self._listed(asked.identifier) is not None:
-            cure = "write another identifier in [supervisord]"
+            cure = "set a different identifier in [supervisord]"
             raise CommandRejectedError(
-                "FAILED", f"{asked.identifier} is another host's name: {cure}"
+                "FAILED",
+                f"the identifier {asked.identifier} is already another host's name: {cure}",
             )
         entry = self._services.entry(asked.name, asked.host, asked.port, asked.key)
         self._check_name_is_free(entry)
@@ -208,7 +216,7 @@ class Admission:
         if keys is None or self._listed(name) or entry.key == keys.peers.get(name):
             return
         if name in (*settings.directors, *settings.consoles):
-            reason = "the option directors or consoles gives it the right to send commands"
+            reason = "the 'directors' or 'consoles' option gives it the right to send commands"
         elif name in keys.peers and name not in settings.removed:
             reason = "another key is already known for it"
         else:
@@ -266,5 +274,8 @@ def _rules(file: str | None) -> bytes | None:
     try:
         return read_whole(file, WELCOME_BYTES_MAX // 2) if file is not None else None
     except OSError as error:
-        text = f"the director cannot read {file} ({error.strerror}): mend that, and join again"
+        text = (
+            f"the director cannot read {file} ({error.strerror}): make the file readable, then "
+            "join again"
+        )
         raise CommandRejectedError("FAILED", text) from error

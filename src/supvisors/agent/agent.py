@@ -249,7 +249,10 @@ class Agent:
         self._guard.start(self._guard_failed)
 
     def _guard_failed(self, error: Exception) -> None:
-        context = {"message": "the receive guard failed", "exception": error}
+        context = {
+            "message": "the thread that limits the memory of incoming messages failed",
+            "exception": error,
+        }
         self._loop.call_soon_threadsafe(self._loop.call_exception_handler, context)
 
     def _read_rules(self) -> SiteRules:
@@ -409,7 +412,7 @@ class Agent:
         send = partial(self._link.answer, call.id)
         asked = Invocation(call.id, call.method, params, send, by, call.role)
         if by and call.method in ROUTED and ROUTED[call.method].acts:
-            self._perform(LogEntry("an order at the unix socket", order_facts(asked)))
+            self._perform(LogEntry("command received on the unix socket", order_facts(asked)))
         self._run(asked)
 
     def _run(self, call: Invocation) -> None:
@@ -449,7 +452,7 @@ class Agent:
 
     def _gone(self) -> None:
         """Supervisord died alone: what it left running is looked after until it ends."""
-        self._log.write("critical", "supervisord is dead")
+        self._log.write("critical", "supervisord has died")
         local = self._settings_in_use.local.name
         snapshot = self._core.peer_list(local)
         if self._end.done():

@@ -42,8 +42,8 @@ UNREAD_BYTES_MAX: Final = 32 * 1024 * 1024
 REPAIR_PERIOD_S: Final = 1.0
 
 NO_DOOR: Final = (
-    "the HTTP door of this host does not answer: see 'supervisorctl status supvisors_http'; "
-    "if there is none, set http_port in [supvisors] and run 'supervisorctl update'"
+    "the HTTP server of this host is not responding: check 'supervisorctl status supvisors_http'; "
+    "if that program does not exist, set http_port in [supvisors] and run 'supervisorctl update'"
 )
 _CREDENTIALS: Final = struct.Struct("3i")
 
@@ -108,7 +108,9 @@ class Desk:
                 "retrying"
             )
             if not self._socket_warnings:
-                self._services.note(LogEntry("no control socket", (("why", warning),), "warn"))
+                self._services.note(
+                    LogEntry("cannot create the control socket", (("why", warning),), "warn")
+                )
             self._socket_warnings = (warning,)
         else:
             self._socket_warnings = ()
@@ -164,9 +166,13 @@ class Desk:
                 while (line := await reader.readuntil()) and self._door is writer:
                     self._take(writer, desk.decode_line(line))
         except (asyncio.IncompleteReadError, ConnectionError):
-            self._services.note(LogEntry("the door has left the desk"))
+            self._services.note(LogEntry("the HTTP server disconnected from the control socket"))
         except (OSError, ValueError, RecursionError, asyncio.LimitOverrunError) as error:
-            self._services.note(LogEntry("the desk cut a caller", (("why", str(error)),), "warn"))
+            self._services.note(
+                LogEntry(
+                    "disconnected a client from the control socket", (("why", str(error)),), "warn"
+                )
+            )
         finally:
             writer.transport.abort()
             if self._door is writer:
@@ -185,7 +191,10 @@ class Desk:
         match line:
             case DeskCall():
                 if not self._lane_of(line.method).add(partial(self._perform, door, line)):
-                    text = f"{WAITING_MAX} calls wait for the agent already: try again later"
+                    text = (
+                        f"the agent is busy ({WAITING_MAX} calls are already waiting): try again "
+                        "later"
+                    )
                     _reply(door, line.id, "", fault=desk.UNAVAILABLE, text=text)
             case DeskAnswer() if line.id in self._asked:
                 result = msgspec.json.decode(line.result)
@@ -205,15 +214,22 @@ class Desk:
         request = secrets.token_hex(5)
         reply = partial(_reply, door, call.id, f"{self._services.address()}#{request}")
         if call.until_s is not None and time.monotonic() > call.until_s:
-            reply(fault=desk.UNAVAILABLE, text="the agent read it too late to do it: try again")
+            reply(
+                fault=desk.UNAVAILABLE,
+                text="the request timed out before the agent could execute it: try again",
+            )
         elif call.method == desk.GET_METRICS:
             reply(result=self._services.metrics())
         elif (spec := ROUTED.get(call.method)) is None:
-            reply(fault="UNKNOWN_METHOD", text=f"no command is '{call.method}': restart the agent")
+            reply(
+                fault="UNKNOWN_METHOD",
+                text=f"the agent does not know the command '{call.method}': if Supvisors was "
+                "upgraded, restart the agent",
+            )
         else:
             invocation = Invocation(request, call.method, call.params, reply, call.by, call.role)
             if spec.acts:
-                self._services.note(LogEntry("an order through the door", order_facts(invocation)))
+                self._services.note(LogEntry("command received over HTTP", order_facts(invocation)))
             self._services.run(invocation)
 
     def _tell_board(self) -> None:

@@ -51,7 +51,7 @@ class ForkedWorker:
             CommandRejectedError: by the function; or it failed, took too long, or could not begin.
         """
         if self._waiting_counts[caller] >= WAITING_MAX:
-            text = f"{WAITING_MAX} dry runs of this caller are already waiting: try again later"
+            text = f"{WAITING_MAX} dry runs from this caller are already waiting: try again later"
             raise CommandRejectedError(UNAVAILABLE, text)
         self._waiting_counts[caller] += 1
         caller_turn = self._caller_turns.setdefault(caller, asyncio.Lock())
@@ -59,7 +59,7 @@ class ForkedWorker:
             async with asyncio.timeout(self._timeout_s), caller_turn, self._turn:
                 refusal, result = json.loads(await _in_fork(work))
         except TimeoutError:
-            text = f"the dry run has no result within {self._timeout_s:g} s: try a smaller part"
+            text = f"the dry run timed out after {self._timeout_s:g} s: try it with fewer processes"
             raise CommandRejectedError("FAILED", text) from None
         except (OSError, ValueError) as error:
             text = f"the dry run failed ({error}): see 'supervisorctl tail supvisors'"

@@ -12,7 +12,7 @@ from supvisors.model import Topology
 from supvisors.publisher import HOST
 from supvisors.system.receive_guard import InputLimit
 
-PEER: Final = InputLimit("the bus (links to other hosts)", is_outgoing=True)
+PEER: Final = InputLimit("the links to other hosts", is_outgoing=True)
 INVITATION: Final = InputLimit("the invitation port", 64 * 1024, connections_max=128)
 EVENT_CLIENT: Final = InputLimit("the event port of event_host", 64 * 1024, 1024, 512)
 #: A peer sends one short subscription, which libzmq stores and never delivers.
@@ -24,8 +24,8 @@ def _bus_limits(peer_count: int) -> tuple[InputLimit, InputLimit]:
     """Return the limits of the broadcast port and of the request port."""
     count = 2 * (PLACES + PLACES_PER_PEER * peer_count)
     return (
-        InputLimit("the bus (internal_port)", SUBSCRIPTION_BYTES_MAX, connections_max=count),
-        InputLimit("the bus (internal_port + 2)", connections_max=count),
+        InputLimit("internal_port", SUBSCRIPTION_BYTES_MAX, connections_max=count),
+        InputLimit("internal_port + 2", connections_max=count),
     )
 
 

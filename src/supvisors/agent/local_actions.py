@@ -99,7 +99,7 @@ class LocalActions:
                 self._upkeep(action.verb, action.argument, do) if is_upkeep else do(action.verb)
             )
         except TapError as error:
-            text = f"whether it was done is unknown: {error}"
+            text = f"the command may or may not have been executed: {error}"
             self._turn(LocalResult(action.call_id, "FAILED", text, unheard=True))
         else:
             self._turn(LocalResult(action.call_id, done.fault, done.text, done.result))
@@ -114,14 +114,19 @@ class LocalActions:
         """Read the rules file, have in force what was read before for a reload, or both at once."""
         if action.verb == "apply_rules":
             if self._staged is None or self._staged[0] != action.argument:
-                return LocalResult(action.call_id, "FAILED", "these rules were not read here")
+                return LocalResult(
+                    action.call_id,
+                    "FAILED",
+                    "this host has not read the rules that it was asked to apply: reload the "
+                    "rules again",
+                )
             (number, self.rules), self._staged = self._staged, None
             self._turn(RulesRead(self.rules, self.rules.digest, number))
             return LocalResult(action.call_id)
         try:
             rules = self._read_rules()
         except StartupError as refusal:
-            return LocalResult(action.call_id, "FAILED", f"refused: {refusal}")
+            return LocalResult(action.call_id, "FAILED", f"invalid rules: {refusal}")
         if action.verb == "read_rules":
             self._staged = action.argument, rules
             return LocalResult(action.call_id, result=rules.digest)

@@ -31,7 +31,11 @@ def main() -> int:
     log = Log()
     tap = os.environ.get(TAP_VARIABLE)
     if not tap:
-        log.write("critical", "the agent is started by supervisord, not by hand: see the README")
+        log.write(
+            "critical",
+            "the agent must be started by supervisord, not by hand: see the README for how to "
+            "configure it",
+        )
         return EXIT_GONE
     for number in (signal.SIGHUP, signal.SIGUSR1, signal.SIGUSR2):
         signal.signal(number, signal.SIG_IGN)  # 'supervisorctl signal … all' means the others
@@ -52,10 +56,16 @@ async def _run(tap: str, log: Log) -> int:
         agent = Agent(tap, position, trace, log, end)
         await agent.serve(os.environ.get(run_directory.DESK_VARIABLE))
     except (OSError, TapError) as error:
-        log.write("critical", "no tap", [("why", error)])
+        log.write(
+            "critical", "cannot connect to the Supvisors plugin in supervisord", [("why", error)]
+        )
         return EXIT_GONE
     except StartupError as refusal:
-        reason = "cannot start yet, retrying" if refusal.is_temporary else "refused"
+        reason = (
+            "cannot start yet, retrying"
+            if refusal.is_temporary
+            else "invalid configuration, exiting"
+        )
         log.write("critical", reason, [("why", refusal)])
         return EXIT_REFUSED
     status = await end
@@ -72,12 +82,12 @@ def _end_on_errors(end: asyncio.Future[int], log: Log) -> None:
     def failed(_loop: asyncio.AbstractEventLoop, context: dict[str, object]) -> None:
         error = context.get("exception")
         if not isinstance(error, BaseException):
-            log.write("error", "loop", [("message", context.get("message"))])
+            log.write("error", "error in the event loop", [("message", context.get("message"))])
             return
         try:
             raise error
         except BaseException:
-            log.exception("an error of ours ends this agent")
+            log.exception("the agent is exiting because of an internal error; please report it")
         if not end.done():
             end.set_result(EXIT_ERROR)
 

@@ -90,8 +90,11 @@ class MemberCommands:
         if spec is None or not is_plain or self._is_own(call):
             self._services.run(call)
         elif director is None and spec.acts:
-            text = f"{self._services.address} hears no director, and gives no orders itself"
-            call.reply(fault="FAILED", text=f"{text}: see 'supvisors status', and try again")
+            text = (
+                f"{self._services.address} cannot reach any director and cannot execute this "
+                "command itself"
+            )
+            call.reply(fault="FAILED", text=f"{text}: check 'supvisors status', then try again")
         elif director is None:
             self._services.run(call)
         else:
@@ -114,7 +117,7 @@ class MemberCommands:
                     )
                 continue
             del self._forwarded[key]
-            text = f"the director {each.director.name} did not answer"
+            text = f"the director {each.director.name} did not respond"
             if acts:
                 each.call.reply(fault="FAILED", text=f"{text}: {UNKNOWN_OUTCOME}")
             elif is_late:
@@ -146,7 +149,11 @@ class MemberCommands:
         asked = RunCommand(call.method, params, call.by, director.sent_ms, key if acts else "")
         request = as_json(asked)
         if len(request) > ASK_BYTES_MAX // 2:
-            call.reply(fault="BAD_ARGUMENTS", text="it is too long for the bus: ask a director")
+            call.reply(
+                fault="BAD_ARGUMENTS",
+                text="the request is too large to send between hosts: run the command on a "
+                "director",
+            )
             return
         self._forwarded[key] = _Forwarded(call, director, self._loop.time())
         self._services.request(director.name, request, partial(self._answered, key))

@@ -61,7 +61,7 @@ class NewcomerDesk:
             CommandRejectedError: this agent cannot invite.
         """
         if not 0 < minutes <= MINUTES_MAX:
-            raise _wrong(f"write minutes from 1 to {MINUTES_MAX}")
+            raise _wrong(f"an invitation must be valid for 1 to {MINUTES_MAX} minutes")
         if why_not := self._why_not_invite(self._settings()):
             raise CommandRejectedError("FAILED", why_not)
         if self._admission is None:
@@ -91,15 +91,23 @@ class NewcomerDesk:
         local = settings.local
         if settings.servers:
             return (
-                "a hub needs no invitation, since it admits every host that has a credential: "
-                "see 'supvisors keys nats'"
+                "invitations are not used in NATS mode, where every host with a NATS credential "
+                "can join: see 'supvisors keys nats'"
             )
         if settings.directors and local.name not in settings.directors:
-            return f"{local.name} is no director: invite at {', '.join(settings.directors)}"
+            return (
+                f"{local.name} is not a director: create the invitation on one of "
+                f"{', '.join(settings.directors)}"
+            )
         if local.name in settings.removed:
-            return f"{local.name} was removed from the site: invite at another host"
+            return (
+                f"{local.name} was removed from the cluster: create the invitation on another host"
+            )
         if not self._has_keys and leaves_loopback(local):
-            return f"agents need keys where they leave loopback, as for {local.host}: {GIVE_KEYS}"
+            return (
+                f"agents need keys to communicate over the network, and {local.host} is not a "
+                f"loopback address: {GIVE_KEYS}"
+            )
         return ""
 
     def _keys(self) -> Keys | None:
@@ -122,19 +130,26 @@ def checked_entry(settings: Settings, keys: Keys | None, asked: RosterEntry) -> 
     """
     name, port = asked.name, asked.port or settings.internal_port
     if not (is_name(name) and ADDRESS_NAME.fullmatch(name)):
-        cure = "write up to 253 letters, digits, '.', '_' and '-'"
-        raise _wrong(f"{name[:40]!r} is no name of an address: {cure}")
+        cure = "use up to 253 letters, digits, '.', '_' and '-'"
+        raise _wrong(f"{name[:40]!r} is not a valid name for a host: {cure}")
     if not 0 < port <= PORT_MAX:
-        raise _wrong(f"{port} is no internal_port: write one from 1 to {PORT_MAX}")
+        raise _wrong(f"{port} is not a valid internal_port: use a number from 1 to {PORT_MAX}")
     host = _host(asked.host)
     if keys is not None and not settings.servers:
         return RosterEntry(name, 0, host, port, _key(name, asked.key, settings.local.name, keys))
     if asked.key:
-        why = "a hub knows hosts by credentials" if settings.servers else "agents have no keys here"
+        why = (
+            ("in NATS mode, hosts authenticate with NATS credentials")
+            if settings.servers
+            else "the agents of this cluster do not use keys"
+        )
         raise _wrong(f"{why}: add {name} without a key")
     far = [e.host for e in (AddressEntry(name, host), settings.local) if leaves_loopback(e)]
     if far and not settings.servers:
-        raise _wrong(f"agents need keys where they leave loopback, as for {far[0]}: {GIVE_KEYS}")
+        raise _wrong(
+            f"agents need keys to communicate over the network, and {far[0]} is not a loopback "
+            f"address: {GIVE_KEYS}"
+        )
     return RosterEntry(name, 0, host, port)
 
 
@@ -144,15 +159,20 @@ def _host(text: str) -> str:
     if problems or len(entries) > 1 or entries[0].port is not None:
         entries = ()
     if not entries or not ADDRESS_NAME.fullmatch(entries[0].host):
-        raise _wrong(f"{text[:60]!r} is no host: write a host name or an IP address")
+        raise _wrong(f"{text[:60]!r} is not a valid host name or IP address")
     return entries[0].host
 
 
 def _key(name: str, text: str, local: str, keys: Keys) -> str:
     held = {**keys.peers, local: keys.public}
-    cure = f"'supvisors keys init' makes one on {name}, and 'supvisors keys show' prints it"
+    cure = (
+        f"on {name}, create a key with 'supvisors keys init' and print it with 'supvisors keys "
+        "show'"
+    )
     if not text and name not in held:
-        raise _wrong(f"agents know each other by keys here, and {name} has none: {cure}")
+        raise _wrong(
+            f"this cluster authenticates hosts by key, and no key was given for {name}: {cure}"
+        )
     try:
         key = read_key(text or held[name])
     except ValueError as error:
@@ -161,9 +181,12 @@ def _key(name: str, text: str, local: str, keys: Keys) -> str:
     others = [other for other in owners if other != name]
     others += [f"the client {client}" for client, its in keys.clients.items() if its == key]
     if others or key == keys.secret:
-        raise _wrong(f"this is the key of {others[0] if others else local} already: {cure}")
+        raise _wrong(f"this key already belongs to {others[0] if others else local}: {cure}")
     if name == local and key != keys.public:
-        raise _wrong(f"{name} is this host, which has another key: see 'supvisors keys rotate'")
+        raise _wrong(
+            f"{name} is this host, and its key differs from the given one: to change the key, see "
+            "'supvisors keys rotate'"
+        )
     return key
 
 

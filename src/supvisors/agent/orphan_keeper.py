@@ -29,9 +29,11 @@ from supvisors.system.log import Log
 LOOK_PERIOD_S: Final = 1.0
 
 _UNKNOWN_END: Final = ExitFacts(
-    spawn_error="it ended, and how is not known: it outlived its supervisord"
+    spawn_error="exit status unknown, because the process outlived its supervisord"
 )
-_NO_MORE_TRIES: Final = ExitFacts(spawn_error="its supervisord died before it tried again")
+_NO_MORE_TRIES: Final = ExitFacts(
+    spawn_error="its supervisord died before it could retry the start"
+)
 
 
 class OrphanWitness:
@@ -62,7 +64,7 @@ class OrphanWitness:
         self._log.write(level, text)
 
     def report(self, where: str) -> None:
-        raise AssertionError(f"an error of ours in {where}")
+        raise AssertionError(f"internal error in {where}")
 
     def _look_again(self) -> None:
         self._port.look()
@@ -148,7 +150,9 @@ class OrphanKeeper:
             self._keep(name, entry)
         # last, so that who hears it knows what runs and what does not
         self._take(SupervisordDied())
-        self._log.write("warn", "programs outlived supervisord", [("count", len(left))])
+        self._log.write(
+            "warn", "programs are still running after supervisord died", [("count", len(left))]
+        )
         self._look_again()
 
     def _survivors(self, roll: str, supervisord_pid: int) -> Iterable[RollEntry]:
@@ -156,7 +160,7 @@ class OrphanKeeper:
             return survivors(roll, supervisord_pid)
         except (OSError, ValueError) as error:
             facts = [("file", roll), ("why", error)]
-            self._log.write("error", "the roll of supervisord cannot be read", facts)
+            self._log.write("error", "cannot read supervisord's PID table", facts)
         # what it told must do then; how its programs are to be stopped is not in that
         listed = (info for info in self._infos.values() if info.pid not in (0, os.getpid()))
         return [
@@ -176,19 +180,21 @@ class OrphanKeeper:
     async def do(self, verb: str, **arguments: Any) -> DoneFrame:
         """Perform a verb as supervisord would, as far as that can be done without it."""
         if verb != "stop":
-            text = f"the supervisord of {self._address} is dead: start it again, then '{verb}'"
+            text = (
+                f"the supervisord on {self._address} is dead: start it again, then repeat '{verb}'"
+            )
             return DoneFrame(0, "FAILED", text)
         name = str(arguments["namespec"])
         entry = self._orphans.get(name)
         if entry is None:
-            return DoneFrame(0, "NOT_RUNNING", f"{name} does not run on {self._address}")
+            return DoneFrame(0, "NOT_RUNNING", f"{name} is not running on {self._address}")
         if self._infos[name].state is ProcessState.STOPPING:
             return DoneFrame(0)
         try:
             entry.stop()
         except OSError as error:
             text = (
-                f"{name} on {self._address} outlived its supervisord, and the agent may not stop "
+                f"{name} on {self._address} outlived its supervisord, and the agent cannot stop "
                 f"it ({error.strerror}): run 'kill {entry.pid}' there"
             )
             return DoneFrame(0, "FAILED", text)

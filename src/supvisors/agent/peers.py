@@ -34,7 +34,15 @@ from supvisors.core.outputs import (
 #: Why messages are dropped in a healthy system too: agents start again, and lines are slow.
 #: They are counted and logged, and are nothing to look at.
 _USUAL: Final = frozenset(
-    {"cut", "doubtful boot", "duplicate", "late answer", "late tick", "old boot", "unknown boot"}
+    {
+        "the sender is isolated",
+        "unconfirmed agent restart",
+        "duplicate",
+        "late response",
+        "late heartbeat",
+        "sent before the agent restarted",
+        "from an unknown run of the agent",
+    }
 )
 #: Readers of the durable stream at a time.
 READERS_MAX: Final = 4
@@ -134,7 +142,7 @@ class PeerBus:
             *self.witnesses.warnings(),
             *self.engine.warnings(),
             *(
-                f"{count} messages of {peer or 'nobody known'} were dropped: {reason}"
+                f"{count} messages from {peer or 'an unknown sender'} were dropped: {reason}"
                 for peer, reason, count in self._dropped
                 if reason not in _USUAL
             ),

@@ -153,8 +153,9 @@ class RelayOutlet(Outlet):
         if self._member is None or self._services.core.directors():
             return ()
         return (
-            f"no director is heard here ({', '.join(self._settings.directors)}), so only "
-            f"{self._address} itself is shown; its programs run on: look at the directors",
+            f"this host cannot reach any director ({', '.join(self._settings.directors)}), so "
+            f"only {self._address} itself is shown; its programs keep running: check the "
+            "directors and the network",
         )
 
     def look(self) -> None:

@@ -68,7 +68,7 @@ ORDER_TICKS: Final = 2
 ORDER_MS: Final = 5000
 #: Of the name of a caller, which a member claims and nobody proves.
 CALLER_LENGTH_MAX: Final = 100
-UNKNOWN_OUTCOME: Final = "whether it was done is unknown; see 'supvisors status'"
+UNKNOWN_OUTCOME: Final = "the command may or may not have been executed; check 'supvisors status'"
 _ENVELOPE_BYTES: Final = 1024
 
 
@@ -121,14 +121,16 @@ class RelayService:
             if member not in self._refused:
                 self._refused.add(member)
                 facts = ("address", member), ("why", str(error)[:200])
-                self._services.note(LogEntry("a request of a member cannot be read", facts, "warn"))
+                self._services.note(
+                    LogEntry("cannot decode a request from a member", facts, "warn")
+                )
             return
         if isinstance(asked, Follow) and self._feed.knows(member, asked):
             self._feed.follow(member, asked, answer)
         elif not isinstance(asked, AwaitCommand):
             self._queue(member, asked, answer)
         elif not self._taken.ask(member, asked.key, answer):
-            text = f"the director {self._address} knows nothing of this order: {UNKNOWN_OUTCOME}"
+            text = f"the director {self._address} has no record of this command: {UNKNOWN_OUTCOME}"
             _reply(answer, fault="FAILED", text=text)
 
     def _queue(self, member: str, asked: RelayCall, answer: Answered) -> None:
@@ -169,23 +171,30 @@ class RelayService:
     def _run(self, member: str, asked: RunCommand, answer: Answered) -> None:
         spec, reply = ROUTED.get(asked.method), partial(_reply, answer)
         if spec is None or spec.name in OWN_COMMANDS:
-            text = f"{self._address} does no '{asked.method}' for a member: compare the versions"
+            text = (
+                f"{self._address} does not accept '{asked.method}' from members: check that both "
+                "hosts run the same Supvisors version"
+            )
             reply(fault="UNKNOWN_METHOD", text=text)
         elif (spec.acts or spec.role is not Role.WATCH) and member not in self._consoles:
             text = (
-                f"{member} gives no orders to other hosts, and reads no output there: order it at "
-                f"{self._address}, or name {member} in the option consoles of the directors"
+                f"{member} is not allowed to send commands to other hosts or read their logs: run "
+                f"the command on {self._address}, or add {member} to the 'consoles' option on the "
+                "directors"
             )
             reply(fault="FAILED", text=text)
         elif spec.acts and wall_clock_ms() > asked.heard_ms + self._order_ms:
-            reply(fault=UNAVAILABLE, text=f"{self._address} read it too late to do it: try again")
+            reply(
+                fault=UNAVAILABLE,
+                text=f"the request timed out before {self._address} could execute it: try again",
+            )
         else:
             by = f"{printable(asked.by[:CALLER_LENGTH_MAX])} at {member}".lstrip()
             # A console filters the result again, for the role of its own caller.
             role = Role.ADMIN if member in self._consoles else Role.WATCH
             call = Invocation(secrets.token_hex(5), asked.method, asked.params, reply, by, role)
             if spec.acts:
-                self._services.note(LogEntry("an order through a member", order_facts(call)))
+                self._services.note(LogEntry("command received from a member", order_facts(call)))
             self._services.run(call)
 
     def _recent_board(self) -> Board:
@@ -210,5 +219,9 @@ def _send_page(answer: Answered, page: PageRead | None) -> None:
 def _reply(answer: Answered, *, result: object = None, fault: str = "", text: str = "") -> None:
     data = as_json(result)
     if len(data) > ANSWER_BYTES_MAX - _ENVELOPE_BYTES:
-        data, fault, text = b"null", "FAILED", "the answer is too long for the bus: ask a director"
+        data, fault, text = (
+            b"null",
+            "FAILED",
+            ("the response is too large to send between hosts: run the command on a director"),
+        )
     answer(as_json(DeskAnswer(0, msgspec.Raw(data), fault, text)))

@@ -77,7 +77,7 @@ def read_settings(hello: HelloFrame, log: Log) -> Settings:
     except ConfigError as error:
         raise _startup_error(error.mistakes) from error
     for warning in warnings:
-        log.write("warn", "configuration", [("what", warning)])
+        log.write("warn", "configuration warning", [("message", warning)])
     return settings
 
 
@@ -87,7 +87,7 @@ def read_roster(
     """Return the roster with which the agent begins, after the settings with its addresses."""
     roster = first_roster(settings, () if settings.is_member else registers.load_roster())
     for warning in overruled(settings, roster, _where(hello)):
-        log.write("warn", "configuration", [("what", warning)])
+        log.write("warn", "configuration warning", [("message", warning)])
     return with_roster(settings, roster), roster
 
 
@@ -104,7 +104,7 @@ def read_rules(settings: Settings, hello: HelloFrame, log: Log) -> SiteRules:
     except ConfigError as error:
         raise _startup_error(error.mistakes) from error
     for warning in warnings:
-        log.write("warn", "rules", [("what", warning)])
+        log.write("warn", "rules file warning", [("message", warning)])
     return rules
 
 
@@ -127,7 +127,7 @@ def open_log(settings: Settings, hello: HelloFrame, log: Log) -> None:
             "logfile",
             settings.logfile,
             f"it cannot be written ({error.strerror})",
-            "Name a file in a directory that the agent's user may write to",
+            "Choose a file in a directory that the agent's user can write to",
         ) from error
 
 
@@ -173,7 +173,7 @@ def keys_in(found: StateDir, log: Log) -> Keys | None:
     With a key of our own it is never in the clear, on loopback neither.
     """
     for warning in found.warnings:
-        log.write("warn", "configuration", [("what", warning)])
+        log.write("warn", "configuration warning", [("message", warning)])
     return found.keys
 
 
@@ -233,13 +233,16 @@ def _open_port(
     try:
         return Port(host, port) if auth is None else CurvePort(host, port, auth)
     except EventPortInUseError:
-        problem = f"another process listens on {host}:{port}"
-        cure = f"Choose another port, or end that process: 'ss -ltnp sport = :{port}'"
+        problem = f"another process is listening on {host}:{port}"
+        cure = f"Choose another port, or stop that process ('ss -ltnp sport = :{port}' shows it)"
     except (OSError, zmq.ZMQError) as error:
         problem = f"the agent cannot listen on {host}:{port} ({os.strerror(error.errno or 0)})"
         cure = "Assign that address to this host: 'ip address' shows the current ones"
         if error.errno == errno.EACCES:
-            cure, is_temporary = "Choose a port that the agent's user may use", False
+            cure, is_temporary = (
+                ("Choose a port that the agent's user is allowed to use, usually 1024 or above"),
+                False,
+            )
     place = _where(hello)(option)
     raise ConfigError((Mistake(*place, option, value, problem, cure, is_temporary=is_temporary),))
 
@@ -248,7 +251,7 @@ def open_journal(settings: Settings, log: Log) -> Journal | PendingJournal | Non
     """Return the journal, a buffer if it cannot be opened yet, or None if it is turned off."""
     if settings.journal_max_mb == 0 or settings.state_dir is None:
         option = "journal_max_mb is 0" if settings.journal_max_mb == 0 else "state_dir is none"
-        log.write("info", "no journal of events is kept", [("why", option)])
+        log.write("info", "the event journal is disabled", [("why", option)])
         return None
     limits = JournalLimits(settings.journal_max_mb * _BYTES_PER_MB, settings.journal_max_days)
     deliver = asyncio.get_running_loop().call_soon_threadsafe
@@ -273,8 +276,14 @@ async def open_engine(settings: Settings, hello: HelloFrame, make: Callable[[], 
             return make()
         except BusPortInUseError as error:
             if loop.time() > deadline:
-                problem = f"another process listens on port {error.port}, which agents use"
-                cure = f"Choose another port, or end that process: 'ss -ltnp sport = :{error.port}'"
+                problem = (
+                    f"another process is listening on port {error.port}, which the agent needs to "
+                    "communicate with other hosts"
+                )
+                cure = (
+                    f"Choose another port, or stop that process ('ss -ltnp sport = :{error.port}' "
+                    "shows it)"
+                )
                 value = str(settings.internal_port)
                 raise _temporary_error(hello, "internal_port", value, problem, cure) from error
         await asyncio.sleep(BIND_RETRY_S)

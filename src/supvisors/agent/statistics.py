@@ -49,20 +49,22 @@ class LocalStatistics:
         Raises:
             StartupError: they are off, or cannot be measured.
         """
-        where = f"{self._address} has no statistics"
+        where = f"no statistics are available for {self._address}"
         if not self._is_on:
-            raise StartupError(f"{where}: write statistics = true in its [supvisors]")
+            raise StartupError(f"{where}: set statistics = true in its [supvisors] section")
         of_host = subject == "host"
         if of_host not in self._under_way or self._under_way[of_host].done():
             self._under_way[of_host] = self._begin(of_host)
         done, _ = await asyncio.wait([self._under_way[of_host]], timeout=TIMEOUT_S)
-        outcome = done.pop().result() if done else TimeoutError("the measurement hangs")
+        outcome = done.pop().result() if done else TimeoutError("the measurement timed out")
         if isinstance(outcome, ImportError):
             raise StartupError(
                 f"{where} because psutil is not installed: on that host, {extra_hint('http')}"
             )
         if isinstance(outcome, Exception):
-            raise StartupError(f"{where} ({outcome}): look at its /proc and its disks")
+            raise StartupError(
+                f"{where} ({outcome}): check that its /proc is mounted and its disks respond"
+            )
         return outcome
 
     def _begin(self, of_host: bool) -> asyncio.Future[str | Exception]:

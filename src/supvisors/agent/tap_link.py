@@ -145,12 +145,12 @@ class TapLink:
             self._drop()
             if not self._hello.cancel():
                 self._hello.exception()  # it is the error that we tell, or came beside it
-            raise TapError(f"no answer from supervisord at {self._path} ({error!r})") from error
+            raise TapError(f"no response from supervisord at {self._path} ({error!r})") from error
         if hello.v != TAP_VERSION:
             self._drop()
             raise TapError(
-                f"supervisord's plugin speaks version {hello.v} and this agent {TAP_VERSION}: "
-                "restart supervisord after an upgrade"
+                f"the plugin in supervisord uses protocol version {hello.v}, but this agent uses "
+                f"{TAP_VERSION}: restart supervisord to complete the upgrade"
             )
         self._boot, self._is_open = hello.boot, True
         return hello
@@ -332,11 +332,17 @@ class TapLink:
                 await self.open()
             except TapError as error:
                 delay_s = min(delay_s * 2, RECONNECT_DELAY_MAX_S)
-                self._log.write("warn", "tap lost", [("why", error), ("retry_s", delay_s)])
+                self._log.write(
+                    "warn",
+                    "lost the connection to supervisord",
+                    [("why", error), ("retry_s", delay_s)],
+                )
                 continue
             if self._disabled is not None:
                 self.disabled(self._disabled)  # it may not have heard it
-            self._log.write("info", "tap connected again", [("cursor", self._position.read())])
+            self._log.write(
+                "info", "reconnected to supervisord", [("cursor", self._position.read())]
+            )
             return
         self._gone()
 

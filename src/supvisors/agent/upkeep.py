@@ -28,7 +28,10 @@ from supvisors.core.cluster.peer_rpc import CHECK_TIMEOUT_S
 
 #: Below the time that the caller waits.
 _CHECK_S: Final = CHECK_TIMEOUT_S - 3
-_OLD_PLUGIN: Final = "its supervisord runs an older plugin: restart supervisord, a reload won't do"
+_OLD_PLUGIN: Final = (
+    "its supervisord still runs an older version of the plugin: restart supervisord (a reload is "
+    "not enough)"
+)
 _VERSION: Final = re.compile(r'^__version__ = "(.+)"$', re.M)
 _LAST_WORDS_MAX: Final = 300
 
@@ -67,13 +70,13 @@ class HostUpkeep:
         old, new = self._hello.options, read["options"]
         options = sorted(name for name in {*old, *new} if old.get(name) != new.get(name))
         notes = [
-            f"the group {name} has the agent, and is left as it is: "
-            f"run 'supervisorctl update {name}' there"
+            f"the group {name} is skipped because it contains the agent: run 'supervisorctl "
+            f"update {name}' on that host"
             for name in read["spared"]
         ]
         if not notes and (ours := [name for name in options if not name.startswith("http_")]):
-            cure = "run 'supervisorctl restart supvisors' there"
-            notes.append(f"the agent runs with another {', '.join(ours)}: {cure}")
+            cure = "run 'supervisorctl restart supvisors' on that host"
+            notes.append(f"the agent still uses the previous value of {', '.join(ours)}: {cure}")
         return RereadBody(
             added=read["added"],
             changed=read["changed"],
@@ -118,13 +121,13 @@ def _file_of(package: str, name: str) -> str:
 async def _check(conf: str) -> DoneFrame:
     if not conf:
         return _failed(_OLD_PLUGIN)
-    cure = f"run 'supvisors check {conf}' there"
+    cure = f"run 'supvisors check {conf}' on that host"
     try:
         out, errors = await _run(sys.executable, "-Pm", "supvisors.cli", "check", "--json", conf)
     except TimeoutError:
-        return _failed(f"the check has no result within {_CHECK_S} s: {cure}")
+        return _failed(f"the configuration check timed out after {_CHECK_S} s: {cure}")
     except OSError as error:
-        return _failed(f"the check does not start ({error}): {cure}")
+        return _failed(f"the configuration check could not be started ({error}): {cure}")
     try:
         said = json.loads(out)
         findings = [
@@ -134,7 +137,7 @@ async def _check(conf: str) -> DoneFrame:
         return _result(CheckBody(file=conf, ok=said["ok"], findings=findings))
     except (ValueError, LookupError, TypeError, msgspec.ValidationError):
         words = " ".join(errors.decode(errors="replace").split())[-_LAST_WORDS_MAX:]
-        return _failed(f"the check has failed ({words}): {cure}")
+        return _failed(f"the configuration check failed ({words}): {cure}")
 
 
 async def _run(*command: str) -> tuple[bytes, bytes]:

@@ -234,8 +234,8 @@ class WitnessAttendant:
                 "or /etc/hosts"
             )
         return (
-            f"port {self._port} of {self._address} is out of reach here: open it in the firewall "
-            "there, else a stopped agent cannot be told from a dead host"
+            f"cannot reach port {self._port} of {self._address} (liveness probe): open it in that "
+            "host's firewall, otherwise a stopped agent there is mistaken for a lost host"
         )
 
     # --- the connection --------------------------------------------------------------------
@@ -406,7 +406,9 @@ class WitnessMonitor:
         """Return what an operator should look at."""
         found = [line for attendant in self._attended if (line := attendant.warning())]
         if len(found) > WARNINGS_MAX:
-            found[WARNINGS_MAX:] = [f"the same holds for {len(found) - WARNINGS_MAX} more hosts"]
+            found[WARNINGS_MAX:] = [
+                f"liveness probes also fail for {len(found) - WARNINGS_MAX} more hosts"
+            ]
         return [self._problem] * bool(self._problem) + found
 
     def close(self) -> None:
@@ -441,5 +443,7 @@ class WitnessMonitor:
 
     def _tell(self, problem: str) -> None:
         if problem and problem != self._problem:
-            self._log.write("warn", "no witness", [("why", problem)])
+            self._log.write(
+                "warn", "supervisord cannot respond to liveness probes", [("why", problem)]
+            )
         self._problem = problem

@@ -330,16 +330,16 @@ class Codec:
             PeerMessageError: it is none that this version understands.
         """
         if len(data) > ANSWER_BYTES_MAX:
-            raise PeerMessageError("too long", f"{len(data)} bytes")
+            raise PeerMessageError("message too long", f"{len(data)} bytes")
         try:
             incoming = self._decode(data)
             self._check_version(incoming)
             return _opened(incoming.body)
         except InvalidValueError as error:
-            raise PeerMessageError("value", str(error)) from None
+            raise PeerMessageError("invalid value", str(error)) from None
         except (msgspec.DecodeError, UnicodeDecodeError, RecursionError) as error:
             self._check_head(data)
-            raise PeerMessageError("not an envelope", str(error)) from None
+            raise PeerMessageError("invalid message format", str(error)) from None
 
     def _check_head(self, data: bytes) -> None:
         """Say of what is no envelope to us that it is one to a newer version, if it is."""
@@ -352,8 +352,9 @@ class Codec:
     def _check_version(self, head: _Head | _Incoming) -> None:
         if not 1 <= head.since <= head.v or head.since > self.version:
             raise PeerMessageError(
-                "version",
-                f"written by version {head.v} for {head.since} and above, this is {self.version}",
+                "incompatible protocol version",
+                f"the message has protocol version {head.v} and needs at least version "
+                f"{head.since}, but this agent has version {self.version}",
             )
 
 
@@ -398,7 +399,7 @@ def _record(form: _AnyRecord) -> StreamRecord:
         if record is not None
     ]
     if len(given) != 1:
-        raise InvalidValueError(f"{len(given)} records that are known, not one")
+        raise InvalidValueError(f"expected one record of a known type, got {len(given)}")
     check_record(given[0])
     return given[0]
 
@@ -419,7 +420,7 @@ def _opened(form: _Form) -> Envelope:
             check_call(call)
             return form
         case CallResultEnvelope(answer):
-            word("a call's id", answer.call_id)
+            word("the call ID", answer.call_id)
             return form
         case PastRequest(wanted):
             check_wanted(wanted)

@@ -57,7 +57,7 @@ def read_invitation(line: str) -> Invitation:
     """
     text = line.strip()
     if not text.startswith(PREFIX):
-        raise ValueError(f"this is no invitation, which begins with {PREFIX}")
+        raise ValueError(f"this is not an invitation: an invitation begins with {PREFIX}")
     try:
         whole = base64.urlsafe_b64decode(text.removeprefix(PREFIX) + "==")
         data, check = whole[:-_CHECK_BYTES], whole[-_CHECK_BYTES:]
@@ -65,7 +65,7 @@ def read_invitation(line: str) -> Invitation:
             return msgspec.msgpack.decode(data, type=Invitation)
     except (ValueError, msgspec.MsgspecError):
         pass
-    raise ValueError("the invitation is damaged, or a part of it is missing")
+    raise ValueError("the invitation is damaged or incomplete: copy it again")
 
 
 def _check(data: bytes) -> bytes:
@@ -126,4 +126,6 @@ def decode_welcome(data: bytes) -> Welcome:
     try:
         return msgspec.json.decode(data, type=Welcome)
     except (ValueError, msgspec.MsgspecError, RecursionError):
-        return Welcome("the answer cannot be read: install the same Supvisors on both hosts")
+        return Welcome(
+            "the response cannot be decoded: install the same Supvisors version on both hosts"
+        )

@@ -48,7 +48,7 @@ class Message:
         self.data, self.is_short = data, is_short
         self._codec: Codec | None = None
         self._result: Envelope | PeerMessageError = PeerMessageError(
-            "not an envelope", "not read yet"
+            "invalid message format", "not read yet"
         )
 
     def read(self, codec: Codec) -> Envelope | PeerMessageError:

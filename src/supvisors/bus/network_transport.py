@@ -170,10 +170,13 @@ class NetworkTransport(ABC):
 
     def _survive(self, peer: str) -> None:
         """What one peer says must not end an agent: its successor would hear it again."""
-        self._log.exception("a message of a peer caused an error of ours", [("peer", peer)])
-        self._session.drop(peer, "they caused an error of ours, which is in the log")
+        self._log.exception(
+            "internal error while handling a message from another host; please report it",
+            [("peer", peer)],
+        )
+        self._session.drop(peer, "they caused an internal error (see the agent's log)")
 
     def _dropped(self, peer: str, reason: str, total: int) -> None:
         if total == 10 ** (len(str(total)) - 1):
             facts = [("peer", peer or "unknown"), ("why", reason), ("total", total)]
-            self._log.write("info", "message of a peer dropped", facts)
+            self._log.write("info", "message from another host dropped", facts)

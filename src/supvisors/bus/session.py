@@ -140,7 +140,7 @@ class BusSession:
         except PeerMessageError as error:
             self.drop(peer, error.reason)
             return None
-        self.drop(peer, "more than it may say at a time")
+        self.drop(peer, "rate limit exceeded")
         return None
 
     def screen(self, peer: str, envelope: Envelope, local_ms: int) -> Envelope | None:
@@ -150,9 +150,9 @@ class BusSession:
             local_ms: date of its arrival, in POSIX ms.
         """
         if not _is_plausible(envelope, local_ms * 1_000_000):
-            self.drop(peer, "a count or a date that is too far ahead")
+            self.drop(peer, "a counter or timestamp is too far in the future")
         elif not is_own(peer, envelope):
-            self.drop(peer, "an order or a wish in the name of another address")
+            self.drop(peer, "a command or desired state was sent in the name of another host")
         else:
             return envelope
         return None
@@ -162,7 +162,7 @@ class BusSession:
         if peer not in self._inboxes:
             self.drop(peer, "unknown sender")
         elif peer in self._cut:
-            self.drop(peer, "cut")
+            self.drop(peer, "the sender is isolated")
         else:
             return True
         return False
@@ -253,17 +253,17 @@ class BusSession:
             case RecordEnvelope(boot, seq, record):
                 if _is_of(peer, record):
                     return inbox.record(boot, seq, record)
-                self.drop(peer, "foreign record")
+                self.drop(peer, "a record that belongs to another host")
             case _:
-                self.drop(peer, "wrong kind")
+                self.drop(peer, "unexpected message type")
         return []
 
     def take_request(self, peer: str, envelope: Envelope) -> bytes | None:
         """Take a request of a peer that we hear; return the answer, None for no answer."""
         if not isinstance(envelope, StreamRequest):
-            self.drop(peer, "wrong kind")
+            self.drop(peer, "unexpected message type")
         elif envelope.address != self.address and envelope.address not in self._inboxes:
-            self.drop(peer, "unknown address")
+            self.drop(peer, "refers to an unknown host")
         else:
             return self._answer(envelope)
         return None
@@ -287,11 +287,13 @@ class BusSession:
             self._take_relayed(peer, envelope)
             return []
         if not isinstance(envelope, Answer):
-            self.drop(peer, "wrong kind")
+            self.drop(peer, "unexpected message type")
             return []
         inbox = self._inboxes.get(envelope.address)
         if inbox is None or envelope.address in self._cut:
-            self.drop(peer, "unknown address" if inbox is None else "cut")
+            self.drop(
+                peer, "refers to an unknown host" if inbox is None else "the sender is isolated"
+            )
             return []
         match envelope:
             case NothingYet(number):
@@ -301,14 +303,14 @@ class BusSession:
             case RecordsReply(number, address, boot, after, records):
                 if all(_is_of(address, record) for record in records):
                     return inbox.take_records(number, peer, boot, after, records)
-                self.drop(peer, "foreign record")
+                self.drop(peer, "a record that belongs to another host")
         return []
 
     def _take_relayed(self, peer: str, reply: RelayReply) -> None:
         if reply.number in self._requests and self._requests[reply.number][0] == peer:
             self._requests.pop(reply.number)[1](bytes(reply.data))
         else:
-            self.drop(peer, "late answer")
+            self.drop(peer, "late response")
 
     def _answer(self, ask: StreamRequest) -> bytes:
         for answer_for in (self._records_for, self._list_for):
@@ -316,7 +318,7 @@ class BusSession:
                 data = self.codec.encode(answer)
                 if len(data) <= ANSWER_BYTES_MAX:
                     return data
-                self.drop(self.address, "answer too long")
+                self.drop(self.address, "response too long")
         return self.codec.encode(NothingYet(ask.number, ask.address))
 
     def _records_for(self, ask: StreamRequest) -> RecordsReply | None:

@@ -144,7 +144,7 @@ class StreamInbox:
                 self._left.append(self.boot)
             self._follow(boot)
         elif beat.number <= self._beat_number:
-            self._dropped("late tick")
+            self._dropped("late heartbeat")
             return []
         self._is_first_hand, self._doubt = True, ("", -1, 0)
         self._beat_number, self._sent_ms = beat.number, sent_ms
@@ -163,7 +163,7 @@ class StreamInbox:
         """
         is_later, is_left = sent_ms > self._sent_ms, boot in self._left
         if is_left and not is_later:
-            self._dropped("old boot")
+            self._dropped("sent before the agent restarted")
             return False
         if not is_left and (is_later or not self._is_first_hand):
             return True
@@ -176,7 +176,7 @@ class StreamInbox:
             if is_left:
                 self._left.remove(boot)
             return True
-        self._dropped("old boot" if is_left else "doubtful boot")
+        self._dropped("sent before the agent restarted" if is_left else "unconfirmed agent restart")
         return False
 
     def _follow(self, boot: str) -> None:
@@ -188,7 +188,11 @@ class StreamInbox:
     def record(self, boot: str, seq: int, record: StreamRecord) -> list[BusFact]:
         """Take a record of the stream; return the facts."""
         if boot != self.boot:
-            self._dropped("old boot" if boot in self._left else "unknown boot")
+            self._dropped(
+                "sent before the agent restarted"
+                if boot in self._left
+                else "from an unknown run of the agent"
+            )
             return []
         if seq in self._early or (self._is_listed and seq <= self._delivered.seq):
             self._dropped("duplicate")
@@ -197,7 +201,7 @@ class StreamInbox:
         if len(self._early) < self._early_max or seq == self._delivered.seq + 1:
             self._early[seq] = record
         else:
-            self._dropped("held too many")
+            self._dropped("too many messages were waiting for an earlier one")
         return self._settle()
 
     # --- fetches ---------------------------------------------------------------------------
@@ -228,12 +232,16 @@ class StreamInbox:
             return []
         if boot != self.boot:
             if peer == self.address or boot in self._left:
-                self._dropped("old boot" if boot in self._left else "unknown boot")
+                self._dropped(
+                    "sent before the agent restarted"
+                    if boot in self._left
+                    else "from an unknown run of the agent"
+                )
                 return []
             self._follow(boot)
         self._awaits_list = False
         if self._is_listed and seq < self._delivered.seq:
-            self._dropped("late answer")
+            self._dropped("late response")
             return self._settle()
         advances = not self._is_listed or seq > self._delivered.seq
         held = self._deliver(up_to=seq) if self._is_listed else []  # no list has the end of a plan
@@ -249,7 +257,7 @@ class StreamInbox:
         if not self._close_request(number, peer):
             return []
         if boot != self.boot or not self._is_listed or after > self._delivered.seq:
-            self._dropped("late answer")
+            self._dropped("late response")
             return []
         fresh = records[self._delivered.seq - after :]
         self._early.update(enumerate(fresh, self._delivered.seq + 1))
@@ -268,7 +276,7 @@ class StreamInbox:
 
     def _close_request(self, number: int, peer: str) -> bool:
         if self._asks.get(number) != peer:
-            self._dropped("late answer")
+            self._dropped("late response")
             return False
         for older in [ask for ask in self._asks if ask <= number]:
             del self._asks[older]

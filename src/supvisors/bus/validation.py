@@ -97,21 +97,21 @@ def word(what: str, *words: str) -> None:
 def text(*texts: str) -> None:
     """Refuse a text about a process that is too long."""
     if any(len(each) > PEER_TEXT_LENGTH_MAX for each in texts):
-        raise InvalidValueError("a text about a process is too long")
+        raise InvalidValueError("a process description is too long")
 
 
 def name(what: str, *names: str) -> None:
     """Refuse a name of a group or a process that no Supervisor configuration can give."""
     word(what, *names)
     if any(":" in each for each in names):
-        raise InvalidValueError(f"{what} has a colon")
+        raise InvalidValueError(f"{what} contains a colon")
 
 
 def masks(*texts: str) -> None:
     """Refuse what is no set of addresses."""
     for each in texts:
         if each and _MASK.fullmatch(each) is None:
-            raise InvalidValueError(f"{each[:40]!r} is no set of addresses")
+            raise InvalidValueError(f"{each[:40]!r} is not a valid set of hosts")
 
 
 def check_beat(beat: Heartbeat) -> None:
@@ -121,32 +121,36 @@ def check_beat(beat: Heartbeat) -> None:
     if beat.endpoint is not None:
         _check_endpoint(*beat.endpoint)
     if beat.heard or beat.running or beat.unknown:
-        word("an address in a beat", *beat.heard, *beat.running, *beat.unknown)
+        word("a host name in a heartbeat", *beat.heard, *beat.running, *beat.unknown)
     if (sets := beat.peers) is not None:
         masks(sets.unheard, sets.late, sets.unlisted, sets.silent, sets.unknown)
     if beat.vote is not None:
         _check_vote(beat.vote)
     for fence in beat.fences:
         count(fence.generation)
-        word("a fence's address", fence.address)
+        word("the host name in a fence", fence.address)
     if beat.ending is not None:
-        word("the request of an end, or its operator", beat.ending.request, beat.ending.by)
+        word(
+            "the request ID or operator of a shutdown or restart",
+            beat.ending.request,
+            beat.ending.by,
+        )
     for absence in beat.absences:
         count(absence.stamp)
-        word("an absence's address or writer", absence.address, absence.by)
+        word("the host name or author of an absence", absence.address, absence.by)
 
 
 def check_call(call: Call) -> None:
     """Refuse a call that no agent makes."""
-    word("a call's id or agent", call.call_id, call.agent_boot)
+    word("the call ID or agent ID", call.call_id, call.agent_boot)
     if call.verb in ("start", "stop", "tail"):
-        word("a call's process", call.namespec)
+        word("the process name in a call", call.namespec)
     if (call.verb == "request") != (call.request is not None):
-        raise InvalidValueError("a request without its verb, or a verb without its request")
+        raise InvalidValueError("a call must carry a request exactly when its action is 'request'")
     if call.verb in ("restart", "shutdown") and call.leader is None:
-        raise InvalidValueError("the end of a supervisord that no master orders")
+        raise InvalidValueError("a restart or shutdown of supervisord must come from the master")
     if call.verb == "read_rules" and (call.leader is None or not call.argument):
-        raise InvalidValueError("a reload that no master leads, or that has no identity")
+        raise InvalidValueError("a rules reload must come from the master and have an ID")
     if call.request is not None:
         _check_request(call.request)
     for intent in call.intents:
@@ -162,32 +166,34 @@ def _check_request(request: Request) -> None:
     word("a name in a request", *request.names)
     wanted = _NAMED.get(request.verb, 0)
     if len(request.names) != wanted and not (wanted < 0 and request.names):
-        raise InvalidValueError(f"{request.verb} of {len(request.names)} names")
+        raise InvalidValueError(f"wrong number of names ({len(request.names)}) for {request.verb}")
     known = ConciliationStrategy if request.verb == "conciliate" else StartingStrategy
     if request.strategy not in {each.value for each in known} | {""}:
-        raise InvalidValueError(f"{request.verb} by an unknown strategy")
+        raise InvalidValueError(f"unknown strategy for {request.verb}")
     if request.verb == "conciliate" and not request.strategy:
         raise InvalidValueError("conciliate without a strategy")
     if (request.verb == "add_address") != (request.entry is not None):
-        raise InvalidValueError("an entry without its verb, or a verb without its entry")
+        raise InvalidValueError(
+            "a request must carry a roster entry exactly when its action is 'add_address'"
+        )
     if request.entry is not None:
         _check_entry(request.entry)
         if request.entry.name != request.names[0] or request.entry.removed:
-            raise InvalidValueError("an entry that is not the one to add")
+            raise InvalidValueError("the roster entry does not match the host to add")
 
 
 def _check_entry(entry: RosterEntry) -> None:
     """Refuse what no operator can write; names become those of files, and of subjects."""
     count(entry.slot, entry.stamp)
-    word("a key or a writer", entry.key or "none", entry.by or "nobody")
+    word("the key or author of a roster entry", entry.key or "none", entry.by or "nobody")
     _check_endpoint(entry.host, entry.port)
     if ADDRESS_NAME.fullmatch(entry.name) is None:
-        raise InvalidValueError(f"{entry.name[:40]!r} is no name of an address")
+        raise InvalidValueError(f"{entry.name[:40]!r} is not a valid name for a host")
 
 
 def _check_endpoint(host: str, port: int) -> None:
     if ADDRESS_NAME.fullmatch(host) is None or not 0 < port <= PORT_MAX:
-        raise InvalidValueError(f"{host[:40]!r} and {port} are no host and port")
+        raise InvalidValueError(f"{host[:40]!r} and {port} are not a valid host and port")
 
 
 def check_hosts(hosts: HostSets | None) -> None:
@@ -216,19 +222,19 @@ def check_record(record: StreamRecord) -> None:
         case Intent():
             check_intent(record)
         case PlanStatus():
-            word("a plan's id", record.plan_id)
+            word("the plan ID", record.plan_id)
             _check_rest(record)
         case StateOverride():
-            word("a decision's process", record.namespec)
+            word("the process name in a state override", record.namespec)
             count(record.after_ns)
         case HostLost():
-            word("a record's address", record.address)
+            word("the host name in a record", record.address)
             count(record.beat, record.at_ns)
             _check_processes(record.processes)
         case HostRecovered():
-            word("a record's address", record.address)
+            word("the host name in a record", record.address)
         case _:
-            word("a record's address", record.address)
+            word("the host name in a record", record.address)
             _check_tap_record(record)
 
 
@@ -238,31 +244,31 @@ def _check_rest(plan: PlanStatus) -> None:
     if rest is None:
         return
     if not rest.steps:
-        raise InvalidValueError(f"nothing is left of {plan.plan_id}, and it is not over")
+        raise InvalidValueError(f"plan {plan.plan_id} is unfinished but has no steps left")
     for step in rest.steps:
-        word("a process of a plan", *step.names)
+        word("a process name in a plan", *step.names)
     count(rest.begun, *(at_ns for _, _, at_ns in rest.known))
 
 
 def check_intent(intent: Intent) -> None:
     """Refuse a register that no agent writes."""
-    word("a register's name or writer", intent.name, intent.by)
-    word("the member of a register", intent.at or intent.by)
+    word("the name or author of a desired state", intent.name, intent.by)
+    word("the member name in a desired state", intent.at or intent.by)
     count(intent.stamp, intent.begun)
 
 
 def check_wanted(wanted: PastWanted) -> None:
     """Refuse a question about the past that no agent asks."""
-    word("an address or a boot", wanted.address, wanted.boot)
+    word("the host name or boot ID", wanted.address, wanted.boot)
     count(wanted.number, wanted.after)
 
 
 def check_past(past: Past) -> None:
     """Refuse an answer about the past that no agent gives."""
-    word("an address", past.address)
+    word("the host name", past.address)
     count(past.number)
     for boot, number in past.lives:
-        word("a boot", boot)
+        word("the boot ID", boot)
         count(number, most=PUBLISHED_MAX)
     before = 0
     for event in past.events:
@@ -272,36 +278,38 @@ def check_past(past: Past) -> None:
         )
         count(body.pid, most=CODE_MAX if body.state in PID_STATES else 0)
         before = event.number
-        name("a process's group or name", body.group, body.name)
+        name("a group or process name", body.group, body.name)
         text(event.reason)
         _check_expected(body.state, body.expected)
         if body.address != past.address:
-            raise InvalidValueError(f"an event of {body.address} among those of {past.address}")
+            raise InvalidValueError(
+                f"an event of {body.address} is listed among the events of {past.address}"
+            )
         _check_exit(event.exit)
 
 
 def _check_vote(vote: Vote) -> None:
     count(vote.epoch)
-    word("a vote's address or boot", vote.address, vote.boot)
+    word("the host name or boot ID in a vote", vote.address, vote.boot)
 
 
 def _check_tap_record(record: TapRecord) -> None:
-    word("a record's boot", record.boot)
+    word("the boot ID in a record", record.boot)
     count(record.seq, most=PUBLISHED_MAX)
     match record:
         case ProcessChanged():
             count(record.wall_ns)
             count(record.number, record.restarts, most=PUBLISHED_MAX)
             count(record.pid, most=CODE_MAX)
-            name("a process's group or name", record.group, record.name)
+            name("a group or process name", record.group, record.name)
             text(record.cause)
             _check_expected(record.state, record.expected)
             _check_exit(record.exit)
         case GroupAdded(group=group, processes=processes):
-            name("a group", group)
+            name("a group name", group)
             _check_processes(processes)
         case GroupRemoved(group=group, stopped=stopped):
-            name("a group or a process's name", group, *stopped)
+            name("a group or process name", group, *stopped)
         case GroupsReset(processes=processes):
             _check_processes(processes)
 
@@ -313,7 +321,7 @@ def _check_processes(processes: Iterable[ProcessInfo]) -> None:
         count(process.pid, most=CODE_MAX)
         timing = process.timing
         count(timing.startsecs, timing.startretries, timing.stopwaitsecs)
-        name("a process's group or name", process.group, process.name)
+        name("a group or process name", process.group, process.name)
         text(process.cause)
         _check_expected(process.state, process.expected)
         _check_exit(process.exit)

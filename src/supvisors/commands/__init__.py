@@ -72,7 +72,9 @@ def perform(context: CommandContext, name: str, params: Sequence[object]) -> obj
     )
     if not fits:
         words = ", ".join(" or ".join(_XMLRPC_NAMES[kind] for kind in kinds) for kinds in expected)
-        raise CommandRejectedError("INCORRECT_PARAMETERS", f"{name} takes {words or 'nothing'}")
+        raise CommandRejectedError(
+            "INCORRECT_PARAMETERS", f"wrong parameters: {name} takes {words or 'no parameters'}"
+        )
     return command(context, *params)
 
 

@@ -23,7 +23,8 @@ def enable(context: CommandContext, named: str) -> Deferred:
     held = tuple(name for name in names if lookup.wanted(context.view, "process", name) in HELD)
     if not held:
         raise CommandRejectedError(
-            "FAILED", f"{named} is neither disabled nor stopped by an operator: nothing to lift"
+            "FAILED",
+            f"{named} is neither disabled nor stopped by an operator: there is nothing to enable",
         )
     return Deferred(lambda request: SetIntent(request, "process", held, "auto"))
 
@@ -35,7 +36,7 @@ def disable(context: CommandContext, named: str) -> Deferred:
     enabled = tuple(n for n in names if lookup.wanted(context.view, "process", n) != "disabled")
     if not enabled:
         raise CommandRejectedError(
-            "FAILED", f"{named} is disabled already: 'supvisors enable {named}' ends that"
+            "FAILED", f"{named} is already disabled: run 'supvisors enable {named}' to undo that"
         )
     return Deferred(lambda request: SetIntent(request, "process", enabled, "disabled"))
 
@@ -62,7 +63,7 @@ def drain(context: CommandContext, name: str, wait: bool) -> Deferred:
     lookup.check_address(view.addresses, name)
     if lookup.wanted(view, "address", name) == "drained":
         raise CommandRejectedError(
-            "FAILED", f"{name} is drained already: 'supvisors undrain {name}' ends it"
+            "FAILED", f"{name} is already drained: run 'supvisors undrain {name}' to undo that"
         )
     lookup.check_master(view)
     lookup.check_quorum(view)
@@ -73,7 +74,7 @@ def undrain(context: CommandContext, name: str) -> Deferred:
     """Let programs be started on an address again."""
     lookup.check_address(context.addresses, name)
     if lookup.wanted(context.view, "address", name) != "drained":
-        raise CommandRejectedError("FAILED", f"{name} is not drained: there is nothing to lift")
+        raise CommandRejectedError("FAILED", f"{name} is not drained: there is nothing to undo")
     return Deferred(lambda request: SetIntent(request, "address", (name,), "auto"))
 
 
@@ -83,7 +84,7 @@ def fence(context: CommandContext, name: str) -> Immediate:
     _check_other("fence", view, name)
     if _is_fenced(view, name):
         raise CommandRejectedError(
-            "FAILED", f"{name} is fenced already: 'supvisors unfence {name}' ends it"
+            "FAILED", f"{name} is already fenced: run 'supvisors unfence {name}' to undo that"
         )
     return Immediate(SetFence(name, fenced=True), _done)
 
@@ -104,12 +105,13 @@ def absent(context: CommandContext, name: str) -> Immediate:
     (state,) = (each.state for each in view.addresses if each.address_name == name)
     if state in (AddressState.CHECKING, AddressState.RUNNING):
         raise CommandRejectedError(
-            "FAILED", f"{name} is {state.name}: only who is not there can be absent"
+            "FAILED", f"{name} is {state.name}: only a host that is down can be marked as absent"
         )
     known = {register.address: register for register in view.absences if register.absent}
     if name in known and known[name].by != name:  # its own good-bye is no operator's word
         raise CommandRejectedError(
-            "FAILED", f"{name} is known to be absent: its next beat ends that"
+            "FAILED",
+            f"{name} is already marked as absent: the mark is removed when the host comes back",
         )
     return Immediate(SetAbsence(name), _done)
 
@@ -131,8 +133,8 @@ def _check_other(order: str, view: ClusterView, name: str) -> AddressState:
     if name == view.local:
         raise CommandRejectedError(
             "BAD_NAME",
-            f"{name} is this address, and none is isolated by itself: "
-            f"run 'supvisors {order} {name}' at another address",
+            f"{name} is this host, and a host cannot {order} itself: run 'supvisors {order} "
+            f"{name}' on another host",
         )
     lookup.check_address(view.addresses, name)
     return next(status.state for status in view.addresses if status.address_name == name)
@@ -140,8 +142,8 @@ def _check_other(order: str, view: ClusterView, name: str) -> AddressState:
 
 def _why_not_fenced(view: ClusterView, name: str, state: AddressState) -> str:
     if state is not AddressState.ISOLATED:
-        return f"{name} is not fenced, it is {state.name}: there is nothing to lift"
+        return f"{name} is not fenced (it is {state.name}): there is nothing to undo"
     return (
-        f"{name} is not fenced here: it is ISOLATED since it fences {view.local}; "
-        f"run 'supvisors unfence {view.local}' at {name}"
+        f"{name} is not fenced by this host: it is ISOLATED because it has fenced {view.local}; "
+        f"run 'supvisors unfence {view.local}' on {name}"
     )

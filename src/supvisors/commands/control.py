@@ -38,7 +38,8 @@ def start_args(context: CommandContext, named: str, extra_args: str, wait: bool)
     if missing:
         raise CommandRejectedError(
             "BAD_NAME",
-            f"{missing[0]} is not a program of this address, {view.local}: ask one that has it",
+            f"{missing[0]} is not configured on this host ({view.local}): run the command on a "
+            "host that has the program",
         )
     _check_args(context, meant, extra_args, is_here=True)
     return Deferred(lambda request: DirectCommand(request, "start", meant, extra_args, wait))
@@ -86,12 +87,13 @@ def rolling_restart(context: CommandContext, named: str, at_a_time: int, wait: b
     if at_a_time < 1:
         raise CommandRejectedError(
             "BAD_ARGUMENTS",
-            f"{at_a_time} processes at a time: nothing would be done; say 1 or more",
+            f"cannot restart {at_a_time} processes at a time: the number must be 1 or more",
         )
     running = [name for name in meant if _is_present(context, name)]
     if not running:
         raise CommandRejectedError(
-            "NOT_RUNNING", f"{named} runs nowhere: start it with 'supvisors start {named}'"
+            "NOT_RUNNING",
+            f"{named} is not running on any host: start it with 'supvisors start {named}'",
         )
     _check_start(context)
     return _request("rolling_restart", wait, names=tuple(running), at_a_time=at_a_time)
@@ -129,7 +131,8 @@ def stop_application(context: CommandContext, name: str, wait: bool) -> Deferred
     runs = any(status.addresses for status in _members(context, name))
     if not is_planned and not runs and is_held:
         raise CommandRejectedError(
-            "NOT_RUNNING", f"no process of {name} runs, and no rule starts one: nothing to stop"
+            "NOT_RUNNING",
+            f"no process of {name} is running or due to start: there is nothing to stop",
         )
     if context.view.master is None:  # stops go on without one, at once and not by rank
         return Deferred(lambda request: DirectCommand(request, "stop", meant, wait=wait))
@@ -187,7 +190,8 @@ def _check_args(
 ) -> None:
     if len(extra_args) > EXTRA_ARGS_MAX:
         raise CommandRejectedError(
-            "BAD_ARGUMENTS", f"more than {EXTRA_ARGS_MAX} characters of arguments"
+            "BAD_ARGUMENTS",
+            f"the extra arguments are too long: the limit is {EXTRA_ARGS_MAX} characters",
         )
     for name in meant if extra_args else ():
         group, _, process = name.partition(":")
@@ -229,8 +233,13 @@ def _restartable(context: CommandContext, named: str) -> tuple[str, ...]:
 def check_no_door(meant: Sequence[str]) -> None:
     """Refuse to shut the doors of all hosts with one word: the hooks would fall silent too."""
     if DOOR in meant:
-        cure = "run supervisorctl on the host that you mean, or remove its http_port"
-        raise CommandRejectedError("FAILED", f"this would end HTTP and hooks on every host: {cure}")
+        cure = (
+            "use supervisorctl on one host instead, or remove http_port from that host's "
+            "configuration"
+        )
+        raise CommandRejectedError(
+            "FAILED", f"this would stop the HTTP server and hooks on every host: {cure}"
+        )
 
 
 def _check_others(meant: Sequence[str]) -> None:
@@ -239,8 +248,9 @@ def _check_others(meant: Sequence[str]) -> None:
     if AGENT in meant:
         raise CommandRejectedError(
             "FAILED",
-            "no agent can tell of its own end: on its host, run 'supvisors stop' or 'restart' with "
-            f"{AGENT}, or the same of supervisorctl",
+            "the agent cannot be stopped or restarted through the cluster: run 'supvisors stop "
+            f"{AGENT}' or 'supvisors restart {AGENT}' on the host itself, or use supervisorctl "
+            "there",
         )
 
 
@@ -262,8 +272,9 @@ def _check_managed(context: CommandContext, application: str) -> None:
     if not context.rules.is_managed(application):
         raise CommandRejectedError(
             "FAILED",
-            f"{application} is not managed: no rule says in which order its processes start and "
-            f"stop. Name it in the rules file, or start and stop its processes, '{application}:*'",
+            f"{application} is not managed: the rules file does not define its start and stop "
+            f"order. Add it to the rules file, or use '{application}:*' to start or stop its "
+            "processes directly",
         )
 
 
@@ -274,6 +285,6 @@ def _check_sequence(context: CommandContext, application: str) -> None:
     if all(context.rules.process(application, name).start_sequence <= 0 for name in names):
         raise CommandRejectedError(
             "FAILED",
-            f"no process of {application} has a start_sequence above 0, so starting it would "
-            f"start nothing: write ranks into the rules file, or start '{application}:*'",
+            f"no process of {application} has a start_sequence above 0, so nothing would start: "
+            f"set start_sequence in the rules file, or start '{application}:*'",
         )

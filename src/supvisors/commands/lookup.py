@@ -89,7 +89,7 @@ def one_process(context: CommandContext, named: str) -> ProcessStatus:
         names = ", ".join(map(name_of, found[:KNOWN_MAX]))
         raise CommandRejectedError(
             "BAD_NAME",
-            f"'{named}' is a whole group, and one process is asked for: name one of {names}",
+            f"'{named}' is a group, but this command needs a single process: choose one of {names}",
         )
     return found[0]
 
@@ -108,7 +108,7 @@ def check_address(addresses: Iterable[AddressStatus], name: str) -> None:
     """Refuse what is not listed."""
     names = [status.address_name for status in addresses]
     if name not in names:
-        raise unknown("address", name, names)
+        raise unknown("host", name, names)
 
 
 def strategy(kinds: type[_Strategy], what: str, wanted: str | int) -> _Strategy | None:
@@ -132,7 +132,8 @@ def strategy(kinds: type[_Strategy], what: str, wanted: str | int) -> _Strategy 
     known = ", ".join(f"{number} {member.name}" for number, member in enumerate(members))
     raise CommandRejectedError(
         "BAD_ARGUMENTS",
-        f"no {what} strategy is '{text}'; known: {known}; or nothing, for the one in force",
+        f"unknown {what} strategy '{text}'; choose one of {known}, or omit it to use the "
+        "configured strategy",
     )
 
 
@@ -152,14 +153,15 @@ def check_master(view: ClusterView) -> None:
     if view.supvisors.state in (*ENDING, SupvisorsState.SHUTDOWN):
         raise CommandRejectedError(
             "SHUTDOWN_STATE",
-            f"Supvisors is {view.supvisors.state.name}, so nothing else is begun: "
-            "ask again once it is over",
+            f"Supvisors is {view.supvisors.state.name} and accepts no new commands: try again "
+            "when it is back in operation",
         )
     if view.master is None:
         if any(warning.startswith("no quorum") for warning in view.warnings):
             check_quorum(view)
         raise CommandRejectedError(
-            "FAILED", _why(view, "no master", "'supvisors status' shows who is missing")
+            "FAILED",
+            _why(view, "no master", "run 'supvisors status' to see which hosts are missing"),
         )
 
 
@@ -168,9 +170,9 @@ def check_quorum(view: ClusterView) -> None:
     if not view.has_quorum:
         raise CommandRejectedError(
             "FAILED",
-            _why(view, "no quorum", "too few addresses are RUNNING, see 'supvisors status'")
-            + ": bring the missing addresses back, or lower quorum; "
-            "start_args ('supvisors start --here') starts a process of the address that is asked",
+            _why(view, "no quorum", "too few hosts are RUNNING (see 'supvisors status')")
+            + ": bring the missing hosts back, or lower the 'quorum' option; 'supvisors start "
+            "--here' (start_args) can still start a process on this host",
         )
 
 

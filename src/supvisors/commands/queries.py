@@ -64,7 +64,7 @@ def address_info(context: CommandContext, name: str) -> object:
     for status in context.view.addresses:
         if status.address_name == name:
             return body_as_dict(status)
-    raise lookup.unknown("address", name, (each.address_name for each in context.view.addresses))
+    raise lookup.unknown("host", name, (each.address_name for each in context.view.addresses))
 
 
 def all_addresses_info(context: CommandContext) -> object:

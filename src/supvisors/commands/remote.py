@@ -51,8 +51,12 @@ def read_output(
     _check_length(length, PIECE_BYTES_MIN)
     before = _FILE.fullmatch(file)
     if before is None or not _OFFSET.fullmatch(str(offset)):
-        cure = "pass those of the last answer, or a number of bytes and no file"
-        raise CommandRejectedError("BAD_ARGUMENTS", f"offset '{offset}' of file '{file}': {cure}")
+        cure = (
+            "pass the offset and file from the previous response, or a byte offset without a file"
+        )
+        raise CommandRejectedError(
+            "BAD_ARGUMENTS", f"invalid offset '{offset}' or file '{file}': {cure}"
+        )
     has_moved = before[2] not in (None, address)
     place = "run" if has_moved else f"{offset} {before[1] or 0}"
 
@@ -94,14 +98,18 @@ def checked(address: str, shape: Any, result: str) -> Any:
     try:
         return msgspec.json.decode(result, type=shape)
     except (msgspec.DecodeError, ValueError, RecursionError) as error:
-        text = f"the answer of {address} cannot be read ({error}): compare the versions"
+        text = (
+            f"the response from {address} cannot be decoded ({error}): check that both hosts run "
+            "the same Supvisors version"
+        )
         raise CommandRejectedError("FAILED", text) from error
 
 
 def _check_length(length: int, least: int) -> None:
     if not least <= length <= OUTPUT_BYTES_MAX:
         raise CommandRejectedError(
-            "BAD_ARGUMENTS", f"{length} bytes: say {least} to {OUTPUT_BYTES_MAX}"
+            "BAD_ARGUMENTS",
+            f"invalid length {length}: it must be from {least} to {OUTPUT_BYTES_MAX} bytes",
         )
 
 
@@ -111,7 +119,7 @@ def _log_of(context: CommandContext, named: str, address: str, channel: str) -> 
     name = lookup.name_of(status)
     if channel not in CHANNELS:
         raise CommandRejectedError(
-            "BAD_ARGUMENTS", f"no output is '{channel}': say {' or '.join(CHANNELS)}"
+            "BAD_ARGUMENTS", f"unknown channel '{channel}': use {' or '.join(CHANNELS)}"
         )
     if address:
         lookup.check_address(context.addresses, address)
@@ -128,5 +136,7 @@ def _where(context: CommandContext, name: str, addresses: tuple[str, ...]) -> st
         default=None,
     )
     if last is None:
-        raise CommandRejectedError("BAD_NAME", f"no address tells of {name}: name one")
+        raise CommandRejectedError(
+            "BAD_NAME", f"no host has reported a state for {name}: specify the host"
+        )
     return last.address

@@ -61,9 +61,15 @@ def plan_loss(context: CommandContext, name: str) -> Computation:
     (state,) = (each.state for each in view.addresses if each.address_name == name)
     if state is not AddressState.RUNNING:
         raise CommandRejectedError(
-            "FAILED", f"{name} is {state.name} already: see 'supvisors status'"
+            "FAILED",
+            f"{name} is already {state.name}, so its loss cannot be simulated: see 'supvisors "
+            "status'",
         )
-    notes = [f"{name} is the master: repairs wait for an election"] if name == view.master else []
+    notes = (
+        [f"{name} is the master: failover would begin only after a new master is elected"]
+        if name == view.master
+        else []
+    )
     return Computation(
         lambda: _body(context, try_loss(view, context.rules, _policy(context), name), *notes)
     )
@@ -92,9 +98,13 @@ def _policy(context: CommandContext) -> Policy:
 
 def _body(context: CommandContext, outcome: DryRunOutcome, *notes: str) -> object:
     view = context.view
-    doubts = [f"a plan under way is not counted: {plan.why}" for plan in view.plans]
+    doubts = [
+        f"this prediction ignores a plan that is in progress: {plan.why}" for plan in view.plans
+    ]
     if len({digest for _, digest in view.rules}) > 1:
-        doubts.append(f"the hosts have different rules, and these are the rules of {view.local}")
+        doubts.append(
+            f"the hosts have different rules; this prediction uses the rules of {view.local}"
+        )
     return {
         "orders": [asdict(order) for order in outcome.orders],
         "down": list(outcome.down),

@@ -373,7 +373,11 @@ class Core:
         if passed_s <= PAUSE_TICKS * self._limits.tick_period_s or self._addresses.is_alone:
             return
         pause_s = passed_s - self._limits.tick_period_s
-        self._outbox.note("this agent did not run", ("pause_s", round(pause_s, 1)), level="warn")
+        self._outbox.note(
+            "the agent was unresponsive for a while (suspended, or starved of CPU)",
+            ("pause_s", round(pause_s, 1)),
+            level="warn",
+        )
         self._membership.postpone(pause_s)
 
     def _tell_addresses(self, now: float) -> None:
@@ -397,7 +401,10 @@ class Core:
             now, beat, "supervisord" if ends else "agent", 0 if ends else AGENT_GRACE_S
         )
         if not self._system_state.move(StateTrigger.AGENT_LEFT) and self._tap.leaving is None:
-            reason = "the agent is leaving and supervisord stays: the Supvisors state does too"
+            reason = (
+                "the agent is exiting while supervisord keeps running; the Supvisors state is "
+                "unchanged"
+            )
             self._outbox.note(reason, ("state", self._system_state.state.name))
 
     # --- what the local supervisord says ---------------------------------------------------
@@ -451,7 +458,7 @@ class Core:
             and self._coordinator.enrolment.note_applicant(fact.address, fact.beat)
         )
         if not is_applicant:
-            self._membership.drop(fact.address, "the address is not in the address list")
+            self._membership.drop(fact.address, "the sender is not in address_list")
 
     def _hear_peer(self, fact: BusFact) -> None:
         peer = self._addresses.peer(fact.address)

@@ -98,9 +98,12 @@ def try_loss(view: ClusterView, rules: RuleBook, policy: Policy, name: str) -> D
 def _why_no_master(view: ClusterView, lost: str) -> str:
     left = {a.address_name for a in view.addresses if a.state is AddressState.RUNNING} - {lost}
     if len(left) < view.quorum:
-        return f"no quorum, so nothing is repaired: {view.quorum} needed, {len(left)} left"
+        return (
+            f"no failover, because there would be no quorum: {view.quorum} hosts needed, "
+            f"{len(left)} left"
+        )
     if view.directors and left.isdisjoint(view.directors):
-        return "no director is left, so nothing is repaired"
+        return "no failover, because no director would be left"
     return ""
 
 
@@ -199,7 +202,10 @@ class _Copy:
                 yield order
             step += 1
         if self._executor.due_s is not None:
-            self._problems.append("the rest waits for a process that starts or stops right now")
+            self._problems.append(
+                "the remaining steps cannot be predicted until a process that is starting or "
+                "stopping has finished"
+            )
 
     def _next_orders(self, step: int) -> Iterator[tuple[str, PlannedOrder]]:
         self._executor.advance()

@@ -331,15 +331,17 @@ class Orchestrator:
     def _execute(self, request: Request, plan_id: str) -> CallResult:
         if self._state in ENDING or self.ending is not None:
             return CallResult(
-                plan_id, "SHUTDOWN_STATE", "everything is being stopped: too late for it"
+                plan_id,
+                "SHUTDOWN_STATE",
+                "the cluster is shutting down or restarting and accepts no more commands",
             )
         if request.verb == "restart" or request.verb == "shutdown":
             if self._state is SupvisorsState.INITIALIZATION:
-                return CallResult(plan_id, "FAILED", "the addresses are still meeting: try again")
+                return CallResult(plan_id, "FAILED", "the cluster is still initialising: try again")
             self.ending = Ending(request.verb, plan_id, request.by)
             return CallResult(plan_id)
         if self._membership.is_cut_off:
-            return CallResult(plan_id, "FAILED", "no server of the hub answers: try again")
+            return CallResult(plan_id, "FAILED", "no NATS server responds: try again")
         if request.verb == "add_address" or request.verb == "remove_address":
             why_not = self._enrolment.take(request)
             return CallResult(plan_id, "FAILED" if why_not else "", why_not)

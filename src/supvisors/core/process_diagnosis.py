@@ -68,8 +68,8 @@ class ProcessDiagnosis:
             ):
                 yield (
                     f"{name} is in a crash loop on {address.name}: "
-                    f"{history.describe_exit(info.exit)}; "
-                    f"'supvisors tail {name} --stderr --address {address.name}' shows its errors"
+                    f"{history.describe_exit(info.exit)}; run 'supvisors tail {name} --stderr "
+                    f"--address {address.name}' to see its errors"
                 )
 
     # --- what is wrong ---------------------------------------------------------------------
@@ -123,7 +123,7 @@ class ProcessDiagnosis:
         wanted = self._orchestrator.copies.lacking(process) if there else []
         for address in there:
             info, where = process.infos[address], address.name
-            cure = f"'supvisors start {name} --here' there starts it"
+            cure = f"to start it, run 'supvisors start {name} --here' on that host"
             if info.state is ProcessState.FATAL or (process.managed and _has_crashed(info)):
                 since = lasting(self._age_s(address, info.event_ns))
                 state = f"{info.state.name} on {where} for {since}"
@@ -139,7 +139,9 @@ class ProcessDiagnosis:
         why = self._orchestrator.why(name)
         refused = dict(why.places)[where] if why is not None else ""
         reason = f"{where} {refused}; {cure}" if refused else cure
-        yield f"{name} does not run on {where}, and its rule wants a copy there: {reason}"
+        yield (
+            f"{name} is not running on {where}, although its rule requires a copy there: {reason}"
+        )
 
     def _missing(self, process: Process) -> str:
         """Say why a process that shall run does not."""
@@ -155,10 +157,13 @@ class ProcessDiagnosis:
             since = f" for {lasting(self._age_s(address, info.event_ns))}"
         reason, cure = self._reason(process, address, why), _cure(process, why)
         if why.awaited is not None:
-            reason, cure = why.awaited.words, f"'supvisors start {process.group}' starts them"
+            reason, cure = (
+                why.awaited.words,
+                (f"run 'supvisors start {process.group}' to start the application"),
+            )
             if why.awaited.state == "disabled":
                 enable = f"'supvisors enable {why.awaited.namespec}'"
-                cure = f"{enable}, then 'supvisors start {process.group}' ends that"
+                cure = f"run {enable}, then 'supvisors start {process.group}'"
         return f"{process.namespec} is {why.status.state.name}{since}: {reason}; {cure}"
 
     def _reason(self, process: Process, address: Address, why: Why) -> str:
@@ -166,13 +171,13 @@ class ProcessDiagnosis:
         if why.decided:
             return why.decided
         if why.wanted is not None and why.wanted.wanted in HELD:
-            return f"{why.wanted.wanted} by an operator at {why.wanted.by}"
+            return f"{why.wanted.wanted} by an operator on {why.wanted.by}"
         if address in process.forced:
-            return f"it was lost with {where}"
+            return f"its host {where} was lost"
         if info.state not in NEVER_RAN:
             return f"{history.why(info)}, on {where}"
         if all(refused for _, refused in why.places):
-            return "no address fits: " + ", ".join(f"{name} {no}" for name, no in why.places)
+            return "no host can run it: " + ", ".join(f"{name} {no}" for name, no in why.places)
         said = history.why(info)
         return f"{said}, on {where}" if said and info.event_ns else "it was not started"
 
@@ -189,7 +194,7 @@ def _has_crashed(info: ProcessInfo) -> bool:
 def _cure(process: Process, why: Why) -> str:
     name = process.namespec
     if why.wanted is not None and why.wanted.wanted == "disabled":
-        return f"'supvisors enable {name}', then 'supvisors start {name}' ends that"
+        return f"run 'supvisors enable {name}', then 'supvisors start {name}'"
     if all(refused for _, refused in why.places):
-        return f"'supvisors why {name}' shows where it may run"
-    return f"'supvisors start {name}' starts it, 'supvisors why {name}' tells more"
+        return f"run 'supvisors why {name}' to see where it may run"
+    return f"run 'supvisors start {name}' to start it, or 'supvisors why {name}' for details"

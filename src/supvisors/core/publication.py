@@ -161,7 +161,7 @@ class StatusPublisher:
         is_conflict = process in self._processes.conflicts
         if is_conflict != (process.namespec in self._conflicts):
             self._conflicts ^= {process.namespec}
-            reason = "a conflict begins" if is_conflict else "a conflict is over"
+            reason = "conflict detected" if is_conflict else "conflict resolved"
             self._outbox.note(reason, ("process", process.namespec), level="debug")
 
     def _application(self, name: str) -> None:

@@ -10,15 +10,17 @@ from typing import Final
 
 from supvisors.model import ConciliationStrategy, ExtraArgs
 
-NO_CONFLICT: Final = "no process runs more often than its rule wants: there is nothing to do"
-USER_STRATEGY: Final = "USER leaves conflicts to you: say one of " + ", ".join(
+NO_CONFLICT: Final = (
+    "there is no conflict to resolve: no process runs on more hosts than its rule allows"
+)
+USER_STRATEGY: Final = ("the USER strategy does not resolve conflicts: choose one of ") + ", ".join(
     each.name for each in ConciliationStrategy if each is not ConciliationStrategy.USER
 )
 
 
 def disabled(named: str) -> str:
     """Return why a disabled process or group is not started, and the cure."""
-    return f"{named} is disabled: 'supvisors enable {named}' first"
+    return f"{named} is disabled: run 'supvisors enable {named}' first"
 
 
 def extra_arguments(namespec: str, allowed: ExtraArgs, *, is_here: bool = False) -> str:
@@ -29,13 +31,13 @@ def extra_arguments(namespec: str, allowed: ExtraArgs, *, is_here: bool = False)
     """
     if allowed is ExtraArgs.NONE:
         return (
-            f"{namespec} takes no extra arguments: its rule says extra_args none. Start it without "
-            "any, or change the rule and run 'supvisors rules reload'"
+            f"{namespec} accepts no extra arguments because its rule sets extra_args to none. "
+            "Start it without arguments, or change the rule and run 'supvisors rules reload'"
         )
     if allowed is ExtraArgs.ALL or is_here:
         return ""
     return (
-        f"{namespec} takes extra arguments only on the host where it starts: run 'supvisors start "
-        f"{namespec} --here --args …' there. Other hosts may add them when its rule says "
-        "extra_args all, or when the option directors is set"
+        f"{namespec} accepts extra arguments only on the host where it starts: run 'supvisors "
+        f"start {namespec} --here --args …' there. To allow them from other hosts, set extra_args "
+        "to all in its rule, or set the 'directors' option"
     )

@@ -139,7 +139,7 @@ class Database(JournalReader):
                 raise CorruptJournalError(str(said))
             wrong = self._db.execute(_WRONG_ROW, (NUMBER_MAX,)).fetchone()
         if wrong is not None:
-            raise CorruptJournalError(f"event {wrong[0]} is none")
+            raise CorruptJournalError(f"event {wrong[0]} is invalid")
 
     def append(self, rows: Sequence[JournalRow]) -> None:
         """Add rows, in the order of their numbers; the highest of each life goes with them.

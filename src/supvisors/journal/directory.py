@@ -32,7 +32,11 @@ def prepare(directory: str, log: Log) -> None:
         path = os.path.join(directory, name)
         if os.path.lexists(path) and not stat.S_ISREG(os.lstat(path).st_mode):
             os.replace(path, f"{path}.unfit")
-            log.write("warn", "what is no file of the journal is set aside", [("path", path)])
+            log.write(
+                "warn",
+                "journal path was not a regular file; renamed it with the suffix .unfit",
+                [("path", path)],
+            )
 
 
 def size_of(directory: str) -> int:

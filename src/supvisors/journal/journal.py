@@ -207,7 +207,9 @@ class Journal:
                 "on its disk, or make it writable; the agent keeps retrying"
             )
         if self.lost_count:
-            found.append(f"{self.lost_count} events are missing in the journal in {self.directory}")
+            found.append(
+                f"{self.lost_count} events are missing from the journal in {self.directory}"
+            )
         return found
 
     def close(self) -> None:
@@ -231,7 +233,12 @@ class Journal:
         except OSError as error:
             if not self._is_torn:
                 facts = [("directory", self.directory), ("why", error)]
-                self._log.write("warn", "a kill now costs the events of the last moment", facts)
+                self._log.write(
+                    "warn",
+                    "cannot write the journal's buffer file; the latest events will be lost if "
+                    "the agent is killed",
+                    facts,
+                )
             self._is_torn = True
 
     def _wake(self) -> None:
@@ -268,8 +275,8 @@ class Journal:
 
     def _set_aside(self, error: CorruptJournalError) -> None:
         aside = set_aside(self.directory)
-        facts = [("why", error), ("aside", aside)]
-        self._log.write("warn", "the journal is damaged, and a new one is begun", facts)
+        facts = [("why", error), ("moved_to", aside)]
+        self._log.write("warn", "the journal is damaged; starting a new one", facts)
 
     def _recover(self) -> None:
         """Take up what an agent that was killed had not committed, and the next number."""
@@ -400,7 +407,7 @@ class Journal:
         is_new, self._trouble = words != self._trouble, words
         if is_new:
             facts = [("directory", self.directory), ("why", words)]
-            what = "the journal cannot be written; events go on"
+            what = "the journal cannot be written; events are still delivered to clients"
             self._deliver(partial(self._log.write, "warn", what, facts))
 
     def _say_no_trouble(self) -> None:
@@ -410,4 +417,4 @@ class Journal:
         self._trouble, self._lost_told = "", self.lost_count
         level = "warn" if lost else "info"
         facts = [("lost", lost), ("last", self._safe[1])]
-        self._deliver(partial(self._log.write, level, "the journal is written again", facts))
+        self._deliver(partial(self._log.write, level, "the journal can be written again", facts))

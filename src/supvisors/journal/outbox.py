@@ -94,16 +94,18 @@ class EventOutbox:
         if not self._trouble or time.monotonic() < self._trouble_s + PATIENCE_S:
             return ""
         return (
-            f"the durable stream is behind by {self.behind} events of this host ({self._trouble}); "
-            "live events go on, and these follow when the servers take them"
+            f"{self.behind} events of this host are not yet stored in the NATS event stream "
+            f"({self._trouble}); clients still receive live events, and the backlog is sent when "
+            "the servers accept it"
         )
 
     def _why_lacking(self) -> str:
         if time.monotonic() >= self._lacking_until_s:
             return ""
         return (
-            f"the durable stream lacks {self._lacking} events of this host, which its journal does "
-            "not have either: journal_max_mb and journal_max_days say how much a journal keeps"
+            f"the NATS event stream is missing {self._lacking} events of this host, which are no "
+            "longer in its journal either: raise journal_max_mb or journal_max_days to keep "
+            "events for longer"
         )
 
     def close(self) -> None:
@@ -126,7 +128,7 @@ class EventOutbox:
                 await self._write(boot)
             except (StoreError, TimeoutError) as error:
                 self._trouble_s = self._trouble_s if self._trouble else time.monotonic()
-                self._trouble = str(error) or "the journal does not answer"
+                self._trouble = str(error) or "the journal does not respond"
                 if not self._is_logged and (why := self._why_behind()):
                     self._log.write("warn", why)
                     self._is_logged = True
@@ -135,7 +137,7 @@ class EventOutbox:
 
     def _end_trouble(self) -> None:
         if self._is_logged:
-            self._log.write("info", "the durable stream takes events again")
+            self._log.write("info", "the NATS event stream accepts events again")
         self._trouble, self._is_logged = "", False
 
     async def _write(self, boot: str) -> None:

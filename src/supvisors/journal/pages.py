@@ -209,7 +209,7 @@ class PageReader:
         is_new, self._trouble = words != self._trouble, words
         if is_new:
             facts = [("directory", self._directory), ("why", words)]
-            reason = "the journal cannot be read; clients ask again"
+            reason = "the journal cannot be read; clients will retry"
             self._deliver(functools.partial(self._log.write, "warn", reason, facts))
 
 

@@ -95,7 +95,9 @@ class PendingJournal:
             "be replayed: free space on its disk, or make it writable; the agent keeps retrying"
         ]
         if self.lost_count:
-            found.append(f"{self.lost_count} events are missing in the journal in {self.directory}")
+            found.append(
+                f"{self.lost_count} events are missing from the journal in {self.directory}"
+            )
         return found
 
     def close(self) -> None:
@@ -105,7 +107,9 @@ class PendingJournal:
         if self._thread.is_alive() or self._journal is None:
             count = self.lost_count + sum(each.record is not None for each in self._buffer)
             facts = [*self._facts(), ("lost", count)]
-            self._log.write("warn", "the agent exits before its journal could be opened", facts)
+            self._log.write(
+                "warn", "the agent is exiting before its journal could be opened", facts
+            )
             self._on_open = None
         self._hand_over()
 
@@ -159,5 +163,5 @@ class PendingJournal:
             for boot, number in reversed(lives):
                 journal.pass_over((address, boot, number))
         facts = [("directory", self.directory), ("lost", self.lost_count)]
-        self._log.write("warn" if self.lost_count else "info", "the journal is open now", facts)
+        self._log.write("warn" if self.lost_count else "info", "the journal is now open", facts)
         on_open(journal)

@@ -236,7 +236,9 @@ class JournalReader:
         kinds = "type IN ('view', 'trigger') OR sql LIKE 'CREATE VIRTUAL%'"
         found = self._db.execute(f"SELECT type, name FROM sqlite_master WHERE {kinds}").fetchone()
         if found is not None:
-            raise CorruptJournalError("it has a {} {}, and no journal has one".format(*found))
+            raise CorruptJournalError(
+                "the database contains an unexpected {} named {}".format(*found)
+            )
 
     def _prepare(self) -> None:
         self._db.execute("PRAGMA query_only = ON")
@@ -244,7 +246,7 @@ class JournalReader:
     def _read_identity(self) -> str:
         about = self._db.execute("SELECT format, identity FROM about").fetchall()
         if len(about) != 1 or about[0][0] != FORMAT or not isinstance(about[0][1], str):
-            raise CorruptJournalError(f"it is of another format: {about}")
+            raise CorruptJournalError(f"the database has an unsupported format: {about}")
         return str(about[0][1])
 
     def _one(self, statement: str, *parameters: object) -> Any:
@@ -259,5 +261,5 @@ def _records(text: str | None, count: int) -> bytes:
     """
     data = (text or "").encode()
     if count_records(data) != count:
-        raise ValueError("a row is not one record")
+        raise ValueError("a row does not contain exactly one record")
     return data

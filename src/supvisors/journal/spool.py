@@ -99,11 +99,11 @@ class Spool:
             OSError: the disk is full, for example, or the file; then the record is not there.
         """
         if self._size + len(record) > FILE_BYTES_MAX:
-            raise OSError(f"{NAMES[self._growing]} has taken all that it may")
+            raise OSError(f"{NAMES[self._growing]} has reached its size limit")
         line = b"\n%b\n" % record if self._is_torn else b"%b\n" % record
         self._is_torn = True  # until it is known to be whole
         if os.write(self._files[self._growing], line) != len(line):
-            raise OSError("the disk took a part of a record")
+            raise OSError("a record was only partly written to disk")
         self._size += len(line)
         self._is_torn = False
 

@@ -38,41 +38,55 @@ class _Words:
 
 _ADDRESS_WHY: Final = "{because}"
 TEXTS: Final[Mapping[str, _Words]] = {
-    "address state changed": _Words("address", "{address}", "{from} → {to}", _ADDRESS_WHY),
-    "host lost": _Words("loss", "{address}", "is lost: {ran} ran there"),
-    "an agent was started again": _Words("address", "{address}", "its agent was started again"),
-    "supervisord is leaving": _Words("address", "{address}", "its supervisord begins a {mode}"),
+    "host state changed": _Words("address", "{address}", "{from} → {to}", _ADDRESS_WHY),
+    "host lost": _Words("loss", "{address}", "is lost; it was running {processes}"),
+    "a host's agent restarted": _Words("address", "{address}", "its agent restarted"),
+    "supervisord is shutting down or reloading": _Words(
+        "address", "{address}", "its supervisord is starting a {mode}"
+    ),
     "supervisord has reloaded": _Words("address", "{address}", "its supervisord has reloaded"),
     "group added": _Words("address", "{address}", "group {group} was added"),
     "group removed": _Words("address", "{address}", "group {group} was removed"),
-    "an address is fenced": _Words("operator", "{address}", "is fenced", "at {by}"),
-    "a fence is lifted": _Words("operator", "{address}", "its fence is lifted", "at {by}"),
-    "process events are missing: nobody has them": _Words(
-        "address", "{address}", "events {first} to {last} are missing", "nobody has them"
+    "host fenced": _Words("operator", "{address}", "was fenced", "on {by}"),
+    "host unfenced": _Words("operator", "{address}", "was unfenced", "on {by}"),
+    "process events were lost; no host has a copy": _Words(
+        "address", "{address}", "events {first} to {last} are missing", "no host has a copy"
     ),
     "master changed": _Words("master", "{master}", "leads"),
     "Supvisors state changed": _Words("supvisors", "", "{from} → {to}", "{because}"),
-    "this agent did not run": _Words("supvisors", "", "this agent stood still for {pause_s} s"),
-    "other rules are in force": _Words("operator", "", "other rules are in force", "{digest}"),
-    "an order through the door": _Words("operator", "{by}", "asks for {command}", "#{request}"),
-    "an order at the unix socket": _Words("operator", "{by}", "asks for {command}", "#{request}"),
-    "an order through a member": _Words("operator", "{by}", "asks for {command}", "#{request}"),
-    "an address is added": _Words("operator", "{address}", "is added to the site", "at {by}"),
-    "an address is removed": _Words("operator", "{address}", "is removed from the site", "at {by}"),
-    "the lease is taken": _Words("master", "", "this host takes the lease", "token {token}"),
-    "the lease is given up": _Words("master", "", "this host gives the lease up", "{why}"),
+    "the agent was unresponsive for a while (suspended, or starved of CPU)": _Words(
+        "supvisors", "", "this host's agent was unresponsive for {pause_s} s"
+    ),
+    "new rules applied": _Words("operator", "", "new rules applied", "{digest}"),
+    "command received over HTTP": _Words("operator", "{by}", "requested {command}", "#{request}"),
+    "command received on the unix socket": _Words(
+        "operator", "{by}", "requested {command}", "#{request}"
+    ),
+    "command received from a member": _Words(
+        "operator", "{by}", "requested {command}", "#{request}"
+    ),
+    "host added to the cluster": _Words(
+        "operator", "{address}", "was added to the cluster", "on {by}"
+    ),
+    "host removed from the cluster": _Words(
+        "operator", "{address}", "was removed from the cluster", "on {by}"
+    ),
+    "master lease acquired": _Words(
+        "master", "", "this host acquired the master lease", "token {token}"
+    ),
+    "master lease released": _Words("master", "", "this host released the master lease", "{why}"),
     # `by` is who says so, and not where the process runs
-    "wish heard": _Words("operator", "{name}", "{wanted}", "{why}, told by {by}"),
-    "a plan begins": _Words("plan", "{who}", "{verb} begins", "{why}"),
-    "a plan has ended": _Words("plan", "{who}", "{verb} has ended", "{why}"),
+    "desired state received": _Words("operator", "{name}", "{wanted}", "{why}, reported by {by}"),
+    "a plan begins": _Words("plan", "{who}", "{verb} began", "{why}"),
+    "a plan has ended": _Words("plan", "{who}", "{verb} finished", "{why}"),
     "a plan has failed": _Words("plan", "{who}", "{verb} has failed", "{text}"),
-    "process declared FATAL": _Words("plan", "{process}", "counts as FATAL", "{why}"),
-    "a conflict begins": _Words("conflict", "{process}", "runs more often than its rule wants"),
-    "a conflict is over": _Words("conflict", "{process}", "runs no more often than its rule wants"),
+    "process declared FATAL": _Words("plan", "{process}", "was marked FATAL", "{why}"),
+    "conflict detected": _Words("conflict", "{process}", "runs on more hosts than its rule allows"),
+    "conflict resolved": _Words("conflict", "{process}", "is no longer in conflict"),
 }
 #: The value of an intent that ends another one: of a process, of an address.
-_ENDED: Final = ("rules decide again", "drained no more")
-_NO_MASTER: Final = _Words("master", "", "nobody leads")
+_ENDED: Final = ("is controlled by its rules again", "is no longer drained")
+_NO_MASTER: Final = _Words("master", "", "there is no master")
 
 
 class SystemHistory:

@@ -62,7 +62,9 @@ class ClientAuth:
         try:
             keys = self._store.reload(self._keys)
         except KeysError as error:
-            self._log.write("warn", "the keys of clients stay as they were", [("why", error)])
+            self._log.write(
+                "warn", "cannot reload the client keys, keeping the previous ones", [("why", error)]
+            )
             return frozenset()
         if keys is None:
             return frozenset()
@@ -70,8 +72,8 @@ class ClientAuth:
         self._keys, self._in_force = keys, frozenset(keys.clients.values())
         self._security.reload(keys)
         gone, came = before - self._in_force, self._in_force - before
-        facts = [("clients", len(keys.clients)), ("gone", len(gone))]
-        self._log.write("info", "other keys of clients are in force", facts)
+        facts = [("clients", len(keys.clients)), ("removed", len(gone))]
+        self._log.write("info", "client keys reloaded", facts)
         return gone | {REFUSED} if came else gone
 
     def close(self) -> None:

@@ -102,7 +102,7 @@ class Connections:
         """End those that were opened with one of these keys; '' is who was not heard yet."""
         for connection in self._open:
             if self._named.get(connection, "") in keys:
-                self.cut(connection, "the keys changed")
+                self.cut(connection, "the client's key was removed or replaced")
 
     def sent_bytes(self, connection: int) -> int | None:
         """Return how much was sent to a connection, None when it is gone or cannot be known."""

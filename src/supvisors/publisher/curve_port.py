@@ -203,7 +203,7 @@ class CurvePort:
         if change.cut:
             self._connections.cut(connection, Violation.SUBSCRIPTIONS)
         if is_subscription and self._is_shifted:
-            self._connections.cut(connection, "a subscription behind a message that is none")
+            self._connections.cut(connection, "a subscription that followed an invalid message")
             return []
         if not self._is_shifted:
             self._apply(change)
@@ -219,7 +219,7 @@ class CurvePort:
             return False  # it is gone
         key = self._auth.key_of(frame)
         if key is None:
-            self._connections.cut(connection, "a key that is not in force")
+            self._connections.cut(connection, "the client's key is not authorised")
             return False
         self._connections.heard(connection, key)
         self._message_counts[connection] += 1

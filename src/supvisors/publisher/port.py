@@ -133,9 +133,9 @@ def crowd_warning(owners: Sequence[str], host: str, port: int) -> str:
         return ""
     whose, most = Counter(owners).most_common(1)[0]
     return (
-        f"{len(owners)} of {CONNECTIONS_MAX} places for clients of {host}:{port} are taken, {most} "
-        f"by {whose}, and who has the most is cut when there are more: "
-        f"'ss -tnp sport = :{port}' shows the programs"
+        f"{len(owners)} of {CONNECTIONS_MAX} client connections to {host}:{port} are in use, "
+        f"{most} of them by {whose}; at the limit, the user or host with the most connections "
+        f"loses one: 'ss -tnp sport = :{port}' shows the programs"
     )
 
 

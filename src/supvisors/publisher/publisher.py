@@ -335,7 +335,7 @@ class Publisher:
             case ApplicationStatus(application_name):
                 gone = Gone(application_name)
             case _:
-                raise AssertionError(f"{body} is not of what can be gone")
+                raise AssertionError(f"{body} is not a status that can be removed")
         self._seqs[REMOVED_NAME] += 1
         frames: list[bytes] = []
         for port in self.ports:

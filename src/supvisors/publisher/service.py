@@ -238,8 +238,8 @@ class EventService:
         journal = self._journal or self._pending
         found = journal.warnings() if journal is not None else []
         cuts = (
-            f"{count} connections of event clients were cut: {why}; "
-            "'ss -tnp' shows the programs that connect to event_port"
+            f"{count} event client connections were closed: {why}; 'ss -tnp' shows the programs "
+            "that connect to event_port"
             for why, (count, _) in sorted(self._cuts.items())
         )
         return [*self._retry.warnings, *found, *self._publisher.warnings(), *cuts]
@@ -321,5 +321,7 @@ class EventService:
         if self._unlogged_cuts and now_s - self._reported_s >= TELL_PERIOD_S:
             self._reported_s = now_s
             for why, count in sorted(self._unlogged_cuts.items()):
-                self._log.write("warn", "clients were cut", [("why", str(why)), ("count", count)])
+                self._log.write(
+                    "warn", "event clients were disconnected", [("why", str(why)), ("count", count)]
+                )
             self._unlogged_cuts.clear()

@@ -78,12 +78,12 @@ def read(file: IO[str]) -> Iterator[RecordingEntry]:
         except (ValueError, KeyError, TypeError, WireError, msgspec.ValidationError) as error:
             raise InvalidRecordingError(f"line {number}: {error}") from error
     if number == 0:
-        raise InvalidRecordingError("line 1: nothing is there")
+        raise InvalidRecordingError("line 1: the recording is empty")
 
 
 def _check(line: object) -> None:
     if line != FORMAT:
-        raise ValueError("not the first line of a recording of this version")
+        raise ValueError("not a recording, or recorded by an incompatible version")
 
 
 def _as_json(told: Told) -> dict[str, Any]:

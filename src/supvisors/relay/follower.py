@@ -182,7 +182,7 @@ class FeedFollower:
                     await self._follow(source, catches_up=has_listeners)
                 except (_FeedLostError, ValueError) as why:
                     facts = [("director", source.name or None), ("why", why)]
-                    self._log.write("info", "a feed of events ends", facts)
+                    self._log.write("info", "event feed ended", facts)
                 has_listeners = has_listeners or self.is_ready
                 self.source, self.is_ready = None, False
                 self._turn_from(source)
@@ -283,15 +283,15 @@ class FeedFollower:
             await asyncio.wait([answer], timeout=LOOK_S)
             if answer.done():
                 return decode(answer.result(), kind)
-        raise _FeedLostError("it does not answer")
+        raise _FeedLostError("the director does not respond")
 
     def _check(self, source: DirectorHeard) -> None:
         heard = self._host.directors()
         if heard:
             self._heard_s = self._loop.time()
         if not self._is_wanted():
-            raise _FeedLostError("no client is left")
+            raise _FeedLostError("no event clients are connected")
         if source is OWN and heard:
-            raise _FeedLostError("a director is heard again")
+            raise _FeedLostError("a director is reachable again")
         if source is not OWN and all(each.incarnation != source.incarnation for each in heard):
-            raise _FeedLostError("its beats do not come")
+            raise _FeedLostError("the director's heartbeats stopped")

@@ -37,7 +37,7 @@ def key_of(body: Body) -> StatusKey:
             return 2, address_name, ""
         case SupvisorsStatus():
             return 3, "", ""
-    raise AssertionError(f"{body} is no status")
+    raise AssertionError(f"{body} is not a status")
 
 
 class PublishedState:

@@ -75,7 +75,10 @@ class RegisterSaver(Generic[Register]):
             self._changed.notify_all()
             if not self._is_hanging and not self._changed.wait_for(self._is_idle, PATIENCE_S):
                 self._is_hanging = True
-                words = f"the disk has not taken the {self._kind.name} yet, and they are in force"
+                words = (
+                    f"changes to {self._kind.file_name} are applied, but the disk has not "
+                    "finished saving them"
+                )
                 self._log.write("error", words, [("directory", self._file.directory)])
 
     @property
@@ -100,15 +103,15 @@ class RegisterSaver(Generic[Register]):
             is_saved = self.is_saved
         if not is_saved:
             facts = [("file", self._kind.file_name)]
-            self._log.write("error", "the agent exits with changes that are not saved", facts)
+            self._log.write("error", "the agent is exiting with changes that are not saved", facts)
 
     def warnings(self) -> list[str]:
         """Return what an operator should look at."""
         with self._changed:
             if self._is_hanging and self._file is not None:
                 return [
-                    f"{self._file.directory}: its disk does not answer. Look after it; until it "
-                    f"does, {self._kind.name} do not outlive this agent."
+                    f"{self._file.directory}: its disk does not respond. Check the disk; until it "
+                    f"recovers, changes to {self._kind.name} are lost if the agent restarts."
                 ]
             return [self._trouble] if self._trouble else []
 
@@ -139,7 +142,7 @@ class RegisterSaver(Generic[Register]):
                 is_responding = was_hanging and not self._is_hanging
                 self._changed.notify_all()
             if is_responding:
-                self._log.write("info", "the disk answers again", [("directory", file.directory)])
+                self._log.write("info", "the disk responds again", [("directory", file.directory)])
             if had_failed and failed is None:
                 self._log.write("info", "state saved on retry", [("file", self._kind.file_name)])
 

@@ -23,7 +23,7 @@ from supvisors.shared.installation import extra_hint
 LIBRARIES: Final = ("nats", "nkeys")
 SEED: Final = re.compile(rb"^SU[A-Z2-7]{56}\s*$", re.M)
 FILE_BYTES_MAX: Final = 64 * 1024
-_MAKE: Final = "Run 'supvisors keys nats --init', which makes it"
+_MAKE: Final = "Run 'supvisors keys nats --init' to create it"
 
 
 def hub_faults(settings: Settings, where: Where) -> Iterator[Mistake]:
@@ -39,8 +39,11 @@ def hub_faults(settings: Settings, where: Where) -> Iterator[Mistake]:
     hosts = [urlsplit(server).hostname or "" for server in settings.servers]
     is_far = any(leaves_loopback(AddressEntry(host, host)) for host in hosts)
     if is_far and settings.cluster_credentials is None and settings.cluster_cert is None:
-        problem = "without a credential anybody who reaches these servers could give orders"
-        cure = "Write cluster_credentials = %(here)s/nats.nk, and run 'supvisors keys nats --init'"
+        problem = (
+            "without a credential, anyone who can reach these servers could send commands to the "
+            "cluster"
+        )
+        cure = "Set cluster_credentials = %(here)s/nats.nk, and run 'supvisors keys nats --init'"
         yield mistake("cluster", servers, problem, cure)
     for option in ("cluster_credentials", "cluster_key", "cluster_cert", "cluster_ca"):
         path = getattr(settings, option)
@@ -58,10 +61,15 @@ def _fault_of(option: str, path: str) -> tuple[str, str] | None:
         if option == "cluster_ca" and os.path.isfile(path) and os.access(path, os.R_OK):
             return None  # a bundle of many authorities is long
         is_missing = is_credential and isinstance(error, FileNotFoundError)
-        cure = _MAKE if is_missing else "Name a file that the agent's user may read"
+        cure = _MAKE if is_missing else "Choose a file that the agent's user can read"
         return f"it cannot be read ({error.strerror})", cure
     if mode & 0o077 and (is_credential or option == "cluster_key"):
-        return f"others can read it (mode {stat.S_IMODE(mode):04o})", f"Run 'chmod 600 {path}'"
+        return (
+            f"other users can read it (mode {stat.S_IMODE(mode):04o})"
+        ), f"Run 'chmod 600 {path}'"
     if is_credential and SEED.search(content) is None:
-        return "it has no nkey seed of a user", f"Name a .creds file, or remove this one. {_MAKE}"
+        return (
+            "it contains no NATS user nkey seed",
+            f"Use a .creds file, or delete this file. {_MAKE}",
+        )
     return None

@@ -18,7 +18,7 @@ from supvisors.keys import Keys, KeysError, KeyStore
 from supvisors.shared.exposure import exposed
 
 OPTION = "state_dir"
-_SET = "Write an absolute path, for example: state_dir = %(here)s/state"
+_SET = "Set an absolute path, for example: state_dir = %(here)s/state"
 
 
 @dataclass(frozen=True, slots=True)
@@ -52,11 +52,13 @@ def examine(settings: Settings, where: Where, agent: int | None = None) -> State
     need = _need(settings)
     if not path:
         cure = f"{_SET}; then run 'supvisors keys init'"
-        faults = [mistake(OPTION, "", f"it is not set, and {need}", cure)] if need else []
+        faults = [mistake(OPTION, "", f"it is not set, but {need}", cure)] if need else []
         return StateDir(None, tuple(faults), ())
     exposure = exposed(path, {_agent(settings, path) if agent is None else agent})
     if exposure is not None:
-        problem = f"{exposure.problem}, so others could change what the agent believes"
+        problem = (
+            f"{exposure.problem}, so other users could tamper with the agent's keys and saved state"
+        )
         if exposure.path != path:
             problem = f"{exposure.path}: {problem}"
         return StateDir(None, (mistake(OPTION, path, problem, exposure.cure),), ())
@@ -67,7 +69,7 @@ def examine(settings: Settings, where: Where, agent: int | None = None) -> State
         fault = mistake(OPTION, path, f"{error.file}: {error.problem}", error.cure)
         return StateDir(None, (fault,), tuple(warnings))
     if keys is None:
-        problem = f"there is no key in {KeyStore(path).own_path}, and {need}"
+        problem = f"there is no key in {KeyStore(path).own_path}, but {need}"
         cure = "Run 'supvisors keys init'"
         faults = [mistake(OPTION, path, problem, cure)] if need else []
         return StateDir(None, tuple(faults), tuple(warnings))
@@ -86,7 +88,10 @@ def examine_logfile(
     exposure = exposed(path, users, to_groups=False)
     if exposure is None:
         return ()
-    problem = f"{exposure.problem}, so others could have the agent write on any file of its user"
+    problem = (
+        f"{exposure.problem}, so other users could make the agent overwrite any file that its "
+        "user can write to"
+    )
     if exposure.path != path:
         problem = f"{exposure.path}: {problem}"
     file, line = where("logfile")
@@ -97,9 +102,9 @@ def _need(settings: Settings) -> str:
     """Return why there must be keys, '' when there need be none."""
     far = [str(entry) for entry in settings.known if leaves_loopback(entry)]
     if far and len(settings.known) > 1 and not settings.servers:
-        return f"agents need keys where they leave loopback, as for {', '.join(far)}"
+        return f"agents need keys to communicate over the network (with {', '.join(far)})"
     if settings.event_host is not None:
-        return f"event clients on {settings.event_host} (event_host) are let in by keys only"
+        return f"event clients on {settings.event_host} (event_host) must authenticate with keys"
     return ""
 
 
@@ -112,7 +117,7 @@ def _keys(path: str, settings: Settings) -> Keys | None:
     if user is not None and user.pw_uid not in (0, os.stat(store.own_path).st_uid):
         raise KeysError(
             store.own_path,
-            f"it does not belong to {user.pw_name}, as whom the agent runs",
+            f"it does not belong to {user.pw_name}, the user that the agent runs as",
             f"Run 'chown -R {user.pw_name} {path}'",
         )
     return keys
@@ -125,15 +130,16 @@ def _others(settings: Settings, keys: Keys) -> Iterator[tuple[str, str]]:
     lacking = [name for name in peers if name not in keys.peers and not settings.servers]
     if lacking:
         yield (
-            f"no key is held for {', '.join(lacking)}, so the agent does not talk to them",
-            "Run for each 'supvisors keys add ADDRESS KEY', with what 'supvisors keys show' "
-            "prints there",
+            f"there is no key for {', '.join(lacking)}, so the agent cannot connect to them",
+            "For each host, run 'supvisors keys show' there, then 'supvisors keys add ADDRESS "
+            "KEY' here",
         )
     if settings.event_host is not None and not keys.clients:
         yield (
-            f"no client has a key, so none is let in on {settings.event_host} (event_host)",
-            "Run 'supvisors keys client make FILE' where a client runs, and here 'supvisors keys "
-            "client add NAME KEY' with what that prints",
+            "no client key is configured, so no event client can connect on "
+            f"{settings.event_host} (event_host)",
+            "Run 'supvisors keys client make FILE' on the client's machine, then 'supvisors keys "
+            "client add NAME KEY' here with the key that it prints",
         )
 
 
@@ -145,15 +151,16 @@ def _no_writing(settings: Settings, path: str) -> Iterator[tuple[str, str]]:
     user = _user(settings)
     name = user.pw_name if user else _own_name()
     if not os.path.isdir(nearest):
-        problem, cure = f"{nearest} is no directory", "Write the path of a directory"
+        problem, cure = f"{nearest} is not a directory", "Set the path of a directory"
     elif _may_write(nearest, user):
         return
     else:
-        problem, cure = f"{name} may not write to {nearest}", f"Run 'chown -R {name} {nearest}'"
+        problem, cure = f"user {name} cannot write to {nearest}", f"Run 'chown -R {name} {nearest}'"
         if nearest != path:
-            cure = f"Make {path}, and let it belong to {name}"
+            cure = f"Create {path}, and make {name} its owner"
     yield (
-        f"{problem}, so fences do not outlive a restart of the agent, and there is no journal",
+        f"{problem}, so saved state such as fences is lost when the agent restarts, and there is "
+        "no event journal",
         cure,
     )
 

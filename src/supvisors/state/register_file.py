@@ -66,32 +66,32 @@ class RegisterKind(Generic[Register]):
 FENCES: Final = RegisterKind(
     "fences",
     Fence,
-    "no address is known to be fenced",
-    "Fence again, on each side, what should be: 'supvisors fence ADDRESS'",
+    "this host no longer knows which hosts are fenced",
+    "Run 'supvisors fence ADDRESS' again for each host that should be fenced",
 )
 INTENTS: Final = RegisterKind(
     "intents",
     Intent,
-    "nothing is known to be stopped, disabled or drained by an operator",
-    "Stop, disable or drain again what should be",
+    "this host no longer knows what operators have stopped, disabled or drained",
+    "Repeat the stop, disable and drain commands that should still apply",
 )
 ABSENCES: Final = RegisterKind(
     "absences",
     Absence,
-    "every address is waited for",
-    "Say again who is switched off: 'supvisors absent ADDRESS'",
+    "this host no longer knows which hosts are marked as absent",
+    "Run 'supvisors absent ADDRESS' again for each host that is switched off",
 )
 ROSTER: Final = RegisterKind(
     "roster",
     RosterEntry,
-    "the site is that of address_list until a director is heard",
-    "Wait for that, then see 'supvisors status'",
+    "this host uses the hosts in address_list until it reaches a director",
+    "Wait until it has reached one, then check 'supvisors status'",
 )
 CHECKPOINTS: Final = RegisterKind(
     "checkpoints",
     Checkpoint,
-    "a client that comes back may be told old events again",
-    "Let clients that were away begin without their cursors",
+    "an event client that reconnects may receive old events again",
+    "Restart disconnected clients without their saved cursors",
 )
 
 
@@ -178,6 +178,6 @@ class StateFile(Generic[Register]):
         return StateError(
             self._path,
             f"{problem} ({error.strerror})",
-            f"Make room on its disk, or let the agent's user {action} there; until then "
-            f"{self._kind.name} do not outlive this agent",
+            f"Free space on its disk, or let the agent's user {action} there; until then, changes "
+            f"to {self._kind.name} are lost if the agent restarts",
         )

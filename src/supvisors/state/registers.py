@@ -76,8 +76,8 @@ class Registers:
         now_ns = time.time_ns()
         believed = tuple(each for each in registers if are_plausible((each,), now_ns))
         if len(believed) < len(registers):
-            words = "what was saved is dated too far ahead, and does not count"
-            self._log.write("warn", words, [("registers", len(registers) - len(believed))])
+            words = "ignoring saved entries whose timestamps are too far in the future"
+            self._log.write("warn", words, [("entries", len(registers) - len(believed))])
         return believed
 
     def keep(self, output: Persist | RosterChanged) -> None:

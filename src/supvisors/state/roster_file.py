@@ -64,6 +64,9 @@ def overruled(settings: Settings, roster: Sequence[RosterEntry], where: Where) -
     for entry in settings.addresses:
         theirs = known.get(entry.name)
         if theirs is None or (theirs.host, theirs.port) != (entry.host, entry.port):
-            problem = f"the site has changed since it began, and its roster has no {entry}"
+            problem = (
+                f"{entry} is ignored: hosts have been added or removed with 'supvisors cluster', "
+                "and the cluster's current host list does not have this entry"
+            )
             cure = f"Run 'supvisors cluster add {entry.name} {entry.host}:{entry.port} KEY'"
             yield Mistake(*where("address_list"), "address_list", "", problem, cure)

@@ -70,7 +70,7 @@ def record_of(name: str, line: str) -> TokenRecord:
     """
     match = _LINE.fullmatch(line.strip())
     if match is None:
-        raise ValueError("it is no line of 'supvisors tokens show'")
+        raise ValueError("the value is not a line printed by 'supvisors tokens show'")
     return TokenRecord(name, match[1], Role(match[2]), int(match[3]))
 
 
@@ -113,5 +113,5 @@ class TokenStore:
 
     def _path(self, name: str) -> str:
         if not CALLER_NAME.fullmatch(name):
-            raise ValueError("a name has up to 64 letters, digits and _.@-")
+            raise ValueError("a token name consists of up to 64 letters, digits and _.@-")
         return os.path.join(self.directory, name)

@@ -106,7 +106,7 @@ class FarEnds:
         try:
             ip = ipaddress.ip_address(sock.getpeername()[0].partition("%")[0])
         except OSError:
-            return "nobody known"
+            return "an unknown client"
         return str(getattr(ip, "ipv4_mapped", None) or ip)
 
     def has_ended(self, connection: int) -> bool:

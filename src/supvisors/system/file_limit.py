@@ -55,12 +55,12 @@ def too_many_addresses(
         return []
     fitting = 1 + max(0, limit - BASE_FILES) // each
     problem = (
-        f"{count} addresses need {needed} open files, and the agent may have {limit}, "
-        f"which is enough for {fitting}"
+        f"{count} hosts need {needed} open files, but the agent's limit is {limit}, which is "
+        f"enough for {fitting}"
     )
     cure = (
-        f"Write minfds = {needed} in [supervisord] if that runs as root, else raise its hard limit "
-        f"(LimitNOFILE={needed} of systemd); then restart it"
+        f"If supervisord runs as root, set minfds = {needed} in [supervisord]; otherwise raise "
+        f"its hard limit (LimitNOFILE={needed} in systemd). Then restart supervisord"
     )
     return [Mistake(*where("address_list"), "address_list", "", problem, cure)]
 
@@ -80,8 +80,8 @@ def near_limits() -> list[str]:
     if most == resource.RLIM_INFINITY or count < FULL * most:
         return []
     return [
-        f"the agent has {count} of {most} files open, and each further address takes about eight: "
-        "raise minfds of [supervisord], and restart it"
+        f"the agent has {count} of {most} allowed files open, and each additional host needs "
+        "about eight: raise minfds in [supervisord], and restart supervisord"
     ]
 
 

@@ -41,7 +41,7 @@ OUTGOING_BYTES_MAX: Final = 20 * _MIB
 WARNING_S: Final = 60.0
 
 _MEMORY: Final = "their unfinished or unprocessed messages used too much memory"
-_CONNECTIONS: Final = "there were too many"
+_CONNECTIONS: Final = "there were too many connections"
 
 #: The CPU time between two checks of the process size, and the growth that triggers a scan.
 _CHECK_CPU_S: Final = 0.008

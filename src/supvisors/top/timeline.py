@@ -23,7 +23,14 @@ from supvisors.wire.sync.outputs import Event, Gap, Missed
 ENTRIES_MAX: Final = 2_000
 _ENDS: Final = (ProcessState.EXITED, ProcessState.BACKOFF, ProcessState.FATAL)
 #: Words by which an entry of the history tells of a failure.
-_FAILURES: Final = ("→ SILENT", "→ ISOLATED", "is lost", "has failed", "FATAL", "runs more often")
+_FAILURES: Final = (
+    "→ SILENT",
+    "→ ISOLATED",
+    "is lost",
+    "has failed",
+    "FATAL",
+    "runs on more hosts",
+)
 
 
 @dataclass(frozen=True, slots=True, eq=False)

@@ -130,7 +130,7 @@ def _is_utf8(raw: bytes) -> bool:
 def _check_for_duplicates(row: SchemaRow, raw: bytes) -> None:
     def look(pairs: list[tuple[str, object]]) -> None:
         if len(dict(pairs)) < len(pairs):
-            raise WireError(Reason.DUPLICATE_KEY, row.header, "a key stands twice")
+            raise WireError(Reason.DUPLICATE_KEY, row.header, "a key appears twice")
 
     try:
         json.loads(raw.decode(), object_pairs_hook=look)
@@ -153,7 +153,7 @@ def _misfit(row: SchemaRow, fields: Mapping[str, object]) -> WireError:
         except msgspec.ValidationError as error:
             reason = _reason_of_misfit(value, field.type)
             return WireError(reason, row.header, f"{field.name}: {error}")
-    raise AssertionError("a form was refused although each of its values fits")
+    raise AssertionError("a message was rejected although each of its values is valid")
 
 
 def _reason_of_misfit(value: object, kind: Any) -> Reason:

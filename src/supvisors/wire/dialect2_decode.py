@@ -113,14 +113,16 @@ def decode(frames: Sequence[bytes]) -> Message:
         case ReplayRequest():
             _check_count(frames, 3)
             return Page(topic, _page_meta(frames), _records(frames))
-    raise WireError(Reason.UNKNOWN_HEADER, _name(frames), "no topic of dialect 2")
+    raise WireError(Reason.UNKNOWN_HEADER, _name(frames), "not a topic of dialect 2")
 
 
 def _decode_live(header: str, frames: Sequence[bytes]) -> Live:
     _check_count(frames, 3)
     meta = _meta(frames)
     if (header == PROCESS_EVENT_HEADER) is not (meta.id is not None):
-        raise WireError(Reason.BAD_META, header, "an id belongs to 'event', and to it alone")
+        raise WireError(
+            Reason.BAD_META, header, "'event' messages must have an id, and other messages must not"
+        )
     return Live(header, meta, dialect1.decode((header.encode(), frames[2])))
 
 
@@ -144,7 +146,7 @@ def _read(decoder: Any, frames: Sequence[bytes], index: int, reason: Reason) -> 
 def _meta(frames: Sequence[bytes]) -> Meta:
     meta: Meta = _read(_META, frames, 1, Reason.BAD_META)
     if meta.seq == 0:
-        raise WireError(Reason.BAD_META, _name(frames), "seq is 0: numbers begin with 1")
+        raise WireError(Reason.BAD_META, _name(frames), "seq is 0, but sequence numbers start at 1")
     try:
         check_facts(meta.facts)
     except ValueError as error:
@@ -164,10 +166,10 @@ def _page_meta(frames: Sequence[bytes]) -> PageMeta:
     meta: PageMeta = _read(_PAGE_META, frames, 1, Reason.BAD_META)
     ends = (meta.next is not None) + (meta.live_from is not None) + (meta.gone is not None)
     if ends != 1:
-        detail = "a page has one of next, live_from and gone"
+        detail = "a page must have exactly one of next, live_from and gone"
         raise WireError(Reason.BAD_META, _name(frames), detail)
     if meta.journal is None and meta.gone is None:
-        raise WireError(Reason.BAD_META, _name(frames), "records without a journal")
+        raise WireError(Reason.BAD_META, _name(frames), "the page has records but no journal ID")
     return meta
 
 

@@ -61,7 +61,11 @@ class Form(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
 
 
 def _misnamed(code: IntEnum, name: str) -> str:
-    return "" if name == code.name else f"statename {name!r} does not belong to {code.value}"
+    return (
+        ""
+        if name == code.name
+        else (f"statename {name!r} does not match the state code {code.value}")
+    )
 
 
 def _misjudged(key: str, state: ProcessState, expected: bool) -> str:

@@ -24,4 +24,4 @@ def test_it_is_noticed_when_it_says_so_at_the_instant_of_its_beat_before() -> No
     beta.beat = replace(beta.beat, heard=())
     it.turn(beta.ticked(2000))
     it.seconds(10)
-    assert any("does not hear" in warning for warning in it.core.view().warnings)
+    assert any("does not receive" in warning for warning in it.core.view().warnings)

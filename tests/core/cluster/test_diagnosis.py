@@ -37,7 +37,7 @@ def test_no_quorum() -> None:
     for peer in it.peers.values():
         peer.beats = False
     it.seconds(6)
-    assert "no quorum: 1 of 3 addresses hear each other here and 2 are needed" in warnings(it)
+    assert "no quorum: only 1 of 3 hosts can be reached and 2 are needed" in warnings(it)
 
 
 def test_who_is_silent_until_he_is_back_or_said_to_be_off() -> None:
@@ -45,7 +45,7 @@ def test_who_is_silent_until_he_is_back_or_said_to_be_off() -> None:
     it.peers["gamma"].beats = False
     it.seconds(8)
     assert warnings(it) == (
-        "gamma is SILENT: not heard for 8 s; look whether that host, its supervisord and its "
+        "gamma is SILENT: no heartbeat for 8 s; check that the host, its supervisord and its "
         "network are up"
     )
     it.turn(SetAbsence("gamma"))
@@ -58,24 +58,26 @@ def test_who_was_shut_down_until_an_operator_says_that_it_stays_off() -> None:
     it.peers["gamma"].beats = False
     it.seconds(6)
     assert "gamma is SILENT: its supervisord was shut down" in warnings(it)
-    assert "or run 'supvisors absent gamma' if it is to stay off" in warnings(it)
+    assert "or run 'supvisors absent gamma' if the host is meant to stay off" in warnings(it)
     it.turn(SetAbsence("gamma"))
     assert warnings(it) == ""
 
 
 def test_who_has_not_come_yet_and_who_is_being_loaded() -> None:
     it = stage("beta", "gamma", met=False)
-    assert "gamma is UNKNOWN: not heard since the agent here began, 0 s ago" in warnings(it)
+    assert ("gamma is UNKNOWN: no heartbeat since this host's agent started 0 s ago") in warnings(
+        it
+    )
     it.turn(tap(LOCAL).loaded())
     it.seconds(1)
-    assert "gamma is CHECKING for 0 s: its process list is on its way" in warnings(it)
+    assert "gamma is CHECKING for 0 s: waiting for its process list" in warnings(it)
 
 
 def test_who_is_fenced() -> None:
     it = stage("beta", "gamma")
     it.turn(SetFence("beta", True))
     it.turn(LinkCut("beta"))
-    assert "beta is ISOLATED: fenced by alpha; 'supvisors unfence beta'" in warnings(it)
+    assert "beta is ISOLATED: fenced by alpha; run 'supvisors unfence beta'" in warnings(it)
     it.turn(SetFence("beta", False))
     it.seconds(1)
     it.turn(it.peers["beta"].fetched())
@@ -86,7 +88,7 @@ def test_a_peer_that_does_not_hear_us() -> None:
     it = stage("beta", "gamma")
     it.peers["beta"].beat = replace(it.peers["beta"].beat, heard=("gamma",))
     it.seconds(6)
-    assert "beta is heard here and does not hear this address" in warnings(it)
+    assert "beta does not receive this host's heartbeats" in warnings(it)
 
 
 def test_an_agent_that_has_just_been_stopped_is_no_matter_of_the_network() -> None:
@@ -95,8 +97,8 @@ def test_an_agent_that_has_just_been_stopped_is_no_matter_of_the_network() -> No
     it.peers["beta"].beats = False
     it.seconds(6)
     assert warnings(it) == (
-        "the agent of beta has ended 6 s ago, and is waited for: 'supervisorctl start supvisors' "
-        "there starts it, if it was not a restart"
+        "the agent on beta exited 6 s ago and has not come back yet: unless it is being "
+        "restarted, run 'supervisorctl start supvisors' there"
     )
 
 
@@ -104,9 +106,9 @@ def test_an_agent_that_has_just_been_stopped_is_no_matter_of_the_network() -> No
     ("agent", "why", "words"),
     [
         ("stopped", "", "stopped by an operator"),
-        ("refused", "event_port = 'sixty': not a number", "refused: event_port = 'sixty'"),
-        ("dies", "Bad exit code 70", "it dies again and again: Bad exit code 70"),
-        ("runs", "", "it runs and is not heard"),
+        ("refused", "event_port = 'sixty': not a number", "failed to start: event_port = 'sixty'"),
+        ("dies", "Bad exit code 70", "it keeps crashing: Bad exit code 70"),
+        ("runs", "", "running but unreachable"),
     ],
 )
 def test_an_agent_that_is_down_under_a_living_supervisord(
@@ -120,8 +122,8 @@ def test_an_agent_that_is_down_under_a_living_supervisord(
     for _ in range(8):
         it.seconds(1)
         it.turn(WitnessReport("gamma", "lives", "boot", agent, why))
-    assert f"the agent of gamma is down ({words}" in warnings(it)
-    assert "its supervisord lives: what runs there is as last heard 8 s ago" in warnings(it)
+    assert f"the agent on gamma is down ({words}" in warnings(it)
+    assert "its supervisord is alive: its process states were last reported 8 s ago" in warnings(it)
 
 
 def test_a_master_tells_others_of_an_agent_that_is_down() -> None:
@@ -139,14 +141,14 @@ def test_a_master_tells_others_of_an_agent_that_is_down() -> None:
     assert "agent" not in warnings(it), "gamma is heard here"
     it.peers["gamma"].beats = False
     it.seconds(8)
-    assert "the agent of gamma is down (stopped by an operator)" in warnings(it)
+    assert "the agent on gamma is down (stopped by an operator)" in warnings(it)
 
 
 def test_peers_of_a_version_without_witnesses() -> None:
     it = stage("beta", "gamma", witness="secret")
     it.peers["gamma"].beat = replace(it.peers["gamma"].beat, witness="another")
     it.seconds(2)
-    assert "no supervisord proves that it lives at beta: upgrade Supvisors" in warnings(it)
+    assert "the supervisord on beta does not support liveness probes" in warnings(it)
     it.peers["beta"].beat = replace(it.peers["beta"].beat, witness="a third")
     it.seconds(1)
     assert warnings(it) == ""
@@ -156,8 +158,8 @@ def test_a_peer_with_other_options_or_another_list() -> None:
     it = stage("beta")
     it.peers["beta"].beat = replace(it.peers["beta"].beat, digests=Digests("other", "other"))
     it.seconds(1)
-    assert "beta has other address_list than this address" in warnings(it)
-    assert "beta has other options that must be the same everywhere" in warnings(it)
+    assert "beta and this host differ in their address_list" in warnings(it)
+    assert "beta and this host differ in their cluster-wide options" in warnings(it)
 
 
 def test_a_peer_that_has_other_rules_in_force() -> None:
@@ -165,7 +167,7 @@ def test_a_peer_that_has_other_rules_in_force() -> None:
     it = stage("beta", digests=Digests(rules="1d"))
     it.peers["beta"].beat = replace(it.peers["beta"].beat, digests=Digests())
     it.seconds(1)
-    assert "beta has other rules in force than this address (none there, 1d here)" in warnings(it)
+    assert "beta uses different rules from this host (checksum none there, 1d here)" in warnings(it)
     assert it.core.view().rules == ((LOCAL, "1d"), ("beta", ""))
     it.peers["beta"].beats = False
     it.seconds(7)
@@ -178,8 +180,8 @@ def test_which_options_and_versions_differ() -> None:
     theirs = Digests("a", "t", "r", ("auto_fence = false", "quorum = 3"), "1.1")
     it.peers["beta"].beat = replace(it.peers["beta"].beat, digests=theirs)
     it.seconds(1)
-    assert "this address (quorum = 3 at beta; quorum = 2 here): make [supvisors]" in warnings(it)
-    assert "beta has Supvisors 1.1, and this address 1.0: upgrade the older one" in warnings(it)
+    assert "options (quorum = 3 on beta; quorum = 2 here): make the [supvisors]" in warnings(it)
+    assert "beta runs Supvisors 1.1, but this host runs 1.0: upgrade the older one" in warnings(it)
 
 
 def test_what_is_wrong_on_another_host() -> None:
@@ -195,7 +197,12 @@ def test_what_is_wrong_on_another_host() -> None:
 
 @pytest.mark.parametrize(
     ("ahead_s", "words"),
-    [(3, "the clock of beta is 3 s ahead of the one here"), (1, ""), (-5, ""), (-7200, "behind")],
+    [
+        (3, "the clock of beta is 3 s ahead of this host's clock"),
+        (1, ""),
+        (-5, ""),
+        (-7200, "behind"),
+    ],
 )
 def test_a_clock_that_is_another_one(ahead_s: int, words: str) -> None:
     """A beat that comes late looks like a clock that is behind."""
@@ -209,7 +216,7 @@ def test_a_clock_that_is_another_one(ahead_s: int, words: str) -> None:
 def test_who_is_isolated_because_it_isolates_us() -> None:
     it = stage("beta")
     it.turn(it.peers["beta"].ticked(1, fences=(Fence(LOCAL, 0, True),)))
-    assert "beta has fenced this address" in warnings(it)
+    assert "beta has fenced this host" in warnings(it)
     assert "supvisors unfence" in warnings(it)
 
 
@@ -218,7 +225,7 @@ def test_messages_that_were_dropped() -> None:
     it.turn(SetFence("beta", True))
     it.turn(LinkCut("beta"))
     it.turn(it.peers["beta"].ticked(1))
-    assert "1 messages of beta were dropped" in warnings(it)
+    assert "1 messages from beta were dropped" in warnings(it)
     it.peers["beta"].beats = False
     it.seconds(round(RECENT_S))
     assert "were dropped" not in warnings(it)
@@ -228,7 +235,7 @@ def test_a_peer_that_runs_here_and_is_fenced_elsewhere() -> None:
     it = stage("beta", "gamma")
     auto = Fence("beta", 0, True, "gamma", auto=True)
     it.turn(it.peers["gamma"].ticked(1, fences=(auto,)))
-    assert "gamma has fenced beta, which runs here" in warnings(it)
+    assert "gamma has fenced beta, which this host sees as RUNNING" in warnings(it)
 
 
 def test_why_there_is_no_master() -> None:

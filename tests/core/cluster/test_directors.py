@@ -53,7 +53,7 @@ def test_whoever_is_no_director_gives_no_order(verb: Verb) -> None:
     asked = call(it, verb)
     it.turn(CallReceived("gamma", asked))
     assert of(RunLocal, it.outputs) == []
-    why = "alpha takes orders of alpha, beta alone, the directors"
+    why = "alpha accepts commands only from the directors (alpha, beta)"
     assert of(SendCallResult, it.outputs) == [
         SendCallResult("gamma", CallResult(asked.call_id, "FAILED", why))
     ]
@@ -112,7 +112,10 @@ def test_without_a_director_nobody_leads() -> None:
     it.seconds(20)
     assert it.core.view().master is None
     found = [line for line in it.core.view().warnings if "directors" in line]
-    assert found == ["no master: none of the directors is heard here: beta"]
+    assert found == [
+        "no master: this host cannot reach any of the directors (beta); check those hosts and the "
+        "network"
+    ]
 
 
 def test_an_operator_is_told_where_to_order() -> None:
@@ -120,7 +123,10 @@ def test_an_operator_is_told_where_to_order() -> None:
     request = it.ask_master("start_application", "shop")
     response = it.response(request)
     assert response is not None
-    assert response.text == "alpha gives no orders to other hosts: order it at beta"
+    assert response.text == (
+        "alpha is not a director and cannot send commands to other hosts: run the command on one "
+        "of beta"
+    )
     assert of(SendCall, it.outputs) == []
 
 

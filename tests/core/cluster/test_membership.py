@@ -86,12 +86,12 @@ def test_a_peer_that_another_hears_is_not_judged_but_followed_through_that() -> 
     assert "SILENT" not in published(outputs, "beta")
     assert (
         reasons(outputs).count(
-            "a peer is not heard here, but a peer hears it: followed through that"
+            "host is not directly reachable; receiving its state through another host"
         )
         == 1
     )
     assert of(FetchStream, outputs)[-1] == FetchStream("beta", "1", whole=False, via="gamma")
-    assert any("gamma hears it" in warning for warning in it.core.view().warnings)
+    assert any("gamma can reach it" in warning for warning in it.core.view().warnings)
 
     it.peers["gamma"].beat = replace(it.peers["gamma"].beat, heard=(LOCAL,))
     assert published(it.seconds(1), "beta")[-1] == "SILENT"
@@ -107,7 +107,7 @@ def test_a_peer_that_lies_keeps_a_dead_host_alive_for_a_time_only(
     silent(it, "beta")
     it.peers["gamma"].beat = replace(it.peers["gamma"].beat, heard=(LOCAL, "beta", *others))
     assert "SILENT" not in published(it.seconds(int(believed_s) - 2), "beta")
-    assert any("it counts as lost in" in warning for warning in it.core.view().warnings)
+    assert any("it will be declared lost in" in warning for warning in it.core.view().warnings)
     assert published(it.seconds(4), "beta")[-1] == "SILENT"
     assert [
         lost.record.address
@@ -142,7 +142,9 @@ def test_a_pause_of_ours_is_nobodys_death() -> None:
     it = stage("beta")
     it.now += 60.0
     outputs = it.turn(LocalTick(LOCAL, 1, 1))
-    assert "this agent did not run" in reasons(outputs)
+    assert ("the agent was unresponsive for a while (suspended, or starved of CPU)") in reasons(
+        outputs
+    )
     assert it.state("beta") is AddressState.RUNNING
     silent(it, "beta")
     assert published(it.seconds(6), "beta")[-1] == "SILENT"

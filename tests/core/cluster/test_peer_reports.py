@@ -69,7 +69,7 @@ def test_indexes_of_another_list_say_nothing() -> None:
     gamma = it.peers["gamma"]
     gamma.beat = replace(gamma.beat, digests=replace(OURS, addresses="other"))
     it.seconds(6)
-    assert any("gamma is heard here and does not hear" in each for each in it.core.view().warnings)
+    assert any("gamma does not receive" in each for each in it.core.view().warnings)
 
 
 def test_indexes_beyond_the_list_are_passed_over() -> None:

@@ -82,7 +82,7 @@ def test_each_call_has_one_outcome() -> None:
     made.at(101.0).answered(BETA, CallResult(first))
     made.at(100.0 + TIMEOUT_S).expire()
     assert [(a.call_id, a.fault) for a in made.outcomes] == [(first, "FAILED"), (second, "FAILED")]
-    assert "whether it was done is unknown" in made.outcomes[1].text
+    assert "the command may or may not have been executed" in made.outcomes[1].text
     made.at(106.0).answered(BETA, CallResult(second))
     assert len(made.outcomes) == 2
     assert made.calls.due_s is None
@@ -121,12 +121,12 @@ def test_what_a_peer_asks_is_done_once_and_answered() -> None:
 
 GAMMAS = Vote(3, "gamma", "c")
 REFUSED = [
-    (replace(CALL, agent_boot="an earlier one"), 101.0, None, "for an agent that has ended"),
-    (replace(CALL, beat=6), 101.0, None, "too late"),
-    (CALL, 100.1 + TIMEOUT_S, None, "too late"),
-    (replace(CALL, leader=Vote(2, "beta", "b")), 101.0, GAMMAS, "gamma is, in epoch 3"),
-    (replace(CALL, leader=Vote(4, "beta", "b")), 101.0, GAMMAS, "gamma is, in epoch 3"),
-    (replace(CALL, leader=Vote(4, "beta", "b")), 101.0, None, "nobody is"),
+    (replace(CALL, agent_boot="an earlier one"), 101.0, None, "its agent has restarted"),
+    (replace(CALL, beat=6), 101.0, None, "after its deadline"),
+    (CALL, 100.1 + TIMEOUT_S, None, "after its deadline"),
+    (replace(CALL, leader=Vote(2, "beta", "b")), 101.0, GAMMAS, "its master is gamma (epoch 3)"),
+    (replace(CALL, leader=Vote(4, "beta", "b")), 101.0, GAMMAS, "its master is gamma (epoch 3)"),
+    (replace(CALL, leader=Vote(4, "beta", "b")), 101.0, None, "it has no master"),
 ]
 
 
@@ -137,7 +137,7 @@ def test_what_is_not_done_yet(call: Call, now: float, obeys: Vote | None, why: s
     assert made.accepted == []
     assert isinstance(output, SendCallResult)
     assert output.answer.fault == "FAILED"
-    assert output.answer.text.startswith("alpha refused it")
+    assert output.answer.text.startswith("alpha rejected the command")
     assert why in output.answer.text
     assert output.answer.not_yet
 
@@ -168,7 +168,7 @@ def test_who_is_not_running_is_refused() -> None:
     assert not made.at(101.0).accept(replace_state(AddressState.SILENT), CALL, None)
     (output,) = made.outputs()
     assert isinstance(output, SendCallResult)
-    assert "beta is not RUNNING here" in output.answer.text
+    assert "it does not see the sender, beta, as RUNNING" in output.answer.text
 
 
 def replace_state(state: AddressState) -> Address:

@@ -113,7 +113,7 @@ def test_an_old_token_is_refused(topology: Topology) -> None:
     assert len(of(RunLocal, order("beta", 3))) == 1
     stage.say("gamma", vote=Vote(4, "gamma", "1"), leads=True)  # beta still claims its epoch
     stage.seconds(1)
-    assert "gamma is, in epoch 4" in of(SendCallResult, order("beta", 3))[0].answer.text
+    assert "its master is gamma (epoch 4)" in of(SendCallResult, order("beta", 3))[0].answer.text
     assert len(of(RunLocal, order("gamma", 4))) == 1
     stage.hush("gamma")
     stage.seconds(10)
@@ -318,7 +318,7 @@ def test_many_that_fall_silent_together_get_one_more_limit(
     assert stage.state("m0") is A.RUNNING
     stage.seconds(1)
     assert stage.state("m0") is A.SILENT
-    assert any("together" in reason for reason in reasons(stage.outputs)) == (silent_s == 10)
+    assert any("at once" in reason for reason in reasons(stage.outputs)) == (silent_s == 10)
 
 
 @both
@@ -329,7 +329,7 @@ def test_a_member_that_beats_has_as_long_for_its_list_as_for_its_start(topology:
     stage.peers["m0"].beats = True  # it is back, and answers no request
     stage.seconds(15)
     assert stage.state("m0") is A.CHECKING
-    assert "its process list did not come" in str(stage.seconds(1))
+    assert "its process list was not received in time" in str(stage.seconds(1))
 
 
 @pytest.mark.parametrize("is_accepted", [True, False])

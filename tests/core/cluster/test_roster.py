@@ -101,7 +101,7 @@ def test_a_removed_address_is_listed_no_more_and_says_so(at: str) -> None:
     assert site.agree("alpha", "beta") == "alpha"
     assert of(PublishRemoval, site.nodes["beta"].outputs)
     assert site.view("gamma").master is None
-    assert "gamma was removed from the site" in site.view("gamma").warnings[0]
+    assert "gamma was removed from the cluster" in site.view("gamma").warnings[0]
 
 
 def test_a_removed_host_never_leads_though_two_need_no_quorum() -> None:
@@ -148,20 +148,22 @@ def test_another_key_replaces_the_one_of_an_address() -> None:
 
 def test_what_the_master_refuses() -> None:
     site = Linked(*THREE)
-    assert "is taken by gamma, which runs" in site.add("beta", "gamma", host="elsewhere")
-    assert "gamma has the ports" in site.add("beta", "x", host="gamma", port=65001 + PORT_SPAN)
+    assert "is already in use by the running host gamma" in site.add(
+        "beta", "gamma", host="elsewhere"
+    )
+    assert "gamma already uses ports" in site.add("beta", "x", host="gamma", port=65001 + PORT_SPAN)
     only_new = Request("add_address", ("gamma",), argument=ONLY_NEW, entry=entry("gamma"))
-    assert "the name gamma is taken" in site.ask("beta", only_new)
-    assert "does not belong to the site" in site.remove("beta", "nobody")
+    assert "the name gamma is already in use" in site.ask("beta", only_new)
+    assert "is not a host of this cluster" in site.remove("beta", "nobody")
     run_web(site, "gamma")
-    assert "shop:web may run on gamma" in site.remove("beta", "gamma")
+    assert "shop:web may still be running on gamma" in site.remove("beta", "gamma")
     assert not any(of(RosterChanged, node.outputs) for node in site.nodes.values())
-    assert "the last address" in Linked("alpha").remove("alpha", "alpha")
+    assert "the last host" in Linked("alpha").remove("alpha", "alpha")
 
 
 def test_only_directors_change_the_roster_and_none_of_them_is_removed() -> None:
     site = Linked(*THREE, directors=("alpha", "beta"))
-    assert "gives no orders" in site.add("gamma", "delta")
+    assert "cannot send commands" in site.add("gamma", "delta")
     assert "beta is a director" in site.remove("alpha", "beta")
     site.nodes["gamma"].is_up = False
     forged = [replace(entry(name, n), stamp=2**60) for n, name in enumerate((*THREE, "mallory"))]
@@ -174,7 +176,9 @@ def test_nothing_changes_while_an_agent_of_the_version_before_runs() -> None:
     site = Linked(*THREE)
     site.nodes["gamma"].is_old = True
     site.seconds(1)
-    assert "of gamma knows only address_list: upgrade it" in site.add("alpha", "delta")
+    assert "on gamma cannot add or remove hosts at runtime: upgrade it" in site.add(
+        "alpha", "delta"
+    )
     site.agree(*THREE)
 
 
@@ -182,7 +186,7 @@ def test_a_lost_host_is_removed() -> None:
     site = Linked(*THREE)
     run_web(site, "gamma")
     site.nodes["gamma"].is_up = False
-    assert "may run on gamma" in site.remove("alpha", "gamma")
+    assert "may still be running on gamma" in site.remove("alpha", "gamma")
     site.seconds(30)
     assert site.remove("beta", "gamma") == ""
     site.agree("alpha", "beta")
@@ -245,7 +249,7 @@ def test_the_master_limits_arguments_once_the_site_has_several_machines() -> Non
     site = Linked("alpha")
     site.turn("alpha", ExtraArgsChanged(ExtraArgs.LOCAL))
     wanted = Request("start_process", ("shop:web",), argument="--more")
-    assert "takes extra arguments only on the host" in site.ask("alpha", wanted)
+    assert "accepts extra arguments only on the host" in site.ask("alpha", wanted)
 
 
 def test_registers_merge_to_the_same_in_any_order() -> None:

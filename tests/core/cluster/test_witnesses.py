@@ -135,7 +135,7 @@ def test_a_witness_that_only_a_peer_reaches_counts_for_a_time(goes_on: bool) -> 
     beta.beat = replace(beta.beat, away=(Away("gamma", "stopped"),))
     it.seconds(30)
     assert lost(it) == []
-    assert any("and its supervisord lives" in each for each in it.core.view().warnings)
+    assert any("but its supervisord is alive" in each for each in it.core.view().warnings)
     beta.beat = replace(beta.beat, away=beta.beat.away if goes_on else ())
     it.seconds(int(ONE_AGAINST_TWO_S) if goes_on else 1)
     assert lost(it) == ["gamma"]

@@ -122,7 +122,7 @@ def test_a_peer_that_does_not_answer_is_named() -> None:
     site.it.seconds(TIMEOUT_S + 1)
     (response,) = site.responses()
     assert response.fault == "FAILED"
-    assert "beta did not answer" in response.text
+    assert "beta did not respond" in response.text
 
 
 def test_nothing_to_stop() -> None:
@@ -171,7 +171,7 @@ def test_nobody_waits_for_ever() -> None:
     site.it.seconds(round(LIMIT_S) + 1)
     (response,) = site.responses()
     assert response.fault == "FAILED"
-    assert "no end within" in response.text
+    assert "timed out after" in response.text
 
 
 def test_a_process_that_is_removed_meanwhile_has_stopped() -> None:
@@ -195,7 +195,7 @@ def test_a_stop_whose_wish_the_master_does_not_keep_says_so() -> None:
     response = it.response(50)
     assert response is not None
     assert response.fault == "FAILED"
-    assert "it is stopped, but the master did not say" in response.text
+    assert "the process was stopped, but the master did not confirm" in response.text
 
 
 def test_a_stop_is_over_when_a_list_shows_the_next_run() -> None:

@@ -115,7 +115,7 @@ def test_when_nobody_goes_on_with_it_who_waits_is_told() -> None:
     it.seconds(round(UNLED_S) + 6)
     (response,) = of(CompleteRequest, it.outputs)
     assert response.fault == "FAILED"
-    assert "beta, who carried it out, leads no more" in response.text
+    assert ("beta stopped being the master while executing the command") in response.text
 
 
 def test_nobody_waits_for_ever() -> None:
@@ -125,7 +125,7 @@ def test_nobody_waits_for_ever() -> None:
     it.turn(it.peers["beta"].got(PlanStatus(plan_id, "start", "shop")))
     it.seconds(round(LIMIT_S) + 1)
     (response,) = of(CompleteRequest, it.outputs)
-    assert "no end within" in response.text
+    assert "has not finished after" in response.text
 
 
 def test_without_a_master_the_answer_says_so() -> None:
@@ -216,6 +216,6 @@ def test_an_address_that_is_gone_cannot_be_asked() -> None:
     it.forget()
     it.turn(RemoteQuery(7, "tail", "gamma", "shop:web", "stdout 100"))
     (response,) = of(CompleteRequest, it.outputs)
-    assert response.text == "gamma is SILENT: nobody can be asked"
+    assert response.text == "gamma is SILENT and cannot be queried"
     assert of(SendCall, it.outputs) == []
     assert it.core.view().local == LOCAL

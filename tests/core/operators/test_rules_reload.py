@@ -101,8 +101,8 @@ def test_a_file_with_a_mistake_keeps_all_from_it() -> None:
     assert told is not None
     assert told.fault == "FAILED"
     assert told.text == (
-        "nothing is changed: gamma: refused: rules.xml, line 4; alpha: its file is right; "
-        "beta: its file is right"
+        "the rules were not reloaded: gamma: refused: rules.xml, line 4; alpha: rules file is "
+        "valid; beta: rules file is valid"
     )
     assert of(RunLocal, it.outputs) == []
 
@@ -112,13 +112,13 @@ def test_a_file_with_a_mistake_keeps_all_from_it() -> None:
     [
         (
             (NEW, OLD, OLD),
-            "beta, gamma have another rules file than alpha "
-            "(alpha: new, beta: 0ld as before, gamma: 0ld as before)",
+            "beta, gamma have a different rules file from alpha (checksums: alpha: new, beta: 0ld "
+            "(unchanged), gamma: 0ld (unchanged))",
         ),
         (
             (OLD, OLD, ""),
-            "gamma has another rules file than alpha "
-            "(alpha: 0ld as before, beta: 0ld as before, gamma: no rules_file is set)",
+            "gamma has a different rules file from alpha (checksums: alpha: 0ld (unchanged), "
+            "beta: 0ld (unchanged), gamma: no rules_file is set)",
         ),
     ],
 )
@@ -128,8 +128,10 @@ def test_who_has_another_file_is_named_and_nothing_is_changed(
     it = site("beta", "gamma")
     it.turn(RELOAD)
     reads(it, *digests)
-    cure = "make them the same, then try again"
-    assert response(it) == CompleteRequest(7, "FAILED", f"nothing is changed: {said}: {cure}")
+    cure = "make the files the same, then try again"
+    assert response(it) == CompleteRequest(
+        7, "FAILED", f"the rules were not reloaded: {said}: {cure}"
+    )
     assert of(RunLocal, it.outputs) == []
 
 
@@ -141,7 +143,7 @@ def test_who_does_not_answer_is_named_and_nothing_is_changed() -> None:
     it.seconds(READ_S)
     told = response(it)
     assert told is not None
-    assert f"nothing is changed: gamma: it did not answer within {READ_S} s; " in told.text
+    assert (f"the rules were not reloaded: gamma: no response within {READ_S} s; ") in told.text
     it.turn(CallResultReceived("gamma", CallResult(late.call_id, result=NEW)))
     assert of(RunLocal, it.outputs) == []
 
@@ -153,7 +155,9 @@ def test_who_is_of_the_version_before_is_named_and_nobody_is_asked() -> None:
     it.turn(RELOAD)
     told = response(it)
     assert told is not None
-    assert told.text.startswith("nothing is changed: beta has a Supvisors 1 that cannot read")
+    assert told.text.startswith(
+        "the rules were not reloaded: beta runs a Supvisors version (1) that cannot validate"
+    )
     assert of(SendCall, it.outputs) == []
 
 
@@ -169,7 +173,7 @@ def test_who_is_silent_keeps_nobody_from_it_and_is_named() -> None:
     told = response(it)
     assert told is not None
     assert told.fault == ""
-    assert told.result.splitlines()[2].startswith("gamma: it is SILENT and was not asked")
+    assert told.result.splitlines()[2].startswith("gamma: skipped because it is SILENT")
 
 
 def test_who_does_not_say_that_they_are_in_force_is_named() -> None:
@@ -182,7 +186,7 @@ def test_who_does_not_say_that_they_are_in_force_is_named() -> None:
     told = response(it)
     assert told is not None
     assert told.fault == "FAILED"
-    assert "beta: applied (new); gamma: it does not say yet" in told.text
+    assert "beta: applied (new); gamma: has not yet confirmed" in told.text
 
 
 def test_who_leads_no_more_changes_nothing() -> None:
@@ -199,7 +203,7 @@ def test_who_leads_no_more_changes_nothing() -> None:
     for ask in asks:
         it.turn(CallResultReceived(ask.address, CallResult(ask.call.call_id, result=NEW)))
     assert response(it) == CompleteRequest(
-        7, "FAILED", "nothing is changed: alpha leads no more: try again"
+        7, "FAILED", "the rules were not reloaded: alpha is no longer the master: try again"
     )
     assert of(RunLocal, it.outputs) == []
 
@@ -211,7 +215,7 @@ def test_one_reload_at_a_time() -> None:
     told = response(it)
     assert told is not None
     assert told.request == 8
-    assert "for somebody else" in told.text
+    assert "another rules reload is in progress" in told.text
 
 
 def test_a_host_alone_reloads_for_itself() -> None:
@@ -265,7 +269,7 @@ def test_an_operator_learns_that_the_master_is_lost() -> None:
     it.seconds(PATIENCE_S)
     told = response(it)
     assert told is not None
-    assert told.text.startswith(f"beta, which led it, did not answer within {PATIENCE_S} s")
+    assert told.text.startswith(f"the master beta did not respond within {PATIENCE_S} s")
 
 
 def test_a_master_of_the_version_before_is_not_asked() -> None:
@@ -275,7 +279,8 @@ def test_a_master_of_the_version_before_is_not_asked() -> None:
     it.turn(RELOAD)
     told = response(it)
     assert told is not None
-    assert told.text.endswith("upgrade it first, and it leads")
+    assert "the master beta runs a Supvisors version" in told.text
+    assert told.text.endswith("upgrade it first")
     assert of(SendCall, it.outputs) == []
 
 
@@ -316,4 +321,4 @@ def test_the_master_leads_a_reload_for_a_peer() -> None:
     reads(it, NEW, OLD)
     (reply,) = of(SendCallResult, it.outputs)
     assert reply.answer.call_id == "c"
-    assert "alpha has another rules file than beta" in reply.answer.text
+    assert "alpha has a different rules file from beta" in reply.answer.text

@@ -127,8 +127,8 @@ def test_a_copy_stays_on_a_drained_host_and_a_host_that_was_drained_gets_one() -
     assert it.obey() == []
     response = it.response(request)
     assert response is not None
-    stays = "e:e stays on gamma: each address has its own copy"
-    assert response.text == f"gamma is drained, and not empty; {stays}"
+    stays = "e:e stays on gamma: each host runs its own copy"
+    assert response.text == (f"gamma is drained, but some processes still run there; {stays}")
     it.lose("gamma")
     come_back(it, "gamma")
     it.seconds(5)
@@ -183,8 +183,8 @@ def test_a_copy_for_which_there_is_no_room_lacks_with_the_reason() -> None:
     assert it.obey() == []
     assert failures(it) == (False, True)
     assert warnings(it) == [
-        "e:e does not run on beta, and its rule wants a copy there: beta is loaded with 60 %, "
-        "and 60 % more is asked; 'supvisors start e:e --here' there starts it"
+        "e:e is not running on beta, although its rule requires a copy there: beta is loaded with "
+        "60 %, and 60 % more is asked; to start it, run 'supvisors start e:e --here' on that host"
     ]
 
 
@@ -272,7 +272,7 @@ def test_an_operators_start_starts_what_lacks(verb: str) -> None:
     last = it.ask_master("start_application", "e")
     refused = it.response(last)
     assert refused is not None
-    assert refused.text == "e runs already"
+    assert refused.text == "e is already running"
 
 
 def test_what_is_stopped_copy_by_copy_stays_so_and_starts_again_on_request() -> None:

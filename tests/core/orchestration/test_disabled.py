@@ -45,7 +45,10 @@ def test_what_runs_is_left_and_named(verb: RequestVerb, name: str, orders: list[
     assert it.obey() == orders
     fault, text = told(it, request)
     assert fault == "ABNORMAL_TERMINATION"
-    assert "shop:db runs on at alpha: it is disabled, 'supvisors enable shop:db' first" in text
+    assert (
+        "shop:db was left running on alpha because it is disabled and could not be started again: "
+        "run 'supvisors enable shop:db' first" in text
+    )
     assert it.where("shop:db") == (LOCAL,)
 
 
@@ -56,7 +59,10 @@ def test_a_restart_of_several_leaves_and_names_it_too(verb: RequestVerb) -> None
     assert it.obey() == ["stop shop:web at alpha", "start shop:web at alpha"]
     fault, text = told(it, request)
     assert fault == "ABNORMAL_TERMINATION"
-    assert text.startswith("not all of it is restarted; shop:db runs on at alpha: it is disabled")
+    assert text.startswith(
+        "some processes were not restarted; shop:db was left running on alpha because it is "
+        "disabled"
+    )
 
 
 def test_a_drain_leaves_a_disabled_copy_of_each_address() -> None:
@@ -65,7 +71,7 @@ def test_a_drain_leaves_a_disabled_copy_of_each_address() -> None:
     it.wish("disabled", "shop:each")
     request = it.ask_master("drain", LOCAL)
     assert it.obey() == []
-    assert "shop:each runs on at alpha" in told(it, request)[1]
+    assert "shop:each was left running on alpha" in told(it, request)[1]
 
 
 def test_a_failure_beside_it_restarts_the_others_alone() -> None:
@@ -104,7 +110,7 @@ def test_what_follows_a_required_one_is_not_started(
     assert it.obey() == orders
     fault, text = told(it, request)
     assert fault == "ABNORMAL_TERMINATION"
-    assert "shop:db is disabled: 'supvisors enable shop:db' first" in text
+    assert ("shop:db is disabled: run 'supvisors enable shop:db' first") in text
 
 
 def test_an_earlier_run_of_a_disabled_loader_does_not_count_for_a_new_start() -> None:
@@ -136,8 +142,8 @@ def test_an_automatic_start_stops_there_too_until_it_is_enabled() -> None:
     assert it.supvisors == "OPERATION"
     found = [each for each in it.core.view().warnings if each.startswith("shop:web")]
     assert found == [
-        "shop:web is STOPPED: it waits for shop:db, which is disabled; "
-        "'supvisors enable shop:db', then 'supvisors start shop' ends that"
+        "shop:web is STOPPED: it waits for shop:db, which is disabled; run 'supvisors enable "
+        "shop:db', then 'supvisors start shop'"
     ]
     why = it.core.why("shop:web")
     assert why is not None
@@ -195,7 +201,7 @@ def test_a_restart_that_could_not_start_all_again_stops_nothing() -> None:
     assert it.obey() == []
     assert told(it, request) == (
         "FAILED",
-        "shop:db is disabled: 'supvisors enable shop:db' first; nothing of shop was stopped",
+        "shop:db is disabled: run 'supvisors enable shop:db' first; nothing of shop was stopped",
     )
     assert it.where("shop:web") == (LOCAL,)
 

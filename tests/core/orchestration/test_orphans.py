@@ -56,7 +56,9 @@ def test_it_is_shown_as_it_is_on_a_host_that_counts_for_nothing() -> None:
     assert (it.status("shop:web").state, it.where("shop:web")) == (S.RUNNING, ("beta",))
     assert dict(it.why("shop:web").places)["beta"] == "is SILENT"
     (warning,) = [w for w in it.core.view().warnings if "beta" in w]
-    assert warning.startswith("the supervisord of beta died alone: shop:web run on without it")
+    assert warning.startswith(
+        "the supervisord on beta died without stopping its programs (still running: shop:web)"
+    )
 
 
 def test_it_is_ended_there_and_then_started_elsewhere() -> None:
@@ -147,7 +149,7 @@ def test_an_agent_that_dies_too_leaves_a_lost_host() -> None:
     it.mute.clear()
     assert it.pending() == ["stop shop:web at beta", "start shop:web at gamma"]
     warnings = it.core.view().warnings
-    assert [w[:44] for w in warnings] == ["the supervisord of beta died, and no agent t"]
+    assert [w[:44] for w in warnings] == ["the supervisord on beta died and its agent i"]
 
 
 def test_supervisord_and_agent_that_die_together_are_said_to_have() -> None:
@@ -160,7 +162,7 @@ def test_supervisord_and_agent_that_die_together_are_said_to_have() -> None:
     it.turn(WitnessReport("beta", "gone"))
     it.seconds(1)
     assert it.obey() == ["start shop:web at gamma"]
-    assert [w for w in it.core.view().warnings if "no agent tells what it left running" in w]
+    assert [w for w in it.core.view().warnings if "died and its agent is unreachable" in w]
     peer.boot, peer.beats = "2", True
     it.seconds(1)
     assert not [w for w in it.core.view().warnings if "died" in w]

@@ -88,4 +88,4 @@ def test_when_none_fits_each_address_says_why() -> None:
     found = [Candidate(SILENT), Candidate(AT["beta"], drained=True)]
     placement = choose(ProcessRule(), "web", found, StartingStrategy.CONFIG)
     assert placement.address is None
-    assert placement.text == "no address fits: alpha is SILENT; beta is drained"
+    assert placement.text == "no host can run it: alpha is SILENT; beta is drained"

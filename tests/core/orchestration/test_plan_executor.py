@@ -109,7 +109,7 @@ def test_a_start_of_which_nothing_is_heard_is_declared_fatal_with_the_reason() -
     it.obey()
     it.seconds(60)
     assert it.status("shop:db").state is S.FATAL
-    assert "did not answer" in it.why("shop:db").decided
+    assert "did not respond" in it.why("shop:db").decided
     it.tell("shop:db", LOCAL, S.STARTING)
     assert (it.status("shop:db").state, it.why("shop:db").decided) == (S.STARTING, "")
 

@@ -92,11 +92,11 @@ def test_a_strategy_of_the_request_goes_before_the_rules(it: Managed) -> None:
 
 
 REFUSALS: list[tuple[RequestVerb, str, str, str]] = [
-    ("start_application", "shop", "ALREADY_STARTED", "runs already"),
-    ("start_process", "shop:web", "ALREADY_STARTED", "runs already"),
-    ("start_process", "shop:gone", "BAD_NAME", "no process is named"),
-    ("rolling_restart", "shop:tool", "NOT_RUNNING", "none of shop:tool runs"),
-    ("conciliate", "", "FAILED", "there is nothing to do"),
+    ("start_application", "shop", "ALREADY_STARTED", "is already running"),
+    ("start_process", "shop:web", "ALREADY_STARTED", "is already running"),
+    ("start_process", "shop:gone", "BAD_NAME", "does not know a process named"),
+    ("rolling_restart", "shop:tool", "NOT_RUNNING", "none of shop:tool is running"),
+    ("conciliate", "", "FAILED", "there is no conflict to resolve"),
 ]
 
 
@@ -237,7 +237,7 @@ def test_a_stop_that_is_lost_is_not_waited_for_as_long_as_a_stop_may_take() -> N
         it.seconds(1)
     it.drop_orders()
     it.live(1)
-    assert "did not answer" in answered(it, request).text
+    assert "did not respond" in answered(it, request).text
 
 
 def test_a_restart_orders_a_stop_that_is_lost_once_more() -> None:
@@ -318,7 +318,7 @@ def loaded() -> Managed:
 def test_a_start_of_what_runs_does_not_load_again() -> None:
     it = loaded()
     response = answered(it, it.ask_master("start_application", "shop"))
-    assert (response.fault, response.text) == ("ALREADY_STARTED", "shop runs already")
+    assert (response.fault, response.text) == ("ALREADY_STARTED", "shop is already running")
     assert it.pending() == []
 
 
@@ -349,7 +349,7 @@ def test_what_is_down_is_held_down_by_a_stop() -> None:
     assert response.fault == ""
     assert [i.wanted for i in it.core.view().intents] == ["stopped", "stopped"]
     again = answered(it, it.ask_master("stop_application", "shop"))
-    assert (again.fault, "stays so already" in again.text) == ("NOT_RUNNING", True)
+    assert (again.fault, "is already stopped" in again.text) == ("NOT_RUNNING", True)
 
 
 def test_what_was_lost_is_held_down_by_a_stop_and_not_repaired() -> None:
@@ -441,7 +441,7 @@ def test_a_drain_does_not_overlook_a_start_that_is_on_its_way() -> None:
     assert it.pending() == ["start shop:web at alpha"]
     response = it.response(it.ask_master("drain", "alpha"))
     assert response is not None
-    assert response.text.startswith("a conflicting request is under way")
+    assert response.text.startswith("a conflicting request is in progress")
 
 
 @pytest.mark.parametrize(

@@ -113,7 +113,7 @@ class HubClient(Client):
 
 
 async def _never(message: Msg) -> None:
-    raise AssertionError(f"{message.subject} has gone past its taker")
+    raise AssertionError(f"a message on {message.subject} bypassed its handler")
 
 
 class _Splitter(Parser):

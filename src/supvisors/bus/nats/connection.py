@@ -50,7 +50,7 @@ PENDING_BYTES_MAX: Final = 48 * 1024 * 1024
 #: What a server takes unless it is told otherwise.
 USUAL_BYTES_MAX: Final = 1024 * 1024
 
-_CLOSED: Final = "the agent ends"
+_CLOSED: Final = "the agent is exiting"
 
 
 @dataclass(frozen=True, slots=True)
@@ -170,15 +170,18 @@ class HubConnection:
         """Since when and why this agent is not on the hub; '' while it is."""
         if self.server:
             return ""
-        since = f"since {self._loop.time() - self._down_s:.0f} s"
+        since = f"for {self._loop.time() - self._down_s:.0f} s"
         if self._rival:
             return (
-                f"an older agent at {self._rival} uses the name {self._identity.name}, so the one "
-                f"at {socket.gethostname()} is refused {since}: give one of them another identifier"
+                f"an agent on {self._rival} already uses the name {self._identity.name}, so the "
+                f"agent on {socket.gethostname()} has been disconnected from NATS {since}: give "
+                "one of them a different identifier"
             )
         whys = dict.fromkeys(self._failures.values())
         servers = ",".join(self._options.servers)
-        return f"no server of {servers} answers {since} ({'; '.join(whys) or 'connecting'})"
+        return (
+            f"no NATS server ({servers}) has responded {since} ({'; '.join(whys) or 'connecting'})"
+        )
 
     def publish(self, subject: str, data: bytes, headers: dict[str, str] | None = None) -> bool:
         """Send a message, or lose it without a server; return False when that is too slow."""
@@ -291,7 +294,9 @@ class HubConnection:
         is_new = self._failures.get(url) != why
         self._failures[url] = why
         if is_new and not self._is_closed:
-            self._log.write("warn", "no connection to a server", [("server", url), ("why", why)])
+            self._log.write(
+                "warn", "no connection to a NATS server", [("server", url), ("why", why)]
+            )
         self._go_down(why)
 
     def _go_down(self, why: str) -> None:
@@ -310,7 +315,7 @@ class HubConnection:
             return
         self.server, self._has_spoken = self._servers[0], True
         self._failures.clear()
-        self._log.write("info", "connected to a server", [("server", self.server)])
+        self._log.write("info", "connected to a NATS server", [("server", self.server)])
         self._changed(HubLink(True, self.server))
 
     def _take(self, take: Take, message: HubMessage) -> None:
@@ -327,9 +332,11 @@ class HubConnection:
         elif isinstance(error, errors.Error):
             self.troubles.take(error)
             if isinstance(error, errors.SlowConsumerError):
-                self._dropped("more than this agent takes at a time")
+                self._dropped("they arrived faster than this agent could process them")
         else:
-            self._loop.call_exception_handler({"message": "on the hub", "exception": error})
+            self._loop.call_exception_handler(
+                {"message": "error in the NATS client", "exception": error}
+            )
 
     async def _lost(self, client: HubClient) -> None:
         if client is self._client:
@@ -345,7 +352,7 @@ class HubConnection:
         if not client.is_connected:
             self.turn_away(why_no_connection(client.last_error or errors.UnexpectedEOF()))
         elif self._quiet_looks > 2 * QUIET_LOOKS:
-            self.turn_away(self.troubles.denied or "the server is silent")
+            self.turn_away(self.troubles.denied or "the server stopped responding")
         elif self._quiet_looks == QUIET_LOOKS or now >= self._claimed_s + self._claim_period_s:
             self._claim()
         if self._rival and now > self._rival_s + RIVAL_GONE_S:
@@ -372,7 +379,7 @@ class HubConnection:
         try:
             claim = msgspec.json.decode(message.data, type=_Claim)
         except (msgspec.MsgspecError, UnicodeError, RecursionError):
-            self._dropped("not a claim of a name")
+            self._dropped("invalid announcement of a host name")
             return
         name, host = self._identity.name, " ".join(claim.host.split())[:100] or "another host"
         if claim.boot == self._identity.boot:
@@ -380,14 +387,17 @@ class HubConnection:
             self._come_up()
         elif (claim.age_ms, claim.boot) > (self._age_ms, self._identity.boot):
             is_new, self._rival, self._rival_s = not self._rival, host, self._loop.time()
-            self._go_down("an older agent uses this name")
+            self._go_down("another agent already uses this host's name")
             if is_new:
-                self._log.write("warn", "the name is taken", [("why", self.outage)])
+                self._log.write(
+                    "warn", "this host's name is already in use", [("why", self.outage)]
+                )
         else:
             self.troubles.say(
                 "rival",
-                f"a later agent at {host} uses the name {name} too, and is refused; the one at "
-                f"{socket.gethostname()} goes on: give one of them another identifier",
+                f"an agent on {host} also tried to use the name {name} and was rejected; the "
+                f"agent on {socket.gethostname()} keeps running: give one of them a different "
+                "identifier",
             )
             if not self._owes_claim:  # a flood of claims is answered now and then
                 self._owes_claim = True

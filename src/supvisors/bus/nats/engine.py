@@ -23,10 +23,13 @@ from supvisors.core.outputs import LeaseOutput
 from supvisors.system.log import Log
 
 _ANONYMOUS: Final = (
-    "this host shows the servers no credential, so they cannot check who speaks: set "
-    "cluster_credentials, and give them the output of 'supvisors keys nats'"
+    "this host connects to NATS without a credential, so the servers cannot authenticate it: set "
+    "cluster_credentials, and add the output of 'supvisors keys nats' to the servers' "
+    "configuration"
 )
-_UNENCRYPTED: Final = "the connection to the servers is not encrypted; tls:// in cluster does that"
+_UNENCRYPTED: Final = (
+    "the connection to the NATS servers is not encrypted: use tls:// URLs in the 'cluster' option"
+)
 
 
 class NatsEngine:
@@ -87,7 +90,10 @@ class NatsEngine:
     def warnings(self) -> list[str]:
         """Return why this host is not on the hub, if it is not."""
         outage = self._connection.outage
-        alone = [f"{outage}; this host goes on alone, and others are shown as last heard"]
+        alone = [
+            f"{outage}; this host keeps running on its own, and shows the last known state of the "
+            "other hosts"
+        ]
         is_anonymous = self._options.credentials is None and self._options.cert is None
         return alone * bool(outage) + [_ANONYMOUS] * is_anonymous
 

@@ -57,8 +57,8 @@ _NO_MESSAGE: Final = 10037
 _NO_STREAM: Final = 10059
 _OTHER_REVISION: Final = (10071, 10164)
 _NO_JETSTREAM: Final = (
-    "JetStream is off or has no leader: give each server 'jetstream { store_dir: DIR }', "
-    "and let most of them run"
+    "JetStream is disabled or has no leader: add 'jetstream { store_dir: DIR }' to each NATS "
+    "server's configuration, and keep a majority of the servers running"
 )
 
 
@@ -127,7 +127,9 @@ async def _ask(
     except errors.NoRespondersError as error:
         raise StoreError(_NO_JETSTREAM) from error
     except errors.TimeoutError as error:
-        raise StoreError("JetStream does not answer: most of its servers must run") from error
+        raise StoreError(
+            "JetStream does not respond: a majority of the NATS servers must be running"
+        ) from error
     except (errors.Error, OSError, msgspec.MsgspecError, UnicodeError, RecursionError) as error:
         raise StoreError(str(error).removeprefix("nats: ")) from error
     if answer.error is not None:
@@ -234,11 +236,14 @@ class LeaseStore:
         """Make the streams that are missing, say what is wrong; return whether both are there."""
         troubles = self._connection.troubles
         if (version := self._connection.version) < VERSION_MIN:
-            line = f"the server is NATS {version[0]}.{version[1]}, which gives one lease to several"
+            line = (
+                f"the server runs NATS {version[0]}.{version[1]}, which can grant the master "
+                "lease to several hosts at once"
+            )
             troubles.say("version", f"{line}, so there is no master: upgrade it to 2.11 or newer")
             return True
         troubles.end("version")
-        bucket = await self._find("the lease", self._bucket_config())
+        bucket = await self._find("the master lease", self._bucket_config())
         if bucket is None:
             return False
         self._is_sound = bucket.config.storage == "file"
@@ -254,18 +259,27 @@ class LeaseStore:
         self._stale_s = {name: self._stale_s.get(name, now) for name in stale}
         if gone := [name for name, since_s in self._stale_s.items() if now >= since_s + STALE_S]:
             name = " ".join(min(gone).split())[:100]
-            line = f"the server {name} has no current copy of the lease"
-            cure = "start it, or mend its network"
-            self._connection.troubles.say("gone", f"{line}, and no second one may fail: {cure}")
+            line = f"the NATS server {name} has no current copy of the master lease"
+            cure = "start that server, or fix its network"
+            self._connection.troubles.say(
+                "gone", f"{line}, so the cluster may not survive another server failure: {cure}"
+            )
         else:
             self._connection.troubles.end("gone")
 
     def _judge_events(self, events: _Config) -> None:
         troubles, name = self._connection.troubles, self._subjects.event_stream
         if events.storage != "file":
-            troubles.say("events", f"the stream {name} is in memory: delete it")
+            troubles.say(
+                "events",
+                f"the NATS stream {name} is stored in memory and would not survive a server "
+                "restart: delete it, and Supvisors recreates it on disk",
+            )
         elif events.num_replicas < REPLICAS:
-            troubles.say("events", _too_few(f"the stream {name}", name, events, "its writes"))
+            troubles.say(
+                "events",
+                _too_few(f"the NATS stream {name}", name, events, "stops the storing of events"),
+            )
         else:
             troubles.end("events")
 
@@ -274,13 +288,14 @@ class LeaseStore:
         secret = re.compile(rf"{re.escape(plain)}\.[0-9a-f]{{1,64}}")
         key = next(filter(secret.fullmatch, bucket.subjects), plain)
         if self._key not in ("", key):
-            line = "the bucket of the lease was deleted or made anew"
-            troubles.say("anew", f"{line}: the master steps down, and the next has a higher token")
+            line = "the NATS bucket of the master lease was deleted or recreated"
+            troubles.say("anew", f"{line}: the master steps down, and a new master is elected")
         if key == plain and self._is_sound:
             line = (
-                f"the bucket {self._subjects.bucket} takes any key, so members can spoil the lease"
+                f"the NATS bucket {self._subjects.bucket} accepts any key, so members could "
+                "corrupt the master lease"
             )
-            troubles.say("open", f"{line}: delete it, and it is made anew")
+            troubles.say("open", f"{line}: delete the bucket, and Supvisors recreates it correctly")
         else:
             troubles.end("open")
         self._key = key
@@ -289,11 +304,21 @@ class LeaseStore:
         troubles, name = self._connection.troubles, self._subjects.bucket
         if not self._is_sound:
             line = (
-                f"the bucket {name} is in memory, where a restart of the servers forgets the lease"
+                f"the NATS bucket {name} is stored in memory, where a server restart would erase "
+                "the master lease"
             )
-            troubles.say("bucket", f"{line}, so there is no master: delete it, and it is made anew")
+            troubles.say(
+                "bucket",
+                f"{line}, so there is no master: delete the bucket, and Supvisors recreates it on "
+                "disk",
+            )
         elif bucket.num_replicas < REPLICAS:
-            troubles.say("bucket", _too_few("the lease", f"KV_{name}", bucket, "all mastership"))
+            troubles.say(
+                "bucket",
+                _too_few(
+                    "the master lease", f"KV_{name}", bucket, "leaves the cluster without a master"
+                ),
+            )
         else:
             troubles.end("bucket")
 
@@ -310,7 +335,7 @@ class LeaseStore:
         except StoreError as error:
             since_s = self._failing_s.setdefault(what, time.monotonic())
             if time.monotonic() >= since_s + PATIENCE_S:
-                connection.troubles.say(what, f"the servers do not keep {what} ({error})")
+                connection.troubles.say(what, f"the NATS servers cannot store {what} ({error})")
             return None
         self._failing_s.pop(what, None)
         connection.troubles.end(what)
@@ -334,8 +359,8 @@ class LeaseStore:
 def _too_few(what: str, stream: str, config: _Config, ended: str) -> str:
     """Return the line about a stream that lacks replicas, with its cure."""
     line = f"{what} has {config.num_replicas} of {REPLICAS} replicas"
-    cure = f"run three servers, then 'nats stream edit {stream} --replicas 3'"
-    return f"{line}, so the loss of one server ends {ended}: {cure}"
+    cure = f"run three NATS servers, then run 'nats stream edit {stream} --replicas 3'"
+    return f"{line}, so the loss of one server {ended}: {cure}"
 
 
 def _value_of(data: bytes) -> LeaseValue | None:

@@ -41,7 +41,7 @@ def public_nkey(seed: bytes) -> str:
     try:
         return str(nkeys.from_seed(seed).public_key.decode())
     except nkeys.NkeysError as error:
-        raise ValueError("it is no nkey seed") from error
+        raise ValueError("the value is not a valid NATS nkey seed") from error
 
 
 def is_nkey(text: str) -> bool:

@@ -22,16 +22,21 @@ from supvisors.system.log import Log
 _DENIED: Final = re.compile(r'permissions violation for (publish|subscription) to "(.*?)"', re.I)
 #: The name of that key is a secret of the directors.
 _LEASE_KEY: Final = re.compile(r"^(\$KV\.[^.]*\.).*")
-_USERS_CURE: Final = "give the servers the output of 'supvisors keys nats', and reload them"
+_USERS_CURE: Final = (
+    "add the output of 'supvisors keys nats' to the NATS servers' configuration, and reload them"
+)
 TROUBLES_MAX: Final = 8
 #: The errors that only their words tell apart.
 _BY_WORDS: Final = {
     "authorization|authentication": (
-        f"the credential of this host is wrong or revoked: {_USERS_CURE}"
+        f"this host's NATS credential is wrong or revoked: {_USERS_CURE}"
     ),
-    "info message": "what listens there is no NATS server: look at the port in cluster",
-    "route port": "that port is for other servers: look at the port in cluster",
-    "^nkeys: ": "cluster_credentials has no seed: remove it, and run 'supvisors keys nats --init'",
+    "info message": "the program on that port is not a NATS server: check the port in the "
+    "'cluster' option",
+    "route port": "that is the port for connections between NATS servers: use the client port in "
+    "the 'cluster' option",
+    "^nkeys: ": "the cluster_credentials file contains no nkey seed: delete it, and run "
+    "'supvisors keys nats --init'",
 }
 
 
@@ -40,25 +45,33 @@ def why_no_connection(error: Exception) -> str:
     words = " ".join(str(error).removeprefix("nats: ").split()).strip("' ")[:200]
     match error:
         case errors.SecureConnWantedError():
-            return "the server has no TLS: write nats:// in cluster, or give it a certificate"
+            return (
+                "the server does not offer TLS: use nats:// in the 'cluster' option, or give the "
+                "server a certificate"
+            )
         case ssl.SSLCertVerificationError():
             why = error.verify_message
             return (
-                f"the server wants TLS, and its certificate is not trusted ({why}): set cluster_ca"
+                f"the server requires TLS, and its certificate is not trusted ({why}): set "
+                "cluster_ca"
             )
         case ssl.SSLError():
             why = error.reason or words
-            return f"TLS fails ({why}): look at cluster_cert, cluster_key and cluster_ca"
+            return (
+                f"the TLS handshake failed ({why}): check cluster_cert, cluster_key and cluster_ca"
+            )
         case errors.UnexpectedEOF() | errors.ConnectionClosedError() | ConnectionResetError():
-            return "the server has ended the connection"
+            return "the server closed the connection"
         case TimeoutError():
-            return "no greeting of a NATS server came in time: look at host, port and firewall"
+            return (
+                "timed out waiting for the NATS server: check the host, the port and the firewall"
+            )
         case ConnectionRefusedError():
-            return "refused: start the server, or look at the port in cluster"
+            return "connection refused: start the server, or check the port in the 'cluster' option"
         case socket.gaierror():
             return (
                 f"the host name does not resolve ({error.strerror}): add it to DNS or /etc/hosts, "
-                "or correct cluster"
+                "or correct the 'cluster' option"
             )
         case OSError(filename=str(path)):
             return f"{path} cannot be read ({error.strerror})"
@@ -73,7 +86,7 @@ def _denial(error: Exception, verb: str) -> str:
         return ""
     words = "publish on" if verb == "publish" else "subscribe to"
     subject = _LEASE_KEY.sub(r"\1>", denied[2])[:200]
-    return f"the server does not let this host {words} {subject}: {_USERS_CURE}"
+    return f"the NATS server does not let this host {words} {subject}: {_USERS_CURE}"
 
 
 def why_deaf(error: Exception) -> str:
@@ -99,15 +112,19 @@ class HubTroubles:
         if line := _denial(error, "publish"):
             self.say(line, line)
         elif isinstance(error, errors.SlowConsumerError):
-            self.say("slow", "messages come faster than this agent takes them, and are dropped")
+            self.say(
+                "slow",
+                "NATS messages are being dropped because they arrive faster than this agent can "
+                "process them: check this host's CPU load",
+            )
 
     def say(self, kind: str, line: str) -> None:
         """Show a line in the place of the last one of its kind."""
         shown = len(self.lines()) - ("more" in self._said)
         if kind not in self._said and shown >= TROUBLES_MAX:
-            kind, line = "more", "there are more troubles with the hub: mend these first"
+            kind, line = "more", ("further NATS problems are not shown: fix the listed ones first")
         if kind not in self._said:
-            self._log.write("warn", "trouble with the hub", [("what", line)])
+            self._log.write("warn", "NATS problem", [("message", line)])
         self._said[kind] = line, time.monotonic() + RECENT_S
 
     def end(self, kind: str) -> None:

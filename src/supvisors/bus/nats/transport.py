@@ -95,7 +95,7 @@ class NatsTransport(NetworkTransport):
             self._director_s = now
         elif now > self._director_s + self._patience_s:
             self._patience_s = min(2 * self._patience_s, DEAF_MAX_S)
-            self.connection.turn_away("no director is heard through this server")
+            self.connection.turn_away("no director can be reached through this server")
         self._ticked_s = now
 
     def add(self, peer: str) -> None:
@@ -136,11 +136,13 @@ class NatsTransport(NetworkTransport):
     def _publish(self, subject: str, data: bytes, headers: dict[str, str] | None = None) -> None:
         most = self.connection.bytes_max
         if len(data) > most:
-            self._session.drop(self._session.address, "too long for the server")
-            line = f"a message of {len(data)} bytes is over the server's max_payload of {most}"
-            self.connection.troubles.say("payload", f"{line}: raise that, and restart the servers")
+            self._session.drop(self._session.address, "larger than the NATS server's max_payload")
+            line = f"a message of {len(data)} bytes exceeds the NATS server's max_payload of {most}"
+            self.connection.troubles.say(
+                "payload", f"{line}: raise max_payload, and restart the servers"
+            )
         elif not self.connection.publish(subject, data, headers):
-            self._session.drop(self._session.address, "the server is too slow")
+            self._session.drop(self._session.address, "the NATS server is too slow")
 
     # --- in --------------------------------------------------------------------------------
 
@@ -185,10 +187,10 @@ class NatsTransport(NetworkTransport):
 
     def _is_wanted(self, message: HubMessage, bytes_max: int, token: str) -> bool:
         if message.data.startswith(_OF_A_SERVER):
-            self._session.drop(UNKNOWN, "an answer of a server to somebody else")
+            self._session.drop(UNKNOWN, "a NATS server response meant for another client")
             return False
         if len(message.data) > bytes_max:
-            self._session.drop(self._names.get(token, UNKNOWN), "too long")
+            self._session.drop(self._names.get(token, UNKNOWN), "message too long")
             return False
         return not self._is_closed and self.connection.server != ""
 
@@ -198,7 +200,7 @@ class NatsTransport(NetworkTransport):
         held = self._partial.pop(peer, None)
         whole = bytearray() if begin == "0" or held is None else held
         if begin != str(len(whole)) or len(whole) + len(part) > ANSWER_BYTES_MAX:
-            self._session.drop(peer, "late answer")
+            self._session.drop(peer, "late response")
             return None
         whole += part
         if length == str(len(whole)):
@@ -207,5 +209,5 @@ class NatsTransport(NetworkTransport):
         if len(self._partial) > PARTIAL_MAX:
             oldest = next(iter(self._partial))
             del self._partial[oldest]
-            self._session.drop(oldest, "held too many")
+            self._session.drop(oldest, "too many messages were waiting for an earlier one")
         return None

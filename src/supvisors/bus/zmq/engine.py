@@ -30,15 +30,16 @@ from supvisors.keys import Keys, KeysError, KeyStore
 from supvisors.system.far_ends import knows_users
 from supvisors.system.log import Log
 
-_REFUSED: Final = "refused for their key"
+_REFUSED: Final = "rejected because of their key"
 _CUT: Final = "connections cut"
 _IN_THE_CLEAR: Final = (
-    "agents talk in the clear, and this system does not say whose a connection is: any user of "
-    "this host can give orders; run 'supvisors keys init' and exchange keys"
+    "agents communicate without encryption, and this operating system cannot identify the user of "
+    "a connection, so any local user can send commands: run 'supvisors keys init' and exchange "
+    "the keys"
 )
 _WITHOUT_KEYS: Final = (
-    "agents talk without keys, on this machine and with root and their own user alone; "
-    "to encrypt that, run 'supvisors keys init' and exchange keys"
+    "agents communicate without keys, which works only on this machine and only for root and the "
+    "agent's own user; to encrypt the connections, run 'supvisors keys init' and exchange the keys"
 )
 #: From a beat to the look at the keys: it has left by then, and until the next one those connect
 #: again whom other keys disconnect.
@@ -109,14 +110,17 @@ class ZmqEngine:
         """Say who may speak where no keys say it."""
         if self._own_users is not None:
             facts = [("users", ", ".join(map(str, sorted(_users()))))]
-            reason = "without keys agents talk to programs of these users alone"
+            reason = (
+                "no keys are configured, so the agent accepts connections only from these local "
+                "users"
+            )
             self._log.write("info", reason, facts)
         elif self._keys is None:
             self._log.write("warn", _IN_THE_CLEAR)
 
     def lease(self, operation: LeaseOutput) -> None:
         """Be asked never: directors that ZeroMQ links elect their master."""
-        raise AssertionError(f"{operation} without a hub")
+        raise AssertionError(f"{operation} requires NATS mode")
 
     def look(self) -> None:
         """Take note of connections that were refused or cut since, and of other keys."""
@@ -142,15 +146,17 @@ class ZmqEngine:
         try:
             keys = self._store.reload(self._keys)
         except KeysError as error:
-            self._log.write("warn", "the keys stay as they were", [("why", error)])
+            self._log.write(
+                "warn", "cannot reload the host keys, keeping the previous ones", [("why", error)]
+            )
             return
         if keys is None:
             return
         is_ours = keys.public != self._keys.public
         self._keys = keys
         gone = self._security.reload(keys)
-        facts = [("peers", len(keys.peers)), ("gone", len(gone)), ("own", keys.public)]
-        self._log.write("info", "other keys are in force", facts)
+        facts = [("peers", len(keys.peers)), ("removed", len(gone)), ("own_key", keys.public)]
+        self._log.write("info", "host keys reloaded", facts)
         if is_ours:
             self.bus.renew()
         elif gone:
@@ -202,19 +208,27 @@ class ZmqEngine:
         try:
             self.bus.add(peer)
         except NotLoopbackError:
-            self._fail(peer.name, "it is on another machine: give every agent keys, and restart it")
+            self._fail(
+                peer.name,
+                "it is on another machine, which requires keys: create keys on every host, and "
+                "restart the agents",
+            )
         except BusPortInUseError as error:
             if peer.name not in self._pending:
                 self._pending[peer.name] = peer
-                why = f"another process has port {error.port} (retrying automatically)"
+                why = f"another process is using port {error.port} (retrying automatically)"
                 self._fail(peer.name, f"{why}; 'ss -ltnp sport = :{error.port}' shows it")
         else:
             if self._pending.pop(peer.name, None) is not None:
                 del self._unlinked[peer.name]
 
     def _fail(self, name: str, why: str) -> None:
-        self._unlinked[name] = f"{name} was added to the site, and is not heard here: {why}"
-        self._log.write("warn", "no link to a new address", [("address", name), ("why", why)])
+        self._unlinked[name] = (
+            f"{name} was added to the cluster, but this host cannot connect to it: {why}"
+        )
+        self._log.write(
+            "warn", "cannot connect to a newly added host", [("address", name), ("why", why)]
+        )
 
     def _let_go(self, name: str) -> None:
         del self._farewells[name]
@@ -231,13 +245,13 @@ class ZmqEngine:
         """Return whose key is not known here, and what to do."""
         known = self._keys.peers if self._keys is not None else self._peers
         lacking = (
-            f"no key of {name} is known here, so it is not heard: run "
-            f"'supvisors keys show' there and 'supvisors keys add {name} KEY' here"
+            f"this host has no key for {name} and cannot connect to it: run 'supvisors keys show' "
+            f"there, then 'supvisors keys add {name} KEY' here"
             for name in self._peers
             if name not in known
         )
         unsaved = (
-            f"the key of {name} is not updated yet, and the agent keeps retrying: {error}"
+            f"the new key of {name} could not be saved yet, and the agent keeps retrying: {error}"
             for name, (_, error) in self._unsaved_keys.items()
         )
         return [*self.bus.bind_warnings(), *unsaved, *lacking, *self._unlinked.values()]
@@ -254,10 +268,12 @@ class ZmqEngine:
         """Return the connections that were refused or cut lately."""
         is_open = self._peers and self._keys is None and self._own_users is None
         return [_IN_THE_CLEAR] * bool(is_open) + [
-            f"{count} connections were {_REFUSED}: the log says which and the cure"
+            f"{count} connections were {_REFUSED}: 'supervisorctl tail supvisors' shows the keys "
+            "and how to fix this"
             if what == _REFUSED
-            else f"{count} connections of {whose} to the ports between agents were cut: "
-            "if that is an agent, give all agents keys or the same user"
+            else f"{count} connections from {whose} to the agent's internal ports were closed "
+            "because that user is not allowed: if they come from another agent, give all agents "
+            "keys or run them as the same user"
             for whose, what, count in self._recent
         ]
 

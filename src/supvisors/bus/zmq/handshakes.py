@@ -28,44 +28,45 @@ _LEFT: Final = (errno.EPIPE, errno.ECONNRESET)
 
 #: The cure for a refused key, for each kind of port.
 _ADD_PEER: Final = (
-    "if 'supvisors keys show' prints this key on one of your hosts: supvisors keys add ADDRESS "
-    "'{key}'; during a key rotation, follow 'supvisors keys rotate --help' instead"
+    "if 'supvisors keys show' prints this key on one of your hosts, run: supvisors keys add "
+    "ADDRESS '{key}'; during a key rotation, follow 'supvisors keys rotate --help' instead"
 )
-_ADD: Final = {"events": "if you know that client: supvisors keys client add NAME '{key}'"}
+_ADD: Final = {"events": "if you trust that client, run: supvisors keys client add NAME '{key}'"}
 
 
 class HandshakeFailure(Enum):
     """The reason for a failed handshake, and a cure with the values that it names."""
 
     NO_KEY = (
-        "no key is held for this address, so it cannot be talked to",
-        "on this host: supvisors keys add {peer} KEY, with what 'supvisors keys show' prints there",
+        "cannot connect to a host because its key is missing",
+        "on this host: supvisors keys add {peer} KEY, where KEY is the output of 'supvisors keys "
+        "show' on that host",
     )
     REFUSED = (
-        "a peer refuses our key",
+        "another host rejected this host's key",
         "on that host: supvisors keys add {local} '{own_key}'",
     )
     BROKEN_OFF = (
-        "a peer breaks off the handshake: the key held for it is not its own, or it has none",
-        "on that host: supvisors keys show, or without a key supvisors keys init; on this host: "
-        "supvisors keys add {peer} KEY --replace, with what that prints",
+        "another host aborted the handshake: the key stored for it is wrong, or it has no key",
+        "on that host: supvisors keys show (or supvisors keys init if it has no key); on this "
+        "host: supvisors keys add {peer} KEY --replace, where KEY is the printed key",
     )
     NO_ANSWER = (
-        "a peer does not finish the handshake: it hangs, or is far away",
-        "look at its agent: 'supervisorctl status supvisors' on that host",
+        "the handshake with another host timed out: its agent hangs, or the network is slow",
+        "run 'supervisorctl status supvisors' on that host to check its agent",
     )
     IN_THE_CLEAR = (
-        "a peer talks in the clear, and here only keys are let in",
-        "on that host: supvisors keys init, then supvisors keys add {local} '{own_key}', and "
-        "start its agent again",
+        "another host does not use encryption, but this host requires keys",
+        "on that host: supvisors keys init, then supvisors keys add {local} '{own_key}', then "
+        "restart its agent",
     )
     LEFT = (
-        "somebody broke off the handshake: an agent without keys does that",
+        "an incoming connection aborted the handshake; it may be an agent without keys",
         IN_THE_CLEAR[1],
     )
     OTHER_KEY_OF_OURS = (
-        "somebody called with another key for us than ours, or with none",
-        "on the host that calls: supvisors keys add {local} '{own_key}' --replace",
+        "an incoming connection used a wrong key for this host, or no key",
+        "on the connecting host: supvisors keys add {local} '{own_key}' --replace",
     )
 
 
@@ -117,7 +118,7 @@ class HandshakeLog:
         """Tell a trouble with one peer, '' when it is not known who it is."""
         reason, cure = failure.value
         facts = [("address", peer)] if peer else []
-        self._write(failure.name, peer, reason, [*facts, ("cure", cure.format(**values))])
+        self._write(failure.name, peer, reason, [*facts, ("fix", cure.format(**values))])
 
     def refuse(self, domain: str, key: str, ip: str, whose: str) -> None:
         """Tell that a key was refused.
@@ -127,15 +128,18 @@ class HandshakeLog:
             whose: name that the key has elsewhere, '' for a key that nobody knows.
         """
         self.refused += 1
-        facts = [("key", key), ("from", ip), ("door", domain)]
+        facts = [("key", key), ("from", ip), ("port", domain)]
         if whose:
-            cure = "a key opens one door only: give each host and each client a key of its own"
-            reason = "refused a key that belongs elsewhere"
-            self._write(domain, key, reason, [*facts, ("belongs_to", whose), ("cure", cure)])
+            cure = (
+                "a host key cannot be used as a client key, or the reverse: give each host and "
+                "each client its own key"
+            )
+            reason = "rejected a key that is not authorised for this port"
+            self._write(domain, key, reason, [*facts, ("belongs_to", whose), ("fix", cure)])
         else:
             cure = _ADD.get(domain, _ADD_PEER).format(key=key)
-            reason = "refused a key that is not in the store"
-            self._write(domain, key, reason, [*facts, ("cure", cure)])
+            reason = "rejected an unknown key"
+            self._write(domain, key, reason, [*facts, ("fix", cure)])
 
     def forget(self) -> None:
         """Tell all of it again if it is still so: the keys have changed."""
@@ -158,5 +162,7 @@ class HandshakeLog:
         self._logged.clear()
         if self._left_out:
             facts = [("count", self._left_out), ("seconds", int(REPEAT_S))]
-            self._log.write("warn", "more connections were refused than are told", facts)
+            self._log.write(
+                "warn", "more connections were rejected but not logged individually", facts
+            )
             self._left_out = 0

@@ -174,15 +174,15 @@ class PeerLink:
             if error.errno not in (errno.EMFILE, errno.ENFILE):
                 raise
             self._disconnect()
-            why = f"{error.strerror}: raise minfds of [supervisord], and restart it"
-            self._fail("no socket to a peer can be made", why)
+            why = f"{error.strerror}: raise minfds in [supervisord], and restart supervisord"
+            self._fail("cannot create a socket to connect to another host", why)
             return
         self._retry_s, self._failure, self._is_silent = LOOKUP_RETRY_S, "", True
         self._timer = self._loop.call_later(self._silence_s, self._check_silence)
 
     def _not_found(self, why: str) -> None:
         self.lookup_error = why
-        self._fail("peer's host name not found", why)
+        self._fail("cannot resolve another host's name", why)
 
     def _fail(self, reason: str, why: str) -> None:
         if self._timer is not None:
@@ -200,7 +200,7 @@ class PeerLink:
         ip = ips[place % len(ips)]
         if ip != self._ip and literal(self._peer.host) is None:
             facts = [("address", self._peer.name), ("host", self._peer.host), ("ip", ip)]
-            self._log.write("info", "peer's host name found", facts)
+            self._log.write("info", "resolved another host's name", facts)
         self._ip = ip
         self._connect()
 

@@ -95,9 +95,9 @@ def find_way(invitation: Invitation) -> tuple[str, str]:
     except (OSError, UnicodeError, OverflowError) as error:
         why = getattr(error, "strerror", None) or error
         raise DirectorUnreachableError(
-            f"nobody takes invitations at port {invitation.port} of {invitation.host} ({why}): "
-            f"open that port; if the agent of {invitation.director} has started again, run "
-            "'supvisors cluster invite' again"
+            f"cannot connect to the invitation port {invitation.port} of {invitation.host} "
+            f"({why}): open that port in the firewall; if the agent on {invitation.director} has "
+            "restarted, run 'supvisors cluster invite' again"
         ) from error
 
 
@@ -122,12 +122,13 @@ def knock(invitation: Invitation, ip: str, request: bytes) -> bytes:
             socket.disable_monitor()
         if not is_greeted:
             raise DirectorUnreachableError(
-                f"the invitation is of another site than the one at {invitation.host}, or of an "
-                f"earlier agent of {invitation.director}: run 'supvisors cluster invite' again"
+                f"{invitation.host} did not accept the invitation, which belongs to another "
+                f"cluster or was created before the agent on {invitation.director} restarted: run "
+                "'supvisors cluster invite' again"
             )
         if not socket.poll(ANSWER_TIMEOUT_S * 1000):
             raise DirectorUnreachableError(
-                f"{invitation.director} has not answered within {ANSWER_TIMEOUT_S} s: "
-                "see 'supvisors status' there, and run this command again"
+                f"{invitation.director} did not respond within {ANSWER_TIMEOUT_S} s: check "
+                "'supvisors status' there, then run this command again"
             )
         return bytes(socket.recv())

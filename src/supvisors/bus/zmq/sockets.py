@@ -92,7 +92,7 @@ class BusPortInUseError(Exception):
         self.port = port
 
     def __str__(self) -> str:
-        return f"port {self.port} of {self.host} is taken by another process"
+        return f"port {self.port} of {self.host} is in use by another process"
 
 
 def allow_peers(context: zmq.Context[Any], peer_count: int) -> None:
@@ -227,7 +227,11 @@ class SocketListener:
             self._later(BIND_RETRY_S)
             return
         if self._logged is not None:
-            self._log.write("info", "bus bound", [("host", self._host), ("port", self._port)])
+            self._log.write(
+                "info",
+                "now listening for other hosts",
+                [("host", self._host), ("port", self._port)],
+            )
         self._logged = None
 
     def _bind_again(self) -> None:
@@ -243,7 +247,7 @@ class SocketListener:
         if number != self._logged:
             self._logged = number
             facts = [("host", self._host), ("port", self._port), ("why", error.strerror)]
-            self._log.write("warn", "bus not bound yet", facts)
+            self._log.write("warn", "cannot listen for other hosts yet, retrying", facts)
 
     @property
     def problem(self) -> str:

@@ -59,7 +59,7 @@ class NotLoopbackError(Exception):
         self.hosts = tuple(hosts)
 
     def __str__(self) -> str:
-        return f"no keys, and not on the loopback network: {', '.join(self.hosts)}"
+        return f"keys are required for hosts outside the loopback network: {', '.join(self.hosts)}"
 
 
 class ZmqTransport(NetworkTransport):
@@ -255,7 +255,7 @@ class ZmqTransport(NetworkTransport):
 
     def _take_frames(self, frames: list[zmq.Frame]) -> None:
         if len(frames) != 2:
-            self._session.drop(UNKNOWN, "not an envelope")
+            self._session.drop(UNKNOWN, "invalid message format")
             return
         sender, data = frames
         self._asked(self._sender(sender, data), data.bytes, partial(self._reply, sender.bytes))

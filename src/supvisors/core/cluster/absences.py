@@ -151,7 +151,7 @@ class Absences:
         before = self._registers.get(name)
         stamp = max(wall_ns, before.stamp + 1 if before is not None else 0)
         self._take([Absence(name, absent, stamp, self._local.name)])
-        reason = "an address is absent on purpose" if absent else "an address is expected again"
+        reason = "host marked as absent" if absent else "host is no longer marked as absent"
         self._outbox.note(reason, ("address", name), ("by", self._local.name))
         self._outbox.emit(PersistAbsences(self.all()))
 

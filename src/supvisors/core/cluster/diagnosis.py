@@ -51,8 +51,9 @@ def diagnose(
     """
     if coordinator.roster.has_left:
         yield (
-            f"{local.name} was removed from the site, and starts nothing by itself: run "
-            "'supvisors cluster leave' here, or 'supvisors cluster add' at a director"
+            f"{local.name} was removed from the cluster and no longer starts processes "
+            "automatically: run 'supvisors cluster leave' on this host, or add it again with "
+            "'supvisors cluster add' on a director"
         )
         return
     if coordinator.leadership.master is None:
@@ -77,15 +78,18 @@ def _about_peers(
     without = [p.name for p in membership.peers if p.beat is not None and not p.beat.witness]
     if has_witness and without:
         yield (
-            f"no supervisord proves that it lives at {', '.join(without)}: upgrade Supvisors "
-            "there, else a host whose agent is down counts as lost"
+            f"the supervisord on {', '.join(without)} does not support liveness probes, so a "
+            "stopped agent there is mistaken for a lost host: upgrade Supvisors there"
         )
     for name, count in sorted(membership.dropped.items()):
         entry = coordinator.roster.get(name)
         # its last words are expected; on a hub they go on until its credential is revoked
         is_parting = entry is not None and entry.removed and coordinator.lease is None
         if now < membership.dropped_s[name] + RECENT_S and not is_parting:
-            yield f"{count} messages of {name} were dropped: it is isolated, or not in address_list"
+            yield (
+                f"{count} messages from {name} were dropped because that host is isolated or is "
+                "not in address_list"
+            )
 
 
 def _why_no_master(coordinator: Coordinator) -> str:
@@ -93,25 +97,37 @@ def _why_no_master(coordinator: Coordinator) -> str:
     count, quorum = 1 + membership.usable.bit_count(), coordinator.absences.quorum
     if membership.is_cut_off:
         return (
-            "no master: no server of the hub answers, so nothing is started or repaired by itself"
+            "no master: no NATS server responds, so automatic starts and failover are suspended; "
+            "check the NATS servers and the network"
         )
     if directors.is_member and membership.usable:
-        return "no master: no director that is heard here leads; 'supvisors status' there says why"
+        return (
+            "no master: none of the reachable directors is the master; run 'supvisors status' on "
+            "a director to see why"
+        )
     if directors.is_member:
-        return f"no master: none of the directors is heard here: {directors.words}"
+        return (
+            f"no master: this host cannot reach any of the directors ({directors.words}); check "
+            "those hosts and the network"
+        )
     if not coordinator.has_directors and membership.assembled:
         return (
-            f"no master: {membership.director_count} of the directors {directors.words} hear each "
-            "other here, and a master needs more than half of them"
+            f"no master: only {membership.director_count} of the directors ({directors.words}) "
+            "can be reached, and electing a master needs more than half of them; check the other "
+            "directors and the network"
         )
     if lease is None or count < quorum or not membership.assembled:
         return coordinator.leadership.why_no_master(count, quorum)
     if lease.seen is not None and lease.seen.holder:
         return (
-            f"no master: {lease.seen.holder} had the lease last, and another director takes it "
-            f"{TTL_S:.0f} s after its last renewal, if most of the servers answer"
+            f"no master: {lease.seen.holder} was the last master; another director takes over "
+            f"{TTL_S:.0f} s after the last renewal of the master lease, provided that a majority "
+            "of the NATS servers respond"
         )
-    return "no master: no director holds the lease; it needs most of the servers, with JetStream"
+    return (
+        "no master: no director holds the master lease; check that a majority of the NATS servers "
+        "are running with JetStream enabled"
+    )
 
 
 def _comparable(peer: Address, coordinator: Coordinator, ours: Digests) -> Digests:
@@ -136,27 +152,31 @@ def _about(
     if relay is not None:
         left_s = membership.believed_until_s(peer) - now
         end = (
-            f"; it counts as lost in {lasting(left_s)} if nobody else does"
+            f"; it will be declared lost in {lasting(left_s)} unless a second host can reach it"
             if isfinite(left_s)
             else ""
         )
         yield (
-            f"{peer.name} is not heard here since {unheard_s:.0f} s, but {relay} "
-            f"hears it and passes it on{end}: look at the network from {peer.name} to here"
+            f"{peer.name} has been unreachable from this host for {unheard_s:.0f} s, but {relay} "
+            f"can reach it and forwards its state{end}: check the network from {peer.name} to "
+            "this host"
         )
     elif peer.beat is not None and peer.beat.leaving == "agent":
         yield (
-            f"the agent of {peer.name} has ended {lasting(unheard_s)} ago, and is waited "
-            "for: 'supervisorctl start supvisors' there starts it, if it was not a restart"
+            f"the agent on {peer.name} exited {lasting(unheard_s)} ago and has not come back yet: "
+            "unless it is being restarted, run 'supervisorctl start supvisors' there"
         )
     elif not membership.is_usable(peer):
-        yield f"{peer.name} is heard here and does not hear this address: look at the network to it"
+        yield (
+            f"{peer.name} does not receive this host's heartbeats, although its own heartbeats "
+            f"arrive here: check the network from this host to {peer.name}"
+        )
     ahead_ms = peer.ahead_ms
     if ahead_ms > AHEAD_MS or ahead_ms < -BEHIND_MS:
         side = "ahead of" if ahead_ms > 0 else "behind"
         yield (
-            f"the clock of {peer.name} is {abs(ahead_ms) / 1000:.0f} s {side} the one here: "
-            "set both by the same time server"
+            f"the clock of {peer.name} is {abs(ahead_ms) / 1000:.0f} s {side} this host's clock: "
+            "synchronise both with the same time server"
         )
     if peer.beat is not None:
         yield from _differences(peer.name, peer.beat.digests, digests)
@@ -165,8 +185,8 @@ def _about(
         for fence in peer.beat.fences:
             if fence.fenced and fence.address in running:
                 yield (
-                    f"{peer.name} has fenced {fence.address}, which runs here: "
-                    f"run 'supvisors unfence {fence.address}' at {peer.name}"
+                    f"{peer.name} has fenced {fence.address}, which this host sees as RUNNING: "
+                    f"run 'supvisors unfence {fence.address}' on {peer.name}"
                 )
 
 
@@ -175,85 +195,91 @@ def _about_missing(
 ) -> Iterator[str]:
     """Yield why an address is not RUNNING; nothing when an operator has said that it is off."""
     name = peer.name
-    unheard = f"not heard for {lasting(now - peer.liveness.heard_s)}"
+    unheard = f"no heartbeat for {lasting(now - peer.liveness.heard_s)}"
     if peer.liveness.heard_s == NEVER:
         unheard = (
-            f"not heard since the agent here began, {lasting(now - peer.liveness.unknown_s)} ago"
+            "no heartbeat since this host's agent started "
+            f"{lasting(now - peer.liveness.unknown_s)} ago"
         )
     match peer.state:
         case AddressState.ISOLATED if peer.liveness.is_isolated_mutually:
             yield (
-                f"{name} has fenced this address, so it is isolated here: "
-                f"run 'supvisors unfence' on the side of {name}"
+                f"{name} has fenced this host, so the two are isolated from each other: run "
+                f"'supvisors unfence' with this host's name on {name}"
             )
         case AddressState.ISOLATING | AddressState.ISOLATED:
             by = next((f for f in membership.fences.all() if f.address == name), None)
             who = f"fenced by {by.by or 'an operator'}" if by is not None else "fenced"
-            how = f"{who}, since it was silent" if by is not None and by.auto else who
-            yield f"{name} is {peer.state.name}: {how}; 'supvisors unfence {name}' lets it back"
+            how = f"{who} because it stopped responding" if by is not None and by.auto else who
+            yield (
+                f"{name} is {peer.state.name}: {how}; run 'supvisors unfence {name}' to let it "
+                "rejoin"
+            )
         case AddressState.CHECKING:
             since = lasting(now - peer.liveness.checking_s)
             yield (
-                f"{name} is CHECKING for {since}: its process list is on its way; where that takes "
-                "long, 'supervisorctl tail supvisors' there and here shows why"
+                f"{name} is CHECKING for {since}: waiting for its process list; if this persists, "
+                "run 'supervisorctl tail supvisors' on both hosts to see why"
             )
         case _ if absences.has_left(name):
             yield (
-                f"{name} is {peer.state.name}: its supervisord was shut down, and it is {unheard}; "
-                f"start it there, or run 'supvisors absent {name}' if it is to stay off"
+                f"{name} is {peer.state.name}: its supervisord was shut down ({unheard}); start "
+                f"supervisord there, or run 'supvisors absent {name}' if the host is meant to "
+                "stay off"
             )
         case _ if not absences.is_absent(name):
             yield (
-                f"{name} is {peer.state.name}: {unheard}; look whether that host, its supervisord "
+                f"{name} is {peer.state.name}: {unheard}; check that the host, its supervisord "
                 "and its network are up"
             )
 
 
 def _about_agent(away: Away, heard_s: float, now: float) -> str:
     """Return what to do about an agent that is not heard while its witness answers."""
-    heard = f"as last heard {now - heard_s:.0f} s ago" if heard_s > NEVER else "not known here"
+    heard = f"were last reported {now - heard_s:.0f} s ago" if heard_s > NEVER else "are unknown"
     match away.agent:
         case "orphaned":
             return (
-                f"the supervisord of {away.address} died alone, and its agent is not heard: what "
-                f"runs there is {heard}; start supervisord there, and look at the network to it"
+                f"the supervisord on {away.address} died without stopping its programs, and its "
+                f"agent is unreachable: its process states {heard}; start supervisord there, and "
+                "check the network to that host"
             )
         case "stopped":
-            how, cure = "stopped by an operator", "'supervisorctl start supvisors' there ends that"
+            how, cure = "stopped by an operator", "run 'supervisorctl start supvisors' there"
         case "refused":
-            how = f"refused: {away.why}"
-            cure = "correct that there, and run 'supervisorctl start supvisors'"
+            how = f"failed to start: {away.why}"
+            cure = "fix the error there, then run 'supervisorctl start supvisors'"
         case "dies":
-            how = f"it dies again and again: {away.why}"
-            cure = "'supervisorctl tail supvisors' there shows why"
+            how = f"it keeps crashing: {away.why}"
+            cure = "run 'supervisorctl tail supvisors' there to see why"
         case _:
-            how, cure = "it runs and is not heard", "look at the network to it"
+            how, cure = "running but unreachable", "check the network to that host"
     return (
-        f"the agent of {away.address} is down ({how}), and its supervisord lives: "
-        f"what runs there is {heard}; {cure}"
+        f"the agent on {away.address} is down ({how}), but its supervisord is alive: its process "
+        f"states {heard}; {cure}"
     )
 
 
 def _differences(name: str, theirs: Digests, ours: Digests) -> Iterator[str]:
     if theirs.version and ours.version and theirs.version != ours.version:
         yield (
-            f"{name} has Supvisors {theirs.version}, and this address {ours.version}: "
-            "upgrade the older one, then restart its supervisord"
+            f"{name} runs Supvisors {theirs.version}, but this host runs {ours.version}: upgrade "
+            "the older one, then restart its supervisord"
         )
     for field, what in (
         ("addresses", "address_list"),
-        ("settings", "options that must be the same everywhere"),
+        ("settings", "cluster-wide options"),
     ):
         if getattr(theirs, field) != getattr(ours, field):
             which = _which(name, theirs, ours) if field == "settings" else ""
             yield (
-                f"{name} has other {what} than this address{which}: "
-                "make [supvisors] the same on both"
+                f"{name} and this host differ in their {what}{which}: make the [supvisors] "
+                "section the same on both"
             )
     if theirs.rules != ours.rules:
         yield (
-            f"{name} has other rules in force than this address ({theirs.rules or 'none'} there, "
-            f"{ours.rules or 'none'} here): make the rules files the same, then run "
+            f"{name} uses different rules from this host (checksum {theirs.rules or 'none'} "
+            f"there, {ours.rules or 'none'} here): make the rules files the same, then run "
             "'supvisors rules reload'"
         )
 
@@ -264,4 +290,4 @@ def _which(name: str, theirs: Digests, ours: Digests) -> str:
         return ""
     there = [option for option in theirs.options if option not in ours.options]
     here = [option for option in ours.options if option not in theirs.options]
-    return f" ({', '.join(there)} at {name}; {', '.join(here)} here)"
+    return f" ({', '.join(there)} on {name}; {', '.join(here)} here)"

@@ -85,11 +85,14 @@ class Directors:
             case MasterRequest(request=request) | SetIntent(request=request) if not self.may(
                 self._local
             ):
-                text = f"{self._local} gives no orders to other hosts: order it at {self.words}"
+                text = (
+                    f"{self._local} is not a director and cannot send commands to other hosts: "
+                    f"run the command on one of {self.words}"
+                )
                 self._outbox.emit(CompleteRequest(request, "FAILED", text))
                 return Wake()
             case CallReceived(address=address, call=call) if not self.may(address):
-                why = f"{self._local} takes orders of {self.words} alone, the directors"
+                why = f"{self._local} accepts commands only from the directors ({self.words})"
                 self._outbox.emit(SendCallResult(address, CallResult(call.call_id, "FAILED", why)))
                 return Wake()
             case StreamRecordReceived(record=Intent()) if self.has_members:

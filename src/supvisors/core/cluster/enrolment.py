@@ -95,7 +95,7 @@ class Enrolment:
         (name,) = request.names
         entry, peer = request.entry, self._addresses.get(name)
         if peer is not None and request.argument == ONLY_NEW:
-            return f"the name {name} is taken: choose another one with --name"
+            return f"the name {name} is already in use: choose another one with --name"
         why_not = self._why_not_now() or (
             self._why_not_add(peer, entry) if entry is not None else self._why_not_remove(name)
         )
@@ -114,43 +114,50 @@ class Enrolment:
         peers = self._addresses.running_peers()
         old = [p.name for p in peers if p.beat is not None and p.beat.roster is None]
         if old:
-            return f"the Supvisors of {', '.join(old)} knows only address_list: upgrade it first"
+            return (
+                f"the Supvisors version on {', '.join(old)} cannot add or remove hosts at "
+                "runtime: upgrade it first"
+            )
         return ""
 
     def _why_not_add(self, peer: Address | None, entry: RosterEntry) -> str:
         if peer is None and len(self._roster) >= ENTRIES_MAX:
-            return f"a site has {ENTRIES_MAX} addresses at most, removed ones included"
+            return f"a cluster can have at most {ENTRIES_MAX} hosts, including removed ones"
         before = self._roster.get(entry.name)
         if peer is not None and before is not None:
             is_same = (before.host, before.port) == (entry.host, entry.port)
             if not is_same and peer.state in (AddressState.CHECKING, AddressState.RUNNING):
                 return (
-                    f"the name {entry.name} is taken by {before.host}, which runs: choose another "
-                    f"name, or run 'supvisors cluster remove {entry.name}' first"
+                    f"the name {entry.name} is already in use by the running host {before.host}: "
+                    f"choose another name, or run 'supvisors cluster remove {entry.name}' first"
                 )
         for other in self._roster.all():
             is_there = other.host == entry.host and abs(other.port - entry.port) <= PORT_SPAN
             if is_there and not other.removed and other.name != entry.name:
                 return (
-                    f"{other.name} has the ports {other.port} to {other.port + PORT_SPAN} of "
-                    f"{entry.host}: choose a port that is 10 apart"
+                    f"{other.name} already uses ports {other.port} to {other.port + PORT_SPAN} on "
+                    f"{entry.host}: choose a port that differs by at least 10"
                 )
         return ""
 
     def _why_not_remove(self, name: str) -> str:
         address = self._addresses.get(name)
         if address is None:
-            return f"{name} does not belong to the site: 'supvisors status' names the addresses"
+            return f"{name} is not a host of this cluster: 'supvisors status' lists the hosts"
         if name in self._directors.names:
-            return f"{name} is a director: take it out of the option directors on all hosts first"
+            return (
+                f"{name} is a director and cannot be removed: first delete it from the "
+                "'directors' option on all hosts"
+            )
         if len(self._addresses) == 1:
-            return f"{name} is the last address of the site"
+            return f"{name} cannot be removed because it is the last host of the cluster"
         known = self._processes.known_to(address)
         alive = [p.namespec for p in known if p.managed and p.is_alive_at(address)]
         if alive:
             return (
-                f"{', '.join(alive)} may run on {name}, and would be started a second time: "
-                f"run 'supvisors drain {name}' first, and stop what stays there"
+                f"{', '.join(alive)} may still be running on {name}, and removing the host could "
+                f"start a second copy: run 'supvisors drain {name}' first, then stop any "
+                "processes that remain there"
             )
         return ""
 
@@ -163,12 +170,12 @@ class Enrolment:
         address = self._addresses.get(entry.name)
         facts = ("address", entry.name), ("by", entry.by)
         if address is None and not entry.removed:
-            self._outbox.note("an address is added", *facts)
+            self._outbox.note("host added to the cluster", *facts)
             self._absences.welcome(self._membership.add(entry.name))
         elif address is None and entry.name not in (a.name for a in self._addresses.slots):
             self._addresses.remove(self._addresses.add(entry.name))  # its index stays free
         elif address is not None and entry.removed:
-            self._outbox.note("an address is removed", *facts)
+            self._outbox.note("host removed from the cluster", *facts)
             if address is not self._addresses.local:
                 self._remove(address)
 

@@ -218,7 +218,8 @@ class HostLosses:
             if peer.beat is None:
                 self._membership.introduce(peer, last.boot, last.witness)
             self._outbox.note(
-                "its agent is down, and others tell what runs there", ("address", peer.name)
+                "a host's agent is down; using the process states that other hosts report for it",
+                ("address", peer.name),
             )
             self._publisher.processes(self._processes.replace(peer, last.processes))
             self._publisher.loading(peer)
@@ -235,8 +236,8 @@ class HostLosses:
         self._outbox.note(
             "host lost",
             ("address", peer.name),
-            ("ran", _ran(lost)),
-            ("left", lost.left),
+            ("processes", _ran(lost)),
+            ("shut_down", lost.left),
             level="warn",
         )
         touched = self._processes.replace(peer, lost.processes)

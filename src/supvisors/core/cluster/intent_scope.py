@@ -106,8 +106,11 @@ def lift_at(
 def left_running(processes: Iterable[Process], intents: Intents) -> list[str]:
     """Return a line for each of these that runs on since it is disabled."""
     return [
-        f"{process.namespec} runs on at {', '.join(a.name for a in process.alive)}: "
-        f"it is disabled, 'supvisors enable {process.namespec}' first"
+        f"{process.namespec} was left running on "
+        f"{', '.join(a.name for a in process.alive)} "
+        "because it is disabled and could not be started "
+        "again: run 'supvisors enable "
+        f"{process.namespec}' first"
         for process in processes
         if process.alive and intents.is_disabled(process.namespec)
     ]

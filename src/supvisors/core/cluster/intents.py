@@ -435,7 +435,7 @@ class Intents:
         # `started` is not saved, so every new agent hears it again; its plan is in the history
         if self._is_loaded and _kept(intent) != (_kept(before) if before is not None else "auto"):
             self._outbox.note(
-                "wish heard",
+                "desired state received",
                 ("name", intent.name),
                 ("wanted", intent.wanted),
                 ("why", intent.why),
@@ -472,7 +472,7 @@ class Intents:
             before = self._registers.get((intent.kind, intent.name))
             if before is None or before.wanted != intent.wanted:
                 self._outbox.note(
-                    "wish written",
+                    "desired state changed",
                     (intent.kind, intent.name),
                     ("wanted", intent.wanted),
                     ("why", intent.why),

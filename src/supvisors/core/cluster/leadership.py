@@ -240,24 +240,30 @@ class Leadership:
             waited[NAMES_MAX:] = [f"{len(waited) - NAMES_MAX} more"]
         if self.vote is None and count < quorum and not waited:
             return (
-                f"no quorum: {count} of {len(self._addresses)} addresses hear each other here and "
-                f"{quorum} are needed, so there is no master, and nothing is started or repaired "
-                "by itself"
+                f"no quorum: only {count} of {len(self._addresses)} hosts can be reached and "
+                f"{quorum} are needed, so there is no master, and automatic starts and failover "
+                "are suspended"
             )
         if self.vote is None and self._directors.words and not waited:
-            return f"no master: none of the directors is heard here: {self._directors.words}"
+            return (
+                "no master: this host cannot reach any of the directors "
+                f"({self._directors.words}); check those hosts and the network"
+            )
         if self.vote is None:
-            return f"no master: waiting for {', '.join(waited) or 'beats'}"
+            return f"no master: waiting for {', '.join(waited) or 'heartbeats'}"
         voted = self.vote.address
         if voted == self._local.name:
             others = [a.name for a in self._addresses if self._votes_otherwise(a)]
             return (
-                f"no master: this address stands for election, and {', '.join(others)} "
-                "follows another one, which does not hear this address or is not heard here"
+                f"no master: this host is a candidate, but {', '.join(others)} voted for another "
+                "host that has no working connection with this one; check the network"
             )
         if any(peer.beat is not None and peer.beat.follows for peer in self._addresses):
-            return f"no master: the others follow {voted}, which is not heard here"
-        return f"no master: this address votes for {voted}, which does not lead yet"
+            return (
+                f"no master: the other hosts follow {voted}, which this host cannot reach; check "
+                f"the network to {voted}"
+            )
+        return f"no master: the election is in progress, and this host has voted for {voted}"
 
     def _me(self, count: int) -> Voter:
         name = self._local.name
@@ -284,7 +290,7 @@ class Leadership:
 
     def _note_vote(self, vote: Vote | None) -> None:
         self._outbox.note(
-            "vote changed",
+            "vote for master changed",
             ("to", vote.address if vote is not None else None),
             ("epoch", vote.epoch if vote is not None else None),
             level="debug",

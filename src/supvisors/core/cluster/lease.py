@@ -100,11 +100,11 @@ class Lease:
         now = self._clock.now
         self._highest = max(self._highest, epoch)
         if self.has_run_out:
-            self._step_down("it was not renewed in time")
+            self._step_down("the lease was not renewed in time")
         elif self._token is not None and not may_hold:
-            self._step_down("this address is not fit to lead")
+            self._step_down("this host is no longer eligible to be master")
         elif self._token is not None and self._highest > self._token:
-            self._step_down("a higher token was heard of")
+            self._step_down("another director acquired a newer lease")
         if self._under_way is not None and now >= self._under_way.sent_s + ANSWER_TIMEOUT_S:
             self._under_way, self._is_unsure = None, True
         if now >= self._known_s + HOLD_S:  # another bucket may have the same revision by now
@@ -137,7 +137,7 @@ class Lease:
     def resign(self) -> None:
         """Give the key back as the agent ends, so that nobody waits for it to run out."""
         if self._token is not None:
-            self._step_down("the agent ends")
+            self._step_down("the agent is exiting")
         if self._is_ours:
             self._write(LeaseValue("", "", self._highest))
 
@@ -199,7 +199,7 @@ class Lease:
             self._next_s = self._clock.now + CONFIRM_S
         else:
             if self.held is None:
-                self._outbox.note("the lease is taken", ("token", value.token))
+                self._outbox.note("master lease acquired", ("token", value.token))
             self.held, self.renewed_s = Vote(value.token, *self._own), operation.sent_s
             self._next_s = operation.sent_s + (0.0 if self._is_hurried else RENEW_S)
 
@@ -210,14 +210,20 @@ class Lease:
             self.seen_s = self._clock.now
         self._known_s = sent_s
         if value is None and self.seen is not None:
-            self._outbox.note("the key of the lease is gone: its bucket is another", level="warn")
+            self._outbox.note(
+                "master lease not found; its NATS bucket was deleted or recreated", level="warn"
+            )
         self._revision, self.seen, self._is_unsure = revision, value, False
         if self._token is not None and not self._is_ours:
-            self._step_down("the key is gone" if value is None else "another director has it")
+            self._step_down(
+                "the lease no longer exists in NATS"
+                if value is None
+                else "another director holds the lease"
+            )
         self._highest = max(self._highest, value.token if value is not None else 0)
 
     def _step_down(self, why: str) -> None:
         if self.held is not None:
             facts = ("token", self.held.epoch), ("why", why)
-            self._outbox.note("the lease is given up", *facts, level="warn")
+            self._outbox.note("master lease released", *facts, level="warn")
         self.held = self._token = None

@@ -180,7 +180,7 @@ class Membership(Reachability):
         if address is not self._local:
             self._review(address)
         self._outbox.note(
-            "address state changed",
+            "host state changed",
             ("address", address.name),
             ("from", before.name),
             ("to", address.state.name),
@@ -195,7 +195,7 @@ class Membership(Reachability):
         """Count what is not heard, and say so the first time."""
         self.dropped_s[name] = self._clock.now
         if name not in self.dropped:
-            self._outbox.note(f"dropped: {why}", ("address", name), level="warn")
+            self._outbox.note(f"message dropped: {why}", ("address", name), level="warn")
         self.dropped[name] = self.dropped.get(name, 0) + 1
 
     def take_if_unchanged(self, peer: Address, received: HeartbeatReceived) -> bool:
@@ -268,7 +268,7 @@ class Membership(Reachability):
         own = self._local.name
         if address is self._local or not self.fences.order(address.name, fenced, own, auto):
             return
-        reason = "an address is fenced" if fenced else "a fence is lifted"
+        reason = "host fenced" if fenced else "host unfenced"
         self._outbox.note(reason, ("address", address.name), ("by", own), ("auto", auto))
         self._outbox.emit(PersistFences(self.fences.all()))
         (register,) = (f for f in self.fences.all() if f.address == address.name)
@@ -305,7 +305,10 @@ class Membership(Reachability):
         count = late.bit_count() if late & ~self.vouched else 0  # once the first one is due
         if count > max(MASS_COUNT, MASS_SHARE * len(self._addresses)):
             self._held_s, self._mass_s = now + limit_s, now + 3 * limit_s
-            reason = "many hosts fell silent together: nobody is judged for one more limit"
+            reason = (
+                "many hosts stopped responding at once; waiting one more inactivity timeout "
+                "before marking them SILENT"
+            )
             self._outbox.note(reason, ("hosts", count), level="warn")
 
     def _judge(self, peer: Address, now: float) -> None:
@@ -351,7 +354,7 @@ class Membership(Reachability):
         if peer.state not in SHUT_OUT:
             return False
         if not peer.liveness.is_isolated_mutually or self._names_us(beat):
-            self.drop(peer.name, "the address is isolated")
+            self.drop(peer.name, "the sender is isolated")
             return True
         peer.liveness.is_isolated_mutually, peer.liveness.unknown_s = False, self._clock.now
         self.step(peer, AddressTrigger.FORGIVES_US)
@@ -366,7 +369,7 @@ class Membership(Reachability):
         if received.incarnation != peer.incarnation:
             if peer.incarnation:
                 self._outbox.note(
-                    "an agent was started again",
+                    "a host's agent restarted",
                     ("address", peer.name),
                     ("boot", received.incarnation),
                 )
@@ -420,7 +423,10 @@ class Membership(Reachability):
 
     def _say_good_bye(self, peer: Address, beat: Heartbeat) -> None:
         self._outbox.note(
-            "good-bye", ("address", peer.name), ("leaving", beat.leaving), ("grace_s", beat.grace_s)
+            "leave notice received",
+            ("address", peer.name),
+            ("leaving", beat.leaving),
+            ("grace_s", beat.grace_s),
         )
         if beat.leaving == "agent":
             peer.liveness.grace_s = self._clock.now + min(beat.grace_s, GRACE_S_MAX)
@@ -438,8 +444,8 @@ class Membership(Reachability):
         if higher:
             self._outbox.emit(PersistFences(self.fences.all()))
         for fence in higher:
-            reason = "an address is fenced" if fence.fenced else "a fence is lifted"
-            heard = () if fence.by == teller.name else (("heard_of", teller.name),)
+            reason = "host fenced" if fence.fenced else "host unfenced"
+            heard = () if fence.by == teller.name else (("reported_by", teller.name),)
             self._outbox.note(reason, ("address", fence.address), ("by", fence.by), *heard)
             self._obey(fence)
 
@@ -493,7 +499,7 @@ class Membership(Reachability):
                 return  # its own judgement may be due in this tick
             if peer.liveness.relay is None:
                 self._outbox.note(
-                    "a peer is not heard here, but a peer hears it: followed through that",
+                    "host is not directly reachable; receiving its state through another host",
                     ("address", peer.name),
                     ("through", witness.name),
                     level="warn",
@@ -517,7 +523,10 @@ class Membership(Reachability):
         """The agent that outlived its supervisord is silent too: the host is judged."""
         assert peer.beat is not None, "it said that it is orphaned"
         peer.beat, peer.liveness.is_forsaken = replace(peer.beat, orphaned=False), True
-        reason = "the agent of a supervisord that died is silent too: what runs there is not known"
+        reason = (
+            "a host's supervisord died and its agent is now unreachable too; the state of its "
+            "processes is unknown"
+        )
         self._outbox.note(reason, ("address", peer.name), level="warn")
 
     def _expiry_s(self, peer: Address) -> float | None:

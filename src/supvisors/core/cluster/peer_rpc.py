@@ -161,9 +161,9 @@ class PeerCalls:
         self._waiting[address] += 1
         self.load += self._waiting[address] <= LOAD_PER_ADDRESS
         self._outbox.note(
-            "ordered",
+            "command sent",
             ("address", address.name),
-            ("verb", verb),
+            ("action", verb),
             ("process", namespec or None),
             ("cause", cause or None),
             ("id", number),
@@ -227,8 +227,8 @@ class PeerCalls:
                 pending.again_s = FOREVER_S
             if self._clock.now >= pending.deadline_s:
                 where = pending.address.name
-                text = f"{where} did not answer within {pending.patience_s} s: "
-                text += "whether it was done is unknown"
+                text = f"{where} did not respond within {pending.patience_s} s: "
+                text += "the command may or may not have been executed"
                 self._end(CallResult(number, "FAILED", text, unheard=True))
             elif self._clock.now >= pending.again_s and pending.is_void():
                 pending.again_s = FOREVER_S
@@ -277,13 +277,13 @@ class PeerCalls:
             self._remember(call.call_id, None)
         self._callers[call.call_id] = peer.name
         if why_not:
-            text = f"{self._local.name} refused it: {why_not}"
+            text = f"{self._local.name} rejected the command: {why_not}"
             self.done(CallResult(call.call_id, "FAILED", text, not_yet=True))
             return False
         self._outbox.note(
-            "asked",
+            "command received",
             ("by", peer.name),
-            ("verb", call.verb),
+            ("action", call.verb),
             ("process", call.namespec or None),
             ("id", call.call_id),
             level="debug" if call.verb in READS else "info",
@@ -303,7 +303,10 @@ class PeerCalls:
     def _send_result(self, caller: str, answer: CallResult) -> None:
         """Send the last part first: an agent of the version before takes it for the whole tail."""
         if len(answer.result) > RESULT_LENGTH_MAX:
-            text = f"the answer is too long for the bus: ask at {self._local.name} itself"
+            text = (
+                "the response is too large to send between hosts: run the command on "
+                f"{self._local.name}"
+            )
             answer = CallResult(answer.call_id, "FAILED", text)
         length = len(answer.result)
         for after in range(0, length or 1, PART_LENGTH):
@@ -315,15 +318,22 @@ class PeerCalls:
 
     def _why_not(self, peer: Address, call: Call, obeys: Vote | None) -> str:
         if peer.state is not AddressState.RUNNING:
-            return f"{peer.name} is not RUNNING here"
+            return f"it does not see the sender, {peer.name}, as RUNNING"
         if call.agent_boot != self._incarnation:
-            return "it was meant for an agent that has ended"
+            return "its agent has restarted since the command was sent"
         said_s = dict(self._beats).get(call.beat)
         if said_s is None or self._clock.now > said_s + call.timeout_s:
-            return "it came too late"
+            return "the command arrived after its deadline"
         if call.leader is not None and call.leader != obeys:
-            known = f"{obeys.address} is, in epoch {obeys.epoch}" if obeys else "nobody is"
-            return f"{call.leader.address} is not its master of epoch {call.leader.epoch}, {known}"
+            known = (
+                (f"its master is {obeys.address} (epoch {obeys.epoch})")
+                if obeys
+                else "it has no master"
+            )
+            return (
+                f"the command came from {call.leader.address} as master of epoch "
+                f"{call.leader.epoch}, but {known}"
+            )
         return ""
 
     def _remember(self, number: str, answer: CallResult | None) -> None:
@@ -339,7 +349,7 @@ class PeerCalls:
         self._waiting[pending.address] -= 1
         if answer.fault and not pending.is_read:
             self._outbox.note(
-                "an order failed", ("id", answer.call_id), ("why", answer.text), level="warn"
+                "command failed", ("id", answer.call_id), ("why", answer.text), level="warn"
             )
         pending.outcome(answer)
 

@@ -19,18 +19,18 @@ from supvisors.model import SupvisorsState, SupvisorsStatus
 class StateTrigger(Enum):
     """A cause that moves the Supvisors state; the value is the reason that a note gives."""
 
-    ASSEMBLED = "the local address is running and there is a master"
-    STARTS_DONE = "no automatic start is left to do"
+    ASSEMBLED = "this host is running and a master is elected"
+    STARTS_DONE = "all automatic starts have finished"
     MASTER_LOST = "there is no master"
-    SHUTDOWN_BEGAN = "supervisord stops all its programs, to end"
-    RELOAD_BEGAN = "supervisord stops all its programs, to reload"
-    RELOADED = "supervisord has reloaded under a living agent"
-    AGENT_LEFT = "the agent was told to end"
-    CONFLICTS = "a process runs more often than its rule wants"
-    CONFLICTS_OVER = "no process runs more often than its rule wants"
-    RESTART_ORDERED = "an operator has everything restarted"
-    SHUTDOWN_ORDERED = "an operator has everything shut down"
-    CALLED_OFF = "another master leads, and goes on"
+    SHUTDOWN_BEGAN = "supervisord is shutting down"
+    RELOAD_BEGAN = "supervisord is stopping its programs to reload"
+    RELOADED = "supervisord reloaded while the agent kept running"
+    AGENT_LEFT = "the agent was asked to exit"
+    CONFLICTS = "a process runs on more hosts than its rule allows"
+    CONFLICTS_OVER = "all conflicts are resolved"
+    RESTART_ORDERED = "an operator requested a restart of the cluster"
+    SHUTDOWN_ORDERED = "an operator requested a shutdown of the cluster"
+    CALLED_OFF = "a new master took over, which cancelled the restart or shutdown"
 
 
 _INITIALIZATION, _DEPLOYMENT, _OPERATION, _CONCILIATION, _RESTARTING, _SHUTTING_DOWN = (

@@ -132,9 +132,9 @@ class Witnesses:
                 return
         if was_gone != (told.answer == "gone") or (told.answer == "lives" and before != told):
             self._outbox.note(
-                "a supervisord was asked whether it lives",
+                "liveness probe of a host's supervisord returned a new result",
                 ("address", told.address),
-                ("answer", told.answer),
+                ("result", "alive" if told.answer == "lives" else told.answer),
                 ("agent", told.agent or None),
                 ("why", told.why or None),
             )

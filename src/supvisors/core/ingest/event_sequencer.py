@@ -331,7 +331,7 @@ class EventSequencer:
                 found += source.held.keys()
             last = min(found, default=life.known + 1) - 1
             self._outbox.note(
-                "process events are missing: nobody has them",
+                "process events were lost; no host has a copy",
                 ("address", address.name),
                 ("first", life.told + 1),
                 ("last", last),
@@ -375,7 +375,7 @@ class EventSequencer:
         life.known = max(life.known, life.told)
         if life.told >= first:
             self._outbox.note(
-                "process events that were missed are told now",
+                "missed process events were recovered and published",
                 ("address", address.name),
                 ("first", first),
                 ("last", life.told),

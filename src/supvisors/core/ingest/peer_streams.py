@@ -175,7 +175,7 @@ class PeerStreams:
     def _on_snapshot(self, peer: Address, fetched: SnapshotReceived, leads: bool) -> None:
         """Take the list of a peer."""
         if peer.state in SHUT_OUT:
-            self._membership.drop(peer.name, "the address is isolated")
+            self._membership.drop(peer.name, "the sender is isolated")
             return
         if not peer.is_followed:
             return
@@ -224,7 +224,7 @@ class PeerStreams:
     def _on_record(self, peer: Address, got: StreamRecordReceived) -> None:
         """Take the next record of a peer's stream."""
         if peer.state in SHUT_OUT:
-            self._membership.drop(peer.name, "the address is isolated")
+            self._membership.drop(peer.name, "the sender is isolated")
             return
         if not self._is_heard(peer, got.incarnation):
             return
@@ -239,7 +239,9 @@ class PeerStreams:
             case record if record.address == peer.name and record.boot == peer.stream.boot:
                 self._record(peer, record)
             case _:
-                self._membership.drop(peer.name, "a record that is not of its own supervisord")
+                self._membership.drop(
+                    peer.name, "the sender reported a process change of another host"
+                )
 
     def _catch_up(self, peer: Address, recent: tuple[ProcessChanged, ...]) -> None:
         """Hear the records that came while we did not hear the peer, or its agent was away.

@@ -123,7 +123,9 @@ class ProcessChangeHandler:
     def leaving(self, address: Address, record: SupervisordLeaving) -> None:
         """Say that a supervisord begins to stop all its programs."""
         self._outbox.note(
-            "supervisord is leaving", ("address", address.name), ("mode", record.mode)
+            "supervisord is shutting down or reloading",
+            ("address", address.name),
+            ("mode", record.mode),
         )
 
     def change(self, address: Address, change: ProcessChanged) -> None:
@@ -157,7 +159,9 @@ class ProcessChangeHandler:
     ) -> None:
         name = namespec(change.group, change.name)
         if before is None:
-            reason = "a process changed that the list of its address lacks: added"
+            reason = (
+                "state change of a process that was not in its host's process list; process added"
+            )
             self._outbox.note(reason, ("address", address.name), ("process", name), level="warn")
         self._outbox.note(
             "process changed state",

@@ -122,7 +122,9 @@ class DirectCommands:
         parts = tuple(part for name in order.namespecs for part in self._parts(order, name))
         starting = [name for name in order.namespecs if self._plans.covers(name)]
         if not parts and not starting and not any(map(self._may_start, order.namespecs)):
-            text = f"{', '.join(order.namespecs)} runs nowhere: there is nothing to stop"
+            text = (
+                f"{', '.join(order.namespecs)} is not running on any host: there is nothing to stop"
+            )
             self._outbox.emit(CompleteRequest(order.request, "NOT_RUNNING", text))
             return
         names = ", ".join(order.namespecs)
@@ -200,7 +202,7 @@ class DirectCommands:
             response = pending.outcome()
             if response is None and self._clock.now >= pending.deadline_s:
                 names = ", ".join(pending.order.namespecs)
-                text = f"{names}: no end within {LIMIT_S:.0f} s; look at the log of the process"
+                text = f"{names}: timed out after {LIMIT_S:.0f} s; check the process log"
                 response = CompleteRequest(pending.order.request, "FAILED", text)
             if response is not None:
                 self._pending.remove(pending)
@@ -212,8 +214,11 @@ def _response(order: DirectCommand, kept: CallResult, failed: str) -> CompleteRe
     if failed:
         return CompleteRequest(order.request, "ABNORMAL_TERMINATION", failed)
     if kept.fault:
-        done = "it is stopped" if order.verb == "stop" else "it is started"
-        text = f"{done}, but the master did not say that it keeps this wish: {kept.text}"
+        done = "the process was stopped" if order.verb == "stop" else "the process was started"
+        text = (
+            f"{done}, but the master did not confirm that it recorded the new desired state: "
+            f"{kept.text}"
+        )
         return CompleteRequest(order.request, "FAILED", text)
     return CompleteRequest(order.request)
 

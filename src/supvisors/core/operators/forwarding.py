@@ -106,7 +106,7 @@ class RequestForwarder:
         """Pass a request on to the master."""
         master = self._master()
         if master is None:
-            text = "no master: see 'supvisors status' for the reason, and try again"
+            text = "no master: run 'supvisors status' to see why, then try again"
             self._respond(asked.request, CallResult("", "FAILED", text))
             return
         wanted = replace(asked.wanted, by=author(self._local, asked))
@@ -146,12 +146,16 @@ class RequestForwarder:
             waiting.unled_s = self._clock.now + UNLED_S
         elif self._clock.now >= waiting.unled_s:
             text = (
-                f"{waiting.master}, who carried it out, leads no more, and nobody goes on with it: "
-                "look at 'supvisors status' and order again what is missing"
+                f"{waiting.master} stopped being the master while executing the command, and no "
+                "other host took the command over: check 'supvisors status', and repeat the "
+                "command if necessary"
             )
             return CallResult(plan_id, "FAILED", text)
         if self._clock.now >= waiting.deadline_s:
-            text = f"no end within {LIMIT_S:.0f} s, it goes on: see 'supvisors plans'"
+            text = (
+                f"the command has not finished after {LIMIT_S:.0f} s and is still running: follow "
+                "it with 'supvisors plans'"
+            )
             return CallResult(plan_id, "FAILED", text)
         return None
 
@@ -180,7 +184,7 @@ class RequestForwarder:
         """Ask one address."""
         address = self._addresses[query.address]
         if address is not self._local and address.state is not AddressState.RUNNING:
-            text = f"{address.name} is {address.state.name}: nobody can be asked"
+            text = f"{address.name} is {address.state.name} and cannot be queried"
             self._respond(query.request, CallResult("", "FAILED", text))
             return
         taken = partial(self._queried, query)
@@ -193,8 +197,13 @@ class RequestForwarder:
         """An older plugin refuses an offset, and an older agent drops a verb that it lacks."""
         is_dropped = answer.unheard and query.verb not in ("tail", "update")
         if answer.fault == "INCORRECT_PARAMETERS" or is_dropped:
-            cure = "try again; if its Supvisors is older, upgrade it and restart its supervisord"
-            answer = CallResult("", "FAILED", f"{query.address} does not answer this: {cure}")
+            cure = (
+                "try again; if it runs an older Supvisors version, upgrade it and restart its "
+                "supervisord"
+            )
+            answer = CallResult(
+                "", "FAILED", f"{query.address} did not respond to this request: {cure}"
+            )
         self._respond(query.request, answer)
 
     # --- what others ask of us -------------------------------------------------------------

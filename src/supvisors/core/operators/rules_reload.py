@@ -88,7 +88,7 @@ class RulesReload:
         if master is self._local:
             self._begin(self._calls.new_id(), wanted.by, outcome)
         elif _is_older(master):
-            text = f"nothing is changed: {_about_version(master)}, and it leads"
+            text = f"the rules were not reloaded: the master {_about_version(master)}"
             outcome(CallResult("", "FAILED", text))
         else:
             taken = partial(_told, outcome, master.name)
@@ -108,7 +108,7 @@ class RulesReload:
         self._publisher.reread(read.rules)
         for address in self._addresses:
             self._publisher.loading(address)
-        self._outbox.note("other rules are in force", ("digest", read.digest or None))
+        self._outbox.note("new rules applied", ("digest", read.digest or None))
 
     def advance(self) -> None:
         """Take the rules that others have in force; tell an operator the outcome of a reload."""
@@ -129,13 +129,13 @@ class RulesReload:
 
     def _begin(self, number: str, by: str, outcome: Outcome) -> None:
         if self._round is not None:
-            text = "the rules are being read anew for somebody else: try again"
+            text = "another rules reload is in progress: try again"
             outcome(CallResult(number, "FAILED", text))
             return
         awake = [a for a in self._addresses if self._is_awake(a)]
         older = [each for each in awake if each is not self._local and _is_older(each)]
         if older:
-            text = f"nothing is changed: {'; '.join(map(_about_version, older))}"
+            text = f"the rules were not reloaded: {'; '.join(map(_about_version, older))}"
             outcome(CallResult(number, "FAILED", text))
             return
         leader = self._leadership.obeys
@@ -169,7 +169,7 @@ class RulesReload:
             return
         why_not = self._why_not(this)
         if why_not:
-            self._end(this, "FAILED", f"nothing is changed: {why_not}")
+            self._end(this, "FAILED", f"the rules were not reloaded: {why_not}")
             return
         this.is_decided, this.due_s = True, self._clock.now + APPLY_S
         self._held = this.number
@@ -178,14 +178,14 @@ class RulesReload:
     def _why_not(self, this: _Round) -> str:
         """Return why the new rules cannot be in force, '' when they can."""
         if self._leadership.obeys != this.leader or not self._leadership.leads:
-            return f"{self._local.name} leads no more: try again"
+            return f"{self._local.name} is no longer the master: try again"
         for name in this.missing:
-            this.faults[name] = f"it did not answer within {READ_S} s"
+            this.faults[name] = f"no response within {READ_S} s"
         this.missing.clear()
         names = [a.name for a in self._addresses if a.name in this.digests]
         said = [f"{name}: {why.rstrip('.')}" for name, why in sorted(this.faults.items())]
         if said:
-            return "; ".join([*said, *(f"{name}: its file is right" for name in names)])
+            return "; ".join([*said, *(f"{name}: rules file is valid" for name in names)])
         asker = this.asker if this.asker in this.digests else self._local.name
         others = [name for name in names if this.digests[name] != this.digests[asker]]
         if not others:
@@ -193,15 +193,15 @@ class RulesReload:
         verb = "has" if len(others) == 1 else "have"
         found = ", ".join(f"{name}: {self._about(this, name)}" for name in names)
         return (
-            f"{', '.join(others)} {verb} another rules file than {asker} ({found}): "
-            "make them the same, then try again"
+            f"{', '.join(others)} {verb} a different rules file from {asker} (checksums: "
+            f"{found}): make the files the same, then try again"
         )
 
     def _about(self, this: _Round, name: str) -> str:
         """Return which rules an address has read, and whether they are news."""
         digest = this.digests[name]
         address = self._addresses[name]
-        as_before = " as before" if digest == self._in_force(address) else ""
+        as_before = " (unchanged)" if digest == self._in_force(address) else ""
         return f"{digest or NO_FILE}{as_before}"
 
     def _in_force(self, address: Address) -> str | None:
@@ -222,13 +222,12 @@ class RulesReload:
             digest = this.digests.get(address.name)
             if digest is None:
                 said = (
-                    f"it is {address.state.name} and was not asked; 'supvisors status' warns "
-                    "if it comes back with other rules"
+                    f"skipped because it is {address.state.name}; 'supvisors status' will warn if "
+                    "it comes back with different rules"
                 )
             elif address.name in behind:
                 said = (
-                    f"it does not say yet that it has them in force ({digest}); "
-                    "'supvisors status' shows when it has"
+                    f"has not yet confirmed the new rules ({digest}); check with 'supvisors status'"
                 )
             else:
                 said = f"applied ({digest or NO_FILE})"
@@ -245,8 +244,8 @@ def _told(outcome: Outcome, master: str, answer: CallResult) -> None:
     """Tell an operator what the master has answered, or that it has not."""
     if answer.unheard:
         text = (
-            f"{master}, which led it, did not answer within {PATIENCE_S} s: 'supvisors status' "
-            "shows which rules are in force on each address; where they differ, try again"
+            f"the master {master} did not respond within {PATIENCE_S} s: run 'supvisors status' "
+            "to see whether the hosts use different rules, and try again if they do"
         )
         answer = replace(answer, text=text)
     outcome(answer)
@@ -264,6 +263,6 @@ def _is_older(address: Address) -> bool:
 def _about_version(address: Address) -> str:
     version = address.beat.digests.version if address.beat is not None else ""
     return (
-        f"{address.name} has a Supvisors{f' {version}' if version else ''} that cannot read its "
-        "rules before they are in force: upgrade it first"
+        f"{address.name} runs a Supvisors version{f' ({version})' if version else ''} that cannot "
+        "validate rules before applying them: upgrade it first"
     )

@@ -106,16 +106,16 @@ class OrphanedPrograms:
         for address in self._addresses:
             if address.liveness.is_forsaken:
                 yield (
-                    f"the supervisord of {address.name} died, and no agent tells what it left "
-                    "running, which may run elsewhere too: start supervisord there again, and it "
-                    "takes over what still runs"
+                    f"the supervisord on {address.name} died and its agent is unreachable, so "
+                    "programs that it left running may now run on another host too: start "
+                    "supervisord there again, and it will adopt them"
                 )
             if not address.is_orphaned:
                 continue
             known = self._processes.known_to(address)
             names = [p.namespec for p in known if address in p.present and p.managed]
-            what = f": {', '.join(names)} run on without it" if names else ""
+            what = f" (still running: {', '.join(names)})" if names else ""
             yield (
-                f"the supervisord of {address.name} died alone{what}; "
-                "start it there again, and it takes over what still runs"
+                f"the supervisord on {address.name} died without stopping its programs{what}; "
+                "start supervisord there again, and it will adopt them"
             )

@@ -68,7 +68,9 @@ class Placement:
     @property
     def text(self) -> str:
         """Why none fits, for people."""
-        return "no address fits: " + "; ".join(f"{a.name} {why}" for a, why in self.refused.items())
+        return "no host can run it: " + "; ".join(
+            f"{a.name} {why}" for a, why in self.refused.items()
+        )
 
 
 def allowed(rule: ProcessRule, process_name: str, addresses: Sequence[str]) -> tuple[str, ...]:

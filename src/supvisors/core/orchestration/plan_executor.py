@@ -266,7 +266,7 @@ class PlanExecutor:
         process = self._processes.find(name)
         if process is None:
             if step.verb == "start":
-                plan.faults.append(f"{name} is known to no address any more")
+                plan.faults.append(f"{name} is no longer configured on any host")
             return
         plan.note_process(process)
         only = step.where.get(name)
@@ -276,7 +276,9 @@ class PlanExecutor:
                 if address in meant:
                     self._jobs.stops.order(plan, process, address)
         elif self._intents.is_held(name):
-            self._outbox.note("not started: an operator's wish", ("process", name))
+            self._outbox.note(
+                "process not started because an operator stopped or disabled it", ("process", name)
+            )
             disabled = self._intents.why_no_start([name])
             if disabled and not process.alive and plan.application:
                 plan.faults.append(disabled)

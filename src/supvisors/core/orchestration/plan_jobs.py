@@ -146,7 +146,7 @@ class JobRunner:
                 self._order_start(plan, job)
             elif only is not None and address not in process.alive:
                 why = f"{address.name} {refused[address]}"
-                plan.faults.append(f"{process.namespec} is not started again: {why}")
+                plan.faults.append(f"{process.namespec} was not started again: {why}")
         return placement
 
     # --- how they end ----------------------------------------------------------------------
@@ -173,10 +173,13 @@ class JobRunner:
                 return end
         elif job.deadline_s == FOREVER_S:  # it ran, and its address knows no more of that
             where = job.address.name
-            return f"{job.process.namespec}: its supervisord on {where} was started again"
+            return (
+                f"{job.process.namespec}: the start was interrupted because supervisord on "
+                f"{where} restarted"
+            )
         if self._clock.now >= job.deadline_s:
             where = job.address.name
-            return f"{job.process.namespec}: no sign of a start on {where} in the time it may take"
+            return f"{job.process.namespec}: timed out waiting for the process to start on {where}"
         return None
 
     def is_held(self, job: Job) -> bool:
@@ -233,7 +236,9 @@ class JobRunner:
                 self._watch(job, process.awake[0])
                 return self._follow(plan, job)
             return (
-                f"{process.namespec} does not stop" if self._clock.now >= job.deadline_s else None
+                f"{process.namespec} did not stop in time"
+                if self._clock.now >= job.deadline_s
+                else None
             )
         awaited = self._detector.awaited_for(process)
         if job.home is not None and self._detector.is_in_doubt(job.home):
@@ -241,7 +246,10 @@ class JobRunner:
         if awaited is not None:
             if self._clock.now < job.deadline_s:
                 return None
-            return f"{process.namespec} may run on {awaited.name}, which has not told of it yet"
+            return (
+                f"{process.namespec} may already be running on {awaited.name}, which has not "
+                "reported its state yet"
+            )
         placement = self._placer.place(plan, process, self.ordered(), job.avoided, job.unable)
         if placement.address is None:
             plan.nowhere.append(process.namespec)
@@ -311,7 +319,10 @@ class JobRunner:
             return DONE
         if self._clock.now < job.deadline_s:
             return None
-        return f"{job.process.namespec}: {address.name} is {address.state.name}, and was not lost"
+        return (
+            f"{job.process.namespec}: not started elsewhere because {address.name} is "
+            f"{address.state.name} but has not been declared lost"
+        )
 
     def _refused(self, plan: Plan, job: Job, answer: CallResult) -> str | None:
         """Judge a start that was refused.
@@ -361,10 +372,10 @@ class JobRunner:
         """The address is gone: that is no failure of the process, so it is placed anew."""
         job.moves += 1
         if job.moves > len(self._addresses):
-            return f"{job.process.namespec}: every address that was chosen has gone"
+            return f"{job.process.namespec}: every host that was chosen for it became unavailable"
         if job.is_given:
             if job.address.state is not AddressState.RUNNING:
-                return f"{job.process.namespec}: {job.address.name} has gone"
+                return f"{job.process.namespec}: {job.address.name} became unavailable"
             self._order_start(plan, job)
             return None
         job.placed, job.ordered, job.answer = None, False, None

@@ -252,7 +252,7 @@ class PlanLog:
     def forget_local(self) -> None:
         """This agent leads no more: who follows it later shows none of its plans."""
         for plan in self._local.claims.plans.values():
-            text = f"{self._local.name}, who carried it out, leads no more"
+            text = f"{self._local.name} stopped being the master while executing the command"
             over = replace(
                 plan,
                 waiting=(),

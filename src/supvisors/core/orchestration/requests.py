@@ -35,7 +35,7 @@ from supvisors.model import ConciliationStrategy, StartingStrategy
 
 #: What is done while two masters meet too: it starts nothing.
 _ALWAYS: Final = frozenset({"stop_application", "restart", "shutdown"})
-_NOT_ALL: Final = "not all of it is restarted"
+_NOT_ALL: Final = "some processes were not restarted"
 
 
 class _RequestRejectedError(Exception):
@@ -89,7 +89,9 @@ class Requests:
         try:
             if not may_act and request.verb not in _ALWAYS:
                 raise _RequestRejectedError(
-                    "FAILED", "two masters have just met and settle which of them stays: try again"
+                    "FAILED",
+                    "two hosts are both acting as master and are deciding which one remains: try "
+                    "again",
                 )
             self._check_arguments(request)
             if request.verb == "conciliate":
@@ -110,7 +112,7 @@ class Requests:
         due = self._without_done(members)
         steps = self._starts_of(application, due)
         if all(self._runs(self._find(name)) for step in steps for name in step.names):
-            raise _RequestRejectedError("ALREADY_STARTED", f"{application} runs already")
+            raise _RequestRejectedError("ALREADY_STARTED", f"{application} is already running")
         # these stay held: an automatic start would take an earlier run of the loader for enough
         blocked = behind_disabled_loaders(due, self._intents)
         self._clear([p for p in members if p not in blocked], _cause(request))
@@ -124,9 +126,7 @@ class Requests:
         names = [process.namespec for process in members]
         is_idle = not alive and all(self._executor.plan_for(name) is None for name in names)
         if is_idle and all(map(self._intents.is_held, names)):
-            raise _RequestRejectedError(
-                "NOT_RUNNING", f"nothing of {application} runs, and it stays so already"
-            )
+            raise _RequestRejectedError("NOT_RUNNING", f"{application} is already stopped")
         for plan in self._plans_of(members):
             self._executor.withdraw(plan, set(names), f"ended by {_cause(request)}")
         held = [name for process in members for name in stopped(process, self._addresses)]
@@ -159,7 +159,7 @@ class Requests:
         self._check_enabled(processes)
         if all(process.awake and process.rule.single for process in processes):
             raise _RequestRejectedError(
-                "ALREADY_STARTED", f"{', '.join(request.names)} runs already"
+                "ALREADY_STARTED", f"{', '.join(request.names)} is already running"
             )
         self._check_places(processes, request)
         self._clear(processes, _cause(request))
@@ -183,7 +183,9 @@ class Requests:
         enabled, left = self._restartable(request)
         processes = [process for process in enabled if process.alive]
         if not processes:
-            raise _RequestRejectedError("NOT_RUNNING", f"none of {', '.join(request.names)} runs")
+            raise _RequestRejectedError(
+                "NOT_RUNNING", f"none of {', '.join(request.names)} is running"
+            )
         copies = [(process, address) for process in processes for address in copies_of(process)]
         count = max(1, request.at_a_time)
         steps = []
@@ -209,7 +211,7 @@ class Requests:
         address = self._addresses.get(name)
         if address is None:
             raise _RequestRejectedError(
-                "BAD_NAME", f"'{name}' is not in the address list of the master"
+                "BAD_NAME", f"the master does not know a host named '{name}'"
             )
         there = [p for p in self._processes if p.managed and address in p.alive]
         self._check_free([*there, *self._executor.starting_on(address)])
@@ -221,7 +223,7 @@ class Requests:
                 continue
             stop = Step("stop", (process.namespec,), where={process.namespec: (address,)})
             if not process.rule.single:
-                stays.append(f"{process.namespec} stays on {name}: each address has its own copy")
+                stays.append(f"{process.namespec} stays on {name}: each host runs its own copy")
                 continue
             placement = self._placer.place(None, process)
             if placement.address is None:
@@ -229,7 +231,7 @@ class Requests:
             else:
                 steps += [stop, Step("start", (process.namespec,))]
         plan = self._plan(request, plan_id, steps)
-        plan.faults += _in_part(f"{name} is drained, and not empty", stays)
+        plan.faults += _in_part(f"{name} is drained, but some processes still run there", stays)
         return plan
 
     def _conciliate(self, request: Request) -> None:
@@ -239,7 +241,7 @@ class Requests:
         if strategy is ConciliationStrategy.USER:
             raise _RequestRejectedError("INCORRECT_PARAMETERS", refusals.USER_STRATEGY)
         if not self._repair.conciliate(strategy):
-            raise _RequestRejectedError("FAILED", "every conflict is being resolved already")
+            raise _RequestRejectedError("FAILED", "all conflicts are already being resolved")
 
     # --- checks ----------------------------------------------------------------------------
 
@@ -247,7 +249,7 @@ class Requests:
         process = self._processes.find(name)
         if process is None:
             raise _RequestRejectedError(
-                "BAD_NAME", f"no process is named '{name}' where the master looks"
+                "BAD_NAME", f"the master does not know a process named '{name}'"
             )
         return process
 
@@ -260,18 +262,21 @@ class Requests:
             if (host := self._vanished_runs.possible_host(process)) is not None:
                 raise _RequestRejectedError(
                     "FAILED",
-                    f"{process.namespec} may run on {host.name}, which others hear and the master "
-                    "does not: try again, or look at the network between these two",
+                    f"{process.namespec} may be running on {host.name}, which other hosts can "
+                    "reach but the master cannot: try again, or check the network between the "
+                    f"master and {host.name}",
                 )
         for plan in self._plans_of(processes):
             raise _RequestRejectedError(
-                "FAILED", f"a conflicting request is under way: {plan.why}; wait for it, or stop it"
+                "FAILED",
+                f"a conflicting request is in progress ({plan.why}): wait for it to finish, or "
+                "stop the processes to cancel it",
             )
 
     def _check_stoppable(self, processes: Iterable[Process]) -> None:
         for plan in self._plans_of(processes):
             if plan.step is not None and plan.step.verb == "stop" and not plan.status().waiting:
-                raise _RequestRejectedError("FAILED", f"it is being stopped already: {plan.why}")
+                raise _RequestRejectedError("FAILED", f"a stop is already in progress ({plan.why})")
 
     def _check_arguments(self, request: Request) -> None:
         for name in request.names if request.argument else ():
@@ -332,8 +337,9 @@ class Requests:
         if not steps:
             raise _RequestRejectedError(
                 "FAILED",
-                f"nothing of {application} has a start_sequence above 0 in the rules and may be "
-                "started: see 'supvisors rules show' and 'supvisors why'",
+                f"{application} has no process that can be started: each one is disabled or has "
+                "no start_sequence above 0 in the rules; see 'supvisors rules show' and "
+                "'supvisors why'",
             )
         return steps
 

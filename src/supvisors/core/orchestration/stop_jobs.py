@@ -64,7 +64,7 @@ class StopJobs:
         if job.answer is not None and fault not in ("", "NOT_RUNNING"):
             return self._refused(plan, job, job.answer)
         return (
-            f"{info.namespec} does not stop on {where}"
+            f"{info.namespec} did not stop in time on {where}"
             if self._clock.now >= job.deadline_s
             else None
         )

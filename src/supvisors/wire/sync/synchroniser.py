@@ -305,12 +305,15 @@ class _Statuses:
 def _check(headers: Sequence[str], *beginnings: Cursor | int | None) -> None:
     unknown = sorted(set(headers) - set(HEADERS))
     if unknown or not headers:
-        raise ValueError(f"headers must be some of {', '.join(HEADERS)}, not {unknown}")
+        raise ValueError(f"headers must be one or more of {', '.join(HEADERS)}, not {unknown}")
     given = [beginning for beginning in beginnings if beginning is not None]
     if len(given) > 1:
-        raise ValueError("a cursor and a time are two beginnings: give one of them")
+        raise ValueError("a cursor and a start time cannot be combined: give only one of them")
     if given and PROCESS_EVENT_HEADER not in headers:
-        raise ValueError(f"what happened before is told as '{PROCESS_EVENT_HEADER}': ask for it")
+        raise ValueError(
+            f"past events are replayed with the header '{PROCESS_EVENT_HEADER}': add it to the "
+            "headers"
+        )
 
 
 def _stream_of(message: Message) -> str:

@@ -100,7 +100,7 @@ class Cursor(msgspec.Struct, frozen=True, omit_defaults=True):
         try:
             return msgspec.json.decode(text, type=cls)
         except (msgspec.DecodeError, UnicodeDecodeError) as error:
-            raise ValueError(f"not a cursor: {error}; start without one") from None
+            raise ValueError(f"invalid cursor: {error}; start without a cursor") from None
 
 
 class JournalPosition:
