@@ -101,6 +101,29 @@ class ClusterBody(TypedDict):
     lease: NotRequired[LeaseBody]
 
 
+class CopyBody(TypedDict):
+    """A process on one host. `pid` and `started_ms` are 0 if they are unknown.
+
+    `started_ms` is a POSIX time in ms, on the same clock as `now_ms` of the status.
+    """
+
+    address: str
+    statename: str
+    pid: int
+    started_ms: int
+
+
+class CopiesBody(TypedDict):
+    """How many copies of a process are RUNNING, and how many are expected, if that is known.
+
+    `hosts` lists the copies that are starting, running or stopping, unless there are more than 5.
+    """
+
+    running: int
+    expected: NotRequired[int]
+    hosts: list[CopyBody]
+
+
 class StatusBody(TypedDict):
     """A consistent snapshot of the whole cluster."""
 
@@ -115,6 +138,8 @@ class StatusBody(TypedDict):
     rules: dict[str, str]
     notes: list[str]
     warnings: list[str]
+    copies: dict[str, CopiesBody]
+    now_ms: int
     cluster: NotRequired[ClusterBody]
 
 

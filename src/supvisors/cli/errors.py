@@ -23,10 +23,14 @@ class CommandError(Exception):
     """A command cannot do what it was asked for; it ends with `FAILURE`.
 
     Its text, a line of problem and cure, is shown to the user as it is.
+
+    Attributes:
+        fault: the name of the XML-RPC fault that caused it, such as `BAD_NAME`, or ''.
     """
 
-    def __init__(self, problem: str, cure: str = "") -> None:
+    def __init__(self, problem: str, cure: str = "", *, fault: str = "") -> None:
         super().__init__(": ".join(filter(None, (problem, cure))))
+        self.fault = fault
 
 
 @contextmanager

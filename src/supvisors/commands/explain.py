@@ -9,19 +9,16 @@ Tests: tests/commands/test_explain.py.
 from __future__ import annotations
 
 from collections.abc import Mapping
-from typing import Final
 
 from supvisors.commands import lookup
+from supvisors.commands.clocks import clock_offsets_ms, local_date_ms
 from supvisors.commands.context import CommandContext
-from supvisors.commands.queries import NS_PER_MS
 from supvisors.commands.rules_info import of_application, of_process
 from supvisors.core.state.process import ProcessOnAddress
 from supvisors.core.view import Why
 from supvisors.model import ExitFacts, Transition
 
 _NO_EXIT = ExitFacts()
-#: Clocks that are less apart are taken for one: what a beat needs to arrive looks the same.
-CLOCKS_APART_MS: Final = 2_000
 
 
 def why(context: CommandContext, named: str) -> object:
@@ -30,7 +27,7 @@ def why(context: CommandContext, named: str) -> object:
     found = context.why(name)
     if found is None:  # removed since the view was made
         raise lookup.unknown("process", named, map(lookup.name_of, context.view.processes))
-    clocks = _clocks(context)
+    clocks = clock_offsets_ms(context)
     return {
         "namespec": name,
         "statecode": int(found.status.state),
@@ -48,15 +45,6 @@ def why(context: CommandContext, named: str) -> object:
     }
 
 
-def _clocks(context: CommandContext) -> dict[str, int]:
-    """Return by how many ms the clock of an address is ahead of ours, where it is another one."""
-    ahead_ms = {
-        status.address_name: status.remote_time_ms - status.local_time_ms
-        for status in context.addresses
-    }
-    return {name: ms for name, ms in ahead_ms.items() if abs(ms) >= CLOCKS_APART_MS}
-
-
 def _wish(found: Why) -> dict[str, object]:
     """Return the register of a process; nobody wrote it where `by` is ''."""
     intent = found.wanted
@@ -70,14 +58,9 @@ def _wish(found: Why) -> dict[str, object]:
     }
 
 
-def _date_ms(date_ns: int, ahead_ms: int) -> int:
-    """Return a date in ms by our clock; 0 stands for none."""
-    return date_ns // NS_PER_MS - ahead_ms if date_ns else 0
-
-
 def _transition(change: Transition, clocks: Mapping[str, int]) -> dict[str, object]:
     return {
-        "date_ms": _date_ms(change.at_ns, clocks.get(change.address, 0)),
+        "date_ms": local_date_ms(change.at_ns, clocks.get(change.address, 0)),
         "address": change.address,
         "from": change.before.name if change.before is not None else "",
         "to": change.after.name,
@@ -88,7 +71,7 @@ def _transition(change: Transition, clocks: Mapping[str, int]) -> dict[str, obje
 def process_facts(context: CommandContext, named: str) -> object:
     """Return what each address says of the processes that are meant."""
     names = {lookup.name_of(status) for status in lookup.processes(context.view, named)}
-    clocks = _clocks(context)
+    clocks = clock_offsets_ms(context)
     wanted = {i.name: i.wanted for i in context.view.intents if i.kind == "process"}
     return [
         {**_facts(each, clocks), "wanted": wanted.get(each.info.namespec, "auto")}
@@ -101,7 +84,7 @@ def _facts(where: ProcessOnAddress, clocks: Mapping[str, int]) -> dict[str, obje
     """Return what one address says of one process; null is what there is not."""
     info, lost = where.info, where.lost
     end = info.exit or _NO_EXIT
-    changed_ms = _date_ms(info.event_ns, clocks.get(where.address, 0))
+    changed_ms = local_date_ms(info.event_ns, clocks.get(where.address, 0))
     return {
         "application_name": info.group,
         "process_name": info.name,
@@ -110,7 +93,7 @@ def _facts(where: ProcessOnAddress, clocks: Mapping[str, int]) -> dict[str, obje
         "statename": info.state.name,
         "expected": info.expected,
         "pid": info.pid,
-        "event_time_ms": changed_ms if lost is None else _date_ms(lost.since_ns, 0),
+        "event_time_ms": changed_ms if lost is None else local_date_ms(lost.since_ns, 0),
         "exit_code": end.code,
         "signal": end.signal,
         "run_time_ms": end.run_time_ms,

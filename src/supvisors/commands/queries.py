@@ -16,7 +16,9 @@ import msgspec
 from supvisors.api.desk import AgentMetrics, Board
 from supvisors.api.table import API_VERSION
 from supvisors.commands import lookup
+from supvisors.commands.clocks import NS_PER_MS
 from supvisors.commands.context import CommandContext
+from supvisors.commands.copies import copies
 from supvisors.core import ClusterView
 from supvisors.core.messages import Intent, PlanStatus, Wanted
 from supvisors.model import (
@@ -28,7 +30,6 @@ from supvisors.model import (
 )
 from supvisors.wire import body_as_dict
 
-NS_PER_MS: Final = 1_000_000
 #: Registers that say nothing to an operator: rules decide, or what they decided was done.
 _SILENT: Final[frozenset[Wanted]] = frozenset({"auto", "started"})
 
@@ -139,6 +140,8 @@ def status(context: CommandContext) -> object:
         "rules": dict(context.view.rules),
         "notes": list(context.view.notes),
         "warnings": list(context.view.warnings),
+        "copies": copies(context),
+        "now_ms": time.time_ns() // NS_PER_MS,
         **({"cluster": {**context.cluster, **_lease(context.view)}} if context.cluster else {}),
     }
 

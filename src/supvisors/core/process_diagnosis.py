@@ -106,11 +106,17 @@ class ProcessDiagnosis:
     def _too_often(self, process: Process) -> str:
         """Say where a process runs of which there shall be one."""
         awake = process.awake
-        ages_s = [self._age_s(a, process.infos[a].event_ns) for a in awake]
+        # in the order that conciliation uses
+        oldest, *_, newest = sorted(awake, key=lambda a: (a.here_ms(process.infos[a].event_ns), a))
+        age = lasting(self._age_s(newest, process.infos[newest].event_ns))
         where = " and ".join(a.name for a in awake)
         return (
-            f"{process.namespec} runs on {where} for {lasting(min(ages_s))}, and its rule wants "
-            "one copy: 'supvisors conciliate SENICIDE' keeps the youngest"
+            f"{process.namespec} has been running on {where} for {age}, but its rule allows only "
+            "one copy. Check which copy is in service, then run 'supvisors conciliate STRATEGY'. "
+            f"INFANTICIDE keeps the oldest copy (on {oldest.name}), which undoes a mistaken start. "
+            f"SENICIDE keeps the newest copy (on {newest.name}) and stops the one that ran before. "
+            "RESTART stops all copies and starts one. STOP stops all copies. "
+            "RUNNING_FAILURE stops all copies and applies the running_failure_strategy of the rule"
         )
 
     def _copies(self, process: Process) -> Iterator[str]:

@@ -20,12 +20,22 @@ from supvisors.cli.show.tables import open_console, print_table, state_text
 from supvisors.model import ConciliationStrategy, namespec
 
 STRATEGIES: Final = [strategy.name for strategy in ConciliationStrategy]
+CHOICES: Final = """\
+Check which copy is in service, then run 'supvisors conciliate STRATEGY':
+  INFANTICIDE      keeps the oldest copy, which undoes a mistaken start
+  SENICIDE         keeps the newest copy, and stops the one that ran before
+  RESTART          stops all copies and starts one
+  STOP             stops all copies
+  RUNNING_FAILURE  stops all copies and applies the running_failure_strategy
+'supvisors what-if conciliate STRATEGY' shows which copies would stop."""
 
 
 def conflicts(as_json: JsonOption = False, conf: ConfOption = None) -> None:
     """List programs that should run once but run on several hosts.
 
-    Only programs that the rules manage with 'instances' one can be in conflict.
+    A conflict is a program that runs on more than one host although its rule allows only one copy.
+    This can happen after a network partition, or if the program was started with supervisorctl.
+    Programs without rules are never in conflict.
     """
     found = server.call(conf, "get_conflicts")
     with until_reader_leaves():
@@ -42,7 +52,8 @@ def conflicts(as_json: JsonOption = False, conf: ConfOption = None) -> None:
                 )
                 for body in found
             )
-            print_table(open_console(), ("PROCESS", "STATE", "ON"), rows, is_first=True)
+            print_table(open_console(), ("PROCESS", "STATE", "HOSTS"), rows, is_first=True)
+            print(f"\n{CHOICES}")
 
 
 def conciliate(
@@ -51,7 +62,8 @@ def conciliate(
         typer.Argument(
             metavar="STRATEGY",
             show_default=False,
-            help=f"{', '.join(STRATEGIES[:-1])}, or its number. Without it that of [supvisors].",
+            help=f"{', '.join(STRATEGIES[:-1])}, or its number from 0. "
+            "The default is conciliation_strategy in [supvisors].",
             autocompletion=lambda: STRATEGIES[:-1],
         ),
     ] = "",
@@ -60,15 +72,25 @@ def conciliate(
 ) -> None:
     """Resolve conflicts by stopping duplicate copies of programs.
 
-    \b
-      SENICIDE         the youngest copy goes on, the others are stopped
-      INFANTICIDE      the oldest copy goes on
-      STOP             all copies are stopped
-      RESTART          all copies are stopped, and one is started
-      RUNNING_FAILURE  all copies are stopped, and what the rules say of a crash is done
+    The strategy applies to all current conflicts. Check first which copy is in service:
+    'supvisors status' shows the uptimes, and 'supvisors what-if conciliate STRATEGY' shows which
+    copies would stop.
 
-    It ends when the master has taken the order: 'supvisors conflicts' shows what is left.
+    \b
+      INFANTICIDE      Keep the oldest copy. After a mistaken start,
+                       this keeps the copy that was in service.
+      SENICIDE         Keep the newest copy. After a mistaken start,
+                       this stops the copy that was in service.
+      RESTART          Stop all copies, then start one.
+      STOP             Stop all copies.
+      RUNNING_FAILURE  Stop all copies, then apply the program's
+                       running_failure_strategy, as after a crash.
+
+    The age of a copy is the time since its last state change. For a disabled program, RESTART and
+    RUNNING_FAILURE keep the oldest copy, because no new copy could be started.
+
+    The command exits as soon as the master has accepted the request.
     """
     done = server.call(conf, "conciliate", strategy)
-    text = "conflicts are being resolved: 'supvisors conflicts' shows what is left"
+    text = "conflicts are being resolved: 'supvisors conflicts' lists those that remain"
     confirm("conciliate", done, text, as_json)

@@ -1,41 +1,53 @@
 """`supvisors start`, `stop` and `restart`.
 
 Must not touch: whether something may be started, and where: the agents decide that.
-Invariants: a name with a colon is one of processes, any other one of an application.
 Tests: tests/cli/test_control.py.
 """
 
 from __future__ import annotations
 
+from collections.abc import Sequence
 from functools import partial
 from typing import Annotated
 
 import typer
 
 from supvisors.cli.conf.conf_file import ConfOption
-from supvisors.cli.remote.invoke import PLANS, STATUS, order
+from supvisors.cli.errors import CommandError, complain
+from supvisors.cli.remote import all_hosts, server
+from supvisors.cli.remote.invoke import PLANS, STATUS, confirm, order, requested
 from supvisors.cli.remote.names import (
     JsonOption,
     NameArgument,
     NoWaitOption,
+    as_namespec,
     is_process,
+    namespec_of,
     plan_concerns,
 )
+from supvisors.cli.remote.outcome import Facts, await_running, await_stopped
 from supvisors.cli.remote.own_agent import carry_out, is_own_agent
+from supvisors.cli.remote.server import Server
+from supvisors.cli.remote.targets import connected, expand, resolve
 
 StrategyOption = Annotated[
     str,
     typer.Option(
         metavar="STRATEGY",
         show_default=False,
-        help="Where to start: CONFIG, LESS_LOADED, MOST_LOADED, or its number. "
-        "Without it the rules say.",
+        help="How to choose the host: CONFIG (0) takes the first suitable host in the rule's list, "
+        "LESS_LOADED (1) the one with the lowest loading, and MOST_LOADED (2) the one with the "
+        "highest. The default is the configured starting_strategy.",
         autocompletion=lambda: ["CONFIG", "LESS_LOADED", "MOST_LOADED"],
     ),
 ]
 HereOption = Annotated[
     bool,
-    typer.Option("--here", help="Start processes on this very host, whatever the rules say."),
+    typer.Option(
+        "--here",
+        help="Start on this host, regardless of the rules and of copies on other hosts. This works "
+        "without a master.",
+    ),
 ]
 ArgsOption = Annotated[
     str,
@@ -43,7 +55,7 @@ ArgsOption = Annotated[
         "--args",
         metavar="ARGUMENTS",
         show_default=False,
-        help="Arguments added to the command line of a process.",
+        help="Append these arguments to the program's command line, until it is stopped.",
     ),
 ]
 
@@ -59,32 +71,77 @@ def start(
 ) -> None:
     """Start programs or applications.
 
-    Each starts on the host that its rules and the strategy choose. An application that the
-    rules manage is started in the order of its ranks. A name with a
-    colon means a process, or with 'group:*' all of a group, in no order.
+    Each program starts on the host that its rule and the strategy select. The programs of an
+    application start in the order of their start_sequence. With 'group:*', or if the rules define
+    no order, all programs of the group start at once. A program without rules is started on one
+    host only.
 
-    It ends when all of it runs, or with 1 and the reason when something did not start.
+    The command waits until the programs are running, and also succeeds if they were already
+    running. If a program fails to start, it prints the reason and exits with status 1.
     """
     if is_own_agent(name) and not (strategy or extra_args):
         carry_out("start", conf, wait=not no_wait, as_json=as_json)
         return
-    if here:
-        if strategy or not is_process(name):
-            raise typer.BadParameter("--here goes with processes, and without --strategy")
-        order(
-            conf,
-            "start_args",
-            [name, extra_args],
-            done=f"{name} is started here",
-            ordered=f"the start of {name} here is ordered",
-            shown_by=STATUS,
-            concerns=partial(plan_concerns, name),
-            wait=not no_wait,
-            as_json=as_json,
+    if here and strategy:
+        raise typer.BadParameter("--here cannot be combined with --strategy")
+    with connected(conf, programs=[name]) as where:
+        target = _target(where, name, "--here" if here else "--args" if extra_args else "")
+        method, params = _call("start", target, strategy, extra_args)
+        if here:
+            method, params = "start_args", [target, extra_args]
+        concerns = partial(plan_concerns, name)
+        is_started = True
+        try:
+            order(where, method, params, concerns=concerns, wait=not no_wait, as_json=as_json)
+        except CommandError as error:
+            if error.fault != "ALREADY_STARTED":
+                raise
+            if extra_args:
+                hint = f"to apply --args, use 'supvisors restart {name}'"
+                raise CommandError(str(error), hint) from error
+            is_started = False
+        if is_started and no_wait:
+            text = requested(f"start of {name}", STATUS if here else PLANS)
+        else:
+            text = _check_start(where, name, target, here, is_started=is_started, wait=not no_wait)
+    confirm(method, True, text, as_json)
+
+
+def _check_start(
+    where: Server, name: str, target: str, here: bool, *, is_started: bool, wait: bool
+) -> str:
+    """Check that the processes of a start are running, and return the message to print."""
+    namespec = as_namespec(target)
+    rules = server.ask(where, "get_process_rules", namespec)
+    if not is_process(target):
+        rules = [rule for rule in rules if rule["start_sequence"] > 0 and not rule["wait_exit"]]
+    names = set(map(namespec_of, rules))
+    host = server.ask(where, "get_board")["address"] if here else ""
+    facts = await_running(where, namespec, names, host=host, wait=wait, is_started=is_started)
+    if not here and not any(rule["managed"] for rule in rules):
+        _note_idle_hosts(name, facts)
+    # With --here, the fault means that at least one process of a group was running.
+    if is_started or (here and len(names) > 1):
+        return f"{name} is started{' here' if here else ''}"
+    if any(each["statename"] in ("STARTING", "BACKOFF") for each in facts):
+        return f"{name} is already starting; 'supvisors status' shows the progress"
+    return f"{name} is already running on {all_hosts.names(_hosts(facts, 'RUNNING'))}"
+
+
+def _note_idle_hosts(name: str, facts: Facts) -> None:
+    """Point out that a program without rules is started on one host, and not on all."""
+    running = _hosts(facts, "RUNNING")
+    idle = [host for host in _hosts(facts, "STOPPED", "EXITED", "FATAL") if host not in running]
+    if running and idle:
+        complain(
+            f"note: {name} is not running on {all_hosts.names(idle)}, because a program without "
+            f"rules is started on one host only. Run 'supvisors start {name} --here' on each host "
+            "that needs it"
         )
-        return
-    method = "start_process" if is_process(name) else "start_application"
-    _carry_out(method, name, strategy, extra_args, no_wait, as_json, conf)
+
+
+def _hosts(facts: Facts, *states: str) -> list[str]:
+    return list(dict.fromkeys(each["address"] for each in facts if each["statename"] in states))
 
 
 def stop(
@@ -95,26 +152,34 @@ def stop(
 ) -> None:
     """Stop programs or applications.
 
-    They stop on every host where they run, and an application that the rules manage in the
-    order of its ranks. What an operator has stopped is not started again by rules, whatever
-    happens, until an operator starts it.
+    The programs stop on every host where they run. An application stops in the order of its
+    stop_sequence. A program that has rules then stays stopped, even after a host failure or a
+    restart, until you start or enable it. The command also succeeds if the programs were already
+    stopped.
 
-    The agent, supvisors:supvisors, is stopped on this host alone.
+    The name 'supvisors' refers to the Supvisors agent, which is stopped on this host only.
     """
     if is_own_agent(name):
         carry_out("stop", conf, wait=not no_wait, as_json=as_json)
         return
-    order(
-        conf,
-        "stop_process" if is_process(name) else "stop_application",
-        [name],
-        done=f"{name} is stopped",
-        ordered=f"the stop of {name} is ordered",
-        shown_by=STATUS if is_process(name) else PLANS,
-        concerns=partial(plan_concerns, name),
-        wait=not no_wait,
-        as_json=as_json,
-    )
+    with connected(conf, programs=[name]) as where:
+        target = resolve(where, name, to_stop=True)
+        method = "stop_process" if is_process(target) else "stop_application"
+        text = f"{name} is stopped"
+        if no_wait:
+            text = requested(f"stop of {name}", STATUS if is_process(target) else PLANS)
+        concerns = partial(plan_concerns, name)
+        try:
+            order(where, method, [target], concerns=concerns, wait=not no_wait, as_json=as_json)
+        except CommandError as error:
+            if error.fault != "NOT_RUNNING":
+                raise
+            facts = await_stopped(where, as_namespec(target), wait=not no_wait)
+            if not _hosts(facts, "STOPPING"):
+                text = f"{name} is already stopped"
+            if unknown := _hosts(facts, "UNKNOWN"):
+                text += f", but its state on {all_hosts.names(unknown)} is unknown"
+    confirm(method, True, text, as_json)
 
 
 def restart(
@@ -127,7 +192,7 @@ def restart(
             metavar="K",
             min=1,
             show_default=False,
-            help="Restart what runs, K copies at a time, and stop at the first that fails.",
+            help="Restart the running processes K at a time, and abort if one fails to start.",
         ),
     ] = None,
     no_wait: NoWaitOption = False,
@@ -136,49 +201,46 @@ def restart(
 ) -> None:
     """Restart programs or applications.
 
-    With --rolling no more than K copies of them are down at a time.
+    The programs are stopped and then started again. A program that runs on several hosts is
+    restarted on all of them. Use --rolling to keep the other copies running in the meantime.
     """
     if is_own_agent(name) and not (strategy or extra_args):
         carry_out("restart", conf, wait=not no_wait, as_json=as_json)
         return
-    if rolling is None:
-        method = "restart_process" if is_process(name) else "restart_application"
-        _carry_out(method, name, strategy, extra_args, no_wait, as_json, conf)
-        return
-    if strategy or extra_args:
-        raise typer.BadParameter("--rolling goes without --strategy and --args")
-    order(
-        conf,
-        "rolling_restart",
-        [name if is_process(name) else f"{name}:*", rolling],
-        done=f"{name} is restarted",
-        ordered=f"the rolling restart of {name} is ordered",
-        concerns=partial(plan_concerns, name),
-        wait=not no_wait,
-        as_json=as_json,
-    )
+    if rolling is not None and (strategy or extra_args):
+        raise typer.BadParameter("--rolling cannot be combined with --strategy or --args")
+    with connected(conf, programs=[name]) as where:
+        if rolling is None:
+            target = _target(where, name, "--args" if extra_args else "")
+            method, params = _call("restart", target, strategy, extra_args)
+        else:
+            method, params = "rolling_restart", [as_namespec(name), rolling]
+        concerns = partial(plan_concerns, name)
+        order(where, method, params, concerns=concerns, wait=not no_wait, as_json=as_json)
+    text = requested(f"restart of {name}") if no_wait else f"{name} is restarted"
+    confirm(method, True, text, as_json)
 
 
-def _carry_out(
-    method: str,
-    name: str,
-    strategy: str,
-    extra_args: str,
-    no_wait: bool,
-    as_json: bool,
-    conf: str | None,
-) -> None:
-    """Start or restart something, as `method` says."""
-    if extra_args and not is_process(name):
-        raise typer.BadParameter(f"--args goes with a process: '{name}:*' means all of {name}")
-    verb, _, _ = method.partition("_")
-    order(
-        conf,
-        method,
-        [strategy, name, extra_args] if is_process(name) else [strategy, name],
-        done=f"{name} is {verb}ed",
-        ordered=f"the {verb} of {name} is ordered",
-        concerns=partial(plan_concerns, name),
-        wait=not no_wait,
-        as_json=as_json,
-    )
+def _target(where: Server, name: str, process_option: str) -> str:
+    """Resolve the name for a start or restart.
+
+    Args:
+        process_option: an option in use that applies only to processes, or ''.
+    """
+    target = resolve(where, name)
+    if not process_option or is_process(target):
+        return target
+    processes = expand(where, name)
+    if len(processes) > 1:
+        raise typer.BadParameter(
+            f"{process_option} applies to processes, and {name} is an application with a start "
+            f"order. Name one process, or use '{name}:*' for all of them at once"
+        )
+    return processes[0]
+
+
+def _call(verb: str, target: str, strategy: str, extra_args: str) -> tuple[str, Sequence[object]]:
+    """Return the method and the parameters for a start or restart."""
+    if is_process(target):
+        return f"{verb}_process", [strategy, target, extra_args]
+    return f"{verb}_application", [strategy, target]

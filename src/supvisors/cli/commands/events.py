@@ -36,6 +36,7 @@ from supvisors.cli.conf.event_port import (
     tell,
 )
 from supvisors.cli.errors import CommandError, until_reader_leaves
+from supvisors.cli.remote.names import as_namespec
 from supvisors.cli.remote.reachability import HINT_DELAY_S, EventPortProbe
 from supvisors.cli.show.console import EventConsole
 from supvisors.cli.show.event_history import Emit as EmitPast
@@ -119,6 +120,7 @@ def events(
     with 1 when it heard nobody, and says why.
     """
     chosen = _chosen(headers or [])
+    process = process and [as_namespec(name) for name in process]
     deadline = None if seconds is None else time.monotonic() + seconds
     event_port = port or port_of(conf)
     curve = curve_of(server_key, key)

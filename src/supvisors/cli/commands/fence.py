@@ -11,34 +11,45 @@ from supvisors.cli.conf.conf_file import ConfOption
 from supvisors.cli.remote import server
 from supvisors.cli.remote.invoke import confirm
 from supvisors.cli.remote.names import AddressArgument, JsonOption
+from supvisors.cli.remote.targets import connected
 
 
 def fence(address: AddressArgument, as_json: JsonOption = False, conf: ConfOption = None) -> None:
     """Disconnect a host from the cluster until it is unfenced.
 
-    All others take nothing from it and give it nothing any more: it becomes ISOLATED, and
-    stays so over restarts, until it is unfenced. Its programs are not touched. The order is
-    given at any other address than the one that it is for.
+    The other hosts stop exchanging messages with the host and show it as ISOLATED. This lasts until
+    you run 'supvisors unfence HOST', even after a restart. The programs on the fenced host keep
+    running.
+
+    Run this command on any host except the one that you want to fence.
     """
-    done = server.call(conf, "fence", address)
+    with connected(conf, hosts=[address]) as where:
+        done = server.ask(where, "fence", address)
     confirm("fence", done, f"{address} is fenced, until 'supvisors unfence {address}'", as_json)
 
 
 def unfence(address: AddressArgument, as_json: JsonOption = False, conf: ConfOption = None) -> None:
     """Allow a fenced host to rejoin the cluster.
 
-    Where the system was parted, each side has fenced the other: it is unfenced once on each.
+    Run this command on any host except the fenced one. If the two sides of a network partition have
+    fenced each other, run it once on each side.
     """
-    done = server.call(conf, "unfence", address)
-    text = f"{address} is fenced no more: it comes back with its next beat"
+    with connected(conf, hosts=[address]) as where:
+        done = server.ask(where, "unfence", address)
+    text = f"{address} is no longer fenced, and will rejoin with its next heartbeat"
     confirm("unfence", done, text, as_json)
 
 
 def absent(address: AddressArgument, as_json: JsonOption = False, conf: ConfOption = None) -> None:
     """Mark a host as switched off on purpose.
 
-    It counts no more among those of whom a majority has to be there, until it is back. A host
-    that is shut down says so itself; this is for one that was switched off while it was SILENT.
+    The other hosts stop waiting for the host, and leave it out when they calculate the quorum (the
+    number of hosts needed to elect a master). The mark is removed when the host returns.
+
+    A host marks itself as absent when its supervisord shuts down cleanly. Use this command for a
+    host that went down without doing so, and is shown as SILENT.
     """
-    done = server.call(conf, "absent", address)
-    confirm("absent", done, f"{address} is absent: nobody waits for it until it is back", as_json)
+    with connected(conf, hosts=[address]) as where:
+        done = server.ask(where, "absent", address)
+    text = f"{address} is marked as absent, and does not count for the quorum until it returns"
+    confirm("absent", done, text, as_json)

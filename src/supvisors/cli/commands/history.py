@@ -20,17 +20,25 @@ from supvisors.cli.conf.conf_file import ConfOption
 from supvisors.cli.conf.event_port import tell
 from supvisors.cli.errors import CommandError, until_reader_leaves
 from supvisors.cli.remote import server
-from supvisors.cli.remote.names import JsonOption, is_named
+from supvisors.cli.remote.names import (
+    FilterArgument,
+    JsonOption,
+    as_namespec,
+    check_names,
+    is_named,
+)
 from supvisors.cli.show.streaming import as_since
 from supvisors.cli.show.tables import date_text
 from supvisors.shared.plain_text import json_text, printable
 
 
 def history(
+    names: FilterArgument = None,
     since: Annotated[
         str,
         typer.Option(
-            metavar="TIME", help="Begin then: 90s, 30m, 8h, 7d, or a date as 2026-01-31T12:00."
+            metavar="TIME",
+            help="How far to go back: a duration (90s, 30m, 8h, 7d) or a date (2026-01-31T12:00).",
         ),
     ] = "8h",
     as_json: JsonOption = False,
@@ -38,11 +46,14 @@ def history(
 ) -> None:
     """Show past host failures, elections and operator commands.
 
-    Hosts, masters, plans, conflicts and operators' orders: one line a happening, the oldest first,
-    with when, who, what and why. Any host can be asked. What programs did is shown by
-    'supvisors events --since 8h'.
+    Each line shows the time, the subject, the event and its cause, oldest first. The history covers
+    hosts, master elections, plans, conflicts and operator commands. To include the state changes of
+    programs, use 'supvisors events --since 8h'.
     """
-    found = server.call(conf, "get_history", _seconds(as_since(since)))
+    entries = server.call(conf, "get_history", _seconds(as_since(since)))
+    found = _mentioning(names or (), entries)
+    if names and not found:  # a name that is in the history need not exist any more
+        check_names(server.call(conf, "get_status"), either=names)
     with until_reader_leaves():
         if as_json:
             print(json_text(found, indent=2))
@@ -50,7 +61,18 @@ def history(
         for entry in found:
             print(line(entry))
         if not found:
-            print(f"nothing happened since {since}")
+            print(f"no history entries found (--since {since})")
+
+
+def _mentioning(names: Collection[str], entries: list[Any]) -> list[Any]:
+    """Return the entries that mention one of the names, or all if there are no names."""
+    subjects = [as_namespec(name).removesuffix(":*") for name in names]
+    return [
+        entry
+        for entry in entries
+        if not subjects
+        or any(is_named(name, (entry["who"], entry["what"], entry["why"])) for name in subjects)
+    ]
 
 
 def line(entry: Mapping[str, Any]) -> str:
@@ -79,14 +101,12 @@ class InterleavedHistory:
     ) -> None:
         self._write = write
         self._entries: deque[Mapping[str, Any]] = deque()
-        names = [name.removesuffix(":*") for name in about]
         try:
-            for entry in server.call(conf, "get_history", _seconds(since)):
-                words = (entry["who"], entry["what"], entry["why"])
-                if not names or any(is_named(name, words) for name in names):
-                    self._entries.append(entry)
+            self._entries += _mentioning(about, server.call(conf, "get_history", _seconds(since)))
         except CommandError as error:
-            tell(f"only what programs did is shown, since supervisord does not answer: {error}")
+            tell(
+                f"showing only process events, because the cluster history is unavailable: {error}"
+            )
 
     def before(self, t_ms: float) -> None:
         """Print what happened up to a POSIX time in ms."""

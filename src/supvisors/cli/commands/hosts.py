@@ -12,8 +12,9 @@ import typer
 from supvisors.cli.commands import fleet, roster
 from supvisors.cli.conf.conf_file import ConfOption
 from supvisors.cli.remote import server
-from supvisors.cli.remote.invoke import confirm, order
+from supvisors.cli.remote.invoke import confirm, order, requested
 from supvisors.cli.remote.names import AddressArgument, JsonOption, NoWaitOption
+from supvisors.cli.remote.targets import connected
 from supvisors.cli.show.question import YesOption, ask_user
 
 cluster = typer.Typer(add_completion=False, rich_markup_mode=None, invoke_without_command=True)
@@ -31,28 +32,28 @@ def drain(
 ) -> None:
     """Move programs off a host, for example before maintenance.
 
-    Programs that the rules manage are moved one after the other: each is stopped there, then
-    started on another host. One that fits nowhere else runs on, and is named, with exit status 1.
-    So does one that has a copy on every host. What no rule names is left alone.
+    Programs that have rules are moved one at a time: each is stopped on the host and then started
+    on another. Programs without rules are not affected.
 
-    Nothing is started there any more, over restarts too, until 'supvisors undrain ADDRESS'.
+    A program keeps running on the host if no other host can run it, if it is disabled, or if its
+    rule requires a copy on every host. The command lists these programs and exits with status 1.
+
+    Supvisors places no programs on the host until you run 'supvisors undrain HOST', even after a
+    restart.
     """
-    order(
-        conf,
-        "drain",
-        [address],
-        done=f"{address} is drained, until 'supvisors undrain {address}'",
-        ordered=f"the drain of {address} is ordered",
-        concerns=lambda _plan: True,
-        wait=not no_wait,
-        as_json=as_json,
-    )
+    with connected(conf, hosts=[address]) as where:
+        result = order(
+            where, "drain", [address], concerns=lambda _: True, wait=not no_wait, as_json=as_json
+        )
+    done = f"{address} is drained, until 'supvisors undrain {address}'"
+    confirm("drain", result, requested(f"drain of {address}") if no_wait else done, as_json)
 
 
 def undrain(address: AddressArgument, as_json: JsonOption = False, conf: ConfOption = None) -> None:
     """Allow programs to start on a drained host again."""
-    done = server.call(conf, "undrain", address)
-    confirm("undrain", done, f"{address} is drained no more", as_json)
+    with connected(conf, hosts=[address]) as where:
+        done = server.ask(where, "undrain", address)
+    confirm("undrain", done, f"{address} is no longer drained", as_json)
 
 
 @cluster.callback()
@@ -64,13 +65,13 @@ def _cluster(ctx: typer.Context) -> None:
 
 @cluster.command("restart")
 def restart(yes: YesOption = False, as_json: JsonOption = False, conf: ConfOption = None) -> None:
-    """Stop everything in the order of the rules, then restart every supervisord."""
+    """Stop all programs in order, then restart supervisord on every host."""
     _end("restart", "restarted", yes, as_json, conf)
 
 
 @cluster.command("shutdown")
 def shutdown(yes: YesOption = False, as_json: JsonOption = False, conf: ConfOption = None) -> None:
-    """Stop everything in the order of the rules, then shut every supervisord down."""
+    """Stop all programs in order, then shut down supervisord on every host."""
     _end("shutdown", "shut down", yes, as_json, conf)
 
 
@@ -78,8 +79,7 @@ def _end(method: str, participle: str, yes: bool, as_json: bool, conf: str | Non
     where = server.find_server(conf)
     if not yes:
         names = [body["address_name"] for body in server.ask(where, "get_all_addresses_info")]
-        ask_user(
-            f"Every program is stopped, then supervisord of {', '.join(names)} is {participle}."
-        )
+        hosts = ", ".join(names)
+        ask_user(f"All programs will be stopped, and supervisord will be {participle} on {hosts}.")
     result = server.ask(where, method)
     confirm(method, result, f"all hosts are being {participle}: see 'supvisors status'", as_json)

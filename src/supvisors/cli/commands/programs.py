@@ -9,30 +9,28 @@ from __future__ import annotations
 from supvisors.cli.conf.conf_file import ConfOption
 from supvisors.cli.remote import server
 from supvisors.cli.remote.invoke import confirm
-from supvisors.cli.remote.names import (
-    JsonOption,
-    ProcessesArgument,
-)
+from supvisors.cli.remote.names import JsonOption, NameArgument, as_namespec
+from supvisors.cli.remote.targets import connected
 
 
-def enable(
-    namespec: ProcessesArgument, as_json: JsonOption = False, conf: ConfOption = None
-) -> None:
+def enable(name: NameArgument, as_json: JsonOption = False, conf: ConfOption = None) -> None:
     """Allow a disabled or stopped program to start again.
 
-    It was disabled, or stopped by an operator; from now on rules may start it again.
+    This undoes 'supvisors disable' and 'supvisors stop'. If the rules start the program
+    automatically, it starts again.
     """
-    done = server.call(conf, "enable", namespec)
-    confirm("enable", done, f"{namespec} is enabled: rules may start it again", as_json)
+    with connected(conf, programs=[name]) as where:
+        done = server.ask(where, "enable", as_namespec(name))
+    confirm("enable", done, f"{name} is enabled and can be started again", as_json)
 
 
-def disable(
-    namespec: ProcessesArgument, as_json: JsonOption = False, conf: ConfOption = None
-) -> None:
+def disable(name: NameArgument, as_json: JsonOption = False, conf: ConfOption = None) -> None:
     """Prevent a program from being started.
 
-    That holds over restarts of everything. What runs goes on: 'supvisors stop' ends it.
+    This applies to all hosts and lasts until you run 'supvisors enable', even after a restart. A
+    program that is running keeps running; use 'supvisors stop' to stop it.
     """
-    done = server.call(conf, "disable", namespec)
-    text = f"{namespec} is disabled: nobody starts it until 'supvisors enable {namespec}'"
+    with connected(conf, programs=[name]) as where:
+        done = server.ask(where, "disable", as_namespec(name))
+    text = f"{name} is disabled and cannot be started until 'supvisors enable {name}'"
     confirm("disable", done, text, as_json)

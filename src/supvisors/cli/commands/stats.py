@@ -18,39 +18,43 @@ from supvisors.api.results import HostStatistics
 from supvisors.cli.conf.conf_file import ConfOption
 from supvisors.cli.errors import FAILURE, SUCCESS, CommandError, complain, until_reader_leaves
 from supvisors.cli.remote import server
-from supvisors.cli.remote.names import JsonOption, complete_address
+from supvisors.cli.remote.names import (
+    FilterArgument,
+    JsonOption,
+    check_names,
+    concerns,
+    namespec_of,
+)
+from supvisors.cli.remote.server import Server
 from supvisors.cli.show.tables import date_text, open_console, print_table
-from supvisors.shared.plain_text import json_text
+from supvisors.shared.plain_text import json_text, printable
 
 HOSTS_AT_A_TIME: Final = 16
 _HOST_TITLES: Final = ("CPU", "MEMORY", "LOAD", "FULLEST DISK", "READ, WRITTEN", "RECEIVED, SENT")
 
 
 def stats(
-    addresses: Annotated[
-        list[str] | None,
-        typer.Argument(
-            metavar="[ADDRESS]...",
-            show_default=False,
-            help="Without it, all that are RUNNING.",
-            autocompletion=complete_address,
-        ),
-    ] = None,
+    names: FilterArgument = None,
     history: Annotated[
-        bool, typer.Option("--history", help="The last ten minutes, which the HTTP door keeps.")
+        bool,
+        typer.Option(
+            "--history", help="Show the last ten minutes for each host. This needs the HTTP server."
+        ),
     ] = False,
     as_json: JsonOption = False,
     conf: ConfOption = None,
 ) -> int:
     """Show the CPU, memory, disk and network usage.
 
-    A program counts with all its children. Its CPU is in percent of one processor; that of a host
-    is in percent of all. The door of this host begins the history of another one when it is first
-    asked for it.
+    By default, all RUNNING hosts and their programs are shown. The figures of a program include its
+    child processes. CPU usage is a percentage of one processor for a program, and of all
+    processors for a host. The history of another host begins when it is first requested.
     """
     where = server.find_server(conf)
-    known = () if addresses else server.ask(where, "get_all_addresses_info")
-    names = addresses or [body["address_name"] for body in known if body["statename"] == "RUNNING"]
+    hosts = _hosts(where, names or [])
+
+    def is_selected(host: str, namespec: str) -> bool:
+        return not names or host in names or any(concerns(name, namespec) for name in names)
 
     def measure(name: str) -> dict[str, Any]:
         try:
@@ -58,22 +62,44 @@ def stats(
                 return {"history": server.ask(where, "get_statistics_history", name)["host"]}
             return {
                 "host": server.ask(where, "get_host_statistics", name),
-                "processes": server.ask(where, "get_process_statistics", name),
+                "processes": [
+                    each
+                    for each in server.ask(where, "get_process_statistics", name)
+                    if is_selected(name, each["namespec"])
+                ],
             }
         except CommandError as error:
             return {"error": str(error)}
 
     with ThreadPoolExecutor(HOSTS_AT_A_TIME) as pool:
-        found = dict(zip(names, pool.map(measure, names), strict=True))
+        found = dict(zip(hosts, pool.map(measure, hosts), strict=True))
     with until_reader_leaves():
         if as_json:
             print(json_text(found, indent=2))
+        elif names and not hosts:
+            print(printable(f"not running on any host: {', '.join(names)}"))
         else:
             _print_tables(found)
     errors = dict.fromkeys(each["error"] for each in found.values() if "error" in each)
     for text in errors:
         complain(text)
     return FAILURE if errors else SUCCESS
+
+
+def _hosts(where: Server, names: list[str]) -> list[str]:
+    """Return the named hosts and those that run the named programs; by default, all RUNNING."""
+    known = server.ask(where, "get_all_addresses_info")
+    if not names:
+        return [body["address_name"] for body in known if body["statename"] == "RUNNING"]
+    all_hosts = {body["address_name"] for body in known}
+    hosts = [name for name in names if name in all_hosts]
+    if programs := [name for name in names if name not in all_hosts]:
+        status = server.ask(where, "get_status")
+        check_names(status, either=programs)
+        for body in status["processes"]:
+            if any(concerns(name, namespec_of(body)) for name in programs):
+                hosts += body["addresses"]
+    return list(dict.fromkeys(hosts))
 
 
 def _print_tables(found: Mapping[str, Mapping[str, Any]]) -> None:
@@ -83,9 +109,9 @@ def _print_tables(found: Mapping[str, Mapping[str, Any]]) -> None:
         for name, each in found.items()
         for sample in each.get("history", ())
     )
-    print_table(console, ("ADDRESS", "TIME", *_HOST_TITLES), past, is_first=True)
+    print_table(console, ("HOST", "TIME", *_HOST_TITLES), past, is_first=True)
     hosts = ((name, *_cells(each["host"])) for name, each in found.items() if "host" in each)
-    print_table(console, ("ADDRESS", *_HOST_TITLES), hosts, is_first=True)
+    print_table(console, ("HOST", *_HOST_TITLES), hosts, is_first=True)
     processes = (
         (
             p["namespec"],
@@ -98,7 +124,7 @@ def _print_tables(found: Mapping[str, Mapping[str, Any]]) -> None:
         for name, each in found.items()
         for p in each.get("processes", ())
     )
-    print_table(console, ("PROCESS", "ADDRESS", "PID", "CPU", "MEMORY", "CHILDREN"), processes)
+    print_table(console, ("PROCESS", "HOST", "PID", "CPU", "MEMORY", "CHILDREN"), processes)
 
 
 def _cells(host: HostStatistics) -> Iterator[str]:

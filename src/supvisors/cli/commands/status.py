@@ -10,7 +10,8 @@ from __future__ import annotations
 
 import json
 import time
-from collections.abc import Collection, Mapping
+from collections.abc import Collection, Iterator, Mapping
+from datetime import timedelta
 from typing import Annotated, Final
 
 import typer
@@ -21,9 +22,9 @@ from supvisors.cli.commands.plans import print_plans
 from supvisors.cli.conf.conf_file import ConfOption
 from supvisors.cli.errors import FAILURE, SUCCESS, until_reader_leaves
 from supvisors.cli.remote import server
-from supvisors.cli.remote.names import complete_address, complete_any
+from supvisors.cli.remote.names import FilterArgument, complete_address, namespec_of
 from supvisors.cli.show.console import BAD, BUSY, QUIET
-from supvisors.cli.show.selection import namespec_of, select
+from supvisors.cli.show.selection import select
 from supvisors.cli.show.tables import MS_PER_S, Body, open_console, print_table, state_text
 from supvisors.cli.show.watch import watch
 from supvisors.shared.plain_text import printable
@@ -32,55 +33,61 @@ from supvisors.shared.plain_text import printable
 ALL_WELL: Final = "OK: no warnings"
 #: What an operator wants of a process, as it is told.
 _HELD: Final = {"stopped": "stopped by an operator", "disabled": "disabled"}
+#: The groups of the agent and of the HTTP server.
+OWN_GROUPS: Final = frozenset({"supvisors", "supvisors_http"})
 #: From these ages in s on an age is told in another unit: seconds in it, and its name.
 UNITS: Final = ((7200, 3600, "h"), (120, 60, "min"), (10, 1, "s"))
 
 
 def status(
-    names: Annotated[
-        list[str] | None,
-        typer.Argument(
-            metavar="[NAME]...",
-            show_default=False,
-            help="Only these: applications, processes 'group:name', or addresses.",
-            autocompletion=complete_any,
+    names: FilterArgument = None,
+    show_all: Annotated[
+        bool,
+        typer.Option(
+            "--all", "-a", help="Also show Supvisors' own programs and the checksum of the rules."
         ),
-    ] = None,
+    ] = False,
     failed: Annotated[
-        bool, typer.Option("--failed", help="Only what is not as it should be.")
+        bool, typer.Option("--failed", help="Show only hosts and programs that have a problem.")
     ] = False,
     address: Annotated[
         list[str] | None,
         typer.Option(
-            metavar="ADDRESS",
+            metavar="HOST",
             show_default=False,
-            help="Only what is on this address.",
+            help="Show only this host and the programs that run on it. Can be repeated.",
             autocompletion=complete_address,
         ),
     ] = None,
     check: Annotated[
         bool,
-        typer.Option("--check", help="Print the warnings alone, and end with 1 if there is one."),
+        typer.Option(
+            "--check", help="Print only the warnings, and exit with status 1 if there are any."
+        ),
     ] = False,
     watched: Annotated[
-        bool, typer.Option("--watch", help="Show it anew every second, until Ctrl-C.")
+        bool, typer.Option("--watch", help="Refresh the output every second, until Ctrl-C.")
     ] = False,
     as_json: Annotated[
-        bool, typer.Option("--json", help="Print one JSON object, with the bodies of the events.")
+        bool, typer.Option("--json", help="Print the complete status as one JSON object.")
     ] = False,
     conf: ConfOption = None,
 ) -> int:
     """Show the state of all hosts and programs, and any warnings.
 
-    The agent of one host is asked, through its supervisord, what it knows of all. It tells the
-    state of Supvisors and its master, addresses, applications and processes, and the plans under
-    way. What an operator should look at, and why, stands last, as warnings.
+    The output lists the hosts, applications and processes, then the starts and stops in progress,
+    then the warnings. COPIES is the number of running copies of a process, followed by the expected
+    number if the rules determine one. A process has one line for each copy, unless it has more than
+    five; 'supvisors facts NAME' lists them all.
 
-    It ends with 0, also when there are warnings, and with 1 when the status cannot be had. With
-    --check it is for cron and Nagios: one line for each warning, or one that begins with 'OK:'.
+    Supvisors' own programs are shown only if they are not running, and the checksum of the rules
+    only if it differs between hosts.
+
+    The exit status is 0 even if there are warnings, and 1 if the status is unavailable. For cron or
+    Nagios, use --check, which prints one line for each warning, or a line that starts with 'OK:'.
     """
     if watched and (check or as_json):
-        raise typer.BadParameter("--watch goes without --check and --json")
+        raise typer.BadParameter("--watch cannot be combined with --check or --json")
     where = server.find_server(conf)
 
     def look() -> Body:
@@ -88,7 +95,11 @@ def status(
         return select(found, names or (), address or (), failed=failed)
 
     def draw(console: Console) -> None:
-        show_status(console, look(), time.time_ns() // 1_000_000)
+        found = look()
+        # The agent's clock may differ from ours. An agent of an older version does not send it.
+        now_ms = found.get("now_ms") or time.time_ns() // 1_000_000
+        named = {name.partition(":")[0] for name in names or ()}
+        show_status(console, found, now_ms, show_all=show_all, named=named)
 
     if watched:
         watch(draw)
@@ -106,11 +117,20 @@ def status(
     return FAILURE if check and found["warnings"] else SUCCESS
 
 
-def show_status(console: Console, found: Body, now_ms: int) -> None:
+def show_status(
+    console: Console,
+    found: Body,
+    now_ms: int,
+    *,
+    show_all: bool = False,
+    named: Collection[str] = (),
+) -> None:
     """Print a status as `supvisors.get_status` gives it.
 
     Args:
         now_ms: date of now on the clock of the agent that was asked, in POSIX ms.
+        show_all: include our own programs and the rules digest even if they are as expected.
+        named: the applications that the user asked for, which are never hidden.
     """
     master = found["master"]
     leader = (f"master {printable(master)}", "bold") if master else ("no master", BAD)
@@ -119,10 +139,11 @@ def show_status(console: Console, found: Body, now_ms: int) -> None:
         console.print(Text(printable(_cluster(found["cluster"])), QUIET))
     intents = {(each["kind"], each["name"]): each["wanted"] for each in found["intents"]}
     rules, copies = found.get("rules", {}), _held_copies(intents)
-    has_rules = any(rules.values())
+    has_rules = any(rules.values()) if show_all else len(set(rules.values())) > 1
+    hidden = set() if show_all else _healthy_own_groups(found).difference(named)
     print_table(
         console,
-        ("ADDRESS", "STATE", "LOADING", "LAST TICK", *(["RULES"] if has_rules else []), ""),
+        ("HOST", "STATE", "LOADING", "LAST SEEN", *(["RULES"] if has_rules else []), ""),
         (
             (
                 printable(name := body["address_name"]),
@@ -141,19 +162,21 @@ def show_status(console: Console, found: Body, now_ms: int) -> None:
         (
             (printable(body["application_name"]), state_text(body), _failures(body))
             for body in found["applications"]
+            if body["application_name"] not in hidden
         ),
     )
     print_table(
         console,
-        ("PROCESS", "STATE", "ON", ""),
+        ("PROCESS", "STATE", "COPIES", "HOST", "PID", "UPTIME", ""),
         (
             (
                 printable(name := namespec_of(body)),
-                state_text(body, is_bad=not body["expected_exit"]),
-                _where(body),
-                _held(intents.get(("process", name), ""), copies.get(name, ())),
+                *cells,
+                _remark(body, intents.get(("process", name), ""), copies.get(name, ())),
             )
             for body in found["processes"]
+            if body["application_name"] not in hidden
+            for cells in _process_cells(body, _copies_of(found, body), now_ms)
         ),
     )
     print_plans(console, found["plans"])
@@ -166,15 +189,54 @@ def show_status(console: Console, found: Body, now_ms: int) -> None:
         console.print(Text.assemble(("warning: ", f"bold {BUSY}"), (printable(warning), BUSY)))
 
 
+def _copies_of(found: Body, process: Body) -> Body:
+    """Return the entry of a process in `copies`, which an older agent does not send."""
+    copies: Body = found.get("copies", {}).get(namespec_of(process), {})
+    return copies
+
+
+def _healthy_own_groups(found: Body) -> set[str]:
+    """Return those of our own groups that are running wherever they should."""
+    healthy = set(OWN_GROUPS)
+    for body in found["processes"]:
+        if body["application_name"] in OWN_GROUPS:
+            copies = _copies_of(found, body)
+            if body["statename"] != "RUNNING" or copies.get("running") != copies.get("expected"):
+                healthy.discard(body["application_name"])
+    return healthy
+
+
+def _process_cells(body: Body, copies: Body, now_ms: int) -> Iterator[tuple[str | Text, ...]]:
+    """Yield state, count, host, pid and uptime: for each copy, or once for the whole process."""
+    count = Text(str(copies.get("running", "")))
+    if "expected" in copies:
+        style = "" if copies["running"] == copies["expected"] else BUSY
+        count = Text(f"{copies['running']}/{copies['expected']}", style)
+    for copy in copies.get("hosts", ()):
+        uptime = _uptime(now_ms - copy["started_ms"]) if copy["started_ms"] else ""
+        yield state_text(copy), count, copy["address"], str(copy["pid"] or ""), uptime
+    if not copies.get("hosts"):
+        hosts = body["addresses"]
+        where = f"{len(hosts)} hosts" if hosts and copies else ", ".join(hosts)
+        yield state_text(body, is_bad=not body["expected_exit"]), count, where, "", ""
+
+
+def _uptime(duration_ms: int) -> str:
+    """Return a duration as supervisorctl shows an uptime, such as `2 days, 3:04:05`."""
+    return str(timedelta(seconds=max(0, duration_ms) // MS_PER_S))
+
+
 def _cluster(cluster: Body) -> str:
     """Return role, server and lease of the agent that was asked, in one line."""
     is_hub = cluster["topology"] == "hub"
-    parts = [f"{cluster['role']} {'on a hub' if is_hub else 'in a star'}"]
-    parts += [f"shown through {cluster['through']}"] if cluster["through"] else []
-    parts += [f"server {cluster['server']}" if cluster["server"] else "no server"] if is_hub else []
+    parts = [f"this host is a {cluster['role']} in {'NATS' if is_hub else 'star'} mode"]
+    parts += [f"status from {cluster['through']}"] if cluster["through"] else []
+    if is_hub:
+        parts.append(f"server {cluster['server']}" if cluster["server"] else "no server connected")
     if (lease := cluster.get("lease")) is not None:
         renewed = f"token {lease['token']}, renewed {lease['age_ms'] / MS_PER_S:.1f} s ago"
-        parts.append(f"lease of {lease['holder']}, {renewed}" if lease["holder"] else "lease free")
+        holder = f"{lease['holder']}, {renewed}" if lease["holder"] else "no host"
+        parts.append(f"master lease held by {holder}")
     return "; ".join(parts)
 
 
@@ -185,7 +247,7 @@ def _marks(
     is_drained = intents.get(("address", address)) == "drained"
     marks = [("master", "bold")] if address == master else []
     marks += [("drained", BUSY)] if is_drained else []
-    marks += [("absent on purpose", QUIET)] if address in absent else []
+    marks += [("switched off (absent)", QUIET)] if address in absent else []
     return Text(", ").join(Text(*mark) for mark in marks)
 
 
@@ -199,10 +261,12 @@ def _held_copies(intents: Mapping[tuple[str, str], str]) -> dict[str, list[str]]
     return copies
 
 
-def _held(wanted: str, copies: Collection[str]) -> Text:
-    """Return what operators hold back of a process: all of it, or its copies on some hosts."""
+def _remark(body: Body, wanted: str, copies: Collection[str]) -> Text:
+    """Return whether a process has crashed, and where operators have stopped or disabled it."""
     places = f"stopped by an operator on {printable(', '.join(copies))}" if copies else ""
-    return Text(_HELD.get(wanted, places), QUIET)
+    marks = [] if body["expected_exit"] else [Text("unexpected exit", BAD)]
+    marks += [Text(held, QUIET)] if (held := _HELD.get(wanted, places)) else []
+    return Text(", ").join(marks)
 
 
 def _digest(digest: str | None) -> Text:
@@ -225,8 +289,3 @@ def _failures(body: Body) -> Text:
     if body["major_failure"]:
         return Text("major, minor" if body["minor_failure"] else "major", BAD)
     return Text("minor" if body["minor_failure"] else "", BUSY)
-
-
-def _where(body: Body) -> Text:
-    places = ", ".join(map(printable, body["addresses"]))
-    return Text(places) if body["expected_exit"] else Text("unexpected exit", BAD)

@@ -10,12 +10,14 @@ from __future__ import annotations
 
 import contextlib
 import queue
+import re
 import select
 import sys
 import threading
 import time
 from collections.abc import Callable, Iterator
 from functools import partial
+from itertools import chain
 from typing import Annotated, Final
 
 import typer
@@ -26,11 +28,20 @@ from supvisors.cli.conf.conf_file import ConfOption
 from supvisors.cli.errors import SUCCESS, CommandError, complain, until_reader_leaves
 from supvisors.cli.remote import server
 from supvisors.cli.remote.invoke import confirm
-from supvisors.cli.remote.names import JsonOption, complete_address, complete_process
+from supvisors.cli.remote.names import (
+    NAME_HELP,
+    JsonOption,
+    as_namespec,
+    complete_address,
+    complete_name,
+    namespec_of,
+)
 from supvisors.cli.remote.several import for_each
+from supvisors.cli.remote.targets import connected, expand
 from supvisors.shared.plain_text import json_text
 
 TAIL_BYTES: Final = 1600
+_CHARACTER_BYTES_MAX: Final = 4
 #: The pause of one follower; that of many is longer, so that supervisord gets 40 calls a second.
 POLL_S: Final = 0.25
 POLLS_PER_S_MAX: Final = 40
@@ -40,46 +51,66 @@ Read = Callable[[str, int, str], OutputBody]
 
 
 def tail(
-    namespecs: Annotated[
+    names: Annotated[
         list[str],
         typer.Argument(
-            metavar="NAMESPEC...",
-            show_default=False,
-            help="A process, 'group:name'; with -f also 'group:*'.",
-            autocompletion=complete_process,
+            metavar="NAME...", show_default=False, help=NAME_HELP, autocompletion=complete_name
         ),
     ],
-    follows: Annotated[bool, typer.Option("--follow", "-f", help="Go on until Ctrl-C.")] = False,
+    follows: Annotated[
+        bool, typer.Option("--follow", "-f", help="Keep printing new output, until Ctrl-C.")
+    ] = False,
+    line_count: Annotated[
+        int | None,
+        typer.Option(
+            "--lines",
+            "-n",
+            metavar="LINES",
+            min=0,
+            help=f"Show the last LINES lines, up to {OUTPUT_BYTES_MAX} bytes.",
+        ),
+    ] = None,
+    length: Annotated[
+        int | None,
+        typer.Option(
+            "--bytes",
+            metavar="N",
+            min=1,
+            max=OUTPUT_BYTES_MAX,
+            help=f"Show the last N bytes. The default is {TAIL_BYTES}.",
+        ),
+    ] = None,
     of_stderr: Annotated[
-        bool, typer.Option("--stderr", help="What it wrote to standard error.")
+        bool, typer.Option("--stderr", help="Show standard error instead of standard output.")
     ] = False,
     address: Annotated[
         str,
         typer.Option(
-            metavar="ADDRESS",
+            metavar="HOST",
             show_default=False,
-            help="Where. Without it where it runs, or ran last.",
+            help="Read the log on this host.",
             autocompletion=complete_address,
         ),
     ] = "",
-    length: Annotated[
-        int,
-        typer.Option(
-            "--bytes", metavar="N", min=1, max=OUTPUT_BYTES_MAX, help="How much of its end."
-        ),
-    ] = TAIL_BYTES,
     as_json: JsonOption = False,
     conf: ConfOption = None,
 ) -> int:
     """Show the end of a program's log. 'logs' does the same.
 
-    It is read on whichever host the program runs, or ran last. With -f the output is followed over
-    rotations and moves, and the lines of several programs begin with their names.
+    The log is read on the host where the program runs, or last ran. If it runs on several hosts,
+    the first one is used. With -f, the command continues when the log is rotated or the program
+    moves to another host. If you follow several programs, each line starts with the program's name.
     """
-    channel, where = "stderr" if of_stderr else "stdout", server.find_server(conf)
+    if line_count is not None and length is not None:
+        raise typer.BadParameter("--lines cannot be combined with --bytes")
+    size = length or (TAIL_BYTES if line_count is None else OUTPUT_BYTES_MAX)
+    channel = "stderr" if of_stderr else "stdout"
+    hosts = [address] if address else []
 
-    def show(name: str) -> None:
-        text = str(server.ask(where, "tail_process", name, address, channel, length))
+    def show(namespec: str) -> None:
+        with connected(conf, programs=[namespec], hosts=hosts) as where:
+            text = str(server.ask(where, "tail_process", namespec, address, channel, size))
+        text = _last_lines(namespec, text, line_count)
         if as_json:
             confirm("tail_process", text, "", as_json)
             return
@@ -87,24 +118,49 @@ def tail(
             sys.stdout.write(text)
             sys.stdout.write("" if text.endswith("\n") or not text else "\n")
 
+    namespecs: list[str] = []
+
+    def add(name: str) -> None:
+        with connected(conf, programs=[name]) as where:
+            namespecs.extend(expand(where, name))
+
     if not follows:
-        return for_each(namespecs, show, is_headed=not as_json)
-    if address:
-        server.ask(where, "get_address_info", address)
-    bodies = [body for name in namespecs for body in server.ask(where, "get_process_info", name)]
-    names = [f"{body['application_name']}:{body['process_name']}" for body in bodies]
+        status = for_each(names, add)
+        return for_each(namespecs, show, is_headed=not as_json) or status
+    with connected(conf, programs=names, hosts=hosts) as where:
+        if address:
+            server.ask(where, "get_address_info", address)
+        bodies = [server.ask(where, "get_process_info", as_namespec(name)) for name in names]
     read = partial(server.ask, where, "read_output")
+    logs: dict[str, Read] = {
+        name: partial(read, name, address, channel) for name in map(namespec_of, chain(*bodies))
+    }
     with contextlib.suppress(KeyboardInterrupt), until_reader_leaves():
-        _follow({name: partial(read, name, address, channel) for name in names}, length, as_json)
+        _follow(logs, size, line_count, as_json)
     return SUCCESS
 
 
-def _follow(logs: dict[str, Read], length: int, as_json: bool) -> None:
+def _last_lines(name: str, text: str, count: int | None) -> str:
+    """Return the last `count` lines of the end of a log, or all of it if `count` is None."""
+    if count is None:
+        return text
+    lines = re.findall(r".*\n|.+", text)
+    # The agent may have dropped the first bytes, because they were part of a character.
+    if len(lines) <= count and len(text.encode()) > OUTPUT_BYTES_MAX - _CHARACTER_BYTES_MAX:
+        complain(f"{name}: showing only the last {OUTPUT_BYTES_MAX} bytes, which is the limit")
+    return "".join(lines[max(0, len(lines) - count) :])
+
+
+def _follow(logs: dict[str, Read], length: int, line_count: int | None, as_json: bool) -> None:
     news: queue.Queue[tuple[str, OutputBody | str]] = queue.Queue(len(logs))
     pause_s = max(POLL_S, len(logs) / POLLS_PER_S_MAX)
 
     def poll(name: str) -> None:
+        count = line_count
         for piece in _pieces(logs[name], length, pause_s):
+            if not isinstance(piece, str):
+                piece["text"] = _last_lines(name, piece["text"], count)
+                count = None  # only the first piece is old output
             news.put((name, piece))
 
     for name in logs:

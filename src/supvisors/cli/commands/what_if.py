@@ -12,9 +12,11 @@ import typer
 
 from supvisors.api.results import DryRunBody
 from supvisors.cli.conf.conf_file import ConfOption
-from supvisors.cli.errors import until_reader_leaves
+from supvisors.cli.errors import CommandError, until_reader_leaves
 from supvisors.cli.remote import server
-from supvisors.cli.remote.names import AddressArgument, JsonOption, NameArgument
+from supvisors.cli.remote.names import AddressArgument, JsonOption, NameArgument, as_namespec
+from supvisors.cli.remote.server import Server
+from supvisors.cli.remote.targets import connected, resolve
 from supvisors.cli.show.tables import open_console, print_table
 from supvisors.shared.plain_text import json_text, printable
 
@@ -25,7 +27,7 @@ what_if = typer.Typer(add_completion=False, rich_markup_mode=None, invoke_withou
 def _what_if(ctx: typer.Context) -> None:
     """Preview the effect of a command or of a host failure.
 
-    It is a dry run: nothing is changed. It assumes that every start and stop succeeds.
+    This is a dry run that changes nothing. It assumes that every start and stop succeeds.
     """
     if ctx.invoked_subcommand is None:
         print(ctx.get_help())
@@ -35,79 +37,97 @@ def _what_if(ctx: typer.Context) -> None:
 def start(
     name: NameArgument,
     strategy: Annotated[
-        str, typer.Option(metavar="NAME", show_default=False, help="As with 'supvisors start'.")
+        str, typer.Option(metavar="STRATEGY", show_default=False, help="See 'supvisors start'.")
     ] = "",
     as_json: JsonOption = False,
     conf: ConfOption = None,
 ) -> None:
-    """Show in which order and where it would start."""
-    _show(server.call(conf, "plan_start", name, strategy), as_json)
+    """Show where and in which order programs would start."""
+    with connected(conf, programs=[name]) as where:
+        target = resolve(where, name)
+        _show(_dry_run(where, "ALREADY_STARTED", "plan_start", target, strategy), as_json)
 
 
 @what_if.command()
 def stop(name: NameArgument, as_json: JsonOption = False, conf: ConfOption = None) -> None:
-    """Show in which order it would stop."""
-    _show(server.call(conf, "plan_stop", name), as_json)
+    """Show in which order programs would stop."""
+    with connected(conf, programs=[name]) as where:
+        target = resolve(where, name, to_stop=True)
+        _show(_dry_run(where, "NOT_RUNNING", "plan_stop", target), as_json)
 
 
 @what_if.command()
 def restart(
     name: NameArgument,
     strategy: Annotated[
-        str, typer.Option(metavar="NAME", show_default=False, help="As with 'supvisors restart'.")
+        str, typer.Option(metavar="STRATEGY", show_default=False, help="See 'supvisors restart'.")
     ] = "",
     rolling: Annotated[
-        int | None, typer.Option(min=1, metavar="N", help="So many processes at a time.")
+        int | None, typer.Option(min=1, metavar="N", help="Restart N processes at a time.")
     ] = None,
     as_json: JsonOption = False,
     conf: ConfOption = None,
 ) -> None:
-    """Show the stops and starts of a restart."""
-    if rolling is None:
-        _show(server.call(conf, "plan_restart", name, strategy), as_json)
-    elif strategy:
+    """Show the stops and starts that a restart would cause."""
+    if rolling is not None and strategy:
         raise typer.BadParameter(
-            "--rolling goes without --strategy: each process stays on its host"
+            "--rolling cannot be combined with --strategy, because each process stays on its host"
         )
-    else:
-        named = name if ":" in name else f"{name}:*"
-        _show(server.call(conf, "plan_rolling_restart", named, rolling), as_json)
+    with connected(conf, programs=[name]) as where:
+        if rolling is None:
+            found = server.ask(where, "plan_restart", resolve(where, name), strategy)
+        else:
+            found = server.ask(where, "plan_rolling_restart", as_namespec(name), rolling)
+    _show(found, as_json)
 
 
 @what_if.command()
 def conciliate(
     strategy: Annotated[
-        str, typer.Argument(metavar="STRATEGY", help="As with 'supvisors conciliate'.")
+        str, typer.Argument(metavar="STRATEGY", help="See 'supvisors conciliate'.")
     ],
     as_json: JsonOption = False,
     conf: ConfOption = None,
 ) -> None:
-    """Show which copies a conciliation would stop."""
+    """Show which copies 'supvisors conciliate' would stop."""
     _show(server.call(conf, "plan_conciliate", strategy), as_json)
 
 
 @what_if.command()
 def drain(address: AddressArgument, as_json: JsonOption = False, conf: ConfOption = None) -> None:
     """Show where the programs of a host would move."""
-    _show(server.call(conf, "plan_drain", address), as_json)
+    with connected(conf, hosts=[address]) as where:
+        _show(server.ask(where, "plan_drain", address), as_json)
 
 
 @what_if.command()
 def loss(address: AddressArgument, as_json: JsonOption = False, conf: ConfOption = None) -> None:
-    """Show the failover after a power cut of a host."""
-    _show(server.call(conf, "plan_loss", address), as_json)
+    """Show which programs would fail over if a host lost power."""
+    with connected(conf, hosts=[address]) as where:
+        _show(server.ask(where, "plan_loss", address), as_json)
+
+
+def _dry_run(where: Server, nothing_to_do: str, method: str, *params: str) -> DryRunBody:
+    """Return the result of a dry run, or an empty one if it fails with `nothing_to_do`."""
+    try:
+        found: DryRunBody = server.ask(where, method, *params)
+    except CommandError as error:
+        if error.fault != nothing_to_do:
+            raise
+        return {"orders": [], "down": [], "problems": [], "notes": [str(error)]}
+    return found
 
 
 def _show(found: DryRunBody, as_json: bool) -> None:
     rows = [(str(o["step"]), o["verb"], o["namespec"], o["address"]) for o in found["orders"]]
     lines = [] if rows else ["nothing would be started or stopped"]
-    lines += [f"down afterwards: {', '.join(found['down'])}"] if found["down"] else []
+    lines += [f"not running afterwards: {', '.join(found['down'])}"] if found["down"] else []
     lines += [f"problem: {text}" for text in found["problems"]]
     lines += [f"note: {text}" for text in found["notes"]]
     with until_reader_leaves():
         if as_json:
             print(json_text(found, indent=2))
             return
-        print_table(open_console(), ("STEP", "ORDER", "PROCESS", "ADDRESS"), rows, is_first=True)
+        print_table(open_console(), ("STEP", "ACTION", "PROCESS", "HOST"), rows, is_first=True)
         for line in lines:
             print(printable(line))

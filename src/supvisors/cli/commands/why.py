@@ -17,7 +17,8 @@ from supvisors.cli.commands.rules import rule_words
 from supvisors.cli.conf.conf_file import ConfOption
 from supvisors.cli.errors import until_reader_leaves
 from supvisors.cli.remote import server
-from supvisors.cli.remote.names import JsonOption, ProcessArgument, ProcessesArgument
+from supvisors.cli.remote.names import JsonOption, NameArgument, as_namespec
+from supvisors.cli.remote.targets import connected, expand
 from supvisors.cli.show.console import BAD, GOOD, QUIET, STYLES
 from supvisors.cli.show.tables import (
     MS_PER_S,
@@ -33,40 +34,47 @@ from supvisors.shared.plain_text import printable
 _LABEL_WIDTH: Final = len("restarts")
 #: What is wanted of a process, in words.
 _WANTED: Final = {
-    "auto": "rules decide",
+    "auto": "as the rules specify",
     "started": "started, and not stopped by an operator since",
-    "stopped": "stopped: only an operator starts it",
-    "disabled": "disabled: nobody starts it",
+    "stopped": "stopped, until an operator starts it",
+    "disabled": "disabled, and cannot be started",
 }
 
 
-def why(process: ProcessArgument, as_json: JsonOption = False, conf: ConfOption = None) -> None:
+def why(name: NameArgument, as_json: JsonOption = False, conf: ConfOption = None) -> None:
     """Explain why a program is in its current state.
 
-    The rule that applies, what operators want of it, the addresses where it cannot start and
-    the reason, and its last changes with their causes.
+    The output shows the program's rule, whether an operator has stopped or disabled it, the hosts
+    on which it can and cannot start, and its recent state changes with their causes. For an
+    application, each process is shown in turn; with --json, as a separate object.
     """
-    found = server.call(conf, "why", process)
+    with connected(conf, programs=[name]) as where:
+        reports = [server.ask(where, "why", each) for each in expand(where, name)]
     with until_reader_leaves():
-        if as_json:
-            print(json.dumps(found, indent=2))
-        else:
+        for number, found in enumerate(reports):
+            if as_json:
+                print(json.dumps(found, indent=2))
+                continue
+            if number:
+                print()
             show_why(open_console(), found)
 
 
-def facts(process: ProcessesArgument, as_json: JsonOption = False, conf: ConfOption = None) -> None:
+def facts(name: NameArgument, as_json: JsonOption = False, conf: ConfOption = None) -> None:
     """Show a program's pid, last exit and restarts on each host.
 
-    A line for each address that has the program: the exit is the one of its last run there.
+    There is one line for each host on which the program is configured. LAST EXIT and RAN FOR
+    describe the last run that ended on that host. RESTARTS counts Supervisor's automatic restarts.
     """
-    found = server.call(conf, "get_process_facts", process)
+    with connected(conf, programs=[name]) as where:
+        found = server.ask(where, "get_process_facts", as_namespec(name))
     with until_reader_leaves():
         if as_json:
             print(json.dumps(found, indent=2))
         elif found:
             show_facts(open_console(), found)
         else:
-            print(printable(f"no address tells of {process}"))
+            print(printable(f"no host has reported the state of {name}"))
 
 
 def show_why(console: Console, found: Body) -> None:
@@ -86,7 +94,7 @@ def show_why(console: Console, found: Body) -> None:
     may_start = "yes, once it is enabled" if found["wanted"] == "disabled" else "yes"
     print_table(
         console,
-        ("ADDRESS", "CAN IT START THERE?"),
+        ("HOST", "CAN IT START THERE?"),
         (
             (
                 place["address"],
@@ -99,7 +107,7 @@ def show_why(console: Console, found: Body) -> None:
     )
     print_table(
         console,
-        ("WHEN", "ADDRESS", "FROM", "TO", "WHY"),
+        ("WHEN", "HOST", "FROM", "TO", "WHY"),
         (
             (
                 date_text(change["date_ms"]),
@@ -123,7 +131,11 @@ def why_lines(found: Body) -> Iterator[tuple[str, str]]:
     if found["decided"]:
         yield "decided", found["decided"]
     yield "restarts", str(found["restarts"])
-    managed = rule_words(found["rule"]) if found["managed"] else "none: no rule names its group"
+    managed = (
+        rule_words(found["rule"])
+        if found["managed"]
+        else "none: its group is not in the rules file"
+    )
     yield "rule", managed
 
 
@@ -131,11 +143,11 @@ def show_facts(console: Console, found: Sequence[Body]) -> None:
     """Print an answer of `supvisors.get_process_facts`."""
     titles = (
         "PROCESS",
-        "ADDRESS",
+        "HOST",
         "STATE",
         "PID",
         "LAST EXIT",
-        "AFTER",
+        "RAN FOR",
         "RESTARTS",
         "SINCE",
         "WHY",
@@ -167,7 +179,7 @@ def _remarks(each: Body) -> Iterator[str]:
     """Yield what holds for a process on all addresses; an agent of an older version tells none."""
     name = namespec(each["application_name"], each["process_name"])
     if each.get("decided"):
-        yield f"{name} counts as FATAL: {each['decided']}"
+        yield f"{name} is marked as FATAL: {each['decided']}"
     if each.get("wanted") in ("stopped", "disabled"):
         yield f"{name} is {_WANTED[each['wanted']]}"
 

@@ -14,6 +14,7 @@ from typing import Any, Final, TypeVar
 
 from supvisors.cli.errors import CommandError
 from supvisors.cli.remote import server
+from supvisors.cli.remote.names import unknown_name
 from supvisors.cli.remote.server import Server
 from supvisors.shared.plain_text import printable
 
@@ -56,7 +57,7 @@ def ask_all(
         a["address_name"]: a["statename"] for a in server.ask(where, "get_all_addresses_info")
     }
     if unknown := [name for name in (*only, *without) if name not in states]:
-        raise CommandError(f"no address is named {unknown[0]}", f"there are {names(list(states))}")
+        raise unknown_name("host", unknown[0], list(states))
     chosen = [name for name in states if name in (only or states) and name not in without]
     answers = HostAnswers()
     if not only and any(states[name] != "RUNNING" for name in chosen):

@@ -15,6 +15,7 @@ from typing import Final
 from supvisors.cli.errors import until_reader_leaves
 from supvisors.cli.remote import server
 from supvisors.cli.remote.progress import Concerns, carry_out
+from supvisors.cli.remote.server import Server
 from supvisors.cli.show.tables import open_console
 
 #: Words that show how far an order is. A plan is the master's; stops of processes, and starts on
@@ -24,37 +25,32 @@ STATUS: Final = "status"
 
 
 def order(
-    conf: str | None,
+    where: Server,
     method: str,
     params: Sequence[object],
     *,
-    done: str,
-    ordered: str,
     concerns: Concerns,
     wait: bool,
     as_json: bool,
-    shown_by: str = PLANS,
-) -> None:
-    """Call a method whose last parameter is `wait`, show its progress, and tell the outcome.
+) -> object:
+    """Call a method whose last parameter is `wait`, show its progress, and return its result.
 
     Args:
         params: without `wait`.
-        done, ordered: what is said with and without `wait`.
         concerns: tells whether a plan is part of it.
-        shown_by: the word that shows how far it is.
 
     Raises:
         CommandError: it failed.
     """
-    where = server.find_server(conf)
-    with until_reader_leaves():
-        if wait:
-            console = None if as_json else open_console()
-            result = carry_out(where, method, [*params, True], console, concerns)
-        else:
-            result = server.ask(where, method, *params, False)
-    text = done if wait else f"{ordered}; 'supvisors {shown_by}' shows how far it is"
-    confirm(method, result, text, as_json)
+    if not wait:
+        return server.ask(where, method, *params, False)
+    console = None if as_json else open_console()
+    return carry_out(where, method, [*params, True], console, concerns)
+
+
+def requested(what: str, shown_by: str = PLANS) -> str:
+    """Return the message of a command that does not wait, such as for `start of web`."""
+    return f"the {what} was requested; 'supvisors {shown_by}' shows the progress"
 
 
 def confirm(method: str, result: object, text: str, as_json: bool) -> None:

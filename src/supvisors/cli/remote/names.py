@@ -9,11 +9,16 @@ from __future__ import annotations
 
 import os
 import re
-from collections.abc import Iterable, Mapping
+from collections.abc import Iterable, Mapping, Sequence
+from difflib import get_close_matches
 from typing import Annotated, Any, Final
 
 import typer
 
+from supvisors.cli.errors import CommandError
+
+#: The most names that an error message lists.
+KNOWN_MAX: Final = 8
 #: How long a user waits for a completion.
 COMPLETION_TIMEOUT_S: Final = 1.0
 #: Set by `rejoin_colons`: what stands before the part of a word that bash completes.
@@ -23,6 +28,17 @@ _PREFIX_VARIABLE: Final = "_SUPVISORS_COMPLETE_PREFIX"
 def is_process(name: str) -> bool:
     """Tell whether a process is meant, or a whole group of them, and not an application."""
     return ":" in name
+
+
+def as_namespec(name: str) -> str:
+    """Return `group:*` for `group` and `group:`, and any other name unchanged."""
+    group, _, process = name.partition(":")
+    return f"{group}:{process or '*'}"
+
+
+def namespec_of(body: Mapping[str, Any]) -> str:
+    """Return `group:name` of a process; `supvisors.model` would take long to load for that."""
+    return f"{body['application_name']}:{body['process_name']}"
 
 
 def concerns(name: str, namespec: str) -> bool:
@@ -41,6 +57,61 @@ def plan_concerns(name: str, plan: Mapping[str, Any]) -> bool:
     """Tell whether a plan is about what a name means."""
     names = [*plan["active"], *plan["waiting"]]
     return plan["application_name"] == name or any(concerns(name, each) for each in names)
+
+
+def check_names(
+    status: Mapping[str, Any],
+    *,
+    programs: Iterable[str] = (),
+    hosts: Iterable[str] = (),
+    either: Iterable[str] = (),
+) -> None:
+    """Check names against a result of `get_status`.
+
+    Args:
+        programs: names of applications or processes.
+        either: names of applications, processes or hosts.
+
+    Raises:
+        CommandError: a name is unknown. The message suggests the closest one.
+    """
+    known_hosts = [body["address_name"] for body in status["addresses"]]
+    for name in hosts:
+        if name not in known_hosts:
+            raise unknown_name("host", name, known_hosts)
+    for name in programs:
+        _check_program(status, name, "program or application", [])
+    for name in either:
+        _check_program(status, name, "program, application or host", known_hosts)
+
+
+def _check_program(status: Mapping[str, Any], name: str, kind: str, others: list[str]) -> None:
+    groups = [body["application_name"] for body in status["applications"]]
+    processes = _processes(status)
+    if name in others or name in groups or any(concerns(name, each) for each in processes):
+        return
+    if is_process(name):
+        is_group = as_namespec(name).endswith(":*")
+        raise unknown_name(kind, name, [f"{each}:*" for each in groups] if is_group else processes)
+    # A process in a group is often typed without the group.
+    short = {each.partition(":")[2]: each for each in reversed(processes)}
+    raise unknown_name(kind, name, [*others, *groups], short)
+
+
+def unknown_name(
+    kind: str, name: str, known: Sequence[str], short_names: Mapping[str, str] | None = None
+) -> CommandError:
+    """Return the error for an unknown name, with the closest name or a list of the known ones.
+
+    Args:
+        short_names: further names to compare, each with the full name to suggest for it.
+    """
+    choices = {**(short_names or {}), **{each: each for each in known}}
+    problem = f"no {kind} is named {name!r}"
+    if closest := get_close_matches(name, choices, n=1):
+        return CommandError(f"{problem}. Did you mean {choices[closest[0]]!r}?")
+    listed = ", ".join(known[:KNOWN_MAX]) + (", …" if len(known) > KNOWN_MAX else "")
+    return CommandError(f"{problem}; known: {listed or 'none'}")
 
 
 # --- completion ----------------------------------------------------------------------------
@@ -77,11 +148,6 @@ def complete_address(ctx: typer.Context, incomplete: str) -> list[str]:
     return _fitting((body["address_name"] for body in found), incomplete)
 
 
-def complete_process(ctx: typer.Context, incomplete: str) -> list[str]:
-    """Return the processes that begin so."""
-    return _fitting(_processes(_status(ctx)), incomplete)
-
-
 def complete_name(ctx: typer.Context, incomplete: str) -> list[str]:
     """Return the applications and processes that begin so."""
     found = _status(ctx)
@@ -98,9 +164,7 @@ def complete_any(ctx: typer.Context, incomplete: str) -> list[str]:
 
 
 def _processes(found: Mapping[str, Any]) -> list[str]:
-    return [
-        f"{body['application_name']}:{body['process_name']}" for body in found.get("processes", ())
-    ]
+    return [namespec_of(body) for body in found.get("processes", ())]
 
 
 def _fitting(names: Iterable[str], incomplete: str) -> list[str]:
@@ -110,7 +174,6 @@ def _fitting(names: Iterable[str], incomplete: str) -> list[str]:
 
 
 def _status(ctx: typer.Context) -> Mapping[str, Any]:
-    from supvisors.cli.errors import CommandError
     from supvisors.cli.remote import server
 
     try:
@@ -126,43 +189,32 @@ def _status(ctx: typer.Context) -> Mapping[str, Any]:
 
 # --- what several commands take ------------------------------------------------------------
 
+NAME_HELP: Final = "A program, an application, a process ('group:name') or a group ('group:*')."
 NameArgument = Annotated[
     str,
     typer.Argument(
-        metavar="NAME",
-        show_default=False,
-        help="A process 'group:name', a whole group 'group:*', or an application.",
-        autocompletion=complete_name,
+        metavar="NAME", show_default=False, help=NAME_HELP, autocompletion=complete_name
     ),
 ]
-ProcessArgument = Annotated[
-    str,
+FilterArgument = Annotated[
+    list[str] | None,
     typer.Argument(
-        metavar="NAMESPEC",
+        metavar="[NAME]...",
         show_default=False,
-        help="A process, 'group:name'.",
-        autocompletion=complete_process,
-    ),
-]
-ProcessesArgument = Annotated[
-    str,
-    typer.Argument(
-        metavar="NAMESPEC",
-        show_default=False,
-        help="A process 'group:name', or a whole group 'group:*'.",
-        autocompletion=complete_process,
+        help="Show only these programs, applications, processes or hosts.",
+        autocompletion=complete_any,
     ),
 ]
 AddressArgument = Annotated[
     str,
     typer.Argument(
-        metavar="ADDRESS",
+        metavar="HOST",
         show_default=False,
-        help="Its name in address_list.",
+        help="The name of a host, as shown by 'supvisors status'.",
         autocompletion=complete_address,
     ),
 ]
-JsonOption = Annotated[bool, typer.Option("--json", help="Print JSON.")]
+JsonOption = Annotated[bool, typer.Option("--json", help="Print the result as JSON.")]
 NoWaitOption = Annotated[
-    bool, typer.Option("--no-wait", help="End when it is ordered, not when it is done.")
+    bool, typer.Option("--no-wait", help="Exit as soon as the request is accepted.")
 ]

@@ -18,6 +18,7 @@ from supervisor.states import RUNNING_STATES, ProcessStates
 from supvisors.cli.errors import CommandError
 from supvisors.cli.remote import server
 from supvisors.cli.remote.invoke import confirm
+from supvisors.cli.remote.names import as_namespec
 
 AGENT: Final = "supvisors:supvisors"
 Verb = Literal["start", "stop", "restart"]
@@ -32,33 +33,34 @@ LOOK_PERIOD_S: Final = 0.1
 
 def is_own_agent(name: str) -> bool:
     """Tell whether a name of processes means the agent."""
-    return name in (AGENT, "supvisors:*", "supvisors:")
+    return as_namespec(name) in (AGENT, "supvisors:*")
 
 
 def carry_out(verb: Verb, conf: str | None, *, wait: bool, as_json: bool) -> None:
     """Start or stop the agent of this host.
 
     Raises:
-        CommandError: it failed, or there is nothing to do.
+        CommandError: it failed.
     """
     ask = partial(server.ask, server.find_server(conf), timeout_s=server.WAIT_TIMEOUT_S)
-    state = ask("supervisor.getProcessInfo", AGENT)["state"]
+    while (state := ask("supervisor.getProcessInfo", AGENT)["state"]) == ProcessStates.STOPPING:
+        time.sleep(LOOK_PERIOD_S)  # supervisord kills it after stopwaitsecs
     runs = state in RUNNING_STATES
-    if verb == "start" and runs and state != ProcessStates.BACKOFF:  # else it retries at once
-        raise CommandError("the agent of this host runs already")
-    if verb == "stop" and not runs:
-        raise CommandError("the agent of this host does not run", "there is nothing to stop")
-    if runs:
+    # A start during BACKOFF retries at once.
+    is_running = verb == "start" and runs and state != ProcessStates.BACKOFF
+    if runs and not is_running:
         ask("supervisor.stopProcess", AGENT, wait or verb == "restart")
-    if verb != "stop":
+    if verb != "stop" and not is_running:
         ask("supervisor.startProcess", AGENT, False)
-        if wait:
-            _wait_served(ask)
+    if verb != "stop" and wait:
+        _wait_served(ask)
     text = f"the agent of this host is {_DONE[verb]}"
-    if not wait:
-        text = f"{text.replace(' is ', ' is being ')}; 'supervisorctl status supvisors' shows it"
+    if is_running or (verb == "stop" and not runs):
+        text = f"the agent of this host is already {'running' if runs else 'stopped'}"
+    elif not wait:
+        text = f"{text.replace(' is ', ' is being ')}; see 'supervisorctl status supvisors'"
     elif verb == "stop":
-        text += f", until 'supvisors start {AGENT}'; what else runs here goes on"
+        text += f", until 'supvisors start {AGENT}'; the other programs keep running"
     confirm(f"{verb}_process", True, text, as_json)
 
 
@@ -75,7 +77,7 @@ def _wait_served(ask: Ask) -> None:
         except CommandError as error:
             state = ask("supervisor.getProcessInfo", AGENT)["state"]
             if state in (ProcessStates.FATAL, ProcessStates.STOPPED) or time.monotonic() > ends_s:
-                problem = f"the agent of this host does not start: {error}"
+                problem = f"the agent of this host failed to start: {error}"
                 raise CommandError(problem) from error
         else:
             return

@@ -21,7 +21,12 @@ from xmlrpc.client import Fault, ProtocolError, ServerProxy
 
 from supervisor.datatypes import inet_address
 from supervisor.options import normalize_path
-from supervisor.xmlrpc import Faults, SupervisorTransport, UnixStreamHTTPConnection
+from supervisor.xmlrpc import (
+    Faults,
+    SupervisorTransport,
+    UnixStreamHTTPConnection,
+    getFaultDescription,
+)
 
 from supvisors.cli.conf import conf_file
 from supvisors.cli.errors import CommandError, complain
@@ -256,7 +261,7 @@ def _as_error(fault: Fault, method: str, server: Server) -> CommandError:
         )
     if fault.faultCode == Faults.SHUTDOWN_STATE and text == "SHUTDOWN_STATE":  # no words of ours
         return CommandError(f"supervisord at {server.url} is ending or reloading", "try again")
-    return CommandError(text)
+    return CommandError(text, fault=getFaultDescription(fault.faultCode))
 
 
 def _refused(error: ProtocolError, server: Server, transport: _Transport) -> CommandError:

@@ -10,8 +10,14 @@ from __future__ import annotations
 from collections.abc import Callable, Collection, Iterable, Sequence
 from typing import Any, Final
 
-from supvisors.cli.errors import CommandError
-from supvisors.cli.remote.names import concerns, is_named, is_process, plan_concerns
+from supvisors.cli.remote.names import (
+    as_namespec,
+    check_names,
+    concerns,
+    is_named,
+    namespec_of,
+    plan_concerns,
+)
 from supvisors.cli.show.tables import Body
 
 _FAILED: Final = frozenset({"FATAL", "BACKOFF"})
@@ -31,13 +37,13 @@ def select(
     Raises:
         CommandError: something has a name that nobody knows.
     """
-    _check_names(found, names, addresses)
+    check_names(found, either=names, hosts=addresses)
     part = dict(found)
     if names:
         _keep(
             part,
             lambda name: name in names,
-            lambda name: any(each in (name, f"{name}:*") for each in names),
+            lambda name: f"{name}:*" in map(as_namespec, names),
             lambda name, places: any(concerns(each, name) or each in places for each in names),
         )
         part["plans"] = [p for p in part["plans"] if any(plan_concerns(n, p) for n in names)]
@@ -49,6 +55,9 @@ def select(
         part["warnings"] = _warnings(found, {*names, *addresses})
     if failed:
         _keep_failed(part)
+    if "copies" in found:  # an agent of an older version does not send them
+        kept = set(map(namespec_of, part["processes"]))
+        part["copies"] = {name: each for name, each in found["copies"].items() if name in kept}
     return part
 
 
@@ -85,37 +94,14 @@ def _keep_failed(part: dict[str, Any]) -> None:
     part["plans"] = []
 
 
-def namespec_of(body: Body) -> str:
-    """Return `group:name` of a process; `supvisors.model` would take long to load for that."""
-    return f"{body['application_name']}:{body['process_name']}"
-
-
 def _warnings(found: Body, wanted: Iterable[str]) -> list[str]:
     """Return the warnings that name one of those, or nobody."""
     everybody = [body["address_name"] for body in found["addresses"]]
     everybody += [body["application_name"] for body in found["applications"]]
-    subjects = [name.removesuffix(":*") for name in wanted]
+    subjects = [as_namespec(name).removesuffix(":*") for name in wanted]
     return [
         warning
         for warning in found["warnings"]
         if any(is_named(name, [warning]) for name in subjects)
         or not any(is_named(name, [warning]) for name in everybody)
     ]
-
-
-def _check_names(found: Body, names: Iterable[str], addresses: Iterable[str]) -> None:
-    """Refuse what nobody is called."""
-    hosts = [body["address_name"] for body in found["addresses"]]
-    processes = [namespec_of(body) for body in found["processes"]]
-    known = [*hosts, *(body["application_name"] for body in found["applications"])]
-    for name in addresses:
-        if name not in hosts:
-            raise CommandError(f"no address is named {name!r}", f"known are {', '.join(hosts)}")
-    for name in names:
-        is_known = name in known or any(concerns(name, each) for each in processes)
-        if not is_known:
-            others = processes if is_process(name) else known
-            raise CommandError(
-                f"no application, process or address is named {name!r}",
-                f"known are {', '.join(others)}",
-            )

@@ -26,7 +26,7 @@ MS_PER_S: Final = 1000
 _GAP: Final = 2
 #: Columns of numbers.
 _RIGHT: Final = frozenset(
-    {"LOADING", "PID", "RESTARTS", "START", "STOP", "CPU", "MEMORY", "CHILDREN"}
+    {"LOADING", "PID", "UPTIME", "RESTARTS", "START", "STOP", "CPU", "MEMORY", "CHILDREN"}
 )
 
 Body = Mapping[str, Any]

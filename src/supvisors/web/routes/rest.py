@@ -7,6 +7,7 @@ Tests: tests/web/test_rest.py, tests/web/test_roles.py.
 from __future__ import annotations
 
 import gzip
+import re
 import zlib
 from collections.abc import Callable, Mapping
 from functools import partial
@@ -44,6 +45,10 @@ def compressed(
     return Response(body, headers=headers, media_type=media_type)
 
 
+#: Not part of the ETag of a status, because it changes with every request.
+_CURRENT_TIME = re.compile(rb'"now_ms": ?\d+')
+
+
 class RestRoutes:
     """`GET` to know, `POST` to act."""
 
@@ -78,7 +83,8 @@ class RestRoutes:
         place = self._ring.head
         body = await self._result(spec, request)
         # the agent may be ahead of the stream, so the place alone would hide a new status
-        tag = f'W/"{place}.{zlib.crc32(body):x}"'
+        checksum = zlib.crc32(_CURRENT_TIME.sub(b"", body))
+        tag = f'W/"{place}.{checksum:x}"'
         is_known = tag in request.headers.get("if-none-match", "")
         response = Response(status_code=304) if is_known else compressed(request, body)
         response.headers["ETag"] = tag

@@ -1,0 +1,58 @@
+"""Resolves the name of a program or an application, in the same way for every command.
+
+`group:name` is one process, and `group:*` is every process of a group. A name without a colon is
+a whole group too, which includes a plain `[program:name]`. If the rules give that group a start
+order, starts and stops follow it.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Sequence
+from contextlib import contextmanager
+
+from supvisors.cli.errors import CommandError
+from supvisors.cli.remote import server
+from supvisors.cli.remote.names import as_namespec, check_names, is_process, namespec_of
+from supvisors.cli.remote.server import Server
+
+
+def resolve(where: Server, name: str, *, to_stop: bool = False) -> str:
+    """Return `name` if the rules order its start or stop, and otherwise a namespec.
+
+    Raises:
+        CommandError: the name is unknown, or the agent is unavailable.
+    """
+    if is_process(name):
+        return name
+    rules = server.ask(where, "get_process_rules", as_namespec(name))
+    is_ordered = any(rule["managed"] and (to_stop or rule["start_sequence"] > 0) for rule in rules)
+    return name if is_ordered else as_namespec(name)
+
+
+def expand(where: Server, name: str) -> list[str]:
+    """Return the namespec of each process that a name refers to.
+
+    Raises:
+        CommandError: the group is unknown, or the agent is unavailable.
+    """
+    namespec = as_namespec(name)
+    if not namespec.endswith(":*"):
+        return [namespec]
+    return [namespec_of(body) for body in server.ask(where, "get_process_info", namespec)]
+
+
+@contextmanager
+def connected(
+    conf: str | None, *, programs: Sequence[str] = (), hosts: Sequence[str] = ()
+) -> Iterator[Server]:
+    """Yield the supervisord to call. If it rejects one of these names, suggest the closest one.
+
+    The search runs here because it would stall the agent of a large cluster.
+    """
+    where = server.find_server(conf)
+    try:
+        yield where
+    except CommandError as error:
+        if error.fault == "BAD_NAME":
+            check_names(server.ask(where, "get_status"), programs=programs, hosts=hosts)
+        raise

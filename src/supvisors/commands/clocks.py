@@ -1,0 +1,25 @@
+"""Converts the timestamps of other hosts to the clock of this host."""
+
+from __future__ import annotations
+
+from typing import Final
+
+from supvisors.commands.context import CommandContext
+
+NS_PER_MS: Final = 1_000_000
+#: A smaller offset is ignored, because it cannot be told from the delay of a heartbeat.
+CLOCKS_APART_MS: Final = 2_000
+
+
+def clock_offsets_ms(context: CommandContext) -> dict[str, int]:
+    """Return how far the clock of each host is ahead of ours, for the clocks that differ."""
+    ahead_ms = {
+        status.address_name: status.remote_time_ms - status.local_time_ms
+        for status in context.addresses
+    }
+    return {name: ms for name, ms in ahead_ms.items() if abs(ms) >= CLOCKS_APART_MS}
+
+
+def local_date_ms(date_ns: int, ahead_ms: int) -> int:
+    """Return another host's timestamp in POSIX ms on our clock. 0 means no timestamp."""
+    return date_ns // NS_PER_MS - ahead_ms if date_ns else 0

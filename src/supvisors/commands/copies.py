@@ -1,0 +1,101 @@
+"""The part of `get_status` that counts the copies of each process, with their pids and uptimes."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping, Sequence
+from itertools import groupby
+from typing import Final
+
+from supvisors.api.results import CopiesBody, CopyBody
+from supvisors.commands.clocks import clock_offsets_ms, local_date_ms
+from supvisors.commands.context import CommandContext
+from supvisors.commands.control import AGENT, DOOR
+from supvisors.core.cluster.intents import HELD, copy_name
+from supvisors.core.orchestration.placement import allowed
+from supvisors.core.state.process import ProcessOnAddress
+from supvisors.model import BY_SURVIVAL, PRESENT_STATES, AddressState, ProcessState
+
+#: A process with more copies is only counted, which keeps the status of a large cluster small.
+LISTED_MAX: Final = 5
+
+
+def copies(context: CommandContext) -> dict[str, CopiesBody]:
+    """Return the copies of each process, by namespec."""
+    offsets_ms = clock_offsets_ms(context)
+    expectation = _Expectation(context)
+    found: dict[str, CopiesBody] = {}
+    for name, group in groupby(context.view.infos, lambda each: each.info.namespec):
+        reports = list(group)
+        present = [each for each in reports if each.info.state in PRESENT_STATES]
+        listed = present if len(present) <= LISTED_MAX else []
+        found[name] = {
+            "running": sum(each.info.state is ProcessState.RUNNING for each in present),
+            "hosts": [_copy(each, offsets_ms) for each in listed],
+        }
+        expected = expectation.of(reports, {each.address for each in present})
+        if expected is not None:
+            found[name]["expected"] = expected
+    return found
+
+
+def _copy(report: ProcessOnAddress, offsets_ms: Mapping[str, int]) -> CopyBody:
+    info = report.info
+    started_ms = 0
+    if info.state in (ProcessState.STARTING, ProcessState.RUNNING):
+        started_ms = local_date_ms(info.event_ns, offsets_ms.get(report.address, 0))
+    # A process becomes RUNNING `startsecs` after its start. An adopted one reports its start.
+    if started_ms and info.state is ProcessState.RUNNING and info.cause != BY_SURVIVAL:
+        started_ms -= round(info.timing.startsecs * 1000)
+    return {
+        "address": report.address,
+        "statename": info.state.name,
+        "pid": info.pid,
+        "started_ms": started_ms,
+    }
+
+
+class _Expectation:
+    """Derives the number of copies that should run from the rules and the intents."""
+
+    def __init__(self, context: CommandContext) -> None:
+        view = context.view
+        self._rules = context.rules
+        self._hosts = [each.address_name for each in view.addresses]
+        self._up = {a.address_name for a in view.addresses if a.state is AddressState.RUNNING}
+        self._wanted = {each.name: each.wanted for each in view.intents if each.kind == "process"}
+        self._unused = {each.address for each in view.absences if each.absent}
+        self._unused |= {
+            each.name for each in view.intents if (each.kind, each.wanted) == ("address", "drained")
+        }
+
+    def of(self, reports: Sequence[ProcessOnAddress], present: set[str]) -> int | None:
+        """Return the number for one process, or None if nothing determines it.
+
+        Args:
+            reports: from all hosts that have the program.
+            present: the hosts on which it is running, starting or stopping.
+        """
+        info = max((each.info for each in reports), key=lambda each: each.event_ns)
+        name = info.namespec
+        if name in (AGENT, DOOR):
+            return sum(each.address in self._up for each in reports)
+        rule = self._rules.process(info.group, info.name)
+        if not self._rules.is_managed(info.group) or rule.wait_exit:
+            return None
+        wanted = self._wanted.get(name, "auto")
+        if wanted == "stopped" or (wanted in HELD and not present):
+            return 0
+        if not present:
+            application = self._rules.application(info.group)
+            is_automatic = rule.start_sequence > 0 and application.start_sequence > 0
+            has_finished = info.state is ProcessState.EXITED and info.expected
+            if has_finished or not (is_automatic or wanted == "started"):
+                return None
+        if rule.single:
+            return 1
+        named = {each.address for each in reports} & set(allowed(rule, info.name, self._hosts))
+        return sum(
+            self._wanted.get(copy_name(name, host)) not in HELD
+            for host in named
+            if host in present or host not in self._unused
+        )
