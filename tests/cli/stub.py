@@ -21,6 +21,19 @@ from tests.cli.harness import write
 #: An answer, or what gives it for the parameters of a call.
 Answer = Any
 
+_DB = {"application_name": "web", "process_name": "db"}
+_FRONT = {"application_name": "web", "process_name": "front"}
+_RULE = {"managed": True, "start_sequence": 1, "wait_exit": False}
+#: Unless a test says otherwise, every group is an application with a start order.
+_USUAL_ANSWERS: dict[str, Answer] = {
+    "get_plans": [],
+    "get_board": {"address": "alpha"},
+    "get_process_facts": [],
+    "get_process_info": [_DB, _FRONT],
+    "get_process_rules": [_DB | _RULE, _FRONT | _RULE],
+    "get_status": {"addresses": [], "applications": [], "processes": [_DB, _FRONT]},
+}
+
 
 class _Server(ThreadingMixIn, SimpleXMLRPCServer):
     daemon_threads = True
@@ -39,11 +52,16 @@ class Stub:
         self.answers: dict[str, Answer] = answers
         self.asked: list[tuple[Any, ...]] = []
 
+    @property
+    def requests(self) -> list[tuple[Any, ...]]:
+        """The calls in `asked` that are not queries."""
+        return [call for call in self.asked if not call[0].startswith("get_")]
+
     def _dispatch(self, method: str, params: tuple[Any, ...]) -> Any:
         name = method.removeprefix("supvisors.")
         if name != "get_plans":
             self.asked.append((name, *params))
-        answer = self.answers.get(name, [] if name == "get_plans" else True)
+        answer = self.answers.get(name, _USUAL_ANSWERS.get(name, True))
         if isinstance(answer, Fault):
             raise answer
         return answer(*params) if callable(answer) else answer

@@ -8,7 +8,7 @@ from typing import Any
 
 import pytest
 
-from supvisors.cli.commands.conflicts import conciliate, conflicts
+from supvisors.cli.commands.conflicts import STRATEGIES, conciliate, conflicts
 from supvisors.cli.errors import CommandError
 from tests.cli.stub import Stub, refused, serving
 
@@ -26,8 +26,10 @@ CONFLICT: dict[str, Any] = {
 def test_conflicts(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
     with serving(Stub(get_conflicts=[CONFLICT]), tmp_path) as conf:
         conflicts(conf=conf)
-        assert [line.split() for line in capsys.readouterr().out.splitlines()] == [
-            ["PROCESS", "STATE", "ON"],
+        table, choices = capsys.readouterr().out.split("\n\n")
+        assert all(f"  {name} " in choices for name in STRATEGIES if name != "USER")
+        assert [line.split() for line in table.splitlines()] == [
+            ["PROCESS", "STATE", "HOSTS"],
             ["web:db", "RUNNING", "alpha,", "beta"],
         ]
         conflicts(conf=conf, as_json=True)

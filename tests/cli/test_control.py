@@ -30,7 +30,7 @@ from tests.cli.stub import Stub, refused, serving
             start,
             {"name": "web:*", "no_wait": True},
             ("start_process", "", "web:*", "", False),
-            "the start of web:* is ordered; 'supvisors plans' shows how far it is",
+            "the start of web:* was requested; 'supvisors plans' shows the progress",
         ),
         (
             start,
@@ -43,7 +43,7 @@ from tests.cli.stub import Stub, refused, serving
             stop,
             {"name": "web:db", "no_wait": True},
             ("stop_process", "web:db", False),
-            "the stop of web:db is ordered; 'supvisors status' shows how far it is",
+            "the stop of web:db was requested; 'supvisors status' shows the progress",
         ),
         (restart, {"name": "web"}, ("restart_application", "", "web", True), "web is restarted"),
         (
@@ -62,7 +62,7 @@ from tests.cli.stub import Stub, refused, serving
             restart,
             {"name": "web:db", "rolling": 1, "no_wait": True},
             ("rolling_restart", "web:db", 1, False),
-            "the rolling restart of web:db is ordered; 'supvisors plans' shows how far it is",
+            "the restart of web:db was requested; 'supvisors plans' shows the progress",
         ),
     ],
 )
@@ -77,7 +77,7 @@ def test_an_order_is_one_call(
     stub = Stub()
     with serving(stub, tmp_path) as conf:
         command(**options, conf=conf)
-        assert stub.asked == [asked]
+        assert stub.requests == [asked]
         assert capsys.readouterr().out == f"{said}\n"
         command(**options, conf=conf, as_json=True)
     assert json.loads(capsys.readouterr().out) == {"command": asked[0], "result": True}
@@ -86,18 +86,28 @@ def test_an_order_is_one_call(
 @pytest.mark.parametrize(
     ("command", "options", "words"),
     [
-        (start, {"name": "web", "extra_args": "-v"}, "'web:\\*' means all of web"),
-        (start, {"name": "web", "here": True}, "--here goes with processes"),
-        (start, {"name": "web:db", "here": True, "strategy": "0"}, "--here goes with processes"),
-        (restart, {"name": "web:db", "rolling": 1, "extra_args": "-v"}, "--rolling goes without"),
-        (restart, {"name": "web:db", "rolling": 1, "strategy": "0"}, "--rolling goes without"),
+        (start, {"name": "web", "extra_args": "-v"}, "--args applies to processes.*'web:\\*'"),
+        (start, {"name": "web", "here": True}, "--here applies to processes"),
+        (start, {"name": "web:db", "here": True, "strategy": "0"}, "--here cannot be combined"),
+        (
+            restart,
+            {"name": "web:db", "rolling": 1, "extra_args": "-v"},
+            "--rolling cannot be combined",
+        ),
+        (
+            restart,
+            {"name": "web:db", "rolling": 1, "strategy": "0"},
+            "--rolling cannot be combined",
+        ),
     ],
 )
 def test_what_does_not_go_together(
-    command: Callable[..., None], options: dict[str, Any], words: str
+    command: Callable[..., None], options: dict[str, Any], words: str, tmp_path: Path
 ) -> None:
-    with pytest.raises(typer.BadParameter, match=words):
-        command(**options)
+    stub = Stub()
+    with serving(stub, tmp_path) as conf, pytest.raises(typer.BadParameter, match=words):
+        command(**options, conf=conf)
+    assert stub.requests == []
 
 
 @pytest.mark.parametrize("as_json", [False, True])
@@ -121,11 +131,38 @@ def test_that_everything_ends_is_told_in_the_words_of_the_agent(tmp_path: Path) 
 
 @pytest.mark.slow
 def test_the_exit_status_tells_the_outcome(tmp_path: Path) -> None:
-    stub = Stub(stop_process=refused("NOT_RUNNING", "web:db runs nowhere"))
+    stub = Stub(stop_process=refused("FAILED", "web:db runs nowhere"))
     with serving(stub, tmp_path) as conf:
         done = run("start", "web:db", "-c", conf)
         assert (done.returncode, done.stdout, done.stderr) == (0, "web:db is started\n", "")
         check_one_line(run("stop", "web:db", "-c", conf), 1, "web:db runs nowhere")
-        check_one_line(run("start", "web", "--args", "-v", "-c", conf), 2, "--args goes with")
+        check_one_line(run("start", "web", "--args", "-v", "-c", conf), 2, "--args applies to")
         check_one_line(run("restart", "web", "--rolling", "0", "-c", conf), 2, "--rolling")
         check_one_line(run("start", "-c", conf), 2, "NAME", "See 'supvisors start --help'")
+
+
+def facts(*states: str) -> Callable[[str], list[dict[str, Any]]]:
+    """Return an answer that shows web:db in each of the states in turn, and stays in the last."""
+    remaining = list(states)
+    body: dict[str, Any] = {"application_name": "web", "process_name": "db", "address": "beta"}
+    body |= {"expected": True, "event_time_ms": 1}
+    return lambda _: [{**body, "statename": remaining.pop(0) if remaining[1:] else remaining[0]}]
+
+
+def test_start_waits_for_a_process_in_backoff(
+    tmp_path: Path, capsys: pytest.CaptureFixture[str]
+) -> None:
+    stub = Stub(
+        start_process=refused("ALREADY_STARTED", "any text"),
+        get_process_facts=facts("BACKOFF", "STARTING", "RUNNING"),
+    )
+    with serving(stub, tmp_path) as conf:
+        start("web:db", conf=conf)
+    assert capsys.readouterr().out == "web:db is already running on beta\n"
+
+
+@pytest.mark.slow
+def test_stop_fails_if_a_process_runs_despite_the_fault_not_running(tmp_path: Path) -> None:
+    stub = Stub(stop_process=refused("NOT_RUNNING", "any text"), get_process_facts=facts("RUNNING"))
+    with serving(stub, tmp_path) as conf, pytest.raises(CommandError, match="RUNNING on beta"):
+        stop("web:*", conf=conf)

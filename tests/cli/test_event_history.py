@@ -99,8 +99,8 @@ def test_what_nobody_heard_is_said(site: Site) -> None:
     done = run("events", "--since", "2h", "--json", "--port", str(site.port))
     assert [number for _, number in events_of(done)] == [1, 2, 3, 6]
     assert done.stderr.splitlines() == [
-        "supvisors: process events 4 to 5 of alpha are lost",
-        "supvisors: process event 7 of alpha is lost",
+        "supvisors: process events 4 to 5 from alpha were lost",
+        "supvisors: process event 7 from alpha was lost",
     ]
 
 
@@ -115,7 +115,7 @@ def test_what_nobody_heard_is_said_of_the_present_too(site: Site) -> None:
             site.lose(1)
             site.change(RUNNING)
         words = process.stderr.readline().split()
-        assert words[:3] + words[4:] == "supvisors: process event of alpha is lost".split()
+        assert words[:3] + words[4:] == "supvisors: process event from alpha was lost".split()
     finally:
         process.kill()
         process.communicate(timeout=TIMEOUT_S)
@@ -132,7 +132,7 @@ def test_it_ends_badly_where_nobody_publishes(make_site: MakeSite) -> None:
     site = make_site()
     site.stop()
     done = run("events", "--since", "2h", "--seconds", "0.2", "--port", str(site.port))
-    check_one_line(done, 1, f"nobody listens on 127.0.0.1:{site.port}")
+    check_one_line(done, 1, f"nothing is listening on 127.0.0.1:{site.port}")
 
 
 def test_filters_without_since(site: Site) -> None:

@@ -168,8 +168,8 @@ def test_malformed_messages_are_counted_and_told(publisher: Publisher) -> None:
         lines, stderr = ended(process)
     assert len(lines) == 1
     first, second = stderr.splitlines()
-    assert first.startswith("supvisors: left out malformed message number 1: bad_json")
-    assert second.startswith("supvisors: left out malformed message number 2: frame_count")
+    assert first.startswith("supvisors: skipped malformed message number 1: bad_json")
+    assert second.startswith("supvisors: skipped malformed message number 2: frame_count")
 
 
 def test_it_ends_after_the_seconds(publisher: Publisher) -> None:
@@ -312,7 +312,7 @@ def test_it_ends_badly_when_nobody_publishes(seconds: str) -> None:
         sock.bind(("127.0.0.1", 0))
         port = sock.getsockname()[1]
         done = run("events", "--port", str(port), "--seconds", seconds)
-    check_one_line(done, 1, f"nobody listens on 127.0.0.1:{port}: is the agent")
+    check_one_line(done, 1, f"nothing is listening on 127.0.0.1:{port}: check that the agent")
 
 
 def test_it_hints_otherwise_when_there_is_only_silence(publisher: Publisher) -> None:
@@ -322,7 +322,7 @@ def test_it_hints_otherwise_when_there_is_only_silence(publisher: Publisher) -> 
         process.send_signal(signal.SIGINT)
         assert ended(process) == ([], "")
     assert stderr == (
-        f"supvisors: connected to 127.0.0.1:{publisher.port}, and there was no such event so far\n"
+        f"supvisors: connected to 127.0.0.1:{publisher.port}; no matching event has arrived yet\n"
     )
 
 
@@ -364,7 +364,9 @@ def test_it_says_that_it_is_cut(monkeypatch: pytest.MonkeyPatch, is_let_in_first
         _, said = process.communicate()
     assert process.returncode == 1, said
     assert said.count("\n") == 1
-    assert f"127.0.0.1:{number} cuts this connection: this user, host or key" in said
+    assert (
+        f"127.0.0.1:{number} keeps closing the connection, because this user, host or key" in said
+    )
 
 
 def test_it_finds_a_publisher_that_comes_back() -> None:

@@ -80,7 +80,7 @@ def test_a_failure_ends_it_after_the_hosts_that_have_begun(tmp_path: Path, capsy
         return {**DONE, "digest": name, "failed": ["shop:web is FATAL"] if name == "c" else []}
 
     stub = site(list("abcdef"), get_update=look)
-    with serving(stub, tmp_path) as conf, pytest.raises(CommandError, match="on c, and has not"):
+    with serving(stub, tmp_path) as conf, pytest.raises(CommandError, match="on c, and was not"):
         update(rolling=2, yes=True, as_json=True, conf=conf)
     said = json.loads(capsys.readouterr().out)
     assert (said["updated"], said["left"]) == (["a", "b", "d"], ["e", "f"])
@@ -91,7 +91,7 @@ def test_a_failure_ends_it_after_the_hosts_that_have_begun(tmp_path: Path, capsy
 @pytest.mark.parametrize(
     ("answers", "words"),
     [
-        ({"get_plans": [{"application_name": "shop"}]}, "still waits for shop;"),
+        ({"get_plans": [{"application_name": "shop"}]}, "while waiting for shop;"),
         ({"get_update": {**DONE, "digest": "a", "starting": ["shop:web"]}}, "waits for shop:web"),
         ({"get_update": refused("FAILED", "a is SILENT")}, "waits for an answer (a is SILENT)"),
         ({"get_update": {**DONE, "digest": ""}}, "its supervisord was reloaded"),
@@ -112,7 +112,7 @@ def test_nothing_is_done_unasked(tmp_path: Path) -> None:
     with serving(stub, tmp_path) as conf:
         with pytest.raises(typer.BadParameter, match="--yes"):
             update(conf=conf)
-        with pytest.raises(CommandError, match="no address is named b"):
+        with pytest.raises(CommandError, match="no host is named 'b'"):
             update(without=["b"], yes=True, conf=conf)
     assert begun(stub) == []
 
@@ -122,7 +122,7 @@ def test_an_absent_host_is_not_asked(tmp_path: Path, capsys: Capture) -> None:
     stub = site([], get_all_addresses_info=states, get_status={"absent": ["a"]})
     with serving(stub, tmp_path) as conf:
         assert update(conf=conf) == 0
-    assert capsys.readouterr().out == "a:\n  absent, so not asked\n"
+    assert capsys.readouterr().out == "a:\n  skipped, because marked as absent\n"
 
 
 def rollout(names: str, health: Callable[[str, list[str]], Any], updated: str = "") -> Stub:

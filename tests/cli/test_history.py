@@ -56,7 +56,7 @@ def test_it_begins_when_asked_to(
     with serving(stub, tmp_path) as conf:
         history(since=since, conf=conf)
     assert stub.asked == [("get_history", seconds)]
-    assert capsys.readouterr().out == f"nothing happened since {since}\n"
+    assert capsys.readouterr().out == f"no history entries found (--since {since})\n"
 
 
 def test_it_is_told_between_events(tmp_path: Path) -> None:
@@ -83,4 +83,4 @@ def test_it_is_told_of_what_is_asked_for(tmp_path: Path) -> None:
 def test_events_are_shown_without_it(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
     with serving(Stub(get_history=refused("UNKNOWN_METHOD", "get_history")), tmp_path) as conf:
         InterleavedHistory(conf, timedelta(hours=1), print).before(math.inf)
-    assert "only what programs did is shown" in capsys.readouterr().err
+    assert "showing only process events" in capsys.readouterr().err

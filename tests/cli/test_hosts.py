@@ -22,7 +22,7 @@ ADDRESSES = [{"address_name": "alpha"}, {"address_name": "beta"}]
     ("wait", "said"),
     [
         (True, "beta is drained, until 'supvisors undrain beta'\n"),
-        (False, "the drain of beta is ordered; 'supvisors plans' shows how far it is\n"),
+        (False, "the drain of beta was requested; 'supvisors plans' shows the progress\n"),
     ],
 )
 def test_a_host_is_drained(
@@ -44,7 +44,7 @@ def test_a_host_is_undrained(tmp_path: Path, capsys: pytest.CaptureFixture[str])
         stub.answers["undrain"] = refused("FAILED", "beta is not drained")
         with pytest.raises(CommandError, match="beta is not drained"):
             undrain("beta", conf=conf)
-    assert capsys.readouterr().out == "beta is drained no more\n"
+    assert capsys.readouterr().out == "beta is no longer drained\n"
     assert stub.asked == [("undrain", "beta")] * 2
 
 
@@ -84,10 +84,10 @@ def test_the_user_is_asked(answer: bool, tmp_path: Path, monkeypatch: pytest.Mon
         if answer:
             restart(conf=conf)
         else:
-            with pytest.raises(CommandError, match="nothing was done"):
+            with pytest.raises(CommandError, match="nothing was changed"):
                 restart(conf=conf)
     assert questions == [
-        "Every program is stopped, then supervisord of alpha, beta is restarted. Go on?"
+        "All programs will be stopped, and supervisord will be restarted on alpha, beta. Continue?"
     ]
     assert (("restart",) in stub.asked) is answer
 
@@ -96,7 +96,7 @@ def test_the_user_is_asked(answer: bool, tmp_path: Path, monkeypatch: pytest.Mon
 def test_where_nobody_can_be_asked_yes_must_be_said(tmp_path: Path) -> None:
     stub = Stub(get_all_addresses_info=ADDRESSES)
     with serving(stub, tmp_path) as conf:
-        check_one_line(run("site", "shutdown", "-c", conf), 2, "say --yes")
+        check_one_line(run("site", "shutdown", "-c", conf), 2, "pass --yes")
         assert ("shutdown",) not in stub.asked
         assert run("site", "shutdown", "--yes", "-c", conf).returncode == 0
     assert ("shutdown",) in stub.asked

@@ -30,8 +30,8 @@ def shell(words: str, redirection: str) -> subprocess.CompletedProcess[str]:
     )
 
 
-FULL = "standard output cannot be written (No space left on device): make room there"
-CLOSED = "standard output is closed: to hear nothing, write: > /dev/null"
+FULL = "cannot write to standard output (No space left on device): free some disk space"
+CLOSED = "standard output is closed: to discard the output, use '> /dev/null'"
 
 
 @pytest.mark.parametrize(
@@ -39,7 +39,7 @@ CLOSED = "standard output is closed: to hear nothing, write: > /dev/null"
     [
         ("> /dev/full", FULL),
         (">&-", CLOSED),
-        ("1< /dev/null", "standard output cannot be written (Bad file descriptor)"),
+        ("1< /dev/null", "cannot write to standard output (Bad file descriptor)"),
     ],
 )
 @pytest.mark.parametrize("words", ["status", "status --json", "stop web:db", "--version"])

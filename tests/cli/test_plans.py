@@ -46,7 +46,7 @@ def test_a_large_plan_has_lines_that_can_be_read(
 def test_no_plan(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
     with serving(Stub(), tmp_path) as conf:
         plans(conf=conf)
-        assert capsys.readouterr().out == "no plan is under way\n"
+        assert capsys.readouterr().out == "no starts or stops are in progress\n"
         plans(conf=conf, as_json=True)
         assert json.loads(capsys.readouterr().out) == []
 

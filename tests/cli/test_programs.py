@@ -18,11 +18,11 @@ from tests.cli.stub import Stub, refused, serving
 @pytest.mark.parametrize(
     ("command", "name", "said"),
     [
-        (enable, "enable", "web:db is enabled: rules may start it again\n"),
+        (enable, "enable", "web:db is enabled and can be started again\n"),
         (
             disable,
             "disable",
-            "web:db is disabled: nobody starts it until 'supvisors enable web:db'\n",
+            "web:db is disabled and cannot be started until 'supvisors enable web:db'\n",
         ),
     ],
 )

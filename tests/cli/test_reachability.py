@@ -64,17 +64,17 @@ def test_who_would_be_let_in_has_nothing_to_mend(host: Host) -> None:
 
 def test_a_wrong_name() -> None:
     said = why_unheard("nowhere.invalid", 1, None)
-    assert said.startswith("no host is named 'nowhere.invalid' (")
+    assert said.startswith("cannot resolve the host name 'nowhere.invalid' (")
     assert said.endswith("correct --host")
-    assert "no host is named" in why_unheard("a..b", 1, None)
+    assert "cannot resolve the host name" in why_unheard("a..b", 1, None)
 
 
 def test_a_closed_port() -> None:
     port = free_port()
-    assert f"nobody listens on {HOST}:{port}: is the agent running?" in why_unheard(
+    assert f"nothing is listening on {HOST}:{port}: check that the agent" in why_unheard(
         HOST, port, None
     )
-    assert "correct --port" in why_unheard("127.0.0.9", port, None)
+    assert "check --port" in why_unheard("127.0.0.9", port, None)
 
 
 def test_a_host_that_cannot_be_reached() -> None:
@@ -85,14 +85,14 @@ def test_a_host_that_cannot_be_reached() -> None:
 def test_another_key_of_the_host(host: Host) -> None:
     port = host.publish(pair()[1])
     assert why_unheard(HOST, port, CLIENT).startswith(
-        f"{HOST}:{port} has another key than --server-key: give what 'supvisors keys show'"
+        f"{HOST}:{port} does not match --server-key: pass the key from 'supvisors keys show'"
     )
 
 
 def test_keys_on_one_side_only(host: Host) -> None:
-    assert "publishes in the clear" in why_unheard(HOST, host.publish(), CLIENT)
+    assert "does not use encryption" in why_unheard(HOST, host.publish(), CLIENT)
     said = why_unheard(HOST, host.publish(SERVER_SECRET), None)
-    assert "give --server-key and --key" in said
+    assert "pass --server-key and --key" in said
 
 
 @pytest.mark.parametrize("status", [b"300", b"400"])
@@ -101,7 +101,7 @@ def test_a_key_that_is_not_known_there(host: Host, status: bytes) -> None:
     with refusing(host, status):
         port = host.publish(SERVER_SECRET)
         said = why_unheard(HOST, port, CLIENT)
-    assert said.startswith(f"{HOST}:{port} does not know the key of this client: run there: ")
+    assert said.startswith(f"{HOST}:{port} has not authorized the key of this client. On that host")
     public = zmq.curve_public(CLIENT.secret_key.encode()).decode()
     assert said.endswith(f"supvisors keys client add NAME '{public}'")
 
@@ -134,4 +134,4 @@ def refusing(host: Host, status: bytes) -> Iterator[None]:
 def test_another_server() -> None:
     """It waits for words of its own language, as supervisord does."""
     with socket.create_server((HOST, 0)) as server:
-        assert "is no event port" in why_unheard(HOST, server.getsockname()[1], None)
+        assert "is not a Supvisors event port" in why_unheard(HOST, server.getsockname()[1], None)

@@ -190,7 +190,7 @@ def test_a_disk_that_is_full_is_named(make_site: MakeSite, tmp_path: Path) -> No
         timeout=TIMEOUT_S,
         check=False,
     )
-    check_one_line(done, 1, f"{file} cannot be written on (File too large)")
+    check_one_line(done, 1, f"{file} (File too large): free some disk space")
 
 
 def test_what_cannot_be_replayed(tmp_path: Path, recording: Path) -> None:
@@ -202,7 +202,7 @@ def test_what_cannot_be_replayed(tmp_path: Path, recording: Path) -> None:
         taken = server.getsockname()[1]
         done = run("replay", recording, "--port", str(taken))
     assert done.returncode == 1
-    assert f"port {taken} is taken" in done.stderr
+    assert f"port {taken} is in use" in done.stderr
 
 
 def test_lines_of_a_recording_are_json(recording: Path) -> None:

@@ -74,9 +74,9 @@ def test_a_name_is_not_found_in_a_longer_one() -> None:
 @pytest.mark.parametrize(
     ("names", "addresses", "words"),
     [
-        (["station:x"], [], "is named 'station:x': known are station:camera, station:radio"),
-        (["x"], [], "is named 'x': known are alpha, beta, gamma, station, survey"),
-        ([], ["station"], "no address is named 'station': known are alpha, beta, gamma"),
+        (["station:x"], [], "is named 'station:x'. Did you mean 'station:radio'"),
+        (["x"], [], "is named 'x'; known: alpha, beta, gamma, station, survey"),
+        ([], ["station"], "no host is named 'station'; known: alpha, beta, gamma"),
     ],
 )
 def test_a_name_that_nobody_has(names: list[str], addresses: list[str], words: str) -> None:

@@ -74,11 +74,11 @@ def test_a_section_in_an_included_file_counts(tmp_path: Path) -> None:
 @pytest.mark.parametrize(
     ("text", "words"),
     [
-        (SUPERVISORD, ["neither [supervisorctl] nor an HTTP server", "[unix_http_server]"]),
+        (SUPERVISORD, ["has no [supervisorctl]", "[unix_http_server]"]),
         (f"{BASE}[supervisorctl]\nserverurl = https://x\n", ["'https://x'", "unix:///path"]),
         (f"{BASE}[supervisorctl]\npassword = %(nobody)s\n", ["[supervisorctl]", "nobody"]),
-        (f"{SUPERVISORD}[unix_http_server]\n", ["[unix_http_server]", "no file"]),
-        (f"{SUPERVISORD}[inet_http_server]\n", ["[inet_http_server]", "no port"]),
+        (f"{SUPERVISORD}[unix_http_server]\n", ["[unix_http_server]", "'file' is missing"]),
+        (f"{SUPERVISORD}[inet_http_server]\n", ["[inet_http_server]", "'port' is missing"]),
         (f"{SUPERVISORD}[inet_http_server]\nport = x\n", ["[inet_http_server]", "'x"]),
     ],
 )
@@ -135,7 +135,7 @@ def test_explains_a_server_name_that_does_not_resolve() -> None:
 
 def test_nobody_listens(tmp_path: Path) -> None:
     for url in (f"unix://{tmp_path}/no.sock", f"http://127.0.0.1:{free_port()}"):
-        assert why(url).startswith(f"no supervisord answers at {url} (")
+        assert why(url).startswith(f"cannot connect to supervisord at {url} (")
         assert why(url).endswith("start it with 'supervisord -c some.conf'")
 
 
@@ -143,7 +143,7 @@ def test_a_socket_of_another_user() -> None:
     """It is made up here, since root may open everything."""
     error = PermissionError(errno.EACCES, "Permission denied")
     said = str(unreachable(error, Server("unix:///a.sock", None, None, "some.conf")))
-    assert said.startswith("unix:///a.sock may not be opened (Permission denied): run as")
+    assert said.startswith("cannot open unix:///a.sock (Permission denied): run as")
 
 
 def test_one_that_hangs() -> None:
@@ -151,14 +151,14 @@ def test_one_that_hangs() -> None:
         sock.bind(("127.0.0.1", 0))
         sock.listen()
         url = f"http://127.0.0.1:{sock.getsockname()[1]}"
-        assert f"supervisord at {url} has not answered within 0.1 s" in why(url, timeout_s=0.1)
+        assert f"supervisord at {url} did not respond within 0.1 s" in why(url, timeout_s=0.1)
 
 
 @pytest.mark.parametrize(
     ("answer", "words"),
     [
-        (b"hello\r\n\r\n", "is no supervisord"),
-        (b"HTTP/1.0 200 OK\r\n\r\n<html><p></html>", "is no supervisord"),
+        (b"hello\r\n\r\n", "is not a supervisord"),
+        (b"HTTP/1.0 200 OK\r\n\r\n<html><p></html>", "is not a supervisord"),
         (b"HTTP/1.1 404 Not Found\r\nContent-Length: 0\r\n\r\n", "HTTP status 404 Not Found"),
         (b"", "supervisord"),
         (
@@ -181,10 +181,10 @@ MEDUSA = b"Server: Medusa/1.12\r\nContent-Type: text/xml\r\n"
 @pytest.mark.parametrize(
     ("answer", "words"),
     [
-        (b"HTTP/1.1 200 OK\r\n" + MEDUSA + b"Content-Length: 5\r\n\r\n<?xml", "is broken"),
-        (b"HTTP/1.1 200 OK\r\n" + MEDUSA + b"Content-Length: 99\r\n\r\n<a>", "is broken"),
-        (b"HTTP/1.1 200 OK\r\n" + MEDUSA + b"Content-Length: 3\r\n\r\n<a\xc3", "is broken"),
-        (b"HTTP/1.1 500 Internal Server Error\r\n" + MEDUSA + b"\r\n", "look at its log"),
+        (b"HTTP/1.1 200 OK\r\n" + MEDUSA + b"Content-Length: 5\r\n\r\n<?xml", "invalid response"),
+        (b"HTTP/1.1 200 OK\r\n" + MEDUSA + b"Content-Length: 99\r\n\r\n<a>", "invalid response"),
+        (b"HTTP/1.1 200 OK\r\n" + MEDUSA + b"Content-Length: 3\r\n\r\n<a\xc3", "invalid response"),
+        (b"HTTP/1.1 500 Internal Server Error\r\n" + MEDUSA + b"\r\n", "check its log"),
     ],
 )
 def test_a_broken_answer_of_a_supervisord_is_not_blamed_on_the_url(
@@ -195,14 +195,14 @@ def test_a_broken_answer_of_a_supervisord_is_not_blamed_on_the_url(
     assert f"supervisord at {url}" in said
     assert words in said
     assert "serverurl" not in said
-    assert "no supervisord" not in said
+    assert "not a supervisord" not in said
 
 
 @pytest.mark.parametrize("name", ["a\x1bb", "\x00", "\udce9t\udce9"])
 def test_a_name_that_cannot_be_sent(name: str) -> None:
     """Nobody is asked, and nobody is blamed."""
     server = Server("unix:///nobody.sock", None, None, "some.conf")
-    with pytest.raises(CommandError, match="has a control character, or half a character: leave"):
+    with pytest.raises(CommandError, match="control character or invalid Unicode: remove"):
         ask(server, "why", name)
 
 
@@ -228,5 +228,5 @@ def test_every_command_tells_in_one_line_that_there_is_no_supervisord(
 ) -> None:
     conf = write(tmp_path, BASE)
     check_one_line(
-        run(*command, "-c", conf), 1, "no supervisord answers", f"'supervisord -c {conf}'"
+        run(*command, "-c", conf), 1, "cannot connect to supervisord", f"'supervisord -c {conf}'"
     )

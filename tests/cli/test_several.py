@@ -21,7 +21,7 @@ def test_each_is_done_and_told_of(tmp_path: Path, capsys: pytest.CaptureFixture[
     stub = Stub()
     with serving(stub, tmp_path) as conf:
         assert call("stop", "web", "shop:db", "web", "-c", conf) == 0
-    assert stub.asked == [("stop_application", "web", True), ("stop_process", "shop:db", True)]
+    assert stub.requests == [("stop_application", "web", True), ("stop_process", "shop:db", True)]
     assert capsys.readouterr().out == "web is stopped\nshop:db is stopped\n"
 
 
@@ -38,7 +38,10 @@ def test_one_that_fails_keeps_no_other_from_it(
         assert call("disable", "x:x", "web:db", "-c", conf) == 1
     said = capsys.readouterr()
     assert said.out.startswith("web:db is disabled")
-    assert said.err == "supvisors: no process\n"
+    assert (
+        said.err
+        == "supvisors: no program or application is named 'x:x'; known: web:db, web:front\n"
+    )
 
 
 def test_whose_output_it_is(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
@@ -63,7 +66,7 @@ def test_who_waits_no_longer_wants_no_others() -> None:
         try:
             raise KeyboardInterrupt
         except KeyboardInterrupt:
-            raise CommandError("you wait no longer") from None
+            raise CommandError("stopped waiting") from None
 
     from supvisors.cli.remote.names import NameArgument
     from supvisors.cli.remote.several import several

@@ -95,12 +95,26 @@ STATUS: dict[str, Any] = {
         {"kind": "process", "name": "station:radio", "wanted": "stopped"},
     ],
     "warnings": ["gamma was never heard: look at its network", "no quorum"],
+    "copies": {
+        "station:camera": {
+            "running": 1,
+            "expected": 1,
+            "hosts": [
+                {"address": name, "statename": state, "pid": pid, "started_ms": NOW_MS - age_ms}
+                for name, state, pid, age_ms in (
+                    ("alpha", "RUNNING", 812, 90_005_000),
+                    ("beta", "STARTING", 77, 2_500),
+                )
+            ],
+        },
+        "station:radio": {"running": 0, "expected": 0, "hosts": []},
+    },
 }
 
 
-def shown(status: dict[str, Any], **console: Any) -> list[str]:
+def shown(status: dict[str, Any], show_all: bool = False, **console: Any) -> list[str]:
     out = io.StringIO()
-    show_status(Console(file=out, **{"width": 200, **console}), status, NOW_MS)
+    show_status(Console(file=out, **{"width": 200, **console}), status, NOW_MS, show_all=show_all)
     return [line.rstrip() for line in out.getvalue().splitlines()]
 
 
@@ -112,20 +126,22 @@ def test_the_whole_of_it() -> None:
     assert shown(STATUS) == [
         "Supvisors  OPERATION  master alpha",
         "",
-        "ADDRESS  STATE    LOADING  LAST TICK",
-        "alpha    RUNNING     15 %  0.4 s ago  master, drained",
-        "beta     SILENT       0 %  42 s ago   drained",
-        "gamma    UNKNOWN      0 %  never",
+        "HOST   STATE    LOADING  LAST SEEN",
+        "alpha  RUNNING     15 %  0.4 s ago  master, drained",
+        "beta   SILENT       0 %  42 s ago   drained",
+        "gamma  UNKNOWN      0 %  never",
         "",
         "APPLICATION  STATE    FAILURES",
         "station      RUNNING  major, minor",
         "survey       STOPPED",
         "",
-        "PROCESS         STATE    ON",
-        "station:camera  RUNNING  alpha, beta      disabled",
-        "station:radio   EXITED   unexpected exit  stopped by an operator",
+        "PROCESS         STATE     COPIES  HOST   PID          UPTIME",
+        "station:camera  RUNNING   1/1     alpha  812  1 day, 1:00:05  disabled",
+        "station:camera  STARTING  1/1     beta    77         0:00:02  disabled",
+        "station:radio   EXITED    0/0                                 unexpected exit, "
+        "stopped by an operator",
         "",
-        "PLAN   APPLICATION  UNDER WAY      WAITING                   WHY",
+        "PLAN   APPLICATION  IN PROGRESS    WAITING                   WHY",
         "start  station      station:radio  station:log, station:web  an operator, request 3",
         "",
         "warning: gamma was never heard: look at its network",
@@ -136,12 +152,39 @@ def test_the_whole_of_it() -> None:
 def test_the_rules_of_each_address_stand_beside_it() -> None:
     rules = {"alpha": "3f2a9c0d11aa", "gamma": ""}
     assert shown(changed(rules=rules))[2:6] == [
-        "ADDRESS  STATE    LOADING  LAST TICK  RULES",
-        "alpha    RUNNING     15 %  0.4 s ago  3f2a9c0d11aa  master, drained",
-        "beta     SILENT       0 %  42 s ago                 drained",
-        "gamma    UNKNOWN      0 %  never      none",
+        "HOST   STATE    LOADING  LAST SEEN  RULES",
+        "alpha  RUNNING     15 %  0.4 s ago  3f2a9c0d11aa  master, drained",
+        "beta   SILENT       0 %  42 s ago                 drained",
+        "gamma  UNKNOWN      0 %  never      none",
     ]
     assert shown(changed(rules={"alpha": ""})) == shown(STATUS)  # nobody has any
+
+
+def test_equal_rules_are_shown_only_on_request() -> None:
+    status = changed(rules={"alpha": "3f2a9c0d11aa", "beta": "3f2a9c0d11aa"})
+    assert shown(status) == shown(STATUS)
+    assert "3f2a9c0d11aa" in shown(status, show_all=True)[3]
+
+
+@pytest.mark.parametrize(
+    ("running", "show_all", "row_count"), [(2, False, 0), (2, True, 2), (1, False, 2)]
+)
+def test_own_programs_are_hidden_while_all_copies_run(
+    running: int, show_all: bool, row_count: int
+) -> None:
+    status = changed()
+    own = {"application_name": "supvisors_http"}
+    status["applications"].append({**STATUS["applications"][1], **own})
+    status["processes"].append({**STATUS["processes"][0], **own, "process_name": "supvisors_http"})
+    counts = {"running": running, "expected": 2, "hosts": []}
+    status["copies"]["supvisors_http:supvisors_http"] = counts
+    assert sum("supvisors_http" in line for line in shown(status, show_all)) == row_count
+
+
+def test_the_status_of_an_older_agent_has_hosts_but_no_counts() -> None:
+    status = changed()
+    del status["copies"]
+    assert shown(status)[12].split() == ["station:camera", "RUNNING", "alpha,", "beta", "disabled"]
 
 
 def test_a_copy_that_an_operator_stopped_is_marked() -> None:
@@ -150,9 +193,7 @@ def test_a_copy_that_an_operator_stopped_is_marked() -> None:
         {"kind": "process", "name": f"station:camera at {name}", "wanted": wanted}
         for name, wanted in held
     ]
-    assert shown(changed(intents=intents))[12] == (
-        "station:camera  RUNNING  alpha, beta      stopped by an operator on alpha, gamma"
-    )
+    assert shown(changed(intents=intents))[12].endswith("  stopped by an operator on alpha, gamma")
 
 
 def test_nothing_but_a_state_yet() -> None:

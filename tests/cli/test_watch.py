@@ -22,7 +22,7 @@ OTHER, BEFORE = "\x1b[?1049h", "\x1b[?1049l"
 def told(*warnings: str) -> dict[str, Any]:
     """Return a status whose dates the stub can tell."""
     addresses = [{**body, "remote_time": 7, "local_time": 7} for body in STATUS["addresses"]]
-    return changed(addresses=addresses, warnings=list(warnings))
+    return changed(addresses=addresses, copies={}, warnings=list(warnings))
 
 
 class Terminal:
@@ -74,8 +74,10 @@ def test_it_shows_what_is_new_and_leaves_nothing(number: signal.Signals, tmp_pat
 
 def test_it_needs_a_terminal(tmp_path: Path) -> None:
     with serving(Stub(get_status=told()), tmp_path) as conf:
-        check_one_line(run("status", "--watch", "-c", conf), 2, "standard output is none")
-        check_one_line(run("status", "--watch", "--check", "-c", conf), 2, "--watch goes without")
+        check_one_line(run("status", "--watch", "-c", conf), 2, "to be a terminal")
+        check_one_line(
+            run("status", "--watch", "--check", "-c", conf), 2, "--watch cannot be combined"
+        )
 
 
 def test_a_check_has_a_line_for_each_warning(tmp_path: Path) -> None:

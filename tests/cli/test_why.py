@@ -112,17 +112,17 @@ def test_why_a_process_is_as_it_is(tmp_path: Path, capsys: pytest.CaptureFixture
         why("web:db", conf=conf)
     assert lines(capsys.readouterr().out) == [
         "web:db FATAL",
-        "wanted rules decide",
+        "wanted as the rules specify",
         "decided no address fits",
         "restarts 2",
         "rule start_sequence 1, stop_sequence 3, addresses alpha beta, required, "
         "expected_loading 40, running_failure_strategy RESTART_PROCESS",
         "",
-        "ADDRESS CAN IT START THERE?",
-        "alpha no: it is drained",
+        "HOST CAN IT START THERE?",
+        "alpha no: alpha is drained",
         "beta yes",
         "",
-        "WHEN ADDRESS FROM TO WHY",
+        "WHEN HOST FROM TO WHY",
         "2026-01-31 12:00:00.000+00:00 alpha STOPPED",
         "2026-01-31 12:00:00.007+00:00 alpha STOPPED STARTING rule of web, rank 1",
     ]
@@ -145,9 +145,9 @@ def test_what_an_operator_wants_and_what_no_rule_names(
         why("web:db", conf=conf)
     assert lines(capsys.readouterr().out)[:4] == [
         "web:db FATAL on alpha, beta",
-        "wanted stopped: only an operator starts it (by beta: request 3)",
+        "wanted stopped, until an operator starts it (by beta: request 3)",
         "restarts 2",
-        "rule none: no rule names its group",
+        "rule none: its group is not in the rules file",
     ]
 
 
@@ -165,7 +165,7 @@ def test_what_is_disabled_and_extra_arguments(
     with serving(Stub(why={**WHY, "wanted": "disabled", "arguments": "-v"}), tmp_path) as conf:
         why("web:db", conf=conf)
     told = lines(capsys.readouterr().out)
-    assert told[1:3] == ["wanted disabled: nobody starts it", "args -v"]
+    assert told[1:3] == ["wanted disabled, and cannot be started", "args -v"]
     assert "beta yes, once it is enabled" in told
 
 
@@ -173,7 +173,7 @@ def test_facts_of_each_address(tmp_path: Path, capsys: pytest.CaptureFixture[str
     with serving(Stub(get_process_facts=FACTS), tmp_path) as conf:
         facts("web:db", conf=conf)
     assert lines(capsys.readouterr().out) == [
-        "PROCESS ADDRESS STATE PID LAST EXIT AFTER RESTARTS SINCE WHY",
+        "PROCESS HOST STATE PID LAST EXIT RAN FOR RESTARTS SINCE WHY",
         "web:db alpha EXITED code 3 1.200 s 4 2026-01-31 12:00:00.000+00:00 rule of web",
         "web:db beta RUNNING 77 0",
     ]
@@ -187,8 +187,8 @@ def test_facts_that_hold_on_all_addresses(
     with serving(Stub(get_process_facts=found), tmp_path) as conf:
         facts("web:db", conf=conf)
     assert lines(capsys.readouterr().out)[3:] == [
-        "web:db counts as FATAL: no address fits",
-        "web:db is disabled: nobody starts it",
+        "web:db is marked as FATAL: no address fits",
+        "web:db is disabled, and cannot be started",
     ]
 
 
@@ -211,7 +211,7 @@ def test_how_a_run_ended(
 def test_nobody_knows_facts(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
     with serving(Stub(get_process_facts=[]), tmp_path) as conf:
         facts("web:db", conf=conf)
-    assert capsys.readouterr().out == "no address tells of web:db\n"
+    assert capsys.readouterr().out == "no host has reported the state of web:db\n"
 
 
 def test_as_json(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:

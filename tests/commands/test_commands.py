@@ -7,6 +7,7 @@ from __future__ import annotations
 import dataclasses
 import inspect
 import json
+from unittest.mock import ANY
 
 import pytest
 from supervisor.xmlrpc import Faults
@@ -101,6 +102,8 @@ def body(*statuses: object) -> list[object]:
                 "notes": [],
                 "rules": {},
                 "warnings": ["delta is not heard: look at its network"],
+                "copies": ANY,
+                "now_ms": ANY,
             },
         ),
     ],
@@ -185,6 +188,8 @@ def test_a_conflict_is_told_as_a_process() -> None:
                 "notes": [],
                 "rules": {},
                 "warnings": [],
+                "copies": {},
+                "now_ms": ANY,
             },
         ),
     ],

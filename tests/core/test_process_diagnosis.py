@@ -154,10 +154,12 @@ def test_two_copies_of_what_shall_have_one() -> None:
     it = Managed(rules, policy=Policy(conciliation=ConciliationStrategy.USER))
     it.obey()
     it.tell(WEB, "beta", S.STARTING, S.RUNNING)
-    assert warnings(it) == [
-        "shop:web runs on alpha and beta for 0 s, and its rule wants one copy: "
-        "'supvisors conciliate SENICIDE' keeps the youngest"
-    ]
+    (warning,) = warnings(it)
+    assert warning.startswith("shop:web has been running on alpha and beta for 0 s, ")
+    assert "'supvisors conciliate STRATEGY'" in warning
+    assert "INFANTICIDE keeps the oldest copy (on alpha)" in warning
+    assert "SENICIDE keeps the newest copy (on beta)" in warning
+    assert all(f" {name} stops all" in warning for name in ("RESTART", "STOP", "RUNNING_FAILURE"))
     it.tell(WEB, "beta", S.STOPPING, S.STOPPED)
     assert warnings(it) == []
 

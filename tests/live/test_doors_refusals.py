@@ -73,14 +73,6 @@ REFUSED: Final = [
     (Call("rolling_restart", (SLOW, 1, True), f"restart {SLOW} --rolling 1"), _UNDER_WAY),
     (Call("drain", ("alpha", True), "drain alpha"), _UNDER_WAY),
     # nothing to do
-    (Call("start_application", ("CONFIG", "app", True), "start app"), "is already running"),
-    (Call("start_application", ("CONFIG", "ntp", True), "start ntp"), "is not managed"),
-    (Call("stop_application", ("other", True), "stop other"), "nothing to stop"),
-    (Call("stop_process", (IDLE, True), f"stop {IDLE}"), "is not running on any host"),
-    (
-        Call("start_process", ("CONFIG", "app:base", "", True), "start app:base"),
-        "is already running",
-    ),
     (
         Call("rolling_restart", (IDLE, 1, True), f"restart {IDLE} --rolling 1"),
         "is not running on any host",
@@ -101,6 +93,31 @@ def test_what_cannot_be_done(hosts: Cluster, door: Door, call: Call, why: str) -
     outcome = through(door, hosts.sites["beta"], call)
     assert not outcome.is_done
     assert why in outcome.text
+    assert not changes(hosts, "beta", begin)
+
+
+#: XML-RPC reports a fault for these, but the command line succeeds.
+NOTHING_TO_DO: Final = [
+    (Call("start_application", ("CONFIG", "app", True), "start app"), "is already running"),
+    (Call("start_application", ("CONFIG", "ntp", True), "start ntp"), "is not managed"),
+    (Call("stop_application", ("other", True), "stop other"), "nothing to stop"),
+    (Call("stop_process", (IDLE, True), f"stop {IDLE}"), "is not running on any host"),
+    (
+        Call("start_process", ("CONFIG", "app:base", "", True), "start app:base"),
+        "is already running",
+    ),
+]
+
+
+@pytest.mark.parametrize(("call", "why"), NOTHING_TO_DO, ids=[str(c) for c, _ in NOTHING_TO_DO])
+def test_a_start_or_stop_with_nothing_to_do(hosts: Cluster, call: Call, why: str) -> None:
+    begin = now()
+    fault = through(Door.XML_RPC, hosts.sites["beta"], call)
+    assert not fault.is_done
+    assert why in fault.text
+    outcome = through(Door.COMMAND_LINE, hosts.sites["beta"], call)
+    assert outcome.is_done
+    assert "is already" in outcome.text
     assert not changes(hosts, "beta", begin)
 
 

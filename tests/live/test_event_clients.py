@@ -201,11 +201,9 @@ def test_who_is_not_let_in_learns_why(site: Site, tmp_path: Path) -> None:
         check_one_line(done, 1)
         return done.stderr
 
-    assert "no host is named 'nowhere.invalid'" in why("--host", "nowhere.invalid")
-    assert "nobody listens on 127.0.0.9:" in why("--port", str(free_port()))
-    assert "has another key than --server-key" in why(
-        "--server-key", zmq.curve_keypair()[0].decode()
-    )
+    assert "cannot resolve the host name 'nowhere.invalid'" in why("--host", "nowhere.invalid")
+    assert "nothing is listening on 127.0.0.9:" in why("--port", str(free_port()))
+    assert "does not match --server-key" in why("--server-key", zmq.curve_keypair()[0].decode())
     assert f"supvisors keys client add NAME '{public}'" in why()
     assert f"supvisors keys client add NAME '{public}'" in why("--since", "1h")
     done = run("keys", "client", "add", "viewer", public, "-c", str(site.conf))

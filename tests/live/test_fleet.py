@@ -136,7 +136,7 @@ def a_mistake_on_one_host_holds_up_all(hosts: Cluster) -> None:
     said = say(hosts, fleet.update, yes=True)
     assert "beta:\n  failed: " in said
     assert "'soon'" in said
-    assert "nothing was done, because of beta" in said
+    assert "nothing was updated due to errors on beta" in said
     assert "mail:mail" not in hosts.sites["alpha"].states()
     checked, status = say(hosts, fleet.check, only=["alpha", "beta"], as_json=True).splitlines()
     found = json.loads(checked)["hosts"]
@@ -181,7 +181,7 @@ def the_hosts_are_updated_in_turn(hosts: Cluster) -> None:
 def a_member_gives_no_orders(hosts: Cluster) -> None:
     said = say(hosts, fleet.update, "beta", yes=True)
     assert said.startswith("beta:\n  no group to update\n")
-    assert "nothing was done, because of alpha, gamma" in said
+    assert "nothing was updated due to errors on alpha, gamma" in said
     assert "orders" in said
 
 
@@ -201,7 +201,7 @@ def a_program_that_fails_ends_it(hosts: Cluster) -> None:
     write(hosts, shop("stopwaitsecs = 9") + "[program:bad]\ncommand = false\nstartretries = 0")
     said = say(hosts, fleet.update, yes=True)
     assert "alpha: failed: bad:bad is FATAL" in said
-    assert "has not begun on beta, gamma" in said
+    assert "was not started on beta, gamma" in said
     assert "bad:bad" not in hosts.sites["beta"].states()
     retry = say(hosts, fleet.update, yes=True)
     assert "alpha: failed: bad:bad failed to start" in retry
@@ -214,7 +214,7 @@ def a_crash_loop_stops_the_update_and_its_retry(hosts: Cluster) -> None:
     for _attempt in range(2):
         output = say(hosts, fleet.update, only=["alpha", "beta"], yes=True, healthy_time_s=100)
         assert "alpha: failed: bad:bad " in output
-        assert "has not begun on beta" in output
+        assert "was not started on beta" in output
         assert "bad:bad" not in hosts.sites["beta"].states()
     for name in ("alpha", "beta"):  # a director and a member
         wait_for(partial(has_crash_loop_warning, hosts, name), hosts.logs, every_s=EVERY_S)
@@ -275,7 +275,10 @@ def a_host_does_not_answer(hosts: Cluster) -> None:
     try:
         said = say(hosts, fleet.update, yes=True)
         assert "gamma:\n  failed: it " in said
-        assert "nothing was done, because of gamma: mend that, or go on with --without" in said
+        assert (
+            "nothing was updated due to errors on gamma: fix them, or skip a host with --without"
+            in said
+        )
         assert "bad:bad" in hosts.sites["alpha"].states()
         said = say(hosts, fleet.update, without=["gamma"], yes=True)
         assert said.endswith("alpha: updated\nstatus 0\n")

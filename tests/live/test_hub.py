@@ -109,10 +109,11 @@ def test_hosts_that_began_without_a_server_start_everything_once(site: HubSite) 
     assert [each[:2] for each in site.observer.running()] == sorted((f"of_{n}", n) for n in NAMES)
     assert sum(map(len, site.observer.starts_and_stops().values())) == len(NAMES)
     master, token = site.observer.wait_master()
-    lease = rf"server nats://127.0.0.1:\d+; lease of {master}, token {token}, renewed [\d.]+ s ago"
-    assert re.search(f"director on a hub; {lease}", site.status(master))
+    lease = r"server nats://127.0.0.1:\d+; "
+    lease += rf"master lease held by {master}, token {token}, renewed [\d.]+ s ago"
+    assert re.search(f"director in NATS mode; {lease}", site.status(master))
     wait_lease(site.hosts, MEMBER)
-    assert re.search(rf"member on a hub; shown through \w+; {lease}", site.status(MEMBER))
+    assert re.search(rf"member in NATS mode; status from \w+; {lease}", site.status(MEMBER))
 
 
 @pytest.mark.parametrize("outage_s", [8, 60] if LONG else [8])
@@ -124,7 +125,7 @@ def test_without_any_server_nothing_is_touched(site: HubSite, outage_s: int) -> 
         for name in (master, MEMBER):
             site.hosts.poke(name, witnesses=[name])
             shown = site.status(name)
-            assert "on a hub; no server" in shown
+            assert "in NATS mode; no server" in shown
             assert re.search(
                 r"has responded for \d+ s .* last known state of the other hosts", shown
             )

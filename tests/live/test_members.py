@@ -122,9 +122,12 @@ def test_status_and_clients_of_a_member_have_the_whole_site(site: tuple[Cluster,
     assert set(shown["addresses"]) == set(hosts.names)
     words = [sys.executable, "-m", "supvisors.cli", "status", "-c", str(hosts.sites["far"].conf)]
     line = subprocess.check_output(words, text=True, timeout=60).splitlines()[1]
-    hub = r"; server nats://127\.0\.0\.1:\d+; lease of d\d, token \d+, renewed \d+\.\d s ago"
-    assert re.fullmatch(rf"member (in a star|on a hub); shown through d\d({hub})?", line)
-    assert ("on a hub" in line) == ("lease of" in line)
+    hub = r"; server nats://127\.0\.0\.1:\d+; "
+    hub += r"master lease held by d\d, token \d+, renewed \d+\.\d s ago"
+    assert re.fullmatch(
+        rf"this host is a member in (star|NATS) mode; status from d\d({hub})?", line
+    )
+    assert ("NATS mode" in line) == ("lease held" in line)
     door.wait_ready()
     with door.stream() as messages:
         first = json.dumps(next(each for each in messages if "far" in str(each)))

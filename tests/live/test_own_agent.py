@@ -35,12 +35,13 @@ def test_restart(host: Site) -> None:
 def test_stop_and_start(host: Site) -> None:
     assert f"is stopped, until 'supvisors start {AGENT}'" in say(host, "stop", AGENT)
     assert host.states() == {"idle:idle": "RUNNING", AGENT: "STOPPED"}
-    check_one_line(run("stop", "supvisors:*", "-c", host.conf), 1, "there is nothing to stop")
+    assert "is already stopped" in say(host, "stop", "supvisors")
     assert say(host, "start", AGENT) == "the agent of this host is started\n"
+    assert "is already running" in say(host, "start", "supvisors:*")
 
 
 def test_stop_without_waiting(host: Site) -> None:
-    assert "'supervisorctl status supvisors' shows it" in say(host, "stop", AGENT, "--no-wait")
+    assert "'supervisorctl status supvisors'" in say(host, "stop", AGENT, "--no-wait")
     host.wait_state(AGENT, "STOPPED")
 
 
@@ -49,7 +50,7 @@ def test_why_it_does_not_start(site: Site) -> None:
     site.start(ready=False)
     site.wait_state(AGENT, "FATAL")
     done = run("start", AGENT, "-c", site.conf)
-    check_one_line(done, 1, "the agent of this host does not start", "event_port = 'sixty'")
+    check_one_line(done, 1, "the agent of this host failed to start", "event_port = 'sixty'")
 
 
 def test_start_is_accepted_while_the_agent_waits_for_a_retry(site: Site) -> None:
@@ -57,7 +58,7 @@ def test_start_is_accepted_while_the_agent_waits_for_a_retry(site: Site) -> None
     site.start(ready=False)
     site.wait_state(AGENT, "BACKOFF")
     # During an attempt, the command correctly reports that the agent is running.
-    wait_for(lambda: run("start", AGENT, "--no-wait", "-c", site.conf).returncode == 0, site.log)
+    wait_for(lambda: "is being started" in say(site, "start", AGENT, "--no-wait"), site.log)
 
 
 @pytest.fixture(scope="module")

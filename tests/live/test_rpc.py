@@ -75,6 +75,8 @@ def test_every_command(shared: Site) -> None:
     assert len(rpc.get_all_process_info()) == 3
     status = rpc.get_status()
     assert status.pop("warnings") == []
+    assert status.pop("now_ms") > 1.6e12
+    assert len(status.pop("copies")) == 3
     dated = ("remote_time", "local_time")
     for body in status["addresses"]:
         assert all(body.pop(key) > 1.6e12 for key in dated)

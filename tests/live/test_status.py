@@ -62,6 +62,8 @@ def test_a_status_for_programs_is_what_the_agent_says(shared: Site) -> None:
         "rules",
         "notes",
         "warnings",
+        "copies",
+        "now_ms",
     ]
     assert status["supvisors"] == {"statecode": 2, "statename": "OPERATION"}
     assert status["master"] == "alpha"
@@ -84,7 +86,9 @@ def test_a_status_for_people(shared: Site) -> None:
     assert address.startswith("alpha RUNNING 0 % ")
     assert address.endswith(" s ago master")
     assert "camera RUNNING" in lines
-    assert "camera:camera RUNNING alpha" in lines
+    assert lines[-1].startswith(f"camera:camera RUNNING 1 alpha {shared.info('camera')['pid']} 0:")
+    for words in ("--all", "supvisors"):
+        assert "supvisors:supvisors" in run("status", words, "-c", shared.conf).stdout
 
 
 def test_without_a_file_it_asks_where_supervisorctl_would(shared: Site) -> None:
@@ -124,7 +128,7 @@ def test_a_supervisord_without_the_plugin(site: Site) -> None:
     site.write(PROGRAM, base=without)
     site.start(ready=False)
     done = run("status", "-c", site.conf)
-    check_one_line(done, 1, "does not know supvisors.get_status", "'supvisors check -c ")
+    check_one_line(done, 1, "does not provide supvisors.get_status", "'supvisors check -c ")
 
 
 @pytest.fixture
@@ -139,7 +143,7 @@ def guarded(site: Site) -> Site:
         text.replace("unix://%(here)s/supervisor.sock", f"http://127.0.0.1:{port}")
     )
     site.launch()
-    wait_for(lambda: "refuses the username" in run("status", "-c", site.conf).stderr, site.log)
+    wait_for(lambda: "rejected the username" in run("status", "-c", site.conf).stderr, site.log)
     return site
 
 
@@ -153,11 +157,11 @@ def _log_in(conf: Path, password: str) -> None:
 
 
 def test_a_password_is_used_and_a_wrong_one_is_told(guarded: Site) -> None:
-    check_one_line(run("status", "-c", guarded.conf), 1, "refuses the username", "[supervisorctl]")
+    check_one_line(run("status", "-c", guarded.conf), 1, "rejected the username", "[supervisorctl]")
     right = guarded.conf.read_text()
     _log_in(guarded.conf, "wrong")
     done = run("status", "-c", guarded.conf)
-    check_one_line(done, 1, "refuses the username and password", str(guarded.conf))
+    check_one_line(done, 1, "rejected the username and password", str(guarded.conf))
     assert "wrong" not in done.stderr, "it shows a password"
 
     guarded.conf.write_text(right)
@@ -204,7 +208,7 @@ def test_an_address_is_fenced_and_comes_back(tmp_path: Path) -> None:
         since = time.monotonic()
         done = run("unfence", "beta", "-c", conf)
         assert (done.returncode, done.stderr) == (0, "")
-        assert done.stdout == "beta is fenced no more: it comes back with its next beat\n"
+        assert done.stdout == "beta is no longer fenced, and will rejoin with its next heartbeat\n"
         hosts.wait_address("beta", "RUNNING", "alpha", "gamma", since=since)
         check_one_line(run("unfence", "beta", "-c", conf), 1, "beta is not fenced", "RUNNING")
 

@@ -120,7 +120,7 @@ def test_commands(station: tuple[Site, str], command: str, words: list[str]) -> 
 def test_a_mistyped_name_on_a_site_of_many_names(station: tuple[Site, str]) -> None:
     done = run("why", "TYPO", "-c", station[0].conf)
     assert done.returncode == 1
-    assert done.stderr.startswith("supvisors: no process is named 'TYPO'; known: caméra:caméra, ")
+    assert done.stderr.startswith("supvisors: no program or application is named 'TYPO'; known: ")
 
 
 def test_from_host_to_host(tmp_path: Path) -> None:

@@ -73,12 +73,12 @@ def test_another_host_is_watched_with_keys(site: Site, tmp_path: Path) -> None:
     keys = (f"--server-key={(site.directory / 'public').read_text()}", "--key", tmp_path / "key")
     with terminal() as top:
         top.run_top("-c", site.conf, "--host", ELSEWHERE, *keys)
-        top.wait("Waiting for the agent", "does not know the key of this client")
+        top.wait("Waiting for the agent", "has not authorized the key")
         KeyStore(str(site.directory / "state")).add("viewer", public, KeyKind.CLIENT)
         top.wait(f"live  data from {ELSEWHERE}")
         top.select("radio:radio")
         top.press("s")
-        top.wait("Cannot start: --host and --server-key give events only")
+        top.wait("Cannot start: with --host or --server-key, only events")
     assert site.info("radio")["statename"] == "STOPPED"
 
 

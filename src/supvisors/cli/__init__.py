@@ -31,7 +31,7 @@ FULL: Final = frozenset({errno.ENOSPC, errno.EDQUOT, errno.EFBIG})
 _COLLECT_AFTER: Final = 100_000
 #: Set by the shell that asks for completions.
 _COMPLETE_VARIABLE = "_SUPVISORS_COMPLETE"
-_CONF_HELP: Final = "The supervisord.conf to read."
+_CONF_HELP: Final = "Path of supervisord.conf."
 
 
 class _Group(TyperGroup):

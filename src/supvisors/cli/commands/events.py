@@ -80,7 +80,7 @@ def events(
             metavar="HEADER",
             show_default=False,
             autocompletion=lambda: list(HEADERS),
-            help=f"Which ones: {', '.join(HEADERS)}; all of them by default.",
+            help=f"The kinds of event to show: {', '.join(HEADERS)}. The default is all.",
         ),
     ] = None,
     host: HostOption = EVENT_HOST,
@@ -88,15 +88,15 @@ def events(
     server_key: ServerKeyOption = None,
     key: KeyOption = None,
     as_json: Annotated[
-        bool, typer.Option("--json", help='Print {"header": ..., "body": {...}}, one a line.')
+        bool, typer.Option("--json", help='Print one {"header": ..., "body": ...} per line.')
     ] = False,
     count: Annotated[
-        int | None, typer.Option(metavar="N", min=1, help="End after N events.")
+        int | None, typer.Option(metavar="N", min=1, help="Exit after N events.")
     ] = None,
     seconds: SecondsOption = None,
     since: SinceOption = None,
     follow: Annotated[
-        bool, typer.Option("--follow", help="After what is asked for with --since, go on.")
+        bool, typer.Option("--follow", help="With --since, continue with live events.")
     ] = False,
     application: ApplicationOption = None,
     process: ProcessOption = None,
@@ -105,19 +105,21 @@ def events(
 ) -> int:
     """Print state changes as they happen.
 
-    An event is shown when it happens; what happened before is not repeated. A process that
-    changes gives three of them: event (on one address), process (over all addresses) and
-    application. Process events that are lost are told on standard error.
+    When a process changes state, up to three kinds of event are published: 'event' for the change
+    on one host, 'process' for its combined state on all hosts, and 'application' for its
+    application. 'address' reports the state of a host, and 'supvisors' the state of the cluster.
+    Lost process events are reported on standard error.
 
     \b
-      supvisors events                        everything, until Ctrl-C
-      supvisors events process application    these two only
-      supvisors events event --json | jq .    for programs
-      supvisors events --since 2h             what happened in the last two hours, then end
-      supvisors events --since 2h --follow    the same, then everything as it happens
+      supvisors events                       all events, until Ctrl-C
+      supvisors events process application   only these two kinds
+      supvisors events event --json | jq .   JSON for scripts
+      supvisors events --since 2h            the last two hours
+      supvisors events --since 2h --follow   the same, then live events
 
-    It ends with 0 after N events, S seconds, Ctrl-C or SIGTERM, or when nobody reads its output;
-    with 1 when it heard nobody, and says why.
+    The exit status is 0 after --count, --seconds, Ctrl-C or SIGTERM, or when the output pipe is
+    closed. If the command cannot connect to the event port, it prints the reason and exits with
+    status 1.
     """
     chosen = _chosen(headers or [])
     process = process and [as_namespec(name) for name in process]
@@ -209,7 +211,7 @@ def _chosen(headers: Sequence[str]) -> frozenset[bytes]:
     unknown = [header for header in headers if header not in HEADERS]
     if unknown:
         raise typer.BadParameter(
-            f"{unknown[0]!r} is not a header; write some of {', '.join(HEADERS)}, or none for all"
+            f"{unknown[0]!r} is not a kind of event. Choose from {', '.join(HEADERS)}"
         )
     return frozenset(header.encode() for header in headers or HEADERS)
 
@@ -236,7 +238,7 @@ def _subscribed(
     except ValueError as error:
         raise CommandError(str(error), "correct --key or --server-key") from error
     except zmq.ZMQError as error:
-        raise CommandError(f"cannot listen to {address}: {error}", "correct --host") from error
+        raise CommandError(f"cannot subscribe to {address}: {error}", "correct --host") from error
     finally:
         connection.close()
         socket.close()
@@ -292,7 +294,7 @@ def _body_of(feed: _Feed, frames: list[bytes], malformed: Iterator[int]) -> Body
     try:
         body = decode(frames)
     except WireError as error:
-        tell(f"left out malformed message number {next(malformed)}: {error}")
+        tell(f"skipped malformed message number {next(malformed)}: {error}")
         return None
     return body if feed.event_filter.takes(Status(body, None, 0)) else None
 
@@ -302,7 +304,7 @@ def _hint(feed: _Feed, hearing: EventPortProbe) -> None:
     if feed.line.is_cut():
         hearing.was_cut()
     elif feed.line.is_up():
-        tell(f"connected to {feed.address}, and there was no such event so far")
+        tell(f"connected to {feed.address}; no matching event has arrived yet")
     else:
         hearing.look()
 
@@ -352,6 +354,6 @@ def _with_events(chosen: frozenset[bytes], *, follow: bool) -> tuple[str, ...]:
     headers = tuple(header for header in HEADERS if header.encode() in chosen)
     if PROCESS_EVENT_HEADER not in headers:
         raise typer.BadParameter(
-            f"--since shows '{PROCESS_EVENT_HEADER}', and it is not among the headers: add it"
+            f"--since shows only '{PROCESS_EVENT_HEADER}' messages: add that header"
         )
     return headers if follow else (PROCESS_EVENT_HEADER,)

@@ -26,11 +26,13 @@ from supvisors.shared.plain_text import printable
 
 OnlyArgument = Annotated[
     list[str] | None,
-    typer.Argument(metavar="[ADDRESS]...", show_default=False, help="These hosts, and not all."),
+    typer.Argument(
+        metavar="[HOST]...", show_default=False, help="The hosts to include. The default is all."
+    ),
 ]
 WithoutOption = Annotated[
     list[str] | None,
-    typer.Option("--without", metavar="ADDRESS", help="Leave this host out; may be repeated."),
+    typer.Option("--without", metavar="HOST", help="Skip this host. Can be repeated."),
 ]
 _KINDS: Final = ("removed", "changed", "added")
 _TITLES: Final = ("PACKAGE", "AGENT", "PLUGIN", "SUPERVISORD", "PYTHON", "RESTART", "HOSTS")
@@ -42,10 +44,10 @@ def reread(
     as_json: JsonOption = False,
     conf: ConfOption = None,
 ) -> int:
-    """Show what an update would do on each host.
+    """Show which configuration changes are pending on each host.
 
-    Each supervisord reads its configuration anew, as at 'supervisorctl reread'. No program is
-    started or stopped.
+    Each supervisord reads its configuration files, as with 'supervisorctl reread', and reports the
+    groups that were added, changed or removed. No program is started or stopped.
     """
     where = server.find_server(conf)
     answers = all_hosts.ask_all(where, "reread_configuration", only or (), without or ())
@@ -64,7 +66,7 @@ def update(
             "--timeout",
             metavar="SECONDS",
             min=1,
-            help="How long a host may take, in addition to --healthy-time.",
+            help="The time limit for each host, in addition to --healthy-time.",
         ),
     ] = 300,
     healthy_time_s: Annotated[
@@ -80,13 +82,15 @@ def update(
     as_json: JsonOption = False,
     conf: ConfOption = None,
 ) -> int:
-    """Do 'supervisorctl update' on each host, one after the other.
+    """Run 'supervisorctl update' on each host in turn.
 
-    It shows what 'site reread' shows, and asks. Nothing is done when a host does not answer, or
-    cannot read its configuration. A host is done when its programs have run for --healthy-time
-    without a failure. All updated hosts are checked again before each step and at the end, and the
-    first failure stops the update. If you repeat the command, it continues with the remaining
-    hosts only when the updated ones are healthy.
+    The command shows the pending changes and asks for confirmation. It changes nothing if a host
+    does not respond or has an invalid configuration.
+
+    A host is finished when its updated programs have run for --healthy-time without a failure. All
+    updated hosts are checked again before each step and at the end, and the first failure stops the
+    update. If you repeat the command, it continues with the remaining hosts only when the updated
+    ones are healthy.
     """
     where = server.find_server(conf)
     answers = all_hosts.ask_all(where, "reread_configuration", only or (), without or ())
@@ -97,13 +101,13 @@ def update(
     try:
         if answers.problems:
             raise CommandError(
-                f"nothing was done, because of {all_hosts.names(list(answers.problems))}",
-                f"mend that, or go on with --without {next(iter(answers.problems))}",
+                f"nothing was updated due to errors on {all_hosts.names(list(answers.problems))}",
+                f"fix them, or skip a host with --without {next(iter(answers.problems))}",
             )
         if pending and not yes:
             if as_json:
-                raise typer.BadParameter("with --json nothing is shown to agree to: say --yes")
-            ask_user(f"What is removed or changed is stopped, on {_hosts(len(pending))}.")
+                raise typer.BadParameter("--json cannot ask for confirmation: pass --yes")
+            ask_user(f"Removed and changed groups will be stopped on {_hosts(len(pending))}.")
         for name, failure in roll(
             where,
             answers.results,
@@ -122,8 +126,8 @@ def update(
             updated = [name for name in outcomes if name not in failed]
             _print_json({**answers.as_json(), "updated": updated, "failed": failed, "left": left})
     if failed:
-        rest = f", and has not begun on {all_hosts.names(left)}" if left else ""
-        problem = f"the update has failed on {all_hosts.names(list(failed))}{rest}"
+        rest = f", and was not started on {all_hosts.names(left)}" if left else ""
+        problem = f"the update failed on {all_hosts.names(list(failed))}{rest}"
         fix = "fix or revert the change and run 'supvisors cluster update' again"
         raise CommandError(problem, f"{fix}, or skip a host with --without {next(iter(failed))}")
     return SUCCESS
@@ -135,10 +139,12 @@ def versions(
     as_json: JsonOption = False,
     conf: ConfOption = None,
 ) -> int:
-    """Show what is installed on each host, what runs, and what is to be restarted.
+    """Show the installed and the running versions on each host.
 
-    PACKAGE is the Supvisors on the disk. A restart of the agent touches no program. Only a
-    restart of supervisord loads another plugin, and a reload does not.
+    PACKAGE is the installed version of Supvisors. AGENT and PLUGIN are the versions that are
+    running, and RESTART names the component to restart after an upgrade. Restarting the agent does
+    not affect your programs. A new plugin is loaded only when supervisord is restarted; a reload is
+    not enough.
     """
     answers = all_hosts.ask_all(server.find_server(conf), "get_versions", only or (), without or ())
     return _show(answers, as_json, _print_versions)
@@ -150,9 +156,10 @@ def check(
     as_json: JsonOption = False,
     conf: ConfOption = None,
 ) -> int:
-    """Run 'supvisors check' on each host, for the configuration of that host.
+    """Run 'supvisors check' on each host.
 
-    It ends with 0 when all hosts answer and none has a fault. A running system is not touched.
+    Each host checks its own configuration, without affecting the running programs. The exit status
+    is 0 if all hosts respond and none reports an error.
     """
     where = server.find_server(conf)
     answers = all_hosts.ask_all(where, "check_configuration", only or (), without or ())

@@ -31,7 +31,7 @@ keys.command("nats")(nats)
 keys.command("rotate")(rotate)
 
 AddressArgument = Annotated[
-    str, typer.Argument(metavar="ADDRESS", help="Name of the host, as in address_list.")
+    str, typer.Argument(metavar="HOST", help="Name of the host, as in address_list.")
 ]
 JsonOption = Annotated[bool, typer.Option("--json", help="Print one JSON object.")]
 
@@ -46,7 +46,7 @@ def _keys(ctx: typer.Context) -> None:
     \b
       supvisors keys init             on each host: create its key
       supvisors keys show             on each host: print its public key
-      supvisors keys add ADDRESS KEY  on each host: add every other host's key
+      supvisors keys add HOST KEY     on each host: add every other host's key
       supvisors keys list             show which keys are still missing
 
     For many hosts, collect the keys in one file: see 'supvisors keys import --help'.

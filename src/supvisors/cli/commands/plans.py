@@ -27,8 +27,8 @@ LINE_WIDTH: Final = 48
 def plans(as_json: JsonOption = False, conf: ConfOption = None) -> None:
     """Show the starts and stops that are in progress.
 
-    A plan is what the master carries out step by step. It is the start or stop of an application,
-    of single processes, the repair after a crash or the loss of a host.
+    A plan is a sequence of starts and stops that the master executes, for example to start an
+    application or to recover from the failure of a program or a host.
     """
     found = server.call(conf, "get_plans")
     with until_reader_leaves():
@@ -37,14 +37,14 @@ def plans(as_json: JsonOption = False, conf: ConfOption = None) -> None:
         elif found:
             print_plans(open_console(), found, is_first=True)
         else:
-            print("no plan is under way")
+            print("no starts or stops are in progress")
 
 
 def print_plans(console: Console, found: Sequence[Body], *, is_first: bool = False) -> None:
     """Print plans as `supvisors.get_plans` gives them; nothing when there is none."""
     print_table(
         console,
-        ("PLAN", "APPLICATION", "UNDER WAY", "WAITING", "WHY"),
+        ("PLAN", "APPLICATION", "IN PROGRESS", "WAITING", "WHY"),
         (
             (
                 plan["verb"],

@@ -39,24 +39,26 @@ _NEW: Final = os.O_WRONLY | os.O_CREAT | os.O_EXCL | os.O_CLOEXEC
 
 
 def record(
-    file: Annotated[str, typer.Argument(metavar="FILE", help="Where to write; must not exist.")],
+    file: Annotated[
+        str, typer.Argument(metavar="FILE", help="The file to create. It must not exist.")
+    ],
     host: HostOption = EVENT_HOST,
     port: PortOption = None,
     server_key: ServerKeyOption = None,
     key: KeyOption = None,
     count: Annotated[
-        int | None, typer.Option(metavar="N", min=1, help="End after N events of any kind.")
+        int | None, typer.Option(metavar="N", min=1, help="Exit after N events of any kind.")
     ] = None,
     seconds: SecondsOption = None,
     conf: ConfOption = None,
 ) -> int:
     """Record the published events in a file.
 
-    'supvisors replay' publishes it again. The file begins with the state of everything, and has
-    every change at its time, one JSON object a line.
+    The file starts with the current state of the cluster, followed by every change with its
+    timestamp, as one JSON object per line. Use 'supvisors replay' to publish it again.
 
-    It ends with 0 after N events, S seconds, Ctrl-C or SIGTERM; with 1 when it heard nobody, and
-    says why.
+    The exit status is 0 after --count, --seconds, Ctrl-C or SIGTERM. If the command cannot connect
+    to the event port, it prints the reason and exits with status 1.
     """
     event_port = port or port_of(conf)
     curve = curve_of(server_key, key)
@@ -83,10 +85,10 @@ def record(
         with _made(file, hearing) as stream:
             status = streaming(partial(write, stream), seconds, hearing)
     except ValueError as error:
-        problem = f"cannot listen to {host}: {error}"
+        problem = f"cannot subscribe to {host}: {error}"
         raise CommandError(problem, "correct --host or the keys") from error
     if hearing.is_there:
-        tell(f"{written} events are in {file}")
+        tell(f"recorded {written} events in {file}")
     return status
 
 
@@ -105,13 +107,15 @@ def _made(file: str, hearing: EventPortProbe) -> Iterator[TextIO]:
     except OSError as error:
         if place >= 0:
             os.close(place)
-        raise CommandError(f"{file}: {error.strerror}", "name a file that can be made") from None
+        raise CommandError(
+            f"cannot create {file} ({error.strerror})", "choose another path"
+        ) from None
     try:
         with open(made, "w", encoding="utf-8", buffering=1) as stream:
             yield stream
     except OSError as error:
-        problem = f"{file} cannot be written on ({error.strerror})"
-        raise CommandError(problem, "make room there, and record again") from error
+        problem = f"cannot write {file} ({error.strerror})"
+        raise CommandError(problem, "free some disk space and record again") from error
     finally:
         if not hearing.is_there:
             with suppress(FileNotFoundError):

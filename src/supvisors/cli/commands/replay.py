@@ -23,49 +23,60 @@ STAY_S: Final = 3.0
 
 
 def replay(
-    file: Annotated[str, typer.Argument(metavar="FILE", help="Of 'supvisors record'.")],
+    file: Annotated[str, typer.Argument(metavar="FILE", help="A file from 'supvisors record'.")],
     port: Annotated[
         int | None,
-        typer.Option(metavar="PORT", min=1, max=65535, help="Where to publish; 65002 by default."),
+        typer.Option(
+            metavar="PORT", min=1, max=65535, help="The port to publish on. The default is 65002."
+        ),
     ] = None,
     speed: Annotated[
-        float, typer.Option(metavar="X", min=0.001, help="How many times faster than it was.")
+        float, typer.Option(metavar="X", min=0.001, help="Replay X times faster than recorded.")
     ] = 1.0,
     drop: Annotated[
-        float, typer.Option(metavar="P", min=0, max=1, help="Lose messages with this probability.")
+        float, typer.Option(metavar="P", min=0, max=1, help="Drop each message with probability P.")
     ] = 0.0,
     duplicate: Annotated[
-        float, typer.Option(metavar="P", min=0, max=1, help="Send messages twice.")
+        float,
+        typer.Option(metavar="P", min=0, max=1, help="Send each message twice with probability P."),
     ] = 0.0,
     reorder: Annotated[
-        float, typer.Option(metavar="P", min=0, max=1, help="Send messages after the next one.")
+        float,
+        typer.Option(
+            metavar="P", min=0, max=1, help="Swap each message with the next with probability P."
+        ),
     ] = 0.0,
     seed: Annotated[
-        int | None, typer.Option(metavar="N", help="Do that in the same way each time.")
+        int | None, typer.Option(metavar="N", help="Random seed, to make these faults repeatable.")
     ] = None,
     stay: Annotated[
-        float, typer.Option(metavar="S", min=0, help="Serve clients S seconds after the end.")
+        float,
+        typer.Option(metavar="S", min=0, help="Keep serving for S seconds after the last event."),
     ] = STAY_S,
 ) -> None:
     """Publish recorded events again, to test a client.
 
-    It publishes on 127.0.0.1, as an agent does, for clients of every kind. It begins when the
-    first client is there, and after 3 s without one.
+    The events are published on 127.0.0.1 with the same protocol that an agent uses, so no cluster
+    is needed. The replay starts when the first client connects, or after 3 seconds.
 
     \b
-      supvisors replay FILE --speed 100       100 times as fast as it was
-      supvisors replay FILE --drop 0.1        as on a bad network
+      supvisors replay FILE --speed 100   100 times faster
+      supvisors replay FILE --drop 0.1    simulate a lossy network
 
-    It ends with 0 when all is told, and upon Ctrl-C or SIGTERM.
+    The exit status is 0 at the end of the recording, and after Ctrl-C or SIGTERM.
     """
     event_port = port or default_port()
     try:
         with open(file, encoding="utf-8") as stream:
             moments = list(read(stream))
     except (OSError, UnicodeDecodeError) as error:
-        raise CommandError(f"{file}: {error}", "name a file of 'supvisors record'") from None
+        raise CommandError(
+            f"{file}: {error}", "pass a file that 'supvisors record' created"
+        ) from None
     except InvalidRecordingError as error:
-        raise CommandError(f"{file}: {error}", "make another one with 'supvisors record'") from None
+        raise CommandError(
+            f"{file}: {error}", "create a new recording with 'supvisors record'"
+        ) from None
 
     async def publish() -> None:
         faults = FaultRates(drop, duplicate, reorder, seed)
@@ -75,6 +86,10 @@ def replay(
     try:
         streaming(publish, None)
     except EventPortInUseError:
-        raise CommandError(f"port {event_port} is taken", "name another one with --port") from None
+        raise CommandError(
+            f"port {event_port} is in use", "choose another one with --port"
+        ) from None
     except OSError as error:
-        raise CommandError(f"port {event_port}: {error}", "name another with --port") from None
+        raise CommandError(
+            f"port {event_port}: {error}", "choose another one with --port"
+        ) from None

@@ -36,7 +36,7 @@ def rotate(
     without: Annotated[
         list[str] | None,
         typer.Option(
-            metavar="ADDRESS",
+            metavar="HOST",
             help=(
                 "Switch even if this host does not accept the new key, which disconnects it "
                 "from the local host. Can be repeated."

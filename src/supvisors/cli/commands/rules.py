@@ -20,6 +20,7 @@ from supvisors.cli.remote import server
 from supvisors.cli.remote.invoke import confirm
 from supvisors.cli.remote.names import JsonOption, complete_name, is_process
 from supvisors.cli.remote.server import Server
+from supvisors.cli.remote.targets import connected
 from supvisors.cli.show.console import QUIET
 from supvisors.cli.show.tables import Body, open_console, print_table
 
@@ -73,7 +74,8 @@ def show(
     conf: ConfOption = None,
 ) -> None:
     """Show the rules in force, as the agent of this host has them."""
-    found = _asked(server.find_server(conf), name)
+    with connected(conf, programs=[name]) as where:
+        found = _asked(where, name)
     with until_reader_leaves():
         if as_json:
             print(json.dumps(found, indent=2))

@@ -37,7 +37,10 @@ from supvisors.top.site import SiteModel
 
 def top(
     watch: Annotated[
-        bool, typer.Option("--watch", help="Read-only: no key starts or stops anything.")
+        bool,
+        typer.Option(
+            "--watch", help="Read-only mode: disable the keys that start and stop programs."
+        ),
     ] = False,
     host: HostOption = EVENT_HOST,
     port: PortOption = None,
@@ -47,24 +50,25 @@ def top(
 ) -> int:
     """Monitor and control the cluster in a full-screen view.
 
-    It shows what is wrong, hosts, applications, processes, the timeline, plans and conflicts.
-    The key ? lists all keys, and q quits.
+    The screens show problems, hosts, applications, processes, the timeline, plans and conflicts.
+    Press ? to list all keys, and q to quit.
 
-    It reads the event port, and gives orders through supervisord. With --host it is read-only.
+    The state is read from the event port, and commands are sent through the local supervisord. With
+    --host, the view is read-only.
     """
     if find_spec("textual") is None:
         problem = "'supvisors top' requires Textual, which is not installed"
         raise CommandError(problem, extra_hint("top"))
     event_port, curve = port or port_of(conf), curve_of(server_key, key)
     is_local = host in (EVENT_HOST, "localhost") and curve is None
-    server = _server(conf) if is_local else "--host and --server-key give events only"
+    server = _server(conf) if is_local else "with --host or --server-key, only events are available"
     try:
         reader = PortReader(host, event_port, curve)
     except ValueError as error:
         raise CommandError(str(error), "correct --host, --key or --server-key") from error
     with closing(reader), closing(AgentClient(server, reader, is_read_only=watch)) as agent:
         if not all(map(os.isatty, range(3))):
-            raise CommandError("'supvisors top' needs a terminal", "use 'supvisors status' here")
+            raise CommandError("'supvisors top' needs a terminal", "use 'supvisors status' instead")
         from supvisors.top.terminal import TopApp
 
         app = TopApp(Controller(SiteModel(reader, agent)))
@@ -77,4 +81,4 @@ def _server(conf: str | None) -> Server | str:
     try:
         return replace(find_server(conf), caller=user_name())
     except CommandError as error:
-        return str(error) if conf else "no supervisord is found: give -c CONF"
+        return str(error) if conf else "no supervisord.conf was found: pass -c CONF"

@@ -98,7 +98,7 @@ def show_why(console: Console, found: Body) -> None:
         (
             (
                 place["address"],
-                Text(f"no: it {printable(place['refused'])}", BAD)
+                Text(printable(f"no: {place['address']} {place['refused']}"), BAD)
                 if place["refused"]
                 else Text(may_start, GOOD),
             )

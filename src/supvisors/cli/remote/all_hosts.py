@@ -120,4 +120,6 @@ def print_missing(answers: HostAnswers) -> None:
     for why, hosts in grouped(reasons).items():
         print(printable(f"{', '.join(hosts)}:"), printable(f"  failed: {why}"), sep="\n")
     if answers.absent:
-        print(printable(f"{names(answers.absent)}:"), "  absent, so not asked", sep="\n")
+        print(
+            printable(f"{names(answers.absent)}:"), "  skipped, because marked as absent", sep="\n"
+        )

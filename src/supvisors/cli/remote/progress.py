@@ -58,8 +58,8 @@ def carry_out(
                 if console is not None:
                     show(_look(server, concerns))
     except KeyboardInterrupt:
-        cure = "what was ordered goes on; 'supvisors plans' and 'status' show how far it is"
-        raise CommandError("you wait no longer", cure) from None
+        cure = "the operation continues, and 'supvisors plans' shows the progress"
+        raise CommandError("stopped waiting", cure) from None
     return answer.result()
 
 

@@ -41,8 +41,8 @@ _READY: Final = b"\x05READY"
 _FIRST_WORDS: Final = b"\xff" + b"\0" * 7 + b"\x01\x7f\x03"
 _GREETING_BYTES: Final = 64
 _CUT: Final = (
-    "cuts this connection: this user, host or key has too many there; end some, "
-    "'supvisors status' there says who has the most"
+    "keeps closing the connection, because this user, host or key has too many connections: "
+    "close some. 'supvisors status' on that host shows which client has the most"
 )
 
 
@@ -100,11 +100,11 @@ def why_unheard(host: str, port: int, curve: Curve | None) -> str:
     try:
         there = socket.create_connection((host, port), CONNECT_S)
     except (socket.gaierror, UnicodeError) as error:
-        return f"no host is named {host!r} ({_words(error)}): correct --host"
+        return f"cannot resolve the host name {host!r} ({_words(error)}): correct --host"
     except ConnectionRefusedError:
-        return f"nobody listens on {where}: {_cure_of_silence(host)}"
+        return f"nothing is listening on {where}: {_cure_of_silence(host)}"
     except OSError as error:
-        cure = "look whether that host runs, at the network, and for a firewall"
+        cure = "check that the host is up, and check the network and the firewall"
         return f"{where} cannot be reached ({_words(error)}): {cure}"
     with there:
         heard = _overhear(there, curve)
@@ -124,21 +124,21 @@ def _what_it_says(heard: bytes, curve: Curve | None) -> str:
     """Return what is wrong, and what to do, by what a publisher said before it broke off."""
     greeting = _GREETING.match(heard)
     if greeting is None:
-        return "is no event port, or its agent hangs: correct --port"
+        return "is not a Supvisors event port, or its agent hangs: check --port"
     if greeting["mechanism"] is None:
         return _CUT
     if curve is None:
         if greeting["mechanism"] == b"NULL":
-            return "breaks off the connection: look at the log of its agent"
-        return "lets in clients with keys only: give --server-key and --key"
+            return "closed the connection: check the log of the agent on that host"
+        return "requires authentication: pass --server-key and --key"
     if greeting["mechanism"] != b"CURVE":
-        return "publishes in the clear: leave out --server-key and --key"
+        return "does not use encryption: omit --server-key and --key"
     if _WELCOME not in heard:
-        return "has another key than --server-key: give what 'supvisors keys show' prints there"
+        return "does not match --server-key: pass the key from 'supvisors keys show' on that host"
     public_key = zmq.curve_public(curve.secret_key.encode()).decode()
     return (
-        "does not know the key of this client: "
-        f"run there: supvisors keys client add NAME '{public_key}'"
+        "has not authorized the key of this client. "
+        f"On that host, run: supvisors keys client add NAME '{public_key}'"
     )
 
 
@@ -159,10 +159,10 @@ def _words(error: Exception) -> str:
 def _cure_of_silence(host: str) -> str:
     if host == EVENT_HOST:
         return (
-            "is the agent running? 'supervisorctl status supvisors' tells; "
-            "'supvisors check' says what may be wrong"
+            "check that the agent is running with 'supervisorctl status supvisors', "
+            "and check the configuration with 'supvisors check'"
         )
-    return "correct --port, or see whether the agent there runs, and with event_host"
+    return "check --port, and that the agent on that host is running and has event_host set"
 
 
 def _overhear(there: socket.socket, curve: Curve | None) -> bytes:

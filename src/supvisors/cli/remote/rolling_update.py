@@ -23,7 +23,7 @@ LOOK_PERIOD_S: Final = 0.25
 QUIET_S: Final = 1.0
 #: How long a host may give no answer: an agent that hangs is replaced well within it.
 SILENCE_S: Final = 60.0
-_LOOK_AGAIN: Final = "'supvisors cluster reread' shows what is left"
+_LOOK_AGAIN: Final = "'supvisors cluster reread' shows the remaining changes"
 
 
 @dataclass
@@ -60,7 +60,7 @@ class _Host:
             return self._unreachable(said)
         self.heard_s = time.monotonic()
         if said["digest"] != self.reading["digest"]:
-            lost = f"its supervisord was reloaded, or updated by somebody else: {_LOOK_AGAIN}"
+            lost = f"its supervisord was reloaded or updated by another command: {_LOOK_AGAIN}"
             return self.refusal or lost
         if said["problem"] or (said["failed"] and not said["waiting"]):
             return str(said["problem"] or "; ".join(said["failed"]))
@@ -91,10 +91,10 @@ class _Host:
         return failure or (None if self.waits_for else "")
 
     def _unreachable(self, error: CommandError) -> str | None:
-        self.waits_for = f"an answer ({error})"
+        self.waits_for = f"a response ({error})"
         self.quiet_since_s = None
         is_lost = time.monotonic() > self.heard_s + SILENCE_S
-        return f"{error}; how far it has come is unknown, and {_LOOK_AGAIN}" if is_lost else None
+        return f"{error}; the result on this host is unknown. {_LOOK_AGAIN}" if is_lost else None
 
     def _group_health(self, said: Any, healthy_time_s: float) -> tuple[str, str]:
         """Return the failures of the watched groups, and the reasons to keep waiting for them."""
@@ -238,8 +238,8 @@ def _timed(host: _Host, outcome: str | None, deadline_s: float) -> str | None:
     """Return the outcome, or a timeout if the host is still waited for after the deadline."""
     if outcome is None and host.waits_for and time.monotonic() > deadline_s:
         return (
-            f"--timeout has expired, and it still waits for {host.waits_for}; "
-            f"it may go on by itself, and {_LOOK_AGAIN}"
+            f"--timeout expired while waiting for {host.waits_for}; "
+            f"the update may still complete on this host. {_LOOK_AGAIN}"
         )
     return outcome
 

@@ -167,8 +167,8 @@ def ask(
     method = method if "." in method else f"supvisors.{method}"
     for param in params:
         if isinstance(param, str) and in_xml(param) != param:
-            problem = f"{in_xml(param)!r} has a control character, or half a character"
-            raise CommandError(problem, "leave it out, since XML-RPC has no place for it")
+            problem = f"{in_xml(param)!r} contains a control character or invalid Unicode"
+            raise CommandError(problem, "remove the character, because XML-RPC cannot transmit it")
     transport = _Transport(server, timeout_s)
     try:
         proxy = ServerProxy("http://127.0.0.1", transport=transport)
@@ -184,8 +184,8 @@ def ask(
     except ProtocolError as error:
         raise _refused(error, server, transport) from error
     except TimeoutError as error:
-        problem = f"supervisord at {server.url} has not answered within {timeout_s:g} s"
-        cure = "look whether it is stopped ('ps' shows T), or hangs"
+        problem = f"supervisord at {server.url} did not respond within {timeout_s:g} s"
+        cure = "check whether it hangs or is suspended (state T in 'ps')"
         raise CommandError(problem, cure) from error
     except OSError as error:
         raise unreachable(error, server) from error
@@ -207,7 +207,7 @@ def server_of(file: str, parser: Any) -> Server:
     found = [section for way in ways for section in sections if section.partition(":")[0] == way]
     if not found:
         raise CommandError(
-            f"{file} has neither [supervisorctl] nor an HTTP server",
+            f"{file} has no [supervisorctl], [unix_http_server] or [inet_http_server] section",
             "add [unix_http_server] with a line such as: file = %(here)s/supervisor.sock",
         )
     section = found[0]
@@ -220,7 +220,7 @@ def server_of(file: str, parser: Any) -> Server:
     try:
         return Server(_url(section, get), get("username"), get("password"), file)
     except ValueError as error:
-        raise CommandError(f"{file}: [{section}]: {error}", "correct it") from error
+        raise CommandError(f"{file}: [{section}]: {error}", "correct this section") from error
 
 
 def _url(section: str, get: Callable[[str], str | None]) -> str:
@@ -233,11 +233,11 @@ def _url(section: str, get: Callable[[str], str | None]) -> str:
     if section.startswith("unix"):
         file = get("file")
         if file is None:
-            raise ValueError("it has no file")
+            raise ValueError("the option 'file' is missing")
         return f"unix://{normalize_path(file.strip())}"
     port = get("port")
     if port is None:
-        raise ValueError("it has no port")
+        raise ValueError("the option 'port' is missing")
     host, number = inet_address(port)
     return f"http://{host or '127.0.0.1'}:{number}"
 
@@ -255,35 +255,37 @@ def _as_error(fault: Fault, method: str, server: Server) -> CommandError:
     text = _FAULT_NAME.sub("", str(fault.faultString), count=1)
     if fault.faultCode == Faults.UNKNOWN_METHOD:
         return CommandError(
-            f"supervisord at {server.url} does not know {method}: its plugin is "
-            "not loaded, or is an older one",
-            f"see 'supvisors check -c {server.file}', then restart supervisord",
+            f"supervisord at {server.url} does not provide {method}, because the Supvisors "
+            "plugin is not loaded or is an older version",
+            f"run 'supvisors check -c {server.file}', then restart supervisord",
         )
     if fault.faultCode == Faults.SHUTDOWN_STATE and text == "SHUTDOWN_STATE":  # no words of ours
-        return CommandError(f"supervisord at {server.url} is ending or reloading", "try again")
+        return CommandError(
+            f"supervisord at {server.url} is stopping or reloading", "try again later"
+        )
     return CommandError(text, fault=getFaultDescription(fault.faultCode))
 
 
 def _refused(error: ProtocolError, server: Server, transport: _Transport) -> CommandError:
     if error.errcode == UNAUTHORIZED:
         return CommandError(
-            f"supervisord at {server.url} refuses the username and password of {server.file}",
-            "write those of its HTTP server into [supervisorctl]",
+            f"supervisord at {server.url} rejected the username and password from {server.file}",
+            "copy them from [unix_http_server] or [inet_http_server] to [supervisorctl]",
         )
-    problem = f"{server.url} answers with HTTP status {error.errcode} {error.errmsg}"
+    problem = f"{server.url} responded with HTTP status {error.errcode} {error.errmsg}"
     if transport.reached_supervisord():
-        return CommandError(f"supervisord at {problem}", "look at its log")
-    cure = f"correct serverurl in {server.file}, or look at supervisord's log"
-    return CommandError(f"what answers at {problem}", cure)
+        return CommandError(f"supervisord at {problem}", "check its log")
+    cure = f"correct serverurl in {server.file}, or check the log of supervisord"
+    return CommandError(f"the server at {problem}", cure)
 
 
 def _unreadable(error: Exception, server: Server, transport: _Transport) -> CommandError:
     if transport.reached_supervisord():
         return CommandError(
-            f"the answer of supervisord at {server.url} is broken ({error})",
-            "restart it, if its plugin is older than this command; else please report this line",
+            f"supervisord at {server.url} sent an invalid response ({error})",
+            "restart supervisord if you have upgraded Supvisors; otherwise please report a bug",
         )
-    problem = f"what answers at {server.url} is no supervisord ({error})"
+    problem = f"the server at {server.url} is not a supervisord ({error})"
     return CommandError(problem, f"correct serverurl in {server.file}")
 
 
@@ -291,10 +293,10 @@ def unreachable(error: OSError, server: Server) -> CommandError:
     """Return what is said when a server cannot be connected to."""
     why = error.strerror or str(error)
     if isinstance(error, PermissionError):
-        cure = "run as the user of supervisord, or set chmod and chown of [unix_http_server]"
-        return CommandError(f"{server.url} may not be opened ({why})", cure)
+        cure = "run as the user of supervisord, or set chmod and chown in [unix_http_server]"
+        return CommandError(f"cannot open {server.url} ({why})", cure)
     if isinstance(error, socket.gaierror):
         problem = f"the host name in {server.url} does not resolve ({why})"
         return CommandError(problem, f"add it to DNS or /etc/hosts, or correct {server.file}")
-    problem = f"no supervisord answers at {server.url} ({why})"
+    problem = f"cannot connect to supervisord at {server.url} ({why})"
     return CommandError(problem, f"start it with 'supervisord -c {server.file}'")

@@ -61,7 +61,9 @@ def show_past(wanted: EventQuery, emit: Emit) -> int:
     try:
         return streaming(show, wanted.seconds, hearing)
     except ValueError as error:
-        raise CommandError(f"cannot listen to {wanted.host}: {error}", "correct it") from error
+        raise CommandError(
+            f"cannot subscribe to {wanted.host}: {error}", "check --host and the keys"
+        ) from error
 
 
 def _connected(wanted: EventQuery) -> EventStream:
@@ -86,10 +88,10 @@ def _show(notification: StreamEvent, emit: Emit) -> int:
     match notification:
         case Gap(header, first, 0):
             tell(
-                f"messages of '{header}' from number {first} on are lost, it is not known how many"
+                f"an unknown number of '{header}' messages were lost, starting with number {first}"
             )
         case Gap(header, first, last):
-            tell(f"messages {first} to {last} of '{header}' are lost")
+            tell(f"'{header}' messages {first} to {last} were lost")
         case Missed():
             tell_missed(notification)
         case Status() | Event():

@@ -27,9 +27,9 @@ _TOPICS: Final = (TOPICS[PROCESS_EVENT_HEADER], BEAT)
 def tell_missed(missed: Missed) -> None:
     """Say which process events are lost, on standard error."""
     if missed.first == missed.last:
-        tell(f"process event {missed.first} of {missed.address} is lost")
+        tell(f"process event {missed.first} from {missed.address} was lost")
     else:
-        tell(f"process events {missed.first} to {missed.last} of {missed.address} are lost")
+        tell(f"process events {missed.first} to {missed.last} from {missed.address} were lost")
 
 
 class MissedEvents:

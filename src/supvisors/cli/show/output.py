@@ -32,8 +32,8 @@ class _Output(io.FileIO):
         except OSError as error:
             # what is still buffered would fail again when the interpreter ends
             os.dup2(os.open(os.devnull, os.O_WRONLY), _STDOUT)
-            problem = f"standard output cannot be written ({error.strerror})"
-            raise CommandError(problem, "make room there, or send it elsewhere") from error
+            problem = f"cannot write to standard output ({error.strerror})"
+            raise CommandError(problem, "free some disk space, or redirect it elsewhere") from error
 
 
 class _Stream(io.TextIOWrapper):
@@ -70,7 +70,7 @@ def prepare() -> None:
     is_closed = sys.stdout is None
     _fill_closed()
     if is_closed:
-        raise CommandError("standard output is closed", "to hear nothing, write: > /dev/null")
+        raise CommandError("standard output is closed", "to discard the output, use '> /dev/null'")
     if isinstance(stderr := sys.stderr, io.TextIOWrapper):
         sys.stderr = _stream_like(stderr, io.FileIO(_STDERR, "w", closefd=False))
     if isinstance(stdout := sys.stdout, io.TextIOWrapper):

@@ -13,7 +13,7 @@ import typer
 
 from supvisors.cli.errors import CommandError
 
-YesOption = Annotated[bool, typer.Option("--yes", "-y", help="Do not ask.")]
+YesOption = Annotated[bool, typer.Option("--yes", "-y", help="Do not ask for confirmation.")]
 
 
 def ask_user(what: str) -> None:
@@ -24,6 +24,6 @@ def ask_user(what: str) -> None:
         typer.BadParameter: there is nobody to ask.
     """
     if not sys.stdin.isatty():
-        raise typer.BadParameter("nobody can be asked here whether that is meant: say --yes")
-    if not typer.confirm(f"{what} Go on?"):
-        raise CommandError("nothing was done")
+        raise typer.BadParameter("cannot ask for confirmation without a terminal: pass --yes")
+    if not typer.confirm(f"{what} Continue?"):
+        raise CommandError("cancelled; nothing was changed")

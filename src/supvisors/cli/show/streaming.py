@@ -34,19 +34,23 @@ SinceOption = Annotated[
     str | None,
     typer.Option(
         metavar="TIME",
-        help="Begin with the process events since then: 90s, 30m, 2h, 7d, or a date as "
-        "2026-01-31T12:00.",
+        help="Show the stored process events since this time, and exit. Give a duration "
+        "(90s, 30m, 2h, 7d) or a date (2026-01-31T12:00).",
     ),
 ]
 ApplicationOption = Annotated[
-    list[str] | None, typer.Option(metavar="NAME", help="Only what is about this application.")
+    list[str] | None,
+    typer.Option(metavar="NAME", help="Show only this application. Can be repeated."),
 ]
 ProcessOption = Annotated[
     list[str] | None,
-    typer.Option(metavar="GROUP:NAME", help="Only what is about this process; NAME may be *."),
+    typer.Option(
+        metavar="NAME",
+        help="Show only this program, process ('group:name') or group. Can be repeated.",
+    ),
 ]
 AddressOption = Annotated[
-    list[str] | None, typer.Option(metavar="NAME", help="Only what is about this address.")
+    list[str] | None, typer.Option(metavar="HOST", help="Show only this host. Can be repeated.")
 ]
 
 
@@ -62,7 +66,7 @@ def as_since(text: str) -> datetime | timedelta:
         return datetime.fromisoformat(text)
     except ValueError:
         raise typer.BadParameter(
-            f"{text!r} is no time; write 90s, 30m, 2h, 7d, or a date as 2026-01-31T12:00"
+            f"{text!r} is not a valid time. Use 90s, 30m, 2h, 7d or a date like 2026-01-31T12:00"
         ) from None
 
 

@@ -37,7 +37,7 @@ def watch(draw: Callable[[Console], None]) -> None:
     """
     console = open_console()
     if not console.is_terminal:
-        raise typer.BadParameter("--watch draws on a terminal, and standard output is none")
+        raise typer.BadParameter("--watch requires standard output to be a terminal")
     console.soft_wrap = False  # what is too long would push the first lines out
     signal.signal(signal.SIGTERM, signal.default_int_handler)
     with suppress(KeyboardInterrupt):
@@ -64,7 +64,7 @@ def _drawn(console: Console, draw: Callable[[Console], None]) -> Text:
     if excess > 0:
         half = (console.height - 1) // 2
         note = console.render_str(
-            f"… {excess + 1} lines more: name what you want to see", style=QUIET
+            f"… {excess + 1} more lines: pass names to show fewer", style=QUIET
         )
         head, tail = lines[: console.height - 1 - half], lines[len(lines) - half :]
         return Text("\n").join([*map(Text.from_ansi, head), note, *map(Text.from_ansi, tail)])

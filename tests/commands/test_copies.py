@@ -1,0 +1,69 @@
+"""The copies of each process in `get_status`."""
+
+from __future__ import annotations
+
+from dataclasses import replace
+from typing import Any
+
+import pytest
+
+from supvisors.commands import perform
+from supvisors.core.messages import Intent
+from supvisors.core.state.process import ProcessOnAddress
+from supvisors.model import BY_SURVIVAL, USUAL_TIMING, ProcessInfo, ProcessState
+from supvisors.rules import parse_rules
+from tests.commands.contexts import ALPHA, BETA, VIEW, see
+
+EVENT_MS = 1_769_860_800_000
+RUNNING = ProcessInfo("web", "db", ProcessState.RUNNING, pid=7, event_ns=EVENT_MS * 1_000_000)
+STOPPED = replace(RUNNING, state=ProcessState.STOPPED, pid=0)
+AUTOMATIC = "<start_sequence>1</start_sequence>"
+EACH = f"{AUTOMATIC}<instances>each</instances>"
+
+
+def copies(rule: str | None, infos: dict[str, ProcessInfo], **changes: Any) -> Any:
+    """Return the entry of web:db, given its rule (None for none) and its state on each host."""
+    reports = tuple(ProcessOnAddress(host, info) for host, info in infos.items())
+    context = see(replace(VIEW, infos=reports, **changes))
+    program = f'<program name="db">{rule}</program>'
+    application = f'<application name="{"other" if rule is None else "web"}">{AUTOMATIC}'
+    text = f"<root>{application}{'' if rule is None else program}</application></root>"
+    rules, _ = parse_rules(text.encode(), "rules.xml", ("alpha", "beta"))
+    status: Any = perform(replace(context, rules=rules), "get_status", [])
+    return status["copies"]["web:db"]
+
+
+@pytest.mark.parametrize(("cause", "before_event_ms"), [("", 30_000), (BY_SURVIVAL, 0)])
+def test_the_start_time_allows_for_startsecs_and_clock_skew(
+    cause: str, before_event_ms: int
+) -> None:
+    ahead = replace(BETA, remote_time_ms=EVENT_MS + 600_000, local_time_ms=EVENT_MS)
+    info = replace(RUNNING, cause=cause, timing=replace(USUAL_TIMING, startsecs=30))
+    (copy,) = copies(None, {"beta": info}, addresses=(ALPHA, ahead))["hosts"]
+    assert copy["started_ms"] == EVENT_MS - 600_000 - before_event_ms
+
+
+@pytest.mark.parametrize(
+    ("rule", "intent", "expected"),
+    [
+        (None, None, None),
+        ("", None, None),
+        (AUTOMATIC, None, 1),
+        (f"{AUTOMATIC}<wait_exit>true</wait_exit>", None, None),
+        (AUTOMATIC, ("process", "web:db", "stopped"), 0),
+        (EACH, None, 2),
+        (f"{EACH}<addresses>beta</addresses>", None, 1),
+        (EACH, ("process", "web:db at beta", "stopped"), 1),
+        (EACH, ("address", "beta", "drained"), 1),
+    ],
+)
+def test_the_expected_number_follows_rules_and_intents(
+    rule: str | None, intent: Any, expected: int | None
+) -> None:
+    intents = (Intent(intent[0], intent[1], intent[2], 1, "alpha"),) if intent else ()
+    found = copies(rule, {"alpha": STOPPED, "beta": STOPPED}, intents=intents)
+    assert (found["running"], found.get("expected")) == (0, expected)
+
+
+def test_many_copies_are_counted_but_not_listed() -> None:
+    assert copies(None, dict.fromkeys("abcdef", RUNNING)) == {"running": 6, "hosts": []}
