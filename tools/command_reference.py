@@ -117,7 +117,7 @@ def _section(command: CommandHelp, level: str) -> Iterator[str]:
         yield f"```text\n{text}\n```" if paragraph.is_preformatted else _markdown(text)
     yield from (f"Alias: `{alias}`." for alias in command.aliases)
     for title, records in ("Argument", command.arguments), ("Option", command.options):
-        rows = [f"| `{syntax}` | {_markdown(text)} |" for syntax, text in records]
+        rows = [f"| `{name.replace('|', ', ')}` | {_markdown(text)} |" for name, text in records]
         if rows:
             yield "\n".join([f"| {title} | Description |", "|---|---|", *rows])
 

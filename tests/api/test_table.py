@@ -20,7 +20,6 @@ PARTS_OF_OTHERS = {
     "get_all_process_info",
     "get_supvisors_state",
     "get_application_info",
-    "get_board",
     "get_warnings",
     "get_master_address",
 }

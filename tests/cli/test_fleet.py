@@ -92,8 +92,8 @@ def test_a_failure_ends_it_after_the_hosts_that_have_begun(tmp_path: Path, capsy
     ("answers", "words"),
     [
         ({"get_plans": [{"application_name": "shop"}]}, "while waiting for shop;"),
-        ({"get_update": {**DONE, "digest": "a", "starting": ["shop:web"]}}, "waits for shop:web"),
-        ({"get_update": refused("FAILED", "a is SILENT")}, "waits for an answer (a is SILENT)"),
+        ({"get_update": {**DONE, "digest": "a", "starting": ["shop:web"]}}, "waiting for shop:web"),
+        ({"get_update": refused("FAILED", "a is SILENT")}, "waiting for a response (a is SILENT)"),
         ({"get_update": {**DONE, "digest": ""}}, "its supervisord was reloaded"),
     ],
 )

@@ -8,7 +8,7 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 from functools import partial
-from typing import Annotated
+from typing import Annotated, Final
 
 import typer
 
@@ -29,6 +29,11 @@ from supvisors.cli.remote.outcome import Facts, await_running, await_stopped
 from supvisors.cli.remote.own_agent import carry_out, is_own_agent
 from supvisors.cli.remote.server import Server
 from supvisors.cli.remote.targets import connected, expand, resolve
+
+_METHODS: Final = {
+    "start": ("start_process", "start_application"),
+    "restart": ("restart_process", "restart_application"),
+}
 
 StrategyOption = Annotated[
     str,
@@ -241,6 +246,7 @@ def _target(where: Server, name: str, process_option: str) -> str:
 
 def _call(verb: str, target: str, strategy: str, extra_args: str) -> tuple[str, Sequence[object]]:
     """Return the method and the parameters for a start or restart."""
+    of_process, of_application = _METHODS[verb]
     if is_process(target):
-        return f"{verb}_process", [strategy, target, extra_args]
-    return f"{verb}_application", [strategy, target]
+        return of_process, [strategy, target, extra_args]
+    return of_application, [strategy, target]
