@@ -1,6 +1,8 @@
-"""The snippet of the event interface's specification: prints every event.
+"""Print every event. This is the example from the event interface specification.
 
-Usage: event_interface.py PORT (the option event_port of the section [supvisors])
+Usage: event_interface.py PORT
+
+PORT is the event_port option in the [supvisors] section.
 """
 # ruff: noqa: F403, F405
 

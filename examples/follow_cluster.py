@@ -1,10 +1,10 @@
-"""Prints the state of the whole cluster, then every change without a gap, until Ctrl-C.
+"""Print the state of the cluster and then every change, until you press Ctrl-C.
 
 Usage: follow_cluster.py PORT [CURSOR_FILE]
 
-Each line is one JSON object. PORT is the option event_port of the section [supvisors]. With
-CURSOR_FILE it begins with the events since it last ended, however it did: an event is printed
-before it is saved, so the last one may be printed twice.
+Each line is a JSON object. PORT is the event_port option in the [supvisors] section. With
+CURSOR_FILE, the program first replays the events since its last run, even if that run was killed.
+The cursor is saved after an event is printed, so the last event may be printed twice.
 """
 
 import asyncio
@@ -19,19 +19,19 @@ from supvisors.wire import body_as_dict, header_of
 
 
 def print_line(line: dict[str, Any]) -> None:
-    """Print one JSON object, at once."""
+    """Print one JSON object and flush it."""
     print(json.dumps(line, ensure_ascii=False), flush=True)
 
 
 def print_state(cluster: Cluster) -> None:
-    """Print that it has joined, and the status of everything."""
+    """Print a "joined" line, followed by every status in the cluster."""
     print_line({"joined": True})
     for body, _facts in cluster.statuses():
         print_line({"header": header_of(body), "body": body_as_dict(body)})
 
 
 def print_happening(happening: Status | Event | Vanished | Gap | Missed) -> None:
-    """Print what the stream tells, as the clients of other languages do."""
+    """Print an item of the stream in the same format as the Java and C++ examples."""
     match happening:
         case Status(body, facts, t):
             known = {"facts": facts and asdict(facts), "t": t}
@@ -49,7 +49,7 @@ def print_happening(happening: Status | Event | Vanished | Gap | Missed) -> None
 
 
 def save_cursor(stream: EventStream, file: Path | None) -> None:
-    """Write a file that is whole, whenever the program is killed."""
+    """Replace the file atomically, so that it is complete even if the program is killed."""
     if file is not None and stream.cursor is not None:
         new = file.with_name(f"{file.name}.new")
         new.write_text(stream.cursor)
@@ -57,7 +57,7 @@ def save_cursor(stream: EventStream, file: Path | None) -> None:
 
 
 async def follow(port: int, file: Path | None) -> None:
-    """Print what happens, and save the cursor behind each event."""
+    """Print each change, and save the cursor after each event."""
     cursor = file.read_text() if file is not None and file.exists() else None
     async with connect(port=port, cursor=cursor) as stream:
         print_state(stream.cluster)

@@ -1,4 +1,4 @@
-"""Every event, with pyzmq alone. Usage: plain_sub.py PORT"""
+"""Print every event, using only pyzmq. Usage: plain_sub.py PORT"""
 
 import sys
 

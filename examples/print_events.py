@@ -1,6 +1,8 @@
-"""Prints every event as one JSON object a line, until Ctrl-C.
+"""Print every event as one line of JSON, until you press Ctrl-C.
 
-Usage: print_events.py PORT (the option event_port of the section [supvisors])
+Usage: print_events.py PORT
+
+PORT is the event_port option in the [supvisors] section.
 """
 
 import json
@@ -13,7 +15,7 @@ from supvisors.client.subscriber import SupvisorsEventInterface, create_logger
 
 
 class PrintEvents(SupvisorsEventInterface):
-    """Prints what it hears."""
+    """Prints each message that it receives."""
 
     def on_supvisors_status(self, data: dict[str, Any]) -> None:
         self.print_event("supvisors", data)

@@ -7,10 +7,10 @@ cmake_minimum_required(VERSION 3.16)
 project(supvisors VERSION 0.1.0 LANGUAGES CXX)
 
 option(SUPVISORS_EXAMPLES "Build the examples" ON)
-option(SUPVISORS_TESTS "Build the tests, which need doctest and the vectors of wire/" OFF)
-option(SUPVISORS_BENCH "Build what bench/clients.py measures" OFF)
+option(SUPVISORS_TESTS "Build the tests, which need doctest and the test vectors in wire/" OFF)
+option(SUPVISORS_BENCH "Build the benchmark for bench/clients.py" OFF)
 option(SUPVISORS_FUZZ "Build the fuzzers, which need clang" OFF)
-option(SUPVISORS_WERROR "Take warnings for errors, as our own builds do" OFF)
+option(SUPVISORS_WERROR "Treat compiler warnings as errors" OFF)
 set(SUPVISORS_SANITIZERS "" CACHE STRING "Sanitizers of what is built: address,undefined")
 
 find_package(cppzmq REQUIRED)

@@ -1,4 +1,4 @@
-// Prints every event, with libzmq alone. Usage: plain_sub PORT
+// Prints every event, using only libzmq. Usage: plain_sub PORT
 //
 // Build: g++ -std=c++17 -Wall -Wextra -o plain_sub plain_sub.cpp -lzmq
 
@@ -10,7 +10,7 @@
 
 namespace {
 
-// One frame of a message; sets `more` when another one follows. False when none came.
+// Receives one frame, and sets `more` if another frame follows. Returns false on an error.
 bool receive_frame(void* socket, std::string& frame, bool& more) {
     zmq_msg_t message;
     zmq_msg_init(&message);
@@ -45,7 +45,7 @@ int main(int argc, char* argv[]) {
     std::string frame;
     bool more = false;
     while (receive_frame(socket, frame, more)) {
-        // Header and body of one message stand on one line.
+        // Print the header and the body of a message on one line.
         std::cout << frame << (more ? " " : "\n") << std::flush;
     }
     zmq_close(socket);

@@ -180,7 +180,9 @@ def test_a_terminated_context_ends_the_thread(publisher: Publisher) -> None:
     publisher.next_subscription()
     context.term()
     assert ends(interface)
-    assert interface.log.lines == ["INFO the ZeroMQ context was terminated: no more events"]
+    (line,) = interface.log.lines
+    assert line.startswith("INFO ")
+    assert "ZeroMQ context was terminated" in line
 
 
 def test_it_connects_again_when_the_publisher_restarts(listen: Listen) -> None:

@@ -77,7 +77,8 @@ def test_a_broken_message_is_counted_and_logged(
     (line,) = interface.log.lines
     header = BROKEN[reason][0].decode()
     assert line.startswith(
-        f"WARNING dropped a message (1 so far): {reason} in a message with header '{header}'"
+        f"WARNING dropped a malformed message (1 so far): "
+        f"{reason} in a message with header '{header}'"
     )
 
 
@@ -119,7 +120,9 @@ def test_an_exception_in_a_callback_is_logged_and_counted(
     assert interface.callback_errors == 2
     assert len(interface.log.lines) == 2
     for line in interface.log.lines:
-        assert line.startswith("ERROR on_process_event failed; the thread goes on\nTraceback")
+        assert line.startswith(
+            "ERROR on_process_event failed; continuing with the next message\nTraceback"
+        )
         assert line.endswith("KeyError: 'my mistake'")
 
 

@@ -224,7 +224,7 @@ def test_keys() -> None:
         Curve(secret, secret)
 
     async def story() -> None:
-        with pytest.raises(ValueError, match="no keys"):
+        with pytest.raises(ValueError, match="invalid CURVE key"):
             async with connect(port=1, curve=Curve(40 * "é", secret)):
                 pass
 

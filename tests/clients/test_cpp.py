@@ -91,7 +91,7 @@ def test_print_events_goes_on_after_what_is_malformed(publisher: Publisher, plai
     [
         ((), 2, "usage: print_events PORT [HOST]\n"),
         (("1", "2", "3"), 2, "usage: print_events PORT [HOST]\n"),
-        (("x",), 1, "print_events: port must be in [1;65535], not 0\n"),
+        (("x",), 1, "print_events: port must be 1 to 65535, not 0\n"),
         (("65002", "a b"), 1, "print_events: host must be a name or an address, not 'a b'\n"),
     ],
 )

@@ -8,7 +8,7 @@ from pathlib import Path
 import pytest
 
 ROOT = Path(__file__).parents[2]
-HEADING = "## What the clients offer\n"
+HEADING = "## Comparison of the clients\n"
 #: Page -> where the names of its column come from.
 SOURCES = {
     "python-client.md": ("src/supvisors/client", "src/supvisors/wire", "examples"),

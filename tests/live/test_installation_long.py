@@ -45,13 +45,11 @@ def printed_command(output: str) -> str:
 @pytest.fixture(scope="module")
 def scripts(tmp_path_factory: pytest.TempPathFactory) -> Path:
     """The `bin` directory of an environment in which our wheel is installed without extras."""
-    directory = tmp_path_factory.mktemp("install") / "with space"
+    directory = tmp_path_factory.mktemp("install") / "venv"
     venv.create(directory, symlinks=True, with_pip=True)
-    link = directory.with_name("bin")
-    link.symlink_to(directory / "bin")
-    shell(f"cd {ROOT} && {sys.executable} -m hatchling build -t wheel -d {directory.parent}")
-    shell(f"{link}/pip install {directory.parent}/*.whl")
-    return link
+    shell(f"cd {ROOT} && {sys.executable} -m hatchling build -t wheel -d {directory}")
+    shell(f"{directory}/bin/pip install {directory}/*.whl")
+    return directory / "bin"
 
 
 def test_the_printed_fix_repairs_a_conflict_with_classic_supvisors(

@@ -1,8 +1,10 @@
-// Prints the state of the whole cluster, then every change of it, as one JSON object a line,
-// until Ctrl-C. With a file for its cursor it begins with the events since it last ended, however
-// it did: an event is printed before it is saved, so the last one may be printed twice.
+// Prints the state of the cluster and then every change as lines of JSON, until you press Ctrl-C.
 //
-// Usage: follow_cluster PORT [CURSOR_FILE] (the option event_port of the section [supvisors])
+// Usage: follow_cluster PORT [CURSOR_FILE]
+//
+// PORT is the event_port option in the [supvisors] section. With CURSOR_FILE, the program first
+// replays the events since its last run, even if that run was killed. The cursor is saved after an
+// event is printed, so the last event may be printed twice.
 
 #include <chrono>
 #include <csignal>
@@ -31,7 +33,7 @@ std::optional<Cursor> saved_cursor(const std::string& path) {
     return std::getline(file, text) ? std::make_optional(Cursor::decode(text)) : std::nullopt;
 }
 
-// Writes a file that is whole, whenever the program is killed.
+// Replaces the file atomically, so that it is complete even if the program is killed.
 void save(const std::optional<Cursor>& cursor, const std::string& path) {
     if (!cursor || path.empty()) {
         return;
@@ -43,7 +45,7 @@ void save(const std::optional<Cursor>& cursor, const std::string& path) {
     }
 }
 
-// Whether the cursor is worth saving after this: it is behind an event, or what stands for some.
+// Returns whether this notification can advance the cursor.
 bool moves_cursor(const Happening& happening) {
     const auto* change = std::get_if<Change>(&happening);
     return std::holds_alternative<Joined>(happening) || std::holds_alternative<Gap>(happening) ||

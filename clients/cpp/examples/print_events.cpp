@@ -1,6 +1,8 @@
-// Prints every event as one JSON object a line, until Ctrl-C.
+// Prints every event as one line of JSON, until you press Ctrl-C.
 //
-// Usage: print_events PORT [HOST] (the option event_port of the section [supvisors])
+// Usage: print_events PORT [HOST]
+//
+// PORT is the event_port option in the [supvisors] section.
 
 #include <chrono>
 #include <csignal>
@@ -19,7 +21,7 @@ void print_until_interrupted(const std::string& host, int port) {
     supvisors::event::Subscriber subscriber(host, port);
     subscriber.subscribe_all();
     subscriber.on_refused([](const supvisors::event::WireError& error) {
-        std::cerr << "left out a malformed message: " << error.what() << '\n';
+        std::cerr << "dropped a malformed message: " << error.what() << '\n';
     });
     while (interrupted == 0 && std::cout) {
         if (const auto event = subscriber.receive(std::chrono::milliseconds(500))) {

@@ -1,11 +1,10 @@
-"""What programs import to hear a Supvisors system.
+"""Python clients for the events that Supvisors publishes.
 
-Holds: `subscriber.py`, the thread that the specification of the event interface names (section
-"Python Client"); `stream.py`, the asyncio client; `eventsocket.py`, the socket behind them;
-`sync_session.py`, which repairs what they missed.
-Must not touch: the agent's insides; only `wire`, `model`, `utils` and pyzmq.
-Invariants: nothing that a publisher sends ends a client.
-Tests: tests/client/. For users: docs/python-client.md.
+`connect` returns an asyncio stream of events. `supvisors.client.subscriber` has the thread-based
+client that the event interface specification defines, and `supvisors.client.commands` sends
+commands to the cluster. A malformed message never stops a client.
+
+See docs/python-client.md for examples.
 """
 
 from supvisors.client.eventsocket import Curve

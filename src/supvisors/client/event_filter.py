@@ -1,8 +1,7 @@
-"""Which notifications a user wants to hear of.
+"""Selects the notifications that a client passes to its user.
 
-Must not touch: sockets; the mirror, which is always whole.
-Invariants: gaps pass where anything could have been missed.
-Tests: tests/client/test_event_filter.py.
+The filter does not affect the client's copy of the cluster state. A gap passes the filter whenever
+a selected message could have been lost.
 """
 
 from __future__ import annotations
@@ -18,7 +17,7 @@ from supvisors.wire.sync.outputs import Event, Gap, Joined, Missed, Notification
 
 @dataclass(frozen=True, slots=True)
 class _About:
-    """What a notification is about; '' where that is nothing of the kind."""
+    """The application, process and hosts that a notification refers to, where it has any."""
 
     application: str = ""
     process: str = ""
@@ -27,16 +26,17 @@ class _About:
 
 @dataclass(frozen=True, slots=True)
 class EventFilter:
-    """What is wanted; None stands for everything.
+    """The criteria that a notification must meet. None accepts any value.
 
-    A notification about no application does not pass where applications are chosen, and likewise
-    for the others. A process is about the addresses where it is; its events are about theirs.
+    If applications are selected, a notification that refers to no application is rejected. The same
+    applies to processes and hosts. A process status refers to the hosts on which the process runs,
+    and a process event to the host on which it occurred.
 
     Attributes:
-        headers: some of the five headers. A removal passes with the header of what is removed.
-        applications: names.
-        processes: namespecs (`group:name`), or `group:*` for all of one application.
-        addresses: names.
+        headers: the message types. A removal has the header of the removed object.
+        applications: application names.
+        processes: namespecs (`group:name`), or `group:*` for all processes of an application.
+        addresses: host names.
     """
 
     headers: frozenset[str] = frozenset(HEADERS)
@@ -45,7 +45,7 @@ class EventFilter:
     addresses: frozenset[str] | None = None
 
     def takes(self, notification: Notification) -> bool:
-        """Tell whether a notification is wanted."""
+        """Return whether a notification meets the criteria."""
         match notification:
             case Joined():
                 return True
@@ -65,7 +65,7 @@ class EventFilter:
 
 
 def as_set(names: str | Collection[str] | None) -> frozenset[str] | None:
-    """One name or several as a set; None stays."""
+    """Convert one name or several names to a set, and return None unchanged."""
     if names is None:
         return None
     return frozenset([names] if isinstance(names, str) else names)

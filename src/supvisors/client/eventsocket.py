@@ -1,12 +1,7 @@
-"""The ZeroMQ SUB socket of an event client, and who may ask what of it from which thread.
+"""The ZeroMQ socket of an event client, its subscriptions and its CURVE keys.
 
-Holds: `Subscriptions`, the twelve methods of the specification; `EventSubscriber`, which has
-    them and owns the socket; `Curve`, the keys of a client elsewhere.
-Must not touch: what messages mean; threads of its own.
-Invariants: the socket is opened, used and closed by one thread, the one that iterates over
-    `EventSubscriber.messages`, since ZeroMQ sockets are not thread-safe. All other threads
-    leave their request and ring the bell.
-Tests: tests/client/test_subscriptions.py, tests/client/test_lifecycle.py.
+ZeroMQ sockets are not thread-safe. Only the thread that iterates over `EventSubscriber.messages`
+opens, uses and closes the socket. Other threads queue their requests and wake that thread.
 """
 
 from __future__ import annotations
@@ -33,38 +28,38 @@ from supvisors.utils import (
 )
 
 LOCALHOST: Final = "127.0.0.1"
-#: Of a key as text, in Z85.
+#: The length of a key in Z85 encoding.
 KEY_CHARACTERS: Final = 40
 
-#: How the connection is kept, and why.
+#: The options of every client socket.
 SOCKET_OPTIONS: Final = {
-    # Nothing is ever sent but subscriptions, so nothing is worth waiting for at the end.
+    # A client only sends subscriptions, so closing the socket need not wait for unsent data.
     zmq.LINGER: 0,
-    # A new agent publishes 0.3 s after it opens its port: by then we are there. On loopback
-    # an attempt costs next to nothing, so it is not made rarer while nobody answers.
+    # An agent starts to publish 0.3 s after it opens its port, so reconnect sooner than that.
+    # Attempts on loopback are cheap, so there is no back-off.
     zmq.RECONNECT_IVL: 50,
-    # A host that vanished answers nothing, not even a refusal.
+    # A host that is down does not even refuse the connection.
     zmq.CONNECT_TIMEOUT: 3_000,
-    # The system asks whether the host of the publisher is there, and gives up after 30 s. No
-    # heartbeats of ZMTP: a publisher that ends while a callback is slow would have ZeroMQ abort
-    # this whole process at the next one ("Assertion failed: !_io_error").
+    # TCP keepalive detects a dead host after 30 s. ZMTP heartbeats are not used: if the publisher
+    # exits while a callback is slow, libzmq aborts this process at the next heartbeat ("Assertion
+    # failed: !_io_error").
     zmq.TCP_KEEPALIVE: 1,
     zmq.TCP_KEEPALIVE_IDLE: 10,
     zmq.TCP_KEEPALIVE_INTVL: 10,
     zmq.TCP_KEEPALIVE_CNT: 2,
-    # The burst of a whole site fits in while a callback is slow: about 30 MiB.
+    # Enough for a burst from a whole cluster while a callback is slow (about 30 MiB).
     zmq.RCVHWM: 100_000,
 }
 
 
 @dataclass(frozen=True, slots=True)
 class Curve:
-    """The keys of a client on another host, each a text of 40 characters.
+    """The keys for an encrypted connection to another host. Each has 40 characters.
 
     Attributes:
-        server_key: public key of the host whose events are wanted: `supvisors keys show` there.
-        secret_key: the client's own; its host has to know the public one that belongs to it
-            (`supvisors keys client add`).
+        server_key: the public key of the publishing host, which `supvisors keys show` prints there.
+        secret_key: the client's secret key. Add the matching public key on the publishing host with
+            `supvisors keys client add`.
     """
 
     server_key: str
@@ -75,29 +70,32 @@ class Curve:
             if len(getattr(self, name)) != KEY_CHARACTERS:
                 raise ValueError(f"{name} must have {KEY_CHARACTERS} characters")
         if self.secret_key == self.server_key:
-            raise ValueError("server_key is the public key of the host, not the client's own")
+            raise ValueError(
+                "server_key must be the host's public key, not the client's own key; "
+                "run 'supvisors keys show' on that host to get it"
+            )
 
     @classmethod
     def load(cls, server_key: str, file: str) -> Curve:
-        """The keys of a client whose secret one is in a file of `supvisors keys client make`.
+        """Read the secret key from a file that `supvisors keys client make` created.
 
         Raises:
-            OSError: the file cannot be read, or other users may read it too.
-            ValueError: what is in it, or `server_key`, is no key.
+            OSError: the file cannot be read, or other users can read it too.
+            ValueError: the file's content or `server_key` is not a valid key.
         """
         with open(file, encoding="ascii") as stream:
             curve = cls(server_key, stream.read().strip())
             info = os.fstat(stream.fileno())
-        # the group of a file that somebody gave us is their choice
+        # If another user owns the file, group access is how that user shares it with us.
         if info.st_mode & (0o077 if info.st_uid == os.geteuid() else 0o007):
             raise PermissionError(errno.EPERM, "others may read this secret key", file)
         return curve
 
     def apply(self, socket: zmq.Socket[bytes]) -> None:
-        """Make the connections of a socket with these keys, before it connects.
+        """Set these keys on a socket. Call this before the socket connects.
 
         Raises:
-            ValueError: one of them is no key.
+            ValueError: a key is invalid.
         """
         try:
             secret = self.secret_key.encode("ascii")
@@ -105,17 +103,19 @@ class Curve:
             socket.setsockopt(zmq.CURVE_PUBLICKEY, zmq.curve_public(secret))
             socket.setsockopt(zmq.CURVE_SECRETKEY, secret)
         except (zmq.ZMQError, UnicodeEncodeError) as error:
-            raise ValueError(f"these are no keys: {error}") from None
+            raise ValueError(f"invalid CURVE key, expected Z85 text: {error}") from None
 
 
 def endpoint_of(host: str, event_port: int) -> str:
-    """Where a socket connects to.
+    """Return the ZeroMQ endpoint for a host and a port.
 
     Raises:
-        ValueError: `event_port` is no port, or `host` no host.
+        ValueError: `event_port` or `host` is invalid.
     """
     if event_port not in range(1, 65536):
-        raise ValueError(f"event_port must be an integer in [1;65535], not {event_port!r}")
+        raise ValueError(
+            f"event_port must be an integer in the range 1 to 65535, not {event_port!r}"
+        )
     if not re.fullmatch(r"[\w.:%-]+", host, re.ASCII):
         raise ValueError(f"host must be a name or an address, not {host!r}")
     return f"tcp://[{host}]:{event_port}" if ":" in host else f"tcp://{host}:{event_port}"
@@ -128,15 +128,15 @@ def connected(
     kind: int = zmq.SUB,
     queue_length: int | None = None,
 ) -> zmq.Socket[bytes]:
-    """A socket that is being connected; its owner closes it.
+    """Return a new socket that has started to connect. The caller must close it.
 
     Args:
-        kind: SUB, or XSUB for dialect 2: see `set_topic`.
-        queue_length: the most messages that ZeroMQ receives ahead of the reader; None for the
-            default in `SOCKET_OPTIONS`.
+        kind: SUB, or XSUB for dialect 2 (see `set_topic`).
+        queue_length: the maximum number of unread messages that ZeroMQ queues; None for the default
+            in `SOCKET_OPTIONS`.
 
     Raises:
-        ValueError: the keys are none.
+        ValueError: a key is invalid.
     """
     sub: zmq.Socket[bytes] = context.socket(kind)
     try:
@@ -155,10 +155,10 @@ def connected(
 
 
 def set_topic(socket: zmq.Socket[bytes], option: int, topic: bytes) -> None:
-    """Subscribe or unsubscribe, on a SUB or an XSUB socket.
+    """Subscribe to a topic or unsubscribe from it, on a SUB or an XSUB socket.
 
-    The topics of dialect 2 need an XSUB socket. They begin with 0x01, and a SUB socket of ZeroMQ
-    4.3 never forgets such a topic. At each connection it would ask again whatever it ever asked.
+    Dialect 2 requires an XSUB socket. Its topics start with 0x01, and a SUB socket of libzmq 4.3
+    never removes such a topic. It would repeat all earlier requests after each reconnection.
     """
     if socket.type == zmq.XSUB:
         socket.send((b"\x01" if option == zmq.SUBSCRIBE else b"\x00") + topic)
@@ -167,20 +167,19 @@ def set_topic(socket: zmq.Socket[bytes], option: int, topic: bytes) -> None:
 
 
 class Subscriptions:
-    """Which messages are wanted. Callable from any thread, at any time.
+    """Methods that select the messages to receive. Any thread can call them at any time.
 
-    ZeroMQ counts: a header that was subscribed twice is heard until it is unsubscribed twice.
-    Likewise `unsubscribe_all` takes back one `subscribe_all` and no other subscription, and
-    `unsubscribe_process_event` changes nothing while `subscribe_all` holds. Taking back what was
-    not subscribed is no error.
+    ZeroMQ counts subscriptions: if you subscribe to a header twice, you must unsubscribe twice.
+    `unsubscribe_all` only cancels one call of `subscribe_all`, and `unsubscribe_process_event` has
+    no effect on `subscribe_all`. Cancelling a subscription that does not exist is not an error.
     """
 
     def subscribe(self, prefix: str) -> None:
-        """Ask for all messages whose header begins with `prefix`."""
+        """Subscribe to all messages whose header starts with `prefix`."""
         raise NotImplementedError
 
     def unsubscribe(self, prefix: str) -> None:
-        """Take back one `subscribe` with the same prefix."""
+        """Cancel one call of `subscribe` with the same prefix."""
         raise NotImplementedError
 
     def subscribe_all(self) -> None:
@@ -224,13 +223,13 @@ class EventSubscriber(Subscriptions):
     """The wrapper of the ZeroMQ socket connected to Supvisors.
 
     Args:
-        zmq_context: the caller's; never terminated here.
-        event_port: the option `event_port` of the agent, in [1;65535].
-        host: where the agent publishes: a name, an IPv4 or an IPv6 address.
-        curve: the keys, where `host` is not this one.
+        zmq_context: a context that the caller owns. This class never terminates it.
+        event_port: the agent's `event_port` option, from 1 to 65535.
+        host: the name, IPv4 address or IPv6 address of the agent's host.
+        curve: the keys for a connection to another host.
 
     Raises:
-        ValueError: `event_port` is no port, or `host` no host.
+        ValueError: `event_port` or `host` is invalid.
     """
 
     _KIND: int = zmq.SUB
@@ -256,33 +255,33 @@ class EventSubscriber(Subscriptions):
         self.request(zmq.UNSUBSCRIBE, prefix.encode())
 
     def request(self, option: int, prefix: bytes) -> None:
-        """Have an option of the socket set by the thread that owns it. From any thread."""
+        """Queue a subscription change for the thread that owns the socket. Thread-safe."""
         self._requests.append((option, prefix))
         self.wake()
 
     def wake(self) -> None:
-        """Make the thread that waits in `messages` look around. From any thread."""
+        """Wake the thread that waits in `messages`. Thread-safe."""
         with self._bell_lock:
             if self._bell is not None:
                 try:
                     self._bell.send(b"!")
                 except BlockingIOError:
-                    pass  # it is ringing already
+                    pass  # a wake-up is already pending
 
     def messages(
         self, is_over: Callable[[], bool], timeout_ms: Callable[[], int]
     ) -> Generator[list[bytes] | None, None, None]:
-        """All frames of every message, until `is_over` says so. For one thread.
+        """Yield the frames of each message until `is_over` returns True.
 
-        None stands for a look around without a message.
+        Only one thread may iterate. None is yielded when a wait ends without a message.
 
         Args:
-            is_over: asked after every message, after `wake` and every `timeout_ms`.
-            timeout_ms: longest wait in one piece, asked before each.
+            is_over: called after each message, wake-up and timeout.
+            timeout_ms: called before each wait, and returns its maximum length.
 
         Raises:
             zmq.ContextTerminated: the caller terminated the context.
-            ValueError: the keys are none.
+            ValueError: a key is invalid.
         """
         with (
             self._open_bell() as ear,
@@ -309,7 +308,7 @@ class EventSubscriber(Subscriptions):
 
     @contextmanager
     def _open_bell(self) -> Iterator[socket.socket]:
-        """The end of a socket pair that becomes readable when `wake` is called."""
+        """Provide a socket that becomes readable when `wake` is called."""
         with ExitStack() as stack:
             ear, bell = (stack.enter_context(end) for end in socket.socketpair())
             ear.setblocking(False)

@@ -1,8 +1,7 @@
-"""The subscriptions of a synchronised client: they choose what is told, not what is received.
+"""The subscriptions of a synchronised client, which filter callbacks instead of messages.
 
-Must not touch: what is subscribed on the socket, which is the synchroniser's.
-Invariants: prefixes count as those of ZeroMQ do. Without any call, everything is wanted.
-Tests: tests/client/test_synchronised.py.
+The synchroniser controls the socket's subscriptions. Prefixes are counted as in ZeroMQ. Until the
+first subscription change, every notification passes.
 """
 
 from __future__ import annotations
@@ -20,7 +19,7 @@ from supvisors.wire.sync.outputs import Notification
 
 
 class FilteredSubscriber(EventSubscriber):
-    """As `EventSubscriber`, but its subscriptions are looked at when something is told."""
+    """An `EventSubscriber` that applies its subscriptions when a notification is delivered."""
 
     _KIND = zmq.XSUB
 
@@ -42,7 +41,7 @@ class FilteredSubscriber(EventSubscriber):
             self._choose()
 
     def wants(self, notification: Notification) -> bool:
-        """Tell whether something is to be told."""
+        """Return whether a notification matches the subscriptions."""
         return self._filter.takes(notification)
 
     def _choose(self) -> None:

@@ -1,10 +1,7 @@
-"""The asyncio client: everything that happens, as a stream without holes.
+"""The asyncio client, which yields the changes in a cluster and recovers lost messages.
 
-Must not touch: how holes are mended (`sync_session.py`).
-Invariants: one XSUB socket, read when the loop finds its descriptor readable and then until
-    it is empty, since that descriptor tells of a change only. Reading pauses once `WAITING_MAX`
-    notifications wait for the caller.
-Tests: tests/client/test_stream.py.
+ZeroMQ's descriptor is edge-triggered, so the socket is read until it is empty. Reading pauses while
+`WAITING_MAX` notifications wait for the caller.
 """
 
 from __future__ import annotations
@@ -24,29 +21,29 @@ from supvisors.wire import HEADERS, WireError
 from supvisors.wire.sync.cluster import Cluster
 from supvisors.wire.sync.outputs import Event, Gap, Joined, Missed, Notification, Status, Vanished
 
-#: Notifications that wait for the reader; then the socket waits too, and the state with it.
+#: With this many unread notifications, the stream stops reading and updating the cluster state.
 WAITING_MAX: Final = 100_000
-#: Messages that are taken at once before the loop may do something else.
+#: The number of messages to read before other tasks of the event loop can run.
 BATCH: Final = 100
 
-#: What a stream tells.
+#: The types of the items that a stream yields.
 StreamEvent = Status | Event | Vanished | Gap | Missed
 Since = datetime | timedelta | float
 
 
 class EventStream:
-    """What `connect` gives.
+    """The stream that `connect` returns.
 
-    `async with` enters when the state is known, and leaves with the socket closed. `async for`
-    then gives every change in order:
+    Entering `async with` waits until the cluster state has been received, and leaving it closes the
+    socket. `async for` yields each change in order:
 
-    - `Status`: something has a new status (`body`, and of a process `facts`);
-    - `Event`: a process changed state on one address (`body`, `facts`, and `id`, which is its own);
-    - `Vanished`: an application or a process exists no longer;
-    - `Gap`: messages were published, did not come and cannot be had again;
-    - `Missed`: process events of an address happened, and nobody will tell them any more.
+    - `Status`: a new status in `body`. For a process, `facts` has details such as the exit code.
+    - `Event`: a process changed state on one host. It has `body`, `facts` and a unique `id`.
+    - `Vanished`: an application or a process was removed.
+    - `Gap`: published messages were lost and cannot be recovered.
+    - `Missed`: process events of one host were lost and cannot be recovered.
 
-    Each has a `header`. One task iterates at a time.
+    Each item has a `header`. Only one task may iterate at a time.
     """
 
     def __init__(
@@ -77,20 +74,20 @@ class EventStream:
 
     @property
     def cluster(self) -> Cluster:
-        """The present state. It is ahead of what was not iterated over yet."""
+        """The current state. It may include changes that the stream has not yielded yet."""
         return self._session.cluster
 
     @property
     def cursor(self) -> str | None:
-        """What to save: a text to go on with after the last one that was given.
+        """A string that you can pass to `connect` to resume after the last yielded item.
 
-        None where the publisher keeps no journal.
+        It is None if the agent has no journal.
         """
         return self._session.cursor
 
     @property
     def refused(self) -> int:
-        """How many messages were no messages of the protocol."""
+        """The number of malformed messages that were dropped."""
         return self._refused
 
     async def __aenter__(self) -> EventStream:
@@ -128,7 +125,7 @@ class EventStream:
                 return notification
 
     async def history(self) -> AsyncIterator[Event | Gap | Missed]:
-        """What was asked for with `since` or `cursor`, and no more: it ends where now begins."""
+        """Yield the past events that `since` or `cursor` requested, and then stop."""
         while self._socket is not None:
             notification = self._session.hand_out()
             if isinstance(notification, Event | Gap | Missed) and self._filter.takes(notification):
@@ -146,14 +143,14 @@ class EventStream:
             await self._wait()
 
     async def _wait(self) -> None:
-        """Return when something may be there to be handed out."""
+        """Wait until a notification may be available."""
         self._news.clear()
         self._read()
         if not self._session.waiting:
             await self._news.wait()
 
     def _read(self) -> None:
-        """Take what is there; come again when that is not all."""
+        """Read a batch of messages, and schedule another read if more may be waiting."""
         if self._socket is None or self._loop is None:
             return
         for _ in range(BATCH):
@@ -178,7 +175,7 @@ class EventStream:
         self._read()
 
     def _arm(self) -> None:
-        """Have the loop call again when the session is due."""
+        """Schedule a read for the session's next deadline."""
         if self._timer is not None:
             self._timer.cancel()
             self._timer = None
@@ -218,26 +215,26 @@ def connect(
     cursor: str | None = None,
     curve: Curve | None = None,
 ) -> EventStream:
-    """A stream of everything that happens: `async with connect(port=…) as stream`.
+    """Return a stream of the changes in a cluster: `async with connect(port=…) as stream`.
 
     Args:
-        host: where Supvisors publishes.
-        port: the option `event_port` there.
-        headers: which ones of the five to hear of. `cluster` has their statuses only.
-        application: only what is about these applications.
-        process: only what is about these processes, `group:name` or `group:*`.
-        address: only what is about these addresses.
-        since: begin with the process events since then: a date, POSIX seconds, or how long ago by
-            the clock of `host`.
-        cursor: begin with the process events since `cursor` was this text.
-        curve: the keys, where `host` is another one.
+        host: the host of the agent.
+        port: the agent's `event_port` option.
+        headers: the message types to receive. `cluster` contains only statuses of these types.
+        application: yield only messages about these applications.
+        process: yield only messages about these processes, given as `group:name` or `group:*`.
+        address: yield only messages about these hosts.
+        since: first replay the process events since this time. Pass a datetime, a Unix timestamp in
+            seconds, or a timedelta that is subtracted from the agent's clock.
+        cursor: first replay the process events after this saved `EventStream.cursor`.
+        curve: the keys for a connection to another host.
 
     Raises:
-        ValueError: an argument is none of these, or they contradict each other.
+        ValueError: an argument is invalid, or two arguments cannot be combined.
     """
     unknown = sorted(set(headers) - set(HEADERS))
     if unknown:
-        raise ValueError(f"{unknown[0]!r} is not a header; write some of {', '.join(HEADERS)}")
+        raise ValueError(f"{unknown[0]!r} is not a valid header; choose from {', '.join(HEADERS)}")
     chosen = [header for header in HEADERS if header in headers]
     event_filter = EventFilter(
         frozenset(chosen), as_set(application), as_set(process), as_set(address)
@@ -246,7 +243,7 @@ def connect(
 
 
 def as_posix_ms(since: datetime | float) -> int:
-    """The wall time that is meant by a date or by POSIX seconds, in ms."""
+    """Convert a datetime or a Unix timestamp in seconds to a Unix timestamp in milliseconds."""
     seconds = since.timestamp() if isinstance(since, datetime) else since
     return max(0, int(seconds * 1000))
 

@@ -1,11 +1,8 @@
-"""The Python client of the event interface, as its specification names it.
+"""The thread-based Python client that the event interface specification defines.
 
-Holds: `SupvisorsEventInterface`, a thread that calls one method for each message; `create_logger`.
-A star import brings all that the specification's snippet uses.
-Must not touch: the socket, but through `EventSubscriber`; how holes are mended (`sync_session.py`).
-Invariants: neither a message nor a callback ends the loop; the caller's ZeroMQ context is
-    never terminated here.
-Tests: tests/client/.
+`SupvisorsEventInterface` calls one method for each message. A star import of this module provides
+all names that the specification's example uses. Neither a malformed message nor an exception in a
+callback stops the thread.
 """
 
 from __future__ import annotations
@@ -40,7 +37,7 @@ from supvisors.wire.sync.outputs import Event, Gap, Joined, Missed, Notification
 
 __all__ = ["EventSubscriber", "SupvisorsEventInterface", "create_logger", "zmq"]
 
-#: Which method is called for which header.
+#: The name of the callback method for each header.
 CALLBACKS: Final = {
     SUPVISORS_STATUS_HEADER: "on_supvisors_status",
     ADDRESS_STATUS_HEADER: "on_address_status",
@@ -49,31 +46,31 @@ CALLBACKS: Final = {
     PROCESS_EVENT_HEADER: "on_process_event",
 }
 
-#: Attribute of the records of what is printed as well.
+#: An attribute that marks the log records of messages that are also printed.
 PRINTED: Final = "supvisors_printed"
 _JOIN_PIECE_S: Final = 0.25
 
 
 def create_logger(level: int = logging.INFO) -> logging.Logger:
-    """A logger that writes lines with date and level to stderr, but for messages that are printed.
+    """Return a logger that writes timestamped lines to stderr.
 
-    Each call makes one of its own, outside the tree of `logging.getLogger`: it doubles no line
-    of a program that configures logging. Such a program passes its own logger instead.
+    It omits the messages that the default callbacks print. Each call creates a new logger outside
+    the hierarchy of `logging.getLogger`, so it never duplicates your program's log lines. If your
+    program configures logging, pass its own logger to the client instead.
     """
     logger = logging.Logger("supvisors.client", level)
     handler = logging.StreamHandler()
     handler.setFormatter(logging.Formatter("%(asctime)s %(levelname)s %(message)s"))
-    # a terminal shows both, and its user would read each message twice
+    # A terminal shows both stdout and stderr, so each message would appear twice.
     handler.addFilter(lambda record: not hasattr(record, PRINTED))
     logger.addHandler(handler)
     return logger
 
 
 def _main_thread_was_interrupted() -> bool:
-    """Ctrl-C ended the main thread: its user wants the whole program to end.
+    """Return whether Ctrl-C has ended the main thread.
 
-    Without a look at this, the interpreter would wait for the other threads until a second
-    Ctrl-C.
+    Without this check, the interpreter would wait for the client's thread until a second Ctrl-C.
     """
     if getattr(sys, "last_type", None) is not KeyboardInterrupt:
         return False
@@ -83,32 +80,32 @@ def _main_thread_was_interrupted() -> bool:
 class SupvisorsEventInterface(Subscriptions, threading.Thread):
     """A thread that connects to Supvisors and receives the events published.
 
-    Say what you want to hear with the `subscribe_…` methods, here or on `subscriber`, then
-    `start()`. Messages arrive in the thread as calls of the `on_…` methods; override those you
-    want. By default they print the message to stdout and log it. When the publisher
-    restarts, the connection comes back by itself.
+    Select messages with the `subscribe_…` methods of this object or of its `subscriber`, then call
+    `start()`. The thread calls an `on_…` method for each message; override the ones that you need.
+    By default they print the message to stdout and log it. The client reconnects automatically when
+    the agent restarts.
 
-    The thread is no daemon: a program whose main thread ends goes on listening. `stop()` ends
-    it. Ctrl-C ends the program too, within `_Poll_timeout` and with the socket closed, whether
-    its main thread runs still or not; Python then shows that it was interrupted. A main thread
-    that wants to end without a word waits in `join()`, and calls `stop()` upon
-    KeyboardInterrupt.
+    The thread is not a daemon, so the program keeps running after its main thread ends. Call
+    `stop()` to end the thread. Ctrl-C closes the socket and ends the program within
+    `_Poll_timeout`, even if the main thread has already ended. To avoid Python's KeyboardInterrupt
+    traceback, wait in `join()`, catch the exception and call `stop()`.
 
-    With `synchronised` nothing is missed, and `cluster` is always the present state:
-    `on_snapshot` is called first and once, then every change in order; after a restart or a
-    loss of messages the state repairs itself, by more calls of the same methods. `on_gap` tells
-    what was published and cannot be had again, and `on_missed` which process events are lost for
-    ever. The `subscribe_…` methods choose what is called; without any call of them, all is.
+    With `synchronised=True`, the client keeps the current state in `cluster`. It calls
+    `on_snapshot` once, and then reports each change in order. After an agent restart or lost
+    messages, it fetches the state again and reports the differences through the same methods.
+    `on_gap` and `on_missed` report anything that cannot be recovered. In this mode the
+    `subscribe_…` methods only select the callbacks; if you call none of them, all callbacks are
+    called.
 
     Args:
-        zmq_context: the caller's, who ends it after `stop()`.
-        event_port: the option `event_port` in the section `[supvisors]`.
-        logger: where messages, faults and errors are logged.
-        host: where Supvisors publishes.
-        synchronised: speak dialect 2 (wire/README.md).
-        cursor: what `cursor` was in an earlier life of this client: the process events since
-            then are told after the snapshot.
-        curve: the keys, where `host` is another one.
+        zmq_context: a context that the caller owns, and may terminate after `stop()`.
+        event_port: the `event_port` option in the `[supvisors]` section.
+        logger: the logger for received messages, malformed messages and callback errors.
+        host: the host of the agent.
+        synchronised: use dialect 2 of the protocol (see wire/README.md).
+        cursor: the saved `cursor` of an earlier run. The process events since then are replayed
+            after the snapshot.
+        curve: the keys for a connection to another host.
 
     Attributes:
         logger: the reference to the logger.
@@ -116,12 +113,12 @@ class SupvisorsEventInterface(Subscriptions, threading.Thread):
         stop_event: when set, breaks the loop of the thread within `_Poll_timeout`.
 
     Raises:
-        ValueError: `event_port` is no port, `host` no host, or `cursor` no cursor.
+        ValueError: `event_port`, `host` or `cursor` is invalid.
 
     Source: specification of the event interface, section "Python Client".
     """
 
-    #: Longest wait for a message in one piece, in ms.
+    #: The maximum time that the thread waits for a message before it checks `stop_event`, in ms.
     _Poll_timeout = 500
 
     def __init__(
@@ -136,7 +133,9 @@ class SupvisorsEventInterface(Subscriptions, threading.Thread):
         curve: Curve | None = None,
     ) -> None:
         if cursor is not None and not synchronised:
-            raise ValueError("a cursor needs synchronised=True: nothing can be told again else")
+            raise ValueError(
+                "cursor requires synchronised=True; a plain client cannot replay events"
+            )
         threading.Thread.__init__(self, name="supvisors-events", daemon=False)
         self.logger = logger
         kind = FilteredSubscriber if synchronised else EventSubscriber
@@ -152,34 +151,34 @@ class SupvisorsEventInterface(Subscriptions, threading.Thread):
 
     @property
     def cluster(self) -> Cluster:
-        """The state of everything; empty without `synchronised`.
+        """The current state of the cluster. It is empty unless the client is synchronised.
 
-        Of its tables `supvisors`, `addresses`, `applications`, `processes` and `facts` take a copy
-        before you go through one in another thread than this.
+        In another thread, copy `addresses`, `applications`, `processes` or `facts` before you
+        iterate over it.
         """
         return self._session.cluster if self._session is not None else Cluster()
 
     @property
     def cursor(self) -> str | None:
-        """What to save: a text to go on with after the last method that was called.
+        """A string that a later client can use to resume after the most recent callback.
 
-        None before the first snapshot, and where the publisher keeps no journal.
+        It is None before the first snapshot, and if the agent has no journal.
         """
         return self._session.cursor if self._session is not None else None
 
     @property
     def received(self) -> int:
-        """How many messages were passed to the `on_…` methods."""
+        """The number of messages that were passed to the `on_…` methods."""
         return self._received
 
     @property
     def refused(self) -> Mapping[wire.Reason, int]:
-        """How many messages were dropped, by reason (wire/README.md, section "Reasons")."""
+        """The number of dropped messages for each reason. wire/README.md lists the reasons."""
         return MappingProxyType(self._refused)
 
     @property
     def callback_errors(self) -> int:
-        """How many calls of an `on_…` method ended with an exception."""
+        """The number of calls of an `on_…` method that raised an exception."""
         return self._callback_errors
 
     def subscribe(self, prefix: str) -> None:
@@ -189,27 +188,27 @@ class SupvisorsEventInterface(Subscriptions, threading.Thread):
         self.subscriber.unsubscribe(prefix)
 
     def start(self) -> None:
-        """Start the thread, which connects and receives until `stop()`."""
-        # Interpreters wait for this thread before they end; Ctrl-C breaks that wait only.
+        """Start the thread, which connects and receives messages until `stop()` is called."""
+        # At exit the interpreter waits for this thread, and Ctrl-C only interrupts that wait.
         atexit.register(self.stop)
         super().start()
 
     def stop(self) -> None:
-        """End the thread, and with it close the socket. From any thread, any number of times.
+        """Stop the thread and close the socket. Any thread can call this, also repeatedly.
 
-        Returns when the thread has ended, except in one of its own `on_…` methods: there the
-        loop ends as soon as the method returns.
+        The call returns when the thread has ended. Inside an `on_…` method it returns at once, and
+        the thread ends when that method returns.
         """
         self.stop_event.set()
         self.subscriber.wake()
         if self.ident is not None and threading.current_thread() is not self:
-            # Up to Python 3.12, a `join` that Ctrl-C breaks takes the thread for ended.
+            # Up to Python 3.12, a `join` that Ctrl-C interrupts marks the thread as ended.
             self._ended.wait()
             self.join()
 
     def join(self, timeout: float | None = None) -> None:
-        """Wait until the thread has ended, or for `timeout` seconds. Ctrl-C ends the wait."""
-        # Python sees a signal that comes just before a wait only after that wait: so in pieces.
+        """Wait until the thread ends, for at most `timeout` seconds. Ctrl-C interrupts the wait."""
+        # Python handles a signal that arrives just before a wait only after it, so use short waits.
         end_s = math.inf if timeout is None else time.monotonic() + timeout
         while True:
             super().join(min(end_s - time.monotonic(), _JOIN_PIECE_S))
@@ -217,7 +216,7 @@ class SupvisorsEventInterface(Subscriptions, threading.Thread):
                 return
 
     def run(self) -> None:
-        """Receive until `stop_event` is set. Called by the thread, not by you."""
+        """Receive messages until `stop_event` is set. Call `start()` instead of this method."""
         try:
             if self._session is not None:
                 self._session.start()
@@ -225,33 +224,33 @@ class SupvisorsEventInterface(Subscriptions, threading.Thread):
                 for frames in messages:
                     self._take(frames)
         except zmq.ContextTerminated:
-            self.logger.info("the ZeroMQ context was terminated: no more events")
+            self.logger.info("the event client stops because its ZeroMQ context was terminated")
         finally:
             atexit.unregister(self.stop)
             self._ended.set()
 
     def on_supvisors_status(self, data: dict[str, Any]) -> None:
-        """Just prints and logs the contents of the Supvisors Status message."""
+        """Print and log a Supvisors Status message."""
         self._tell(SUPVISORS_STATUS_HEADER, data)
 
     def on_address_status(self, data: dict[str, Any]) -> None:
-        """Just prints and logs the contents of the Address Status message."""
+        """Print and log an Address Status message."""
         self._tell(ADDRESS_STATUS_HEADER, data)
 
     def on_application_status(self, data: dict[str, Any]) -> None:
-        """Just prints and logs the contents of the Application Status message."""
+        """Print and log an Application Status message."""
         self._tell(APPLICATION_STATUS_HEADER, data)
 
     def on_process_status(self, data: dict[str, Any]) -> None:
-        """Just prints and logs the contents of the Process Status message."""
+        """Print and log a Process Status message."""
         self._tell(PROCESS_STATUS_HEADER, data)
 
     def on_process_event(self, data: dict[str, Any]) -> None:
-        """Just prints and logs the contents of the Process Event message."""
+        """Print and log a Process Event message."""
         self._tell(PROCESS_EVENT_HEADER, data)
 
     def on_snapshot(self, cluster: Cluster) -> None:
-        """Just prints and logs how much there is. Synchronised only; called once, at first."""
+        """Print and log the size of the cluster. A synchronised client calls this once, first."""
         sizes = {
             "addresses": len(cluster.addresses),
             "applications": len(cluster.applications),
@@ -260,33 +259,33 @@ class SupvisorsEventInterface(Subscriptions, threading.Thread):
         self._tell("snapshot", sizes)
 
     def on_removed(self, application: str, process: str) -> None:
-        """Just prints and logs what exists no longer. Synchronised only.
+        """Print and log the removal of an application or a process. Synchronised mode only.
 
         Args:
-            process: '' when it is the whole application.
+            process: '' if the whole application was removed.
         """
         self._tell("removed", {"application": application, "process": process})
 
     def on_gap(self, header: str, first: int, last: int) -> None:
-        """Just prints and logs what was missed and cannot be had again. Synchronised only.
+        """Print and log a range of messages that cannot be recovered. Synchronised mode only.
 
-        The state is repaired, or about to be.
+        The client still brings `cluster` up to date.
 
         Args:
-            header: one of the five, or `removed`.
-            first, last: numbers of the messages, both included; `last` is 0 when it is not
-                known how many there were. They are those of the publisher; where its journal
-                did not have the events any more, those of the journal.
+            header: one of the five message types, or `removed`.
+            first, last: the sequence numbers of the first and the last lost message. `last` is 0 if
+                it is unknown. If the events are no longer in the agent's journal, these are journal
+                record numbers.
         """
         self._tell("gap", {"header": header, "first": first, "last": last})
 
     def on_missed(self, address: str, boot: str, first: int, last: int) -> None:
-        """Just prints and logs which process events are lost for ever. Synchronised only.
+        """Print and log a range of lost process events. Synchronised mode only.
 
         Args:
-            address: where they happened.
-            boot: identity of the life of its supervisord.
-            first, last: their numbers in that life, both included.
+            address: the host on which the events occurred.
+            boot: the ID of that run of the host's supervisord.
+            first, last: the numbers of the first and the last lost event within that run.
         """
         missed = {"address": address, "boot": boot, "first": first, "last": last}
         self._tell("missed", missed)
@@ -297,7 +296,7 @@ class SupvisorsEventInterface(Subscriptions, threading.Thread):
     def _tell(self, header: str, data: dict[str, Any]) -> None:
         text = json_text(data)
         self.logger.info("got %s %s", header, text, extra={PRINTED: True})
-        print(header, text, flush=True)  # flushed, for whoever reads the other end of a pipe
+        print(header, text, flush=True)  # flush, because stdout may be a pipe
 
     def _wait_ms(self) -> int:
         due_s = self._session.due_s if self._session is not None else None
@@ -349,14 +348,14 @@ class SupvisorsEventInterface(Subscriptions, threading.Thread):
             getattr(self, callback)(*arguments)
         except Exception:
             self._callback_errors += 1
-            self.logger.exception("%s failed; the thread goes on", callback)
+            self.logger.exception("%s failed; continuing with the next message", callback)
 
     def _refuse(self, error: wire.WireError) -> None:
-        """Count a message that was dropped, and log the 1st, 2nd, 4th, 8th … of its kind.
+        """Count a dropped message, and log only the 1st, 2nd, 4th, 8th … for each reason.
 
-        A publisher of a later release may send unknown headers all day: the log stays short.
+        This keeps the log short if a newer agent keeps sending unknown headers.
         """
         self._refused[error.reason] += 1
         count = self._refused[error.reason]
         if count & (count - 1) == 0:
-            self.logger.warning("dropped a message (%s so far): %.300s", count, error)
+            self.logger.warning("dropped a malformed message (%s so far): %.300s", count, error)

@@ -1,4 +1,4 @@
-// The C++ client of the Supvisors event interface: include this one.
+// The C++ client of the Supvisors event interface. This is the only header that you need.
 //
 //     #include <supvisors/event.hpp>
 //
@@ -8,7 +8,8 @@
 //         std::cout << supvisors::event::to_line(*event) << '\n';
 //     }
 //
-// C++17, header-only, on cppzmq and nlohmann_json. The protocol is wire/README.md.
+// The library is header-only and requires C++17, cppzmq and nlohmann_json. wire/README.md describes
+// the protocol.
 
 #pragma once
 

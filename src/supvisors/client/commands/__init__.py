@@ -1,8 +1,7 @@
-"""The commands of Supvisors for Python programs, through supervisord or through the HTTP door.
+"""Sends Supvisors commands from Python, through supervisord or the HTTP server.
 
-Must not touch: the libraries of the door; a client needs none of them.
-Invariants: both ways give the same results and the same faults; no call is repeated by itself.
-Tests: tests/web/test_python_client.py. For users: docs/python-client.md.
+Both transports return the same results and faults, and neither retries a call. This package does
+not require the `http` extra. See docs/python-client.md for an example.
 """
 
 from __future__ import annotations
@@ -19,20 +18,21 @@ from supvisors.client.commands.transports import CommandFailed, over_http, over_
 
 __all__ = ["CommandFailed", "Commands"]
 
-#: Further calls wait for a thread.
+#: The maximum number of concurrent calls. Further calls wait for a free thread.
 CALLS_AT_A_TIME: Final = 32
 
 
 class Commands(CommandMethods):
-    """`async with Commands(conf_or_url) as site`: one method for each command.
+    """An asyncio client with one method for each command.
 
-    Every method raises `CommandFailed` when the command is refused or fails. A cancelled call does
-    not take its order back.
+    Use it as `async with Commands(conf_or_url) as cluster`. Every method raises `CommandFailed` if
+    the command is rejected or fails. Cancelling a call does not cancel the command in the cluster.
 
     Args:
-        target: the URL of a door, or the path of a supervisord.conf; None for supervisorctl's.
-        token: for a door.
-        tls: for a door whose certificate the system does not trust.
+        target: the URL of the HTTP server, or the path of a supervisord.conf. With None, the file
+            is searched in the same locations as by supervisorctl.
+        token: the access token for the HTTP server.
+        tls: an SSL context, for a server whose certificate the system does not trust.
 
     Raises:
         ValueError: a token is given without a URL.
@@ -49,7 +49,7 @@ class Commands(CommandMethods):
         if isinstance(target, str) and target.startswith(("http://", "https://")):
             self._send = over_http(target, token, tls)
         elif token is not None:
-            raise ValueError("a token is for the HTTP door: give its URL, or leave the token out")
+            raise ValueError("token requires the URL of the HTTP server; pass a URL or omit token")
         else:
             self._send = over_xmlrpc(None if target is None else os.fspath(target))
         self._threads = ThreadPoolExecutor(CALLS_AT_A_TIME, "supvisors-commands")

@@ -1,8 +1,6 @@
-"""The two ways of a command: HTTP, and XML-RPC as the command line takes it.
+"""Blocking transports for commands: HTTP, and XML-RPC through supervisord.
 
-Must not touch: the event loop; each call blocks.
-Invariants: a token goes to the given URL alone, through no redirect and no proxy.
-Tests: tests/web/test_python_client.py.
+A token is sent only to the given URL. Redirects are not followed, and no proxy is used.
 """
 
 from __future__ import annotations
@@ -20,7 +18,7 @@ from xmlrpc.client import Fault
 from supvisors.api.desk import UNAVAILABLE
 from supvisors.api.table import CommandSpec
 
-#: Above the times that a server gives its agent: for a question, and for an order.
+#: Longer than the times for which the server waits for its agent, for a query and for an action.
 QUESTION_TIMEOUT_S: Final = 30.0
 ORDER_TIMEOUT_S: Final = 630.0
 #: XML-RPC has no null, and sends '' for these facts.
@@ -30,10 +28,11 @@ Send = Callable[[CommandSpec, Sequence[Any]], Any]
 
 
 class CommandFailed(Exception):  # noqa: N818 - published name of the Python client
-    """A command was refused or has failed; the text tells why, and the cure.
+    """A command was rejected or has failed. The message gives the cause and the fix.
 
     Attributes:
-        fault: its name, such as `BAD_NAME`. After `NO_ANSWER` an order may have been done.
+        fault: the name of the error, such as `BAD_NAME`. After `NO_ANSWER`, the command may or may
+            not have been executed.
     """
 
     def __init__(self, fault: str, text: str) -> None:
@@ -42,7 +41,7 @@ class CommandFailed(Exception):  # noqa: N818 - published name of the Python cli
 
 
 def over_http(url: str, token: str | None, tls: ssl.SSLContext | None) -> Send:
-    """Return the way through a door."""
+    """Return a function that sends commands to the HTTP server at `url`."""
     parts = urlsplit(url)
     headers = {"Accept": "application/json", "Content-Type": "application/json"}
     headers |= {"Authorization": f"Bearer {token.strip()}"} if token is not None else {}
@@ -63,14 +62,15 @@ def over_http(url: str, token: str | None, tls: ssl.SSLContext | None) -> Send:
                 with connection.getresponse() as response:
                     status, answer = response.status, json.load(response)
         except (OSError, HTTPException, ValueError) as error:
-            raise CommandFailed(fault, f"no door answers at {url} ({error})") from error
+            text = f"no valid response from {url} ({error}); check the URL and the HTTP server"
+            raise CommandFailed(fault, text) from error
         return _result(spec, status, answer)
 
     return send
 
 
 def over_xmlrpc(conf: str | None) -> Send:
-    """Return the way through the supervisord of a configuration."""
+    """Return a function that sends commands to the supervisord of a configuration file."""
     from supervisor.xmlrpc import getFaultDescription
 
     from supvisors.cli.errors import CommandError
@@ -112,7 +112,8 @@ def _timeout_s(spec: CommandSpec) -> float:
 def _request(spec: CommandSpec, params: Sequence[Any]) -> tuple[str, bytes | None]:
     """Return the path with its query, and the body."""
     if not spec.route:
-        raise CommandFailed("FAILED", f"{spec.name} has no route: give a supervisord.conf")
+        text = f"{spec.name} is not available over HTTP; pass a supervisord.conf instead of a URL"
+        raise CommandFailed("FAILED", text)
     pairs = list(zip(spec.parameters, params, strict=True))
     path = spec.path.format(**{p.name: quote(v, "") for p, v in pairs if spec.is_in_path(p)})
     others = {each.name: value for each, value in pairs if not spec.is_in_path(each)}
@@ -128,5 +129,6 @@ def _result(spec: CommandSpec, status: int, answer: Any) -> Any:
         case {"saved": False, "detail": str(detail)}:
             _warn(detail)
     if status not in (200, 202):
-        raise CommandFailed("NO_ANSWER", f"HTTP status {status} of another server: check the URL")
+        text = f"the response (HTTP status {status}) did not come from Supvisors; check the URL"
+        raise CommandFailed("NO_ANSWER", text)
     return answer.get("result", answer.get("detail")) if spec.acts else answer

@@ -1,10 +1,7 @@
-// The ZeroMQ socket of a client.
+// The connection options, the CURVE keys and the ZeroMQ socket of a client.
 //
-// Holds: Options, where to connect and how; Curve, the keys for another host; Connection, a
-//     SUB or XSUB socket that gives whole messages.
-// Must not touch: what is in a message.
-// Invariants: no thread but ZeroMQ's own; the socket is closed before its context is.
-// Tests: clients/cpp/tests/subscriber_test.cpp.
+// A connection starts no threads apart from those of ZeroMQ, and closes its socket before its
+// context.
 
 #pragma once
 
@@ -29,19 +26,19 @@
 
 namespace supvisors::event {
 
-// The keys of a client on another host, each a text of 40 characters.
+// The keys for an encrypted connection to another host. Each has 40 characters.
 struct Curve {
-    std::string server_key;  // public, of the host whose events are wanted: supvisors keys show
-    std::string secret_key;  // our own; that host has to know the public one that belongs to it
+    std::string server_key;  // the host's public key, which `supvisors keys show` prints there
+    std::string secret_key;  // the client's secret key; its public key must be added on that host
 
-    // The keys of a client whose secret one is in a file of `supvisors keys client make`.
-    // Throws std::invalid_argument, naming the file, when it cannot be read or holds no key, and
-    // when other users may read it too.
+    // Reads the secret key from a file that `supvisors keys client make` created. Throws
+    // std::invalid_argument if the file cannot be read, contains no valid key, or can be read by
+    // other users.
     [[nodiscard]] static Curve load(std::string server_key, const std::string& path) {
         std::string key;
         std::ifstream file(path);
         if (!(file >> key) || !is_key(key)) {
-            throw std::invalid_argument(path + ": holds no key, which is 40 characters in Z85");
+            throw std::invalid_argument(path + ": cannot read a key (40 characters of Z85)");
         }
         if (others_may_read(path)) {
             throw std::invalid_argument(path + ": others may read this secret key: run 'chmod 600 " +
@@ -60,18 +57,18 @@ struct Curve {
 
     [[nodiscard]] static bool others_may_read(const std::string& path) noexcept {
         struct stat info {};
-        // the group of a file that somebody gave us is their choice
+        // If another user owns the file, group access is how that user shares it with us.
         return ::stat(path.c_str(), &info) != 0 ||
                (info.st_mode & (info.st_uid == ::geteuid() ? 077U : 007U)) != 0;
     }
 };
 
 struct Options {
-    std::string host = "127.0.0.1";      // a name, an IPv4 or an IPv6 address
-    int port = 65002;                    // the option event_port of [supvisors]
-    std::optional<Curve> curve;          // needed unless the host is this one
-    int receive_high_water_mark = 100'000;  // messages that wait while you are busy
-    zmq::context_t* context = nullptr;   // yours, which has to outlive the client; else our own
+    std::string host = "127.0.0.1";      // a host name, an IPv4 address or an IPv6 address
+    int port = 65002;                    // the event_port option in [supvisors]
+    std::optional<Curve> curve;          // required for a connection to another host
+    int receive_high_water_mark = 100'000;  // the maximum number of queued messages
+    zmq::context_t* context = nullptr;   // optional; it must outlive the client
 };
 
 namespace detail {
@@ -81,7 +78,7 @@ namespace detail {
     constexpr std::string_view allowed =
         "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789_.:%-";
     if (options.port < 1 || options.port > std::numeric_limits<std::uint16_t>::max()) {
-        throw std::invalid_argument("port must be in [1;65535], not " +
+        throw std::invalid_argument("port must be 1 to 65535, not " +
                                     std::to_string(options.port));
     }
     if (options.host.empty() ||
@@ -187,7 +184,7 @@ private:
         std::array<char, Curve::key_length + 1> own_public{};
         if (!Curve::is_key(curve.server_key) || !Curve::is_key(curve.secret_key) ||
             zmq_curve_public(own_public.data(), curve.secret_key.c_str()) != 0) {
-            throw std::invalid_argument("a key of CURVE is 40 characters in Z85");
+            throw std::invalid_argument("a CURVE key must be 40 characters of Z85");
         }
         socket_.set(zmq::sockopt::curve_serverkey, curve.server_key);
         socket_.set(zmq::sockopt::curve_publickey, own_public.data());

@@ -1,9 +1,4 @@
-// From frames to values: dialect 1 of the event interface.
-//
-// Holds: decode, which is given all frames of one message.
-// Must not touch: sockets; the keys, but through their forms.
-// Invariants: any bytes give an Event or a WireError.
-// Tests: clients/cpp/tests/vectors_test.cpp, clients/cpp/fuzz/decode_fuzz.cpp.
+// Decodes the frames of a dialect 1 message. Any input yields an Event or throws a WireError.
 
 #pragma once
 
@@ -68,13 +63,13 @@ void fill(Body& body, const Key<Body, Type>& key, Field& field) {
     if constexpr (std::is_enum_v<Type>) {
         const std::optional<Type> state = state_of<Type>(integer_of(field));
         if (!state) {
-            throw misfit(Reason::unknown_code, field.key, "the code of a state");
+            throw misfit(Reason::unknown_code, field.key, "a known state code");
         }
         body.*key.member = *state;
     } else if constexpr (std::is_integral_v<Type> && !std::is_same_v<Type, bool>) {
         const std::int64_t integer = integer_of(field);
         if (integer < 0 || integer > key.max) {
-            throw misfit(Reason::out_of_range, field.key, "in its range");
+            throw misfit(Reason::out_of_range, field.key, "in the valid range");
         }
         body.*key.member = static_cast<Type>(integer);
     } else {
@@ -87,7 +82,7 @@ template <class Body, class State>
 void fill(Body& body, const NameOf<Body, State>& key, Field& field) {
     expect(Kind::text, field, "a string");
     if (field.text != to_string(body.*key.member)) {
-        throw misfit(Reason::contradiction, field.key, "the name of the code");
+        throw misfit(Reason::contradiction, field.key, "the name that matches the state code");
     }
 }
 
@@ -109,7 +104,7 @@ inline void refuse_duplicates(const std::vector<Field>& fields) {
     }
     std::sort(keys.begin(), keys.end());
     if (std::adjacent_find(keys.begin(), keys.end()) != keys.end()) {
-        throw Fault{Reason::duplicate_key, "a key stands twice"};
+        throw Fault{Reason::duplicate_key, "a key occurs twice"};
     }
 }
 
@@ -124,7 +119,7 @@ Body body_of(std::vector<Field>& fields) {
     });
     if (fields.size() > count) {  // where all are there, a key that stands twice is one too many
         refuse_duplicates(fields);
-        throw Fault{Reason::extra_key, "a key that this header does not have"};
+        throw Fault{Reason::extra_key, "unexpected key for this header"};
     }
     Body body;
     std::size_t index = 0;
@@ -158,7 +153,7 @@ std::optional<Event> read_event(std::string_view header, std::string_view raw) {
 // What a WireError keeps of a header: it may be of any length.
 inline std::string shown(std::string_view header) { return std::string(header.substr(0, 64)); }
 
-// The event that a header and the text of its body are. Throws WireError.
+// Decodes a message from its header and its JSON body. Throws WireError if they are invalid.
 [[nodiscard]] inline Event decode_body(std::string_view header, std::string_view raw) {
     try {
         if (std::optional<Event> event = read_event(header, raw)) {
@@ -167,15 +162,15 @@ inline std::string shown(std::string_view header) { return std::string(header.su
     } catch (const Fault& fault) {
         throw WireError(fault.reason, shown(header), fault.detail);
     }
-    throw WireError(Reason::unknown_header, shown(header), "no header of this release");
+    throw WireError(Reason::unknown_header, shown(header), "not a known header");
 }
 
 }  // namespace supvisors::event::detail
 
 namespace supvisors::event {
 
-// The event that a message carries. `frames` are all frames of one message, as they arrived.
-// Throws WireError for everything that is not exactly one message of dialect 1.
+// Decodes a message from all its frames, in the order in which they were received. Throws WireError
+// unless they are exactly one valid dialect 1 message.
 [[nodiscard]] inline Event decode(const std::vector<std::string_view>& frames) {
     const std::string_view header = frames.empty() ? std::string_view{} : frames.front();
     if (frames.size() != 2) {

@@ -1,9 +1,6 @@
-// What can be wrong with a message that arrived.
+// The exception for a malformed message, and its reasons.
 //
-// Holds: the reasons, spelt as the vectors spell them, and the one exception of the decoders.
-// Must not touch: anything else.
-// Invariants: a reason is never renamed; wire/README.md explains each.
-// Tests: clients/cpp/tests/vectors_test.cpp.
+// wire/README.md explains each reason. Their names are stable, and match the test vectors.
 
 #pragma once
 
@@ -52,8 +49,8 @@ inline constexpr std::array<Named<Reason>, 14> states<Reason>{{
     {Reason::bad_content, "bad_content"},
 }};
 
-// A message that no publisher of this protocol sends: the publisher's fault, never yours.
-// A Subscriber drops it, counts it and goes on with the next one.
+// A received message violates the protocol. The cause is in the publisher, not in your program. A
+// Subscriber drops the message, counts it and continues with the next one.
 class WireError : public std::runtime_error {
 public:
     WireError(Reason reason, std::string header, const std::string& detail)
@@ -61,10 +58,10 @@ public:
           reason_(reason),
           header_(std::move(header)) {}
 
-    // What kind of fault it is (wire/README.md, section "Reasons").
+    // The kind of violation. wire/README.md lists the reasons.
     [[nodiscard]] Reason reason() const noexcept { return reason_; }
 
-    // First frame as it came, at most 64 bytes of it: it may hold any byte.
+    // Up to 64 bytes of the first frame. They are not escaped, and may not be valid text.
     [[nodiscard]] const std::string& header() const noexcept { return header_; }
 
 private:

@@ -126,7 +126,7 @@ public:
     bool end_array() { return close(); }
     bool parse_error(std::size_t position, const std::string& /*token*/,
                      const nlohmann::json::exception& /*exception*/) {
-        error = "no JSON at byte " + std::to_string(position);
+        error = "invalid JSON at byte " + std::to_string(position);
         return false;
     }
 
@@ -182,13 +182,13 @@ private:
     FieldReader reader;
     // The parser would skip a byte order mark, and a NUL is the end to it.
     if (raw.substr(0, 3) == "\xEF\xBB\xBF" || raw.find('\0') != std::string_view::npos) {
-        reader.error = "a byte order mark or a NUL";
+        reader.error = "unexpected byte order mark or NUL";
     } else if (nlohmann::json::sax_parse(raw, &reader)) {
         return std::move(reader.root);
     }
     // The parser takes nothing but UTF-8, so this look is needed only to name the reason.
     if (!is_utf8(raw)) {
-        throw Fault{Reason::not_utf8, "bytes that are not UTF-8"};
+        throw Fault{Reason::not_utf8, "the body is not valid UTF-8"};
     }
     throw Fault{Reason::bad_json, reader.error};
 }
@@ -197,7 +197,7 @@ private:
 [[nodiscard]] inline std::vector<Field> read_object(std::string_view raw) {
     Field value = read_value(raw);
     if (value.kind != Kind::object) {
-        throw Fault{Reason::not_an_object, "another JSON value than an object"};
+        throw Fault{Reason::not_an_object, "the body is not a JSON object"};
     }
     return std::move(value.items);
 }

@@ -1,11 +1,7 @@
-// What the five messages of the event interface say, as values.
+// The five messages of the event interface as structs, and their states as enums.
 //
-// Holds: one struct for each header and one enum for each kind of state, with their codes and
-//     names as the protocol writes them; Event, any one of the five.
-// Must not touch: JSON, sockets.
-// Invariants: codes and names are frozen (wire/README.md). Times are plain integers with their
-//     unit in the name, since a hostile one would overflow std::chrono's nanoseconds.
-// Tests: clients/cpp/tests/vectors_test.cpp.
+// State codes and names never change (see wire/README.md). Times are plain integers with the unit
+// in their name, because a malicious value could overflow std::chrono's nanoseconds.
 
 #pragma once
 
@@ -46,7 +42,7 @@ enum class ApplicationState {
     stopping = 3,
 };
 
-// Codes and names are Supervisor's.
+// The codes and names are the same as in Supervisor.
 enum class ProcessState {
     stopped = 0,
     starting = 10,
@@ -58,14 +54,14 @@ enum class ProcessState {
     unknown = 1000,
 };
 
-// A state with the name that it has on the wire.
+// A state and its name in the protocol.
 template <class State>
 struct Named {
     State state;
     std::string_view name;
 };
 
-// All states of a kind, in the order of their codes: states<ProcessState>.
+// All values of a state enum in the order of their codes, as in states<ProcessState>.
 template <class State>
 inline constexpr std::array<Named<State>, 0> states{};
 
@@ -110,7 +106,7 @@ inline constexpr std::array<Named<ProcessState>, 8> states<ProcessState>{{
     {ProcessState::unknown, "UNKNOWN"},
 }};
 
-// Name of a state on the wire; empty for a value that is none of its states.
+// Returns the name of a state in the protocol, or an empty string for an invalid value.
 template <class State>
 [[nodiscard]] constexpr std::string_view to_string(State state) noexcept {
     for (const auto& named : states<State>) {
@@ -121,7 +117,7 @@ template <class State>
     return {};
 }
 
-// The state with a code; none when no state has it.
+// Returns the state with this code, or std::nullopt if the code is unknown.
 template <class State>
 [[nodiscard]] constexpr std::optional<State> state_of(std::int64_t code) noexcept {
     for (const auto& named : states<State>) {
@@ -132,21 +128,21 @@ template <class State>
     return std::nullopt;
 }
 
-// State of the whole system. Header: supvisors.
+// The state of the whole cluster. Header: supvisors.
 struct SupvisorsStatus {
     SupvisorsState state = SupvisorsState::initialization;
 };
 
-// State of one address: one supervisord with its agent. Header: address.
+// The state of one host, which is a supervisord and its agent. Header: address.
 struct AddressStatus {
     std::string address_name;
     AddressState state = AddressState::unknown;
-    std::int64_t remote_time_ms = 0;  // its last TICK on its own clock, since 1970; 0: none yet
-    std::int64_t local_time_ms = 0;   // when that TICK arrived, on the publisher's clock
-    std::int32_t loading = 0;         // expected loading of what runs there, in percent
+    std::int64_t remote_time_ms = 0;  // Unix time of its last TICK on its own clock, or 0
+    std::int64_t local_time_ms = 0;   // Unix time at which the publisher received that TICK
+    std::int32_t loading = 0;         // total expected load of its processes, in percent
 };
 
-// State of one application: a group of Supervisor. Header: application.
+// The state of one application, which is a Supervisor group. Header: application.
 struct ApplicationStatus {
     std::string application_name;
     ApplicationState state = ApplicationState::stopped;
@@ -154,32 +150,32 @@ struct ApplicationStatus {
     bool minor_failure = false;  // an optional process is not started
 };
 
-// State of one process over all addresses. Header: process.
+// The state of one process across all hosts. Header: process.
 struct ProcessStatus {
     std::string application_name;
     std::string process_name;
     ProcessState state = ProcessState::stopped;
-    bool expected_exit = true;           // false only if it exited and should not have
-    std::int64_t last_event_time_s = 0;  // its last event anywhere, since 1970; 0: none yet
-    std::vector<std::string> addresses;  // where it is, in the order of address_list
+    bool expected_exit = true;           // false only after an unexpected exit
+    std::int64_t last_event_time_s = 0;  // Unix time of its last event on any host, or 0
+    std::vector<std::string> addresses;  // the hosts that run it, in the order of address_list
 };
 
-// One process changed state on one address. Header: event.
+// A state change of one process on one host. Header: event.
 struct ProcessEvent {
     std::string group;
     std::string name;
     ProcessState state = ProcessState::stopped;
-    bool expected = true;    // false only if it exited and should not have
-    std::int64_t now_s = 0;  // when it happened on the clock of the address, since 1970
+    bool expected = true;    // false only after an unexpected exit
+    std::int64_t now_s = 0;  // Unix time of the change, on the clock of that host
     std::int32_t pid = 0;    // 0 unless the state is running or stopping
     std::string address;
 };
 
-// Any message of the event interface: std::visit it, or ask std::get_if.
+// Any message of the event interface. Use std::visit or std::get_if to access it.
 using Event = std::variant<SupvisorsStatus, AddressStatus, ApplicationStatus, ProcessStatus,
                            ProcessEvent>;
 
-// Builds a visitor out of lambdas: std::visit(overloaded{[](const ProcessEvent& e) {…}, …}, event).
+// Combines lambdas into a visitor: std::visit(overloaded{[](const ProcessEvent& e) {…}, …}, event).
 template <class... Lambdas>
 struct overloaded : Lambdas... {
     using Lambdas::operator()...;

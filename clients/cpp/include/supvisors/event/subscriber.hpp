@@ -1,10 +1,7 @@
-// A client of the plain event interface: dialect 1, as any ZeroMQ client hears it.
+// The client for plain events (dialect 1).
 //
-// Holds: Subscriber, which gives one Event after the other; Listener, for those who prefer to
-//     be called.
-// Must not touch: bytes and keys, but through decode; the socket, but through Connection.
-// Invariants: a message that is refused is counted and told, and ends nothing.
-// Tests: clients/cpp/tests/subscriber_test.cpp, tests/clients/test_cpp.py.
+// Subscriber returns one Event at a time, or passes each to a Listener. A malformed message is
+// dropped and counted, and never stops the client.
 
 #pragma once
 
@@ -29,7 +26,7 @@
 
 namespace supvisors::event {
 
-// Derive from it and override what you want to hear.
+// Derive from this class and override the methods for the messages that you need.
 class Listener {
 public:
     Listener() = default;
@@ -46,7 +43,7 @@ public:
     virtual void on_process_event(const ProcessEvent& /*event*/) {}
 };
 
-// Calls the method of the listener that an event is for.
+// Calls the listener's method for this type of event.
 inline void dispatch(const Event& event, Listener& listener) {
     std::visit(
         overloaded{
@@ -59,23 +56,23 @@ inline void dispatch(const Event& event, Listener& listener) {
         event);
 }
 
-// Connected from its construction to its end. For one thread at a time, as its socket is; it
-// starts no thread but the one of ZeroMQ's context. When the publisher restarts, the connection
-// comes back by itself, and with it the subscriptions.
+// Receives the events of one agent. It connects on construction, and restores the connection and
+// the subscriptions when the agent restarts. Use it from one thread at a time. It starts no threads
+// apart from those of the ZeroMQ context.
 //
-// Throws std::invalid_argument for a port, a host or a key that is none, and zmq::error_t for
-// what ZeroMQ refuses.
+// Throws std::invalid_argument for an invalid port, host or key, and zmq::error_t for a ZeroMQ
+// error.
 class Subscriber {
 public:
     using RefusedHandler = std::function<void(const WireError&)>;
 
-    // Listens to the agent of this host. `port` is its option event_port.
+    // Connects to the agent on this host. `port` is the agent's event_port option.
     explicit Subscriber(int port) : Subscriber(std::string("127.0.0.1"), port) {}
     Subscriber(std::string host, int port) : Subscriber(options_of(std::move(host), port)) {}
     explicit Subscriber(const Options& options) : connection_(options) {}
 
-    // ZeroMQ counts: what was subscribed twice is heard until it is unsubscribed twice.
-    // unsubscribe_all takes back one subscribe_all, and no other subscription.
+    // ZeroMQ counts subscriptions: if you subscribe twice, you must unsubscribe twice.
+    // unsubscribe_all only cancels one call of subscribe_all.
     void subscribe_all() { connection_.subscribe(""); }
     void subscribe_supvisors_status() { connection_.subscribe(header_of<SupvisorsStatus>); }
     void subscribe_address_status() { connection_.subscribe(header_of<AddressStatus>); }
@@ -92,9 +89,9 @@ public:
     void unsubscribe_process_status() { connection_.unsubscribe(header_of<ProcessStatus>); }
     void unsubscribe_process_event() { connection_.unsubscribe(header_of<ProcessEvent>); }
 
-    // The next event. None when none came within `timeout` (0: look once; negative: wait for
-    // ever), or when a signal was handled meanwhile, so that a loop can look at what it set.
-    // Messages that are refused do not end the wait.
+    // Returns the next event. Returns std::nullopt after `timeout`, or when a signal interrupts the
+    // wait, so that your loop can check a flag that the signal handler set. A timeout of 0 does not
+    // wait, and a negative one waits indefinitely. Malformed messages do not end the wait.
     [[nodiscard]] std::optional<Event> receive(std::chrono::milliseconds timeout) {
         const auto deadline = detail::deadline_after(timeout);
         while (const auto frames = connection_.receive(deadline)) {
@@ -112,9 +109,9 @@ public:
         return std::nullopt;
     }
 
-    // Calls the listener for each event, in this thread, until `is_over` says so: it is asked
-    // after every event and at least every `listen_wait`. What the listener throws comes out of
-    // here; call again to go on, nothing is lost.
+    // Passes each event to the listener in this thread, until `is_over` returns true. `is_over` is
+    // called after each event and at least every `listen_wait`. An exception from the listener
+    // propagates to the caller, who can call listen again without losing events.
     void listen(Listener& listener, const std::function<bool()>& is_over) {
         while (!is_over()) {
             if (const std::optional<Event> event = receive(listen_wait)) {
@@ -124,10 +121,10 @@ public:
     }
     static constexpr std::chrono::milliseconds listen_wait{500};
 
-    // Whom to tell of a message that was dropped, in the thread that receives.
+    // Sets a handler for dropped messages. It is called in the receiving thread.
     void on_refused(RefusedHandler handler) { handler_ = std::move(handler); }
 
-    // How many messages were received, and how many were dropped: in all, and for a reason.
+    // The numbers of received and of dropped messages. The latter is also available by reason.
     [[nodiscard]] std::uint64_t received() const noexcept { return received_; }
     [[nodiscard]] std::uint64_t refused() const noexcept {
         return std::accumulate(refused_.begin(), refused_.end(), std::uint64_t{0});
@@ -136,8 +133,8 @@ public:
         return refused_[static_cast<std::size_t>(reason)];
     }
 
-    // The SUB socket, to poll it beside others. Receive through `receive` alone; ZeroMQ tells
-    // of its readiness once, so call receive(0ms) until it gives none.
+    // Returns the socket, so that you can poll it together with others. Read it only through
+    // `receive`. Readiness is edge-triggered, so call receive(0ms) until it returns std::nullopt.
     [[nodiscard]] zmq::socket_ref handle() noexcept { return connection_.handle(); }
 
 private:

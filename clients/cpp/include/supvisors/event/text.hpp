@@ -1,9 +1,7 @@
-// From values to lines of JSON, for people and programs that read pipes.
+// Formats events as JSON.
 //
-// Holds: to_json, the body alone; to_line, byte for byte what `supvisors events --json` prints.
-// Must not touch: the keys, but through their forms.
-// Invariants: decoding the body that was written gives the same value.
-// Tests: clients/cpp/tests/vectors_test.cpp, tests/clients/test_cpp.py.
+// to_json formats a body, and decoding its result gives the same value again. to_line returns
+// exactly the line that `supvisors events --json` prints.
 
 #pragma once
 
@@ -55,7 +53,7 @@ std::string written(const Body& body, const NameOf<Body, State>& key) {
 
 namespace supvisors::event {
 
-// The JSON object of a body, with its keys in the order of the protocol.
+// Returns a body as a JSON object, with the keys in the order of the protocol.
 template <class Body>
 [[nodiscard]] std::string to_json(const Body& body) {
     std::string object = "{";
@@ -66,7 +64,7 @@ template <class Body>
     return object + "}";
 }
 
-// {"header": …, "body": {…}} without a line end.
+// Returns {"header": …, "body": {…}}, without a newline.
 [[nodiscard]] inline std::string to_line(const Event& event) {
     return std::visit(
         [](const auto& body) {

@@ -1,9 +1,4 @@
-// What a client knows of the cluster: the last status of everything.
-//
-// Holds: Cluster, a mirror of what the publisher knows.
-// Must not touch: where statuses come from.
-// Invariants: one status for each name; nothing that was removed.
-// Tests: clients/cpp/tests/sync_test.cpp.
+// The client's copy of the cluster state: the latest status of each host, application and process.
 
 #pragma once
 
@@ -27,20 +22,20 @@ using Table = std::map<std::string, Value, std::less<>>;
 
 class Cluster {
 public:
-    // None before the first snapshot, or when its header was not asked for.
+    // Empty before the first snapshot, and if the header "supvisors" was not selected.
     [[nodiscard]] const std::optional<SupvisorsStatus>& supvisors() const noexcept {
         return supvisors_;
     }
-    // By name.
+    // Indexed by name.
     [[nodiscard]] const Table<AddressStatus>& addresses() const noexcept { return addresses_; }
     [[nodiscard]] const Table<ApplicationStatus>& applications() const noexcept {
         return applications_;
     }
-    // By namespec: "group:name". Facts have no entry where nothing is known.
+    // Indexed by namespec ("group:name"). A process without known details has no entry in facts().
     [[nodiscard]] const Table<ProcessStatus>& processes() const noexcept { return processes_; }
     [[nodiscard]] const Table<Facts>& facts() const noexcept { return facts_; }
 
-    // Takes a status; tells whether it says anything new.
+    // Stores a status, and returns whether it changed anything.
     bool apply(const detail::StatusItem& item) {
         return std::visit(
             overloaded{
@@ -64,7 +59,7 @@ public:
             item.body);
     }
 
-    // Takes out what exists no longer; tells whether it was there.
+    // Removes an application or a process, and returns whether it existed.
     bool remove(const Vanished& gone) {
         if (gone.process.empty()) {
             return applications_.erase(gone.application) != 0;
@@ -74,8 +69,9 @@ public:
         return processes_.erase(name) != 0;
     }
 
-    // Takes out what a snapshot does not have; gives what existed no longer: processes, then
-    // applications. An address that is not in it belongs to another address list.
+    // Removes all entries that are not in a snapshot. Returns the removed processes, followed by
+    // the removed applications. A host that is not in the snapshot is no longer in the address
+    // list.
     [[nodiscard]] std::vector<Vanished> keep_only(const std::vector<detail::StatusItem>& items) {
         std::set<std::string, std::less<>> addresses;
         std::set<std::string, std::less<>> applications;

@@ -85,7 +85,7 @@ inline const Field& at(const Field& object, const char* key) {
 [[nodiscard]] inline std::string identity(const Field& value) {
     std::string name = text(value);
     if (!is_identity(name)) {
-        throw Misfit{"an identity has 1 to 32 characters of A-Z a-z 0-9 _ -"};
+        throw Misfit{"an ID must have 1 to 32 characters of A-Z a-z 0-9 _ -"};
     }
     return name;
 }
@@ -113,14 +113,14 @@ auto optional_at(const Field& object, const char* key, Read&& read)
 
 [[nodiscard]] inline SourceId read_source(const Field& value) {
     if (!is_list_of(value, 3)) {
-        throw Misfit{"an id is a list of three"};
+        throw Misfit{"id must be a list of three items"};
     }
     return {text(value.items[0]), text(value.items[1]), number(value.items[2])};
 }
 
 [[nodiscard]] inline Facts read_facts(const Field& value) {
     if (value.kind != Kind::object) {
-        throw Misfit{"facts are an object"};
+        throw Misfit{"facts must be an object"};
     }
     const auto code = [](const Field& item) {
         using Limits = std::numeric_limits<std::int32_t>;
@@ -149,11 +149,11 @@ auto optional_at(const Field& object, const char* key, Read&& read)
         return sources;
     }
     if (value->kind != Kind::object) {
-        throw Misfit{"sources are an object"};
+        throw Misfit{"sources must be an object"};
     }
     for (const auto& [address, life] : members(*value)) {
         if (!is_list_of(*life, 2)) {
-            throw Misfit{"a source is a list of two"};
+            throw Misfit{"a source must be a list of two items"};
         }
         sources.emplace(address, std::pair(text(life->items[0]), number(life->items[1])));
     }
@@ -182,7 +182,7 @@ auto optional_at(const Field& object, const char* key, Read&& read)
     }
     const auto is_told = [&](std::string_view name) { return positions.seqs.count(name) != 0; };
     if (!std::all_of(all_headers.begin(), all_headers.end(), is_told) || !is_told(removed_name)) {
-        throw Misfit{"seqs lacks one of the headers, or removed"};
+        throw Misfit{"seqs must contain every header and 'removed'"};
     }
     positions.journal = optional_at(value, "journal", read_position);
     positions.sources = read_sources(value);
@@ -203,10 +203,10 @@ auto optional_at(const Field& object, const char* key, Read&& read)
                      static_cast<int>(meta.live_from.has_value()) +
                      static_cast<int>(meta.gone.has_value());
     if (ends != 1) {
-        throw Misfit{"a page has one of next, live_from and gone"};
+        throw Misfit{"a page must have exactly one of next, live_from and gone"};
     }
     if (!meta.journal && !meta.gone) {
-        throw Misfit{"a page of records is of a journal"};
+        throw Misfit{"a page has records but no journal ID"};
     }
     return meta;
 }
@@ -214,7 +214,7 @@ auto optional_at(const Field& object, const char* key, Read&& read)
 template <class Body>
 [[nodiscard]] Body body_of(const Field& value) {
     if (value.kind != Kind::object) {
-        throw Misfit{"a body is an object"};
+        throw Misfit{"a body must be an object"};
     }
     std::vector<Field> fields;
     fields.reserve(value.items.size());
@@ -231,7 +231,7 @@ void read_statuses(const Field& lists, std::vector<StatusItem>& statuses) {
         return;
     }
     if (found->kind != Kind::list) {
-        throw Misfit{"statuses stand in lists"};
+        throw Misfit{"each group of statuses must be a list"};
     }
     for (const Field& item : found->items) {
         // Made where it stays: g++ 12 warns of a variant that is moved there (maybe-uninitialized).
@@ -252,7 +252,7 @@ template <std::size_t... index>
 [[nodiscard]] std::vector<StatusItem> read_all_statuses(
     const Field& lists, std::index_sequence<index...> /*all*/) {
     if (lists.kind != Kind::object) {
-        throw Misfit{"statuses are an object"};
+        throw Misfit{"statuses must be an object"};
     }
     std::vector<StatusItem> statuses;
     const auto read = [&](auto kind) {
@@ -278,7 +278,7 @@ template <std::size_t... index>
 
 [[nodiscard]] inline std::vector<Record> read_records(const Field& value) {
     if (value.kind != Kind::list || value.items.size() > page_records_max) {
-        throw Misfit{"records are a list of 1,000 at most"};
+        throw Misfit{"records must be a list of at most 1,000 items"};
     }
     std::vector<Record> records;
     records.reserve(value.items.size());

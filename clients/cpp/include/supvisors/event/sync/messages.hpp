@@ -50,7 +50,7 @@ auto read_frame(const Frames& frames, std::size_t index, Reason reason, Read&& r
     Meta meta = read_frame(frames, 1, Reason::bad_meta, read_meta);
     if ((header == header_of<ProcessEvent>) != meta.id.has_value()) {
         throw WireError(Reason::bad_meta, std::string(header),
-                        "an id belongs to 'event', and to it alone");
+                        "id is required for an event, and invalid otherwise");
     }
     return Live{header, std::move(meta), decode_body(header, frames[2])};
 }
@@ -103,7 +103,7 @@ auto read_frame(const Frames& frames, std::size_t index, Reason reason, Read&& r
         case RequestKind::replay: return read_page(frames);
         case RequestKind::none: break;
     }
-    throw WireError(Reason::unknown_header, shown(topic), "no topic of dialect 2");
+    throw WireError(Reason::unknown_header, shown(topic), "not a dialect 2 topic");
 }
 
 [[nodiscard]] inline const std::string& stream_of(const Message& message) {

@@ -1,8 +1,5 @@
-// The outputs of the synchroniser: what a client hears, and what its socket subscribes to.
-//
-// Holds: one struct for each kind of output; Facts and SourceId, which come with some.
-// Must not touch: behaviour.
-// Tests: clients/cpp/tests/sync_test.cpp.
+// The outputs of the synchroniser: notifications for your program, and subscription changes for the
+// socket.
 
 #pragma once
 
@@ -18,14 +15,14 @@
 
 namespace supvisors::event {
 
-// What is known of a process beside its body.
+// Details of a process that are not part of the message body.
 struct Facts {
-    std::optional<std::int32_t> exit_code;    // of its last run; none when a signal ended it
-    std::optional<std::int32_t> signal;       // that ended its last run
-    std::optional<std::int64_t> run_time_ms;  // length of its last run
-    std::string spawn_error;                  // why it could not be spawned, or empty
-    std::int64_t restarts = 0;                // how often it was started again by itself
-    std::string reason;                       // why it was started or stopped last, or empty
+    std::optional<std::int32_t> exit_code;    // of its last run; empty if a signal ended it
+    std::optional<std::int32_t> signal;       // the signal that ended its last run
+    std::optional<std::int64_t> run_time_ms;  // the duration of its last run
+    std::string spawn_error;                  // why it could not be started, or empty
+    std::int64_t restarts = 0;                // the number of automatic restarts
+    std::string reason;                       // why it was last started or stopped, or empty
 };
 
 [[nodiscard]] inline bool operator==(const Facts& a, const Facts& b) {
@@ -36,11 +33,11 @@ struct Facts {
 }
 [[nodiscard]] inline bool operator!=(const Facts& a, const Facts& b) { return !(a == b); }
 
-// Which process event it is, whoever tells it, and how often.
+// The unique ID of a process event. It is the same on every agent and in every replay.
 struct SourceId {
     std::string address;
-    std::string boot;      // identity of its supervisord's life
-    std::int64_t seq = 0;  // number of the event in that life
+    std::string boot;      // the ID of one run of the host's supervisord
+    std::int64_t seq = 0;  // the number of the event within that run
 };
 
 [[nodiscard]] inline bool operator==(const SourceId& a, const SourceId& b) {
@@ -48,39 +45,39 @@ struct SourceId {
 }
 [[nodiscard]] inline bool operator!=(const SourceId& a, const SourceId& b) { return !(a == b); }
 
-// The mirror is complete for the first time.
+// The client has received the complete cluster state for the first time.
 struct Joined {};
 
-// A status changed, and the mirror has it; or a process changed state on an address.
+// A status has changed and is already in the Cluster, or a process changed state on one host.
 struct Change {
     Event body;
-    std::optional<Facts> facts;  // of a ProcessStatus or a ProcessEvent, where some are known
-    std::optional<SourceId> id;  // of a ProcessEvent
-    std::int64_t time_ms = 0;    // of its publication, since 1970; of a repair, of the snapshot
-    // Of a ProcessEvent: number in the journal of the agent, where it is known.
+    std::optional<Facts> facts;  // for a ProcessStatus or a ProcessEvent, if known
+    std::optional<SourceId> id;  // only for a ProcessEvent
+    std::int64_t time_ms = 0;    // Unix time of publication, or of the snapshot after a loss
+    // For a ProcessEvent: its record number in the agent's journal, if known.
     std::optional<std::int64_t> record = std::nullopt;
 };
 
-// Something exists no longer; `process` is empty when it is the whole application.
+// An application or a process was removed. `process` is empty for a whole application.
 struct Vanished {
     std::string application;
     std::string process;
 };
 
-// Messages that were published, did not come and cannot be had again. Statuses are repaired, or
-// about to be; events are lost.
+// Published messages were lost and cannot be recovered. The client still brings its statuses up to
+// date, but the lost events are not replayed.
 struct Gap {
     std::string header;      // one of the headers, or "removed"
-    std::int64_t first = 0;  // numbers, both included: of the stream, or of the journal where
-    std::int64_t last = 0;   // that was asked in vain; last is 0 when nobody knows how many
+    std::int64_t first = 0;  // the first and the last lost sequence number, or journal record
+    std::int64_t last = 0;   // number after a failed replay; last is 0 if it is unknown
 };
 
-// Process events of one address that happened, and that nobody will tell any more. A Gap of events
-// speaks of the agent's messages instead: who counts lost events counts these.
+// Process events of one host were lost and cannot be recovered. Use this type to count lost events,
+// because a Gap counts only the messages of the connected agent.
 struct Missed {
     std::string address;
-    std::string boot;        // identity of its supervisord's life
-    std::int64_t first = 0;  // their numbers in that life, both included
+    std::string boot;        // the ID of one run of the host's supervisord
+    std::int64_t first = 0;  // the first and the last lost event number within that run
     std::int64_t last = 0;
 };
 

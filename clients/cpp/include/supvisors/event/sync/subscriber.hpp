@@ -1,9 +1,4 @@
-// A client of the synchronised event interface: the state first, then every change.
-//
-// Holds: SyncSubscriber, a Synchroniser on a socket.
-// Must not touch: what a message means.
-// Invariants: what was handed out is in the cursor, and nothing else.
-// Tests: clients/cpp/tests/sync_subscriber_test.cpp.
+// The synchronised client (dialect 2), which delivers the cluster state and then every change.
 
 #pragma once
 
@@ -29,12 +24,14 @@
 
 namespace supvisors::event {
 
-// Connected from its construction to its end. For one thread at a time; it starts no thread but
-// the one of ZeroMQ's context. Call receive often: what waits there is bounded, and what does
-// not fit is lost, told as a Gap and repaired.
+// Keeps a copy of the cluster state and reports every change in order. It connects on construction.
+// Use it from one thread at a time. It starts no threads apart from those of the ZeroMQ context.
 //
-// Throws std::invalid_argument for options or a wish that make no sense, and zmq::error_t for
-// what ZeroMQ refuses.
+// Call receive often, because the queue is bounded. If it overflows, the client fetches the state
+// again and reports the messages that it cannot recover as a Gap.
+//
+// Throws std::invalid_argument for invalid Options or an invalid Wish, and zmq::error_t for a
+// ZeroMQ error.
 class SyncSubscriber {
 public:
     using RefusedHandler = std::function<void(const WireError&)>;
@@ -47,9 +44,9 @@ public:
         perform(machine_->start(now()));
     }
 
-    // What happened next. The first one is Joined: then `cluster` is complete. None when nothing
-    // happened within `timeout` (0: look once; negative: wait for ever), or when a signal was
-    // handled meanwhile.
+    // Returns the next notification. The first is Joined, after which `cluster` is complete.
+    // Returns std::nullopt after `timeout`, or when a signal interrupts the wait. A timeout of 0
+    // does not wait, and a negative one waits indefinitely.
     [[nodiscard]] std::optional<Happening> receive(std::chrono::milliseconds timeout) {
         const auto deadline = detail::deadline_after(timeout);
         while (waiting_.empty()) {
@@ -72,21 +69,21 @@ public:
         return next;
     }
 
-    // The last status of everything; ahead of what receive gave by what it has not given yet.
+    // The current state. It may include changes that receive has not returned yet.
     [[nodiscard]] const Cluster& cluster() const noexcept { return machine_->cluster(); }
 
-    // Where to go on later: after the events that receive gave. None before Joined, and without
-    // a journal on the agent's side.
+    // The position after the last event that receive returned; save it to resume later. Empty
+    // before Joined, and if the agent has no journal.
     [[nodiscard]] std::optional<Cursor> cursor() const {
         return journal_position_.cursor(watermarks_);
     }
 
-    // Whom to tell of a message that was dropped, in the thread that receives.
+    // Sets a handler for dropped messages. It is called in the receiving thread.
     void on_refused(RefusedHandler handler) { handler_ = std::move(handler); }
     [[nodiscard]] std::uint64_t refused() const noexcept { return refused_; }
 
-    // The SUB socket, to poll it beside others: see Subscriber. Call receive(0ms) at least once
-    // a second all the same, since requests are repeated in it.
+    // Returns the socket, so that you can poll it together with others (see Subscriber::handle).
+    // Also call receive(0ms) at least once a second, because it retries unanswered requests.
     [[nodiscard]] zmq::socket_ref handle() noexcept { return connection_.handle(); }
 
 private:

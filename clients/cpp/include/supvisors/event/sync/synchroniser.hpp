@@ -1,12 +1,7 @@
-// The synchroniser: what a client makes of the messages of dialect 2, in any language.
+// The client's state machine for dialect 2, which wire/README.md specifies for all languages.
 //
-// Holds: Synchroniser, messages in, outputs out. It owns the streams and the requests; statuses
-//     are put together in Statuses, events in EventLog.
-// Must not touch: sockets, clocks, threads: the time is given, and subscriptions are outputs.
-// Invariants: first Joined, then every change in order, each once; the mirror is what the
-//     outputs add up to; what was published and did not come is told as a Gap.
-// Tests: clients/cpp/tests/sync_test.cpp. The same machine for every language: wire/README.md,
-//     section "Dialect 2".
+// It uses no sockets, clocks or threads: the caller passes in the messages and the time. It outputs
+// Joined, and then each change once and in order. Messages that cannot be recovered become a Gap.
 
 #pragma once
 
@@ -34,25 +29,26 @@
 
 namespace supvisors::event {
 
-// What a synchronised client wants.
+// Selects the messages that a synchronised client receives, and where it starts.
 struct Wish {
-    // Which headers; all of them by default.
+    // The message types to receive. The default is all of them.
     std::vector<std::string> headers{detail::all_headers.begin(), detail::all_headers.end()};
-    // Of an earlier life of this client: the events after it are told first.
+    // The saved cursor of an earlier run. The process events after it are replayed first.
     std::optional<Cursor> cursor;
-    // The same from a time on, in ms since 1970; not with a cursor.
+    // Replay the process events since this Unix time. Cannot be combined with `cursor`.
     std::optional<std::int64_t> since_ms;
-    // A name that no other client has, of 1 to 32 characters of A-Z a-z 0-9 _ -. When it is
-    // empty, SyncSubscriber makes one up.
+    // A unique client name of 1 to 32 characters from A-Z a-z 0-9 _ -. If it is empty,
+    // SyncSubscriber generates one.
     std::string client;
 };
 
-// One client's view of one publisher. Subscribe and unsubscribe as the outputs say, on one XSUB
-// socket, in their order. Give it every message, and call wake at the deadline.
+// The state machine for one connection. Apply the Subscribe and Unsubscribe outputs in order to one
+// XSUB socket. Pass every message to receive, and call wake at the deadline.
 class Synchroniser {
 public:
-    // Throws std::invalid_argument: no headers, or one that is none; a client name that is none;
-    // both cursor and since_ms, or one of them without the header "event".
+    // Throws std::invalid_argument if `headers` is empty or has an unknown header, or if the client
+    // name is invalid. It also throws if both cursor and since_ms are set, or one of them is set
+    // without the header "event".
     explicit Synchroniser(const Wish& wish)
         : client_(wish.client),
           headers_(chosen(wish)),
@@ -60,12 +56,12 @@ public:
           statuses_(headers_, snapshot_),
           events_(replay_, wish.cursor, wish.since_ms) {}
     ~Synchroniser() = default;
-    Synchroniser(const Synchroniser&) = delete;  // its parts know each other by address
+    Synchroniser(const Synchroniser&) = delete;  // its members point to each other
     Synchroniser& operator=(const Synchroniser&) = delete;
     Synchroniser(Synchroniser&&) = delete;
     Synchroniser& operator=(Synchroniser&&) = delete;
 
-    // Begins: subscribes to all that is wanted. Call it once, before anything else.
+    // Returns the initial subscriptions. Call it once, before any other method.
     [[nodiscard]] Outputs start(Instant now) {
         Outputs outputs;
         for (const std::string_view header : headers_) {
@@ -78,7 +74,7 @@ public:
         return outputs;
     }
 
-    // Takes a message. Throws WireError when it is none of dialect 2; nothing has changed then.
+    // Processes a message. Throws WireError, and changes nothing, if it is not valid in dialect 2.
     [[nodiscard]] Outputs receive(Instant now, const std::vector<std::string_view>& frames) {
         detail::Message message = detail::decode_sync(frames);
         const std::string& stream = detail::stream_of(message);
@@ -93,7 +89,7 @@ public:
         return outputs;
     }
 
-    // Asks what is due. Harmless at any time.
+    // Sends or retries the requests that are due. It is safe to call at any time.
     [[nodiscard]] Outputs wake(Instant now) {
         Outputs outputs;
         if (snapshot_.is_due(now)) {
@@ -110,7 +106,7 @@ public:
         return outputs;
     }
 
-    // When wake is to be called; none when nothing is waited for.
+    // The time at which to call wake, or std::nullopt if no request is pending.
     [[nodiscard]] std::optional<Instant> deadline() const {
         const auto snapshot = snapshot_.due();
         const auto replay = replay_.due();
@@ -119,16 +115,16 @@ public:
 
     [[nodiscard]] const Cluster& cluster() const noexcept { return statuses_.cluster(); }
 
-    // Where to go on later; none before the first snapshot or without a journal.
+    // The position to resume from. Empty before the first snapshot, and without a journal.
     [[nodiscard]] std::optional<Cursor> cursor() const { return events_.cursor(); }
 
-    // The journal and numbers of the cursor alone.
+    // The journal ID and the record numbers of the cursor, without its event IDs.
     [[nodiscard]] const detail::JournalPosition& journal_position() const noexcept {
         return events_.journal_position();
     }
 
-    // Sources that are known since the last call, though no event of them was told. The cursor of
-    // who hands out the happenings one by one is to have them, too.
+    // Returns the event IDs that became known since the last call without being output as events. A
+    // caller that maintains its own cursor must add them to it.
     [[nodiscard]] std::vector<SourceId> take_noted() { return events_.take_noted(); }
 
 private:
@@ -144,25 +140,25 @@ private:
     static std::vector<std::string_view> chosen(const Wish& wish) {
         for (const std::string& header : wish.headers) {
             if (!contains(detail::all_headers, header)) {
-                throw std::invalid_argument("'" + header + "' is no header");
+                throw std::invalid_argument("'" + header + "' is not a valid header");
             }
         }
         if (wish.headers.empty()) {
-            throw std::invalid_argument("at least one header has to be wanted");
+            throw std::invalid_argument("at least one header is required");
         }
         if (!detail::is_identity(wish.client)) {
-            throw std::invalid_argument("client must be 1 to 32 of A-Z a-z 0-9 _ -, not '" +
+            throw std::invalid_argument("client must be 1 to 32 characters (A-Za-z0-9_-), not '" +
                                         wish.client + "'");
         }
         if (wish.cursor && wish.since_ms) {
-            throw std::invalid_argument("a cursor and a time are two beginnings: give one");
+            throw std::invalid_argument("cursor cannot be combined with since_ms");
         }
         if (wish.since_ms && (*wish.since_ms < 0 || *wish.since_ms > detail::time_max)) {
-            throw std::invalid_argument("since_ms must be in [0;2^53-1]");
+            throw std::invalid_argument("since_ms must be 0 to 2^53-1");
         }
         if ((wish.cursor || wish.since_ms) &&
             !contains(wish.headers, header_of<ProcessEvent>)) {
-            throw std::invalid_argument("what happened before is told as 'event': want it too");
+            throw std::invalid_argument("cursor and since_ms require the header 'event'");
         }
         std::vector<std::string_view> headers;
         std::copy_if(detail::all_headers.begin(), detail::all_headers.end(),

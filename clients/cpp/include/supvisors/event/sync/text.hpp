@@ -1,8 +1,4 @@
-// From happenings to lines of JSON, as the transcripts of the protocol write them.
-//
-// Holds: to_line for a Happening.
-// Must not touch: the keys of bodies, but through to_json.
-// Tests: clients/cpp/tests/sync_test.cpp.
+// Formats the notifications of a synchronised client as JSON, as in the protocol's transcripts.
 
 #pragma once
 
@@ -55,9 +51,9 @@ inline std::string body_line(const Change& change) {
 
 namespace supvisors::event {
 
-// One JSON object without a line end: {"joined": true}, {"status": header, "body": …, "facts": …,
-// "t": …}, {"event": body, "id": …, "facts": …, "t": …}, {"removed": …}, {"gap": […]} or
-// {"missed": …}.
+// Returns one JSON object without a newline: {"joined": true}, {"status": header, "body": …,
+// "facts": …, "t": …}, {"event": body, "id": …, "facts": …, "t": …}, {"removed": …}, {"gap": […]}
+// or {"missed": …}.
 [[nodiscard]] inline std::string to_line(const Happening& happening) {
     return std::visit(
         overloaded{

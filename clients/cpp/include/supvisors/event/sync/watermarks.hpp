@@ -1,11 +1,7 @@
-// Which process events somebody has: a number for each address, and cursors.
+// Tracks which process events a client has received, so that it can resume from a Cursor.
 //
-// Holds: HighWatermarks, which tells new events from repeated ones; JournalPosition, how far a
-//     client is in a journal; Cursor, what a client saves to go on where it stopped.
-// Must not touch: events beyond their source id.
-// Invariants: of one life of a supervisord, an id is new only if its number is above all that
-//     were taken before. decode(encode()) is the same cursor.
-// Tests: clients/cpp/tests/sync_test.cpp.
+// Within one run of a supervisord, an event is new only if its number is higher than all earlier
+// ones.
 
 #pragma once
 
@@ -27,19 +23,19 @@
 
 namespace supvisors::event {
 
-// For each address the lives of its supervisord, the latest first: identity, highest number.
+// For each host, the ID and the highest event number of each run of its supervisord, newest first.
 using Lives = std::map<std::string, std::vector<std::pair<std::string, std::int64_t>>>;
 
-// Which process events a client has. What is in it is its own business and ours.
+// A position in the event stream. Treat it as opaque, and use only encode and decode.
 struct Cursor {
     std::string journal;
-    std::int64_t seq = 0;  // the client has all records up to this one
+    std::int64_t seq = 0;  // the client has received all journal records up to this number
     Lives high;
-    // The client has all records up to this one, too. Where to go on is `seq` all the same, since
-    // these may not be safe on the agent's disk yet. None where there are none.
+    // The last received record, if it is after `seq`. The client still resumes at `seq`, because
+    // the agent may not have written the later records to disk yet.
     std::optional<std::int64_t> told = std::nullopt;
 
-    // The cursor as a text, for a file or a column of yours.
+    // Returns the cursor as a string that you can store in a file or a database.
     [[nodiscard]] std::string encode() const {
         nlohmann::ordered_json text{{"journal", journal}, {"seq", seq}, {"high", high}};
         if (told) {
@@ -48,8 +44,8 @@ struct Cursor {
         return text.dump();
     }
 
-    // The cursor of a text that encode gave, in any language. Throws std::invalid_argument for
-    // every other: start without a cursor then.
+    // Parses a string from encode, or from the Python or Java client. Throws std::invalid_argument
+    // for any other string; start without a cursor in that case.
     [[nodiscard]] static Cursor decode(std::string_view text) {
         try {
             return read(detail::read_value(text));
@@ -67,7 +63,7 @@ private:
         cursor.seq = detail::number(detail::at(value, "seq"));
         const detail::Field& high = detail::at(value, "high");
         if (high.kind != detail::Kind::object) {
-            throw detail::Misfit{"high is an object"};
+            throw detail::Misfit{"high must be an object"};
         }
         for (const auto& [address, lives] : detail::members(high)) {
             cursor.high.emplace(address, read_lives(*lives));
@@ -78,12 +74,12 @@ private:
 
     static Lives::mapped_type read_lives(const detail::Field& value) {
         if (value.kind != detail::Kind::list) {
-            throw detail::Misfit{"lives are a list"};
+            throw detail::Misfit{"high must map each host to a list"};
         }
         Lives::mapped_type lives;
         for (const detail::Field& life : value.items) {
             if (!detail::is_list_of(life, 2)) {
-                throw detail::Misfit{"a life is a list of two"};
+                throw detail::Misfit{"expected [boot, number] in high"};
             }
             lives.emplace_back(detail::text(life.items[0]), detail::number(life.items[1]));
         }

@@ -1,18 +1,18 @@
 package org.supvisors.event;
 
-/** States of an address. Their codes are frozen; new ones may come with a release. */
+/** The states of a host. Existing codes never change, but a later release may add states. */
 public enum AddressState {
-    /** Nothing was heard of it yet. */
+    /** No message has been received from the host yet. */
     UNKNOWN(0),
-    /** It was heard, and its processes are being asked for. */
+    /** The host is reachable, and its process list is being loaded. */
     CHECKING(1),
-    /** It takes part. */
+    /** The host is an active part of the cluster. */
     RUNNING(2),
-    /** It is not heard any more. */
+    /** The host has stopped responding. */
     SILENT(3),
-    /** Its link is being cut. */
+    /** The host is being disconnected from the cluster. */
     ISOLATING(4),
-    /** Nothing of it is heard until an operator lifts the fence. */
+    /** The host is ignored until an operator ends its isolation. */
     ISOLATED(5);
 
     private final int code;
@@ -21,9 +21,7 @@ public enum AddressState {
         this.code = code;
     }
 
-    /**
-     * {@return the number that stands for this state on the wire}
-     */
+    /** {@return the code of this state in the protocol} */
     public int getCode() {
         return code;
     }

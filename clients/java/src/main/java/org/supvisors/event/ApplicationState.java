@@ -1,14 +1,16 @@
 package org.supvisors.event;
 
-/** States of an application. Their codes are frozen; new ones may come with a release. */
+/**
+ * The states of an application. Existing codes never change, but a later release may add states.
+ */
 public enum ApplicationState {
-    /** No process of it runs. */
+    /** None of its processes is running. */
     STOPPED(0),
-    /** A process of it is starting. */
+    /** At least one of its processes is starting. */
     STARTING(1),
-    /** A process of it runs, and none is starting or stopping. */
+    /** At least one of its processes is running, and none is starting or stopping. */
     RUNNING(2),
-    /** A process of it is stopping. */
+    /** At least one of its processes is stopping. */
     STOPPING(3);
 
     private final int code;
@@ -17,9 +19,7 @@ public enum ApplicationState {
         this.code = code;
     }
 
-    /**
-     * {@return the number that stands for this state on the wire}
-     */
+    /** {@return the code of this state in the protocol} */
     public int getCode() {
         return code;
     }

@@ -12,8 +12,8 @@ import java.util.List;
 import java.util.Map;
 
 /**
- * Which process events a client has. Save {@link #encode} and give it back at the next start:
- * nothing is missed, nothing told twice. What is in it is its own business.
+ * An opaque position in the stream of process events. Save the result of {@link #encode}, and pass
+ * the decoded cursor to the next subscriber to resume without missing or repeating events.
  */
 public final class Cursor {
     /** The highest number of one life of a supervisord. */
@@ -52,9 +52,7 @@ public final class Cursor {
         return high;
     }
 
-    /**
-     * {@return the cursor as a text, for a file or a column}
-     */
+    /** {@return the cursor as a string that you can store in a file or a database} */
     public String encode() {
         StringWriter text = new StringWriter();
         try (JsonGenerator json = StrictJson.FACTORY.createGenerator(text)) {
@@ -84,11 +82,11 @@ public final class Cursor {
     }
 
     /**
-     * Reads a cursor of this client, or of that of another language.
+     * Parses a cursor that the Java, Python or C++ client has saved.
      *
-     * @param text what {@link #encode} gave
-     * @return that cursor
-     * @throws IllegalArgumentException it is no such text; start without a cursor
+     * @param text the result of {@link #encode}
+     * @return the cursor
+     * @throws IllegalArgumentException if the text is not a valid cursor; start without one then
      */
     public static Cursor decode(String text) {
         try {
@@ -115,7 +113,7 @@ public final class Cursor {
         Map<String, List<Life>> high = new LinkedHashMap<>();
         for (Map.Entry<String, Object> entry : StrictJson.asObject(map).entrySet()) {
             if (!(entry.getValue() instanceof List<?> items)) {
-                throw refusal.of("high has no list of lives");
+                throw refusal.of("high must map each host to a list");
             }
             List<Life> lives = new ArrayList<>();
             for (Object item : items) {
@@ -134,7 +132,7 @@ public final class Cursor {
                 && number >= 0) {
             return new Life(boot, number);
         }
-        throw refusal.of("a life is a boot and a number, not " + value);
+        throw refusal.of("expected [boot, number] in high, not " + value);
     }
 
     @Override

@@ -3,24 +3,25 @@ package org.supvisors.event;
 import java.util.regex.Pattern;
 
 /**
- * The keys of an encrypted connection, each 40 characters in Z85 as {@code supvisors keys} writes
- * them. The public key of the client has to lie among the clients of the agent.
+ * The keys for an encrypted connection. Each has 40 characters in Z85 encoding, as {@code supvisors
+ * keys} prints them. Add the client's public key on the agent's host with {@code supvisors keys
+ * client add}.
  *
- * @param serverKey public key of the agent
- * @param publicKey public key of this client
- * @param secretKey secret key of this client
+ * @param serverKey the public key of the agent
+ * @param publicKey the public key of this client
+ * @param secretKey the secret key of this client
  */
 public record CurveKeys(String serverKey, String publicKey, String secretKey) {
     private static final Pattern KEY =
             Pattern.compile("[0-9A-Za-z.:+=^!/*?&<>()\\[\\]{}@%$#-]{40}");
 
     /**
-     * Checks the form of the keys.
+     * Validates the format of the keys.
      *
-     * @param serverKey public key of the agent
-     * @param publicKey public key of this client
-     * @param secretKey secret key of this client
-     * @throws IllegalArgumentException a key is not 40 characters of Z85
+     * @param serverKey the public key of the agent
+     * @param publicKey the public key of this client
+     * @param secretKey the secret key of this client
+     * @throws IllegalArgumentException if a key is not 40 characters of Z85
      */
     public CurveKeys {
         check("serverKey", serverKey);
@@ -28,9 +29,7 @@ public record CurveKeys(String serverKey, String publicKey, String secretKey) {
         check("secretKey", secretKey);
     }
 
-    /**
-     * {@return the public keys; the secret one is not shown}
-     */
+    /** {@return a string with the public keys, but without the secret key} */
     @Override
     public String toString() {
         return "CurveKeys[serverKey=" + serverKey + ", publicKey=" + publicKey + "]";
@@ -40,7 +39,7 @@ public record CurveKeys(String serverKey, String publicKey, String secretKey) {
         if (!KEY.matcher(key).matches()) {
             // the key is not shown: it may be the secret one
             throw new IllegalArgumentException(
-                    name + " has " + key.length() + " characters; give the 40 of a key in Z85");
+                    name + " has " + key.length() + " characters; a Z85 key must have 40");
         }
     }
 }

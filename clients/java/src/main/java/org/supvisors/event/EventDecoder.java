@@ -8,9 +8,9 @@ import java.util.stream.Collectors;
 import java.util.stream.Stream;
 
 /**
- * Frames of dialect 1 of the event interface to values. Pure: no socket, no thread, no state.
+ * Decodes the frames of a dialect 1 message. This class has no state and uses no sockets.
  *
- * <p>Total: whatever bytes come, the answer is a message or a {@link WireException}.
+ * <p>Any input either yields a message or throws a {@link WireException}.
  */
 public final class EventDecoder {
     private static final Map<String, EventHeader> HEADERS =
@@ -24,9 +24,9 @@ public final class EventDecoder {
     /**
      * Decodes one message.
      *
-     * @param frames all frames of the message, as they arrived
-     * @return what the message says
-     * @throws WireException it is not exactly one message of dialect 1
+     * @param frames all frames of the message, in the order in which they were received
+     * @return the decoded message
+     * @throws WireException if the frames are not exactly one valid dialect 1 message
      */
     public static SupvisorsMessage decode(List<byte[]> frames) throws WireException {
         // bytes that are not UTF-8 become a replacement character, which no header has
@@ -39,12 +39,12 @@ public final class EventDecoder {
     }
 
     /**
-     * Decodes the text of one message, for example in a test of a listener.
+     * Decodes one message from strings, for example to test a listener.
      *
      * @param header the first frame
      * @param json the second frame
-     * @return what the message says
-     * @throws WireException it is not exactly one message of dialect 1
+     * @return the decoded message
+     * @throws WireException if the strings are not a valid dialect 1 message
      */
     public static SupvisorsMessage decode(String header, String json) throws WireException {
         return decodeBody(header, json.getBytes(StandardCharsets.UTF_8));

@@ -4,13 +4,13 @@ import java.util.Optional;
 import java.util.regex.Pattern;
 
 /**
- * Where events are published. Immutable.
+ * The host and port on which an agent publishes events. Instances are immutable.
  *
- * <p>Agents publish on 127.0.0.1 in the clear, and elsewhere, where they are told to, with CURVE
- * only.
+ * <p>An agent publishes unencrypted events only on 127.0.0.1. If it is configured to publish on
+ * another address, connections to that address require CURVE keys.
  */
 public final class EventEndpoint {
-    /** Where the local agent publishes. */
+    /** The address on which the local agent publishes. */
     public static final String LOCALHOST = "127.0.0.1";
 
     private static final int PORT_MAX = 65535;
@@ -27,54 +27,51 @@ public final class EventEndpoint {
     }
 
     /**
-     * The event port of the local agent.
+     * Returns the endpoint of the local agent.
      *
-     * @param port the option {@code event_port} of the agent
-     * @return that endpoint
-     * @throws IllegalArgumentException {@code port} is not in [1;65535]
+     * @param port the agent's {@code event_port} option
+     * @return the endpoint
+     * @throws IllegalArgumentException if {@code port} is not between 1 and 65535
      */
     public static EventEndpoint local(int port) {
         return of(LOCALHOST, port);
     }
 
     /**
-     * The event port of any agent.
+     * Returns the endpoint of an agent on any host.
      *
-     * @param host a name, an IPv4 or an IPv6 address
-     * @param port the option {@code event_port} of the agent
-     * @return that endpoint
-     * @throws IllegalArgumentException {@code host} is no host, or {@code port} not in [1;65535]
+     * @param host a host name, an IPv4 address or an IPv6 address
+     * @param port the agent's {@code event_port} option
+     * @return the endpoint
+     * @throws IllegalArgumentException if {@code host} is invalid, or {@code port} is not between 1
+     *     and 65535
      */
     public static EventEndpoint of(String host, int port) {
         if (!HOST.matcher(host).matches()) {
             throw new IllegalArgumentException("host must be a name or an address, not " + host);
         }
         if (port < 1 || port > PORT_MAX) {
-            throw new IllegalArgumentException("port must be in [1;" + PORT_MAX + "], not " + port);
+            throw new IllegalArgumentException("port must be 1 to " + PORT_MAX + ", not " + port);
         }
         return new EventEndpoint(host, port, null);
     }
 
     /**
-     * The same place, reached with CURVE. Needs JeroMQ 0.5 or newer.
+     * Returns a copy of this endpoint that uses CURVE encryption. Requires JeroMQ 0.5 or later.
      *
-     * @param curveKeys the keys of both sides
-     * @return that endpoint
+     * @param curveKeys the keys of the agent and the client
+     * @return the new endpoint
      */
     public EventEndpoint withCurve(CurveKeys curveKeys) {
         return new EventEndpoint(host, port, curveKeys);
     }
 
-    /**
-     * {@return the keys, when the connection is encrypted}
-     */
+    /** {@return the keys, or empty if the connection is not encrypted} */
     public Optional<CurveKeys> getKeys() {
         return Optional.ofNullable(keys);
     }
 
-    /**
-     * {@return the address as ZeroMQ writes it}
-     */
+    /** {@return the endpoint in ZeroMQ's notation} */
     @Override
     public String toString() {
         return "tcp://" + (isIpv6() ? "[" + host + "]" : host) + ":" + port;

@@ -7,13 +7,13 @@ import java.util.List;
 import java.util.Map;
 
 /**
- * What a message can be about: the table of the event interface. A new header is one row here and
- * one subclass of {@link SupvisorsMessage}.
+ * The message types of the event interface. Each corresponds to one subclass of {@link
+ * SupvisorsMessage}.
  */
 public enum EventHeader {
-    /** The state of the whole system: {@link SupvisorsStatus}. */
+    /** The state of the whole cluster: {@link SupvisorsStatus}. */
     SUPVISORS("supvisors", SupvisorsStatus::new, "statecode", "statename"),
-    /** The state of an address: {@link SupvisorsAddressInfo}. */
+    /** The state of a host: {@link SupvisorsAddressInfo}. */
     ADDRESS(
             "address",
             SupvisorsAddressInfo::new,
@@ -32,7 +32,7 @@ public enum EventHeader {
             "statename",
             "major_failure",
             "minor_failure"),
-    /** The state of a process over all addresses: {@link SupvisorsProcessInfo}. */
+    /** The state of a process across all hosts: {@link SupvisorsProcessInfo}. */
     PROCESS(
             "process",
             SupvisorsProcessInfo::new,
@@ -43,7 +43,7 @@ public enum EventHeader {
             "expected_exit",
             "last_event_time",
             "addresses"),
-    /** A process changed its state on one address: {@link SupvisorsProcessEvent}. */
+    /** A state change of a process on one host: {@link SupvisorsProcessEvent}. */
     EVENT(
             "event",
             SupvisorsProcessEvent::new,
@@ -71,16 +71,12 @@ public enum EventHeader {
         this.keys = List.of(keys);
     }
 
-    /**
-     * {@return the header as it is written on the wire}
-     */
+    /** {@return the header as it appears in the first frame of a message} */
     public String getText() {
         return text;
     }
 
-    /**
-     * {@return the keys of the body, in the order in which they are written; unmodifiable}
-     */
+    /** {@return an unmodifiable list of the body's keys, in the order of the protocol} */
     public List<String> getKeys() {
         return keys;
     }

@@ -1,10 +1,10 @@
 package org.supvisors.event;
 
 /**
- * Which process event it is, whoever tells it and how often.
+ * The unique ID of a process event. It is the same on every agent and in every replay.
  *
- * @param address name of the address where it happened
- * @param boot identity of the life of the supervisord there
- * @param number of the event in that life: 1, 2, 3 … without holes
+ * @param address the name of the host on which the event occurred
+ * @param boot the ID of that run of the host's supervisord
+ * @param number the number of the event within that run; events are numbered consecutively from 1
  */
 public record EventSource(String address, String boot, long number) {}

@@ -1,14 +1,14 @@
 package org.supvisors.event;
 
 /**
- * Messages that were published, did not come and cannot be had again. The mirror is repaired, or
- * about to be.
+ * A range of published messages that were lost and cannot be recovered. The subscriber still brings
+ * its copy of the cluster state up to date.
  *
- * <p>Numbers are those of the publisher's messages with that header; where its journal was asked in
- * vain for events, those of the journal.
+ * <p>The numbers are the agent's sequence numbers for this header. If the events are no longer in
+ * the agent's journal, they are journal record numbers.
  *
- * @param header one of the headers, or {@code removed}
- * @param first number of the first message that is missing
- * @param last number of the last one; 0 when it is not known how many
+ * @param header one of the five headers, or {@code removed}
+ * @param first the number of the first lost message
+ * @param last the number of the last lost message, or 0 if it is unknown
  */
 public record Gap(String header, long first, long last) implements SyncOutput {}

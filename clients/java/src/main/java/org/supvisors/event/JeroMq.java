@@ -71,7 +71,7 @@ final class JeroMq implements AutoCloseable {
     private void encrypt(CurveKeys keys) {
         if (!has("setCurveServerKey", byte[].class)) {
             throw new UnsupportedOperationException(
-                    "this JeroMQ has no CURVE; put 0.5 or newer on the class path");
+                    "this version of JeroMQ does not support CURVE; use 0.5 or newer");
         }
         call("setCurveServerKey", byte[].class, ascii(keys.serverKey()));
         call("setCurvePublicKey", byte[].class, ascii(keys.publicKey()));

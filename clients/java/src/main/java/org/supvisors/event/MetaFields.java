@@ -36,7 +36,7 @@ final class MetaFields {
 
     void checkVersion() throws WireException {
         if (number("v") != VERSION) {
-            throw refusal.of("v is " + values.get("v") + ", and known is " + VERSION);
+            throw refusal.of("unsupported version " + values.get("v") + ", expected " + VERSION);
         }
     }
 
@@ -64,7 +64,7 @@ final class MetaFields {
         if (value instanceof Long number && number >= 0 && number <= Fields.NUMBER_MAX) {
             return number;
         }
-        throw refusal.of(key + " is no number in [0;2^53-1]: " + value);
+        throw refusal.of(key + " is not an integer from 0 to 2^53-1: " + value);
     }
 
     private Integer codeOrNull(String key) throws WireException {
@@ -74,7 +74,7 @@ final class MetaFields {
         if (values.get(key) instanceof Long code && code.intValue() == code) {
             return code.intValue();
         }
-        throw refusal.of(key + " is no code: " + values.get(key));
+        throw refusal.of(key + " is not a valid code: " + values.get(key));
     }
 
     String text(String key) throws WireException {
@@ -87,7 +87,7 @@ final class MetaFields {
     String identity(String key) throws WireException {
         String text = text(key);
         if (!Topics.isIdentity(text)) {
-            throw refusal.of(key + " is no identity: " + text);
+            throw refusal.of(key + " is not a valid ID: " + text);
         }
         return text;
     }

@@ -1,13 +1,13 @@
 package org.supvisors.event;
 
 /**
- * Process events of one address that happened, and that nobody will tell any more. They are known by
- * their numbers at their source, whatever became of them on their way. A {@link Gap} of events speaks
- * of the agent's messages instead: who counts lost events counts these.
+ * A range of process events of one host that were lost and cannot be recovered. Events are numbered
+ * on the host where they occur, so a loss is detected wherever it happens. Use this type to count
+ * lost events, because a {@link Gap} counts only the messages of the connected agent.
  *
- * @param address name of the address where they happened
- * @param boot identity of the life of the supervisord there
- * @param first number of the first one in that life
- * @param last number of the last one
+ * @param address the name of the host on which the events occurred
+ * @param boot the ID of that run of the host's supervisord
+ * @param first the number of the first lost event within that run
+ * @param last the number of the last lost event
  */
 public record Missed(String address, String boot, long first, long last) implements SyncOutput {}

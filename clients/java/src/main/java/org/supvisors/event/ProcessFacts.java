@@ -1,14 +1,14 @@
 package org.supvisors.event;
 
 /**
- * What is known of a process beside its body.
+ * Details of a process that are not part of the message body.
  *
- * @param exitCode of its last run; null when a signal ended it, or when none ended yet
- * @param signal that ended its last run, null without one
- * @param runTimeMs length of its last run in ms, null when it is not known
- * @param spawnError why it could not be started, or empty
- * @param restarts how often it was started again by itself
- * @param reason why it was started or stopped last, in words, or empty
+ * @param exitCode the exit code of its last run; null if a signal ended it or it has not exited yet
+ * @param signal the signal that ended its last run, or null
+ * @param runTimeMs the duration of its last run in milliseconds, or null if it is unknown
+ * @param spawnError why it could not be started, or an empty string
+ * @param restarts the number of automatic restarts
+ * @param reason a description of why it was last started or stopped, or an empty string
  */
 public record ProcessFacts(
         Integer exitCode,

@@ -1,22 +1,22 @@
 package org.supvisors.event;
 
-/** States of a process, with the names and codes of Supervisor. */
+/** The states of a process, with the same names and codes as in Supervisor. */
 public enum ProcessState {
     /** Stopped by request, or never started. */
     STOPPED(0),
-    /** Started, and not up long enough to count as running. */
+    /** Started, but not yet for long enough to count as running. */
     STARTING(10),
     /** Running. */
     RUNNING(20),
-    /** Ended too soon after its start, and waiting for the next try. */
+    /** Exited too soon after its start, and waiting for the next attempt. */
     BACKOFF(30),
-    /** Asked to stop, and not gone yet. */
+    /** Asked to stop, but not exited yet. */
     STOPPING(40),
-    /** Ended by itself. */
+    /** Exited without a request to stop. */
     EXITED(100),
     /** Could not be started. */
     FATAL(200),
-    /** Not known, or the process does not exist any more. */
+    /** The state is unknown, or the process was removed. */
     UNKNOWN(1000);
 
     private final int code;
@@ -25,9 +25,7 @@ public enum ProcessState {
         this.code = code;
     }
 
-    /**
-     * {@return the number that stands for this state on the wire}
-     */
+    /** {@return the code of this state in the protocol} */
     public int getCode() {
         return code;
     }

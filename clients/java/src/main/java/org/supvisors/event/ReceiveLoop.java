@@ -35,7 +35,7 @@ final class ReceiveLoop {
 
     void setQueueLength(int messages) {
         if (messages < 1) {
-            throw new IllegalArgumentException("the queue needs room for a message");
+            throw new IllegalArgumentException("the queue length must be at least 1");
         }
         queueLength = messages;
     }
@@ -46,7 +46,7 @@ final class ReceiveLoop {
             if (isStopped) {
                 return;
             }
-            throw new IllegalStateException("a subscriber runs once; make another one");
+            throw new IllegalStateException("a subscriber can run only once; create a new one");
         }
         thread = Thread.currentThread();
         boolean wasInterrupted = false;

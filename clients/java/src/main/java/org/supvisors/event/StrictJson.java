@@ -86,7 +86,7 @@ final class StrictJson {
         if (value(header, bytes) instanceof Map<?, ?> found) {
             return asObject(found);
         }
-        throw new WireException(WireException.Reason.NOT_AN_OBJECT, header, "another JSON value");
+        throw new WireException(WireException.Reason.NOT_AN_OBJECT, header, "expected an object");
     }
 
     /**
@@ -198,7 +198,7 @@ final class StrictJson {
                             && i + 1 < text.length()
                             && Character.isLowSurrogate(text.charAt(i + 1));
             if (!isPair) {
-                throw refusal(WireException.Reason.BAD_JSON, "half of a surrogate pair");
+                throw refusal(WireException.Reason.BAD_JSON, "unpaired surrogate");
             }
             i++;
         }

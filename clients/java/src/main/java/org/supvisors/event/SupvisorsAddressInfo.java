@@ -2,7 +2,7 @@ package org.supvisors.event;
 
 import java.util.Map;
 
-/** The state of one address: of one supervisord with its agent. */
+/** The state of one host, which is a supervisord and its agent. */
 public final class SupvisorsAddressInfo extends SupvisorsMessage {
     private final String addressName;
     private final AddressState state;
@@ -19,23 +19,17 @@ public final class SupvisorsAddressInfo extends SupvisorsMessage {
         loading = (int) fields.integer("loading", 100);
     }
 
-    /**
-     * {@return the name of the address}
-     */
+    /** {@return the name of the host} */
     public String getAddressName() {
         return addressName;
     }
 
-    /**
-     * {@return the state of the address}
-     */
+    /** {@return the state of the host} */
     public AddressState getAddressState() {
         return state;
     }
 
-    /**
-     * {@return the code of the state, in [0;5]}
-     */
+    /** {@return the code of the state, from 0 to 5} */
     public int getStatecode() {
         return state.getCode();
     }
@@ -48,26 +42,25 @@ public final class SupvisorsAddressInfo extends SupvisorsMessage {
     }
 
     /**
-     * Returns when its last TICK was sent.
+     * Returns the time at which the host sent its last TICK (heartbeat).
      *
-     * @return POSIX milliseconds on the clock of the address; 0 when there was none
+     * @return Unix time in milliseconds on that host's clock, or 0 if it has sent none
      */
     public long getRemoteTime() {
         return remoteTime;
     }
 
     /**
-     * Returns when its last TICK arrived.
+     * Returns the time at which the publishing agent received the host's last TICK (heartbeat).
      *
-     * @return POSIX milliseconds on the clock of the publisher; 0 when there was none
+     * @return Unix time in milliseconds on the publishing agent's clock, or 0 if it has received
+     *     none
      */
     public long getLocalTime() {
         return localTime;
     }
 
-    /**
-     * {@return the sum of the expected loadings of what runs there, in percent, in [0;100]}
-     */
+    /** {@return the total expected load of the host's processes in percent, from 0 to 100} */
     public int getLoading() {
         return loading;
     }

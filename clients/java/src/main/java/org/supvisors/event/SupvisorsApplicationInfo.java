@@ -2,7 +2,7 @@ package org.supvisors.event;
 
 import java.util.Map;
 
-/** The state of one application: of a group of Supervisor over all addresses. */
+/** The state of one application, which is a Supervisor group, across all hosts. */
 public final class SupvisorsApplicationInfo extends SupvisorsMessage {
     private final String applicationName;
     private final ApplicationState state;
@@ -31,9 +31,7 @@ public final class SupvisorsApplicationInfo extends SupvisorsMessage {
         return state;
     }
 
-    /**
-     * {@return the code of the state, in [0;3]}
-     */
+    /** {@return the code of the state, from 0 to 3} */
     public int getStatecode() {
         return state.getCode();
     }

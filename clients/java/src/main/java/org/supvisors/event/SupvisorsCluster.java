@@ -10,8 +10,9 @@ import java.util.Optional;
 import java.util.Set;
 
 /**
- * A mirror of what the publisher knows: the last status of everything. It is written by the thread
- * of its subscriber and may be read by any other. What is not subscribed is not in it.
+ * The client's copy of the cluster state: the latest status of each host, application and process.
+ * The subscriber's thread updates it, and any thread can read it. It contains only the message
+ * types that the subscriber has selected.
  */
 public final class SupvisorsCluster {
     /** A process with what else is known of it; facts may be null. */
@@ -24,70 +25,62 @@ public final class SupvisorsCluster {
 
     SupvisorsCluster() {}
 
-    /**
-     * {@return the state of the whole system; empty before the first snapshot}
-     */
+    /** {@return the state of the whole cluster, or empty before the first snapshot} */
     public synchronized Optional<SupvisorsStatus> getSupvisors() {
         return Optional.ofNullable(supvisors);
     }
 
     /**
-     * The last status of an address.
+     * Returns the latest status of a host.
      *
-     * @param name of the address
-     * @return its status, if there is one
+     * @param name the name of the host
+     * @return the status, or empty if the host is unknown
      */
     public synchronized Optional<SupvisorsAddressInfo> getAddress(String name) {
         return Optional.ofNullable(addresses.get(name));
     }
 
     /**
-     * The last status of an application.
+     * Returns the latest status of an application.
      *
-     * @param name of the application
-     * @return its status, if it exists
+     * @param name the name of the application
+     * @return the status, or empty if the application does not exist
      */
     public synchronized Optional<SupvisorsApplicationInfo> getApplication(String name) {
         return Optional.ofNullable(applications.get(name));
     }
 
     /**
-     * The last status of a process.
+     * Returns the latest status of a process.
      *
      * @param namespec {@code application:process}
-     * @return its status, if it exists
+     * @return the status, or empty if the process does not exist
      */
     public synchronized Optional<SupvisorsProcessInfo> getProcess(String namespec) {
         return Optional.ofNullable(processes.get(namespec)).map(Process::info);
     }
 
     /**
-     * What else is known of a process.
+     * Returns details of the last run of a process, such as its exit code.
      *
      * @param namespec {@code application:process}
-     * @return the facts of its last run, if there are any
+     * @return the details, or empty if none are known
      */
     public synchronized Optional<ProcessFacts> getFacts(String namespec) {
         return Optional.ofNullable(processes.get(namespec)).map(Process::facts);
     }
 
-    /**
-     * {@return the statuses of all addresses, as they are now; a copy}
-     */
+    /** {@return a copy of the current statuses of all hosts} */
     public synchronized List<SupvisorsAddressInfo> getAddresses() {
         return List.copyOf(addresses.values());
     }
 
-    /**
-     * {@return the statuses of all applications, as they are now; a copy}
-     */
+    /** {@return a copy of the current statuses of all applications} */
     public synchronized List<SupvisorsApplicationInfo> getApplications() {
         return List.copyOf(applications.values());
     }
 
-    /**
-     * {@return the statuses of all processes, as they are now; a copy}
-     */
+    /** {@return a copy of the current statuses of all processes} */
     public synchronized List<SupvisorsProcessInfo> getProcesses() {
         return processes.values().stream().map(Process::info).toList();
     }

@@ -3,16 +3,16 @@ package org.supvisors.event;
 import java.lang.System.Logger.Level;
 
 /**
- * Hears of what went wrong with one message; the subscriber goes on with the next. By default a
- * warning is logged with the {@link System.Logger} {@code org.supvisors.event}.
+ * Handles an error with one message, after which the subscriber continues with the next message. By
+ * default, a warning is logged to the {@link System.Logger} {@code org.supvisors.event}.
  *
- * <p>Called by the thread that runs the subscriber.
+ * <p>The methods are called in the thread that runs the subscriber.
  */
 public interface SupvisorsErrorHandler {
     /**
-     * A message was dropped since it is none of the event interface.
+     * Called when a malformed message has been dropped.
      *
-     * @param error what is wrong with it
+     * @param error describes how the message violates the protocol
      */
     default void onRefused(WireException error) {
         System.getLogger("org.supvisors.event")
@@ -20,9 +20,9 @@ public interface SupvisorsErrorHandler {
     }
 
     /**
-     * A method of the listener ended with an exception.
+     * Called when a method of the listener has thrown an exception.
      *
-     * @param error what it threw
+     * @param error the exception
      */
     default void onListenerError(RuntimeException error) {
         System.getLogger("org.supvisors.event").log(Level.WARNING, "the listener failed", error);

@@ -1,45 +1,45 @@
 package org.supvisors.event;
 
 /**
- * What a program does with the events. Override what you want to hear; the others do nothing.
+ * Receives the messages of a subscriber. Override the methods that you need; the others do nothing.
  *
- * <p>All methods are called by the thread that runs the subscriber, one after the other, in the
- * order in which the messages were published. A slow method delays the next message. A {@link
- * RuntimeException} goes to the {@link SupvisorsErrorHandler}, and the subscriber goes on.
+ * <p>The thread that runs the subscriber calls the methods one at a time, in the order in which the
+ * messages were published. A slow method delays the next message. A {@link RuntimeException} is
+ * passed to the {@link SupvisorsErrorHandler}, and the subscriber continues.
  */
 public interface SupvisorsEventListener {
     /**
-     * The state of the whole system changed.
+     * Called when the state of the whole cluster has changed.
      *
      * @param status the new state
      */
     default void onSupvisorsStatus(SupvisorsStatus status) {}
 
     /**
-     * The state of an address changed, or its times were refreshed.
+     * Called when the state of a host has changed, or its heartbeat times have been updated.
      *
      * @param status the new state
      */
     default void onAddressStatus(SupvisorsAddressInfo status) {}
 
     /**
-     * The state of an application changed.
+     * Called when the state of an application has changed.
      *
      * @param status the new state
      */
     default void onApplicationStatus(SupvisorsApplicationInfo status) {}
 
     /**
-     * The state of a process over all addresses changed.
+     * Called when the state of a process across all hosts has changed.
      *
      * @param status the new state
      */
     default void onProcessStatus(SupvisorsProcessInfo status) {}
 
     /**
-     * A process changed its state on one address.
+     * Called when a process has changed state on one host.
      *
-     * @param event what happened
+     * @param event the state change
      */
     default void onProcessEvent(SupvisorsProcessEvent event) {}
 }

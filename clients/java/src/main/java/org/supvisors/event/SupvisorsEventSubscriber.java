@@ -8,20 +8,20 @@ import java.util.function.Consumer;
 import org.zeromq.ZMQ;
 
 /**
- * Receives the events that a Supvisors agent publishes, and calls a listener for each.
+ * Receives the events that a Supvisors agent publishes, and passes each to a listener.
  *
- * <p>Say what you want to hear with the {@code subscribeTo…} methods, attach a listener, and give
- * the subscriber to a thread. That thread connects, calls the listener, and connects again by
- * itself when the agent restarts. It ends after {@link #stop} or {@link #close}, when it is
- * interrupted, or when the ZeroMQ context is terminated. The context stays the caller's.
+ * <p>Select messages with the {@code subscribeTo…} methods, set a listener, and run the subscriber
+ * in a thread. That thread connects, calls the listener, and reconnects automatically when the
+ * agent restarts. It ends after {@link #stop} or {@link #close}, when it is interrupted, or when
+ * the ZeroMQ context is terminated. The subscriber never terminates the context.
  *
- * <p>All methods may be called from any thread, before the start and after; what they change
- * counts within 0.1 s. Subscriptions are counted, as ZeroMQ does: what was subscribed twice is heard
- * until it is unsubscribed twice, and {@link #unsubscribeFromAll} takes back one {@link
- * #subscribeToAll} and nothing else.
+ * <p>Any thread can call the methods, before or after the start. Changes take effect within 0.1 s.
+ * Subscriptions are counted as in ZeroMQ: if you subscribe twice, you must unsubscribe twice.
+ * {@link #unsubscribeFromAll} only cancels one call of {@link #subscribeToAll}.
  *
- * <p>This is plain publish and subscribe: who comes late learns the state of an object when it
- * changes next, and what a slow listener misses is lost without a word.
+ * <p>This subscriber receives the state of an object only when that state changes. If the listener
+ * is too slow, messages are lost without notice. {@link SupvisorsSyncSubscriber} has neither
+ * limitation.
  */
 public final class SupvisorsEventSubscriber implements Runnable, AutoCloseable {
     private static final byte[] ALL = {};
@@ -32,20 +32,20 @@ public final class SupvisorsEventSubscriber implements Runnable, AutoCloseable {
     private volatile SupvisorsErrorHandler errorHandler = new SupvisorsErrorHandler() {};
 
     /**
-     * A subscriber to the local agent.
+     * Creates a subscriber for the local agent.
      *
-     * @param port the option {@code event_port} of the agent
-     * @param context the ZeroMQ context; of a ZContext, what getContext gives
-     * @throws IllegalArgumentException {@code port} is not in [1;65535]
+     * @param port the agent's {@code event_port} option
+     * @param context the ZeroMQ context; if you have a ZContext, pass its {@code getContext()}
+     * @throws IllegalArgumentException if {@code port} is not between 1 and 65535
      */
     public SupvisorsEventSubscriber(int port, ZMQ.Context context) {
         this(EventEndpoint.local(port), context);
     }
 
     /**
-     * A subscriber to any agent.
+     * Creates a subscriber for an agent on any host.
      *
-     * @param endpoint where the agent publishes
+     * @param endpoint the agent's host and port
      * @param context the ZeroMQ context
      */
     public SupvisorsEventSubscriber(EventEndpoint endpoint, ZMQ.Context context) {
@@ -54,7 +54,7 @@ public final class SupvisorsEventSubscriber implements Runnable, AutoCloseable {
     }
 
     /**
-     * Sets who is called. Another listener takes the place of the one before.
+     * Sets the listener, replacing any previous one.
      *
      * @param listener called in the thread of this subscriber
      */
@@ -63,7 +63,7 @@ public final class SupvisorsEventSubscriber implements Runnable, AutoCloseable {
     }
 
     /**
-     * Sets who hears of malformed messages and of exceptions of the listener.
+     * Sets the handler for malformed messages and for exceptions from the listener.
      *
      * @param handler called in the thread of this subscriber
      */
@@ -72,10 +72,11 @@ public final class SupvisorsEventSubscriber implements Runnable, AutoCloseable {
     }
 
     /**
-     * Sets how many messages may wait while the listener is slow; what comes after is lost.
+     * Sets the maximum number of queued messages. Further messages are lost while the queue is
+     * full. Call this before the subscriber starts.
      *
-     * @param messages 100,000 unless set; counts when set before the start
-     * @throws IllegalArgumentException {@code messages} is below 1
+     * @param messages the limit; the default is 100,000
+     * @throws IllegalArgumentException if {@code messages} is less than 1
      */
     public void setQueueLength(int messages) {
         loop.setQueueLength(messages);
@@ -86,12 +87,12 @@ public final class SupvisorsEventSubscriber implements Runnable, AutoCloseable {
         requests.add(socket -> socket.subscribe(ALL));
     }
 
-    /** Subscribes to the state of Supvisors. */
+    /** Subscribes to the state of the whole cluster. */
     public void subscribeToSupvisorsStatus() {
         subscribeTo(EventHeader.SUPVISORS);
     }
 
-    /** Subscribes to the states of addresses. */
+    /** Subscribes to the states of hosts. */
     public void subscribeToAddressStatus() {
         subscribeTo(EventHeader.ADDRESS);
     }
@@ -111,58 +112,58 @@ public final class SupvisorsEventSubscriber implements Runnable, AutoCloseable {
         subscribeTo(EventHeader.EVENT);
     }
 
-    /** Takes back one {@link #subscribeToAll}. */
+    /** Cancels one call of {@link #subscribeToAll}. */
     public void unsubscribeFromAll() {
         requests.add(socket -> socket.unsubscribe(ALL));
     }
 
-    /** Takes back one {@link #subscribeToSupvisorsStatus}. */
+    /** Cancels one call of {@link #subscribeToSupvisorsStatus}. */
     public void unsubscribeFromSupvisorsStatus() {
         unsubscribeFrom(EventHeader.SUPVISORS);
     }
 
-    /** Takes back one {@link #subscribeToAddressStatus}. */
+    /** Cancels one call of {@link #subscribeToAddressStatus}. */
     public void unsubscribeFromAddressStatus() {
         unsubscribeFrom(EventHeader.ADDRESS);
     }
 
-    /** Takes back one {@link #subscribeToApplicationStatus}. */
+    /** Cancels one call of {@link #subscribeToApplicationStatus}. */
     public void unsubscribeFromApplicationStatus() {
         unsubscribeFrom(EventHeader.APPLICATION);
     }
 
-    /** Takes back one {@link #subscribeToProcessStatus}. */
+    /** Cancels one call of {@link #subscribeToProcessStatus}. */
     public void unsubscribeFromProcessStatus() {
         unsubscribeFrom(EventHeader.PROCESS);
     }
 
-    /** Takes back one {@link #subscribeToProcessEvent}. */
+    /** Cancels one call of {@link #subscribeToProcessEvent}. */
     public void unsubscribeFromProcessEvent() {
         unsubscribeFrom(EventHeader.EVENT);
     }
 
     /**
-     * Subscribes to the messages with a header.
+     * Subscribes to one message type.
      *
-     * @param header what to hear
+     * @param header the message type
      */
     public void subscribeTo(EventHeader header) {
         requests.add(socket -> socket.subscribe(header.topic()));
     }
 
     /**
-     * Takes back one subscription to a header.
+     * Cancels one subscription to a message type.
      *
-     * @param header what not to hear any more
+     * @param header the message type
      */
     public void unsubscribeFrom(EventHeader header) {
         requests.add(socket -> socket.unsubscribe(header.topic()));
     }
 
     /**
-     * Connects and receives, until the end. For one thread, once.
+     * Connects and receives messages until the subscriber is stopped. Call this only once.
      *
-     * @throws IllegalStateException it runs already, or has run
+     * @throws IllegalStateException if the subscriber is running or has already run
      */
     @Override
     public void run() {
@@ -196,16 +197,16 @@ public final class SupvisorsEventSubscriber implements Runnable, AutoCloseable {
     }
 
     /**
-     * Ends {@link #run} after the message at hand. Does not wait for it; may be called by the
-     * listener too.
+     * Makes {@link #run} return after the current message, and does not wait for that. The listener
+     * may call this method too.
      */
     public void stop() {
         loop.stop();
     }
 
     /**
-     * Ends {@link #run}, and returns when it has closed its socket: then the context can be
-     * terminated. In the listener it is the same as {@link #stop}.
+     * Stops the subscriber and waits until its socket is closed, so that you can terminate the
+     * context. Inside the listener, this is the same as {@link #stop}.
      */
     @Override
     public void close() {

@@ -17,13 +17,11 @@ public abstract sealed class SupvisorsMessage
 
     SupvisorsMessage() {}
 
-    /**
-     * {@return the header under which this is published}
-     */
+    /** {@return the header with which this message is published} */
     public abstract EventHeader getHeader();
 
     /**
-     * Returns the body as it is written on the wire: the keys, in their order, with plain values.
+     * Returns the body as a map, with the keys in the order of the protocol.
      *
      * @return an unmodifiable map; its values are {@link String}, {@link Integer}, {@link Long},
      *     {@link Boolean}, or a list of strings
@@ -45,9 +43,7 @@ public abstract sealed class SupvisorsMessage
         return asMap().hashCode();
     }
 
-    /**
-     * {@return the name of the class, and keys with their values}
-     */
+    /** {@return the class name, followed by the keys and their values} */
     @Override
     public final String toString() {
         return getClass().getSimpleName() + asMap();

@@ -2,7 +2,7 @@ package org.supvisors.event;
 
 import java.util.Map;
 
-/** One process changed its state on one address. */
+/** A state change of one process on one host. */
 public final class SupvisorsProcessEvent extends SupvisorsMessage {
     private final String group;
     private final String name;
@@ -38,9 +38,7 @@ public final class SupvisorsProcessEvent extends SupvisorsMessage {
         return name;
     }
 
-    /**
-     * {@return the state of the process on that address}
-     */
+    /** {@return the new state of the process on that host} */
     public ProcessState getProcessState() {
         return state;
     }
@@ -59,9 +57,7 @@ public final class SupvisorsProcessEvent extends SupvisorsMessage {
         return expected;
     }
 
-    /**
-     * {@return the date of the event on the clock of the address, in POSIX seconds}
-     */
+    /** {@return the Unix time of the event in seconds, on the clock of that host} */
     public long getNow() {
         return now;
     }
@@ -73,9 +69,7 @@ public final class SupvisorsProcessEvent extends SupvisorsMessage {
         return pid;
     }
 
-    /**
-     * {@return the name of the address where the event comes from}
-     */
+    /** {@return the name of the host on which the event occurred} */
     public String getAddress() {
         return address;
     }

@@ -3,7 +3,7 @@ package org.supvisors.event;
 import java.util.List;
 import java.util.Map;
 
-/** The state of one process over all addresses. */
+/** The state of one process across all hosts. */
 public final class SupvisorsProcessInfo extends SupvisorsMessage {
     private final String applicationName;
     private final String processName;
@@ -65,15 +65,14 @@ public final class SupvisorsProcessInfo extends SupvisorsMessage {
         return expectedExit;
     }
 
-    /**
-     * {@return the date of its last event on any address, in POSIX seconds; 0 when there was none}
-     */
+    /** {@return the Unix time in seconds of its last event on any host, or 0 if there was none} */
     public long getLastEventTime() {
         return lastEventTime;
     }
 
     /**
-     * {@return the addresses where it is STARTING, RUNNING, BACKOFF or STOPPING; unmodifiable}
+     * {@return an unmodifiable list of the hosts on which it is STARTING, RUNNING, BACKOFF or
+     * STOPPING}
      */
     public List<String> getAddresses() {
         return addresses;

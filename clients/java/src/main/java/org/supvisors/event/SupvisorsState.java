@@ -1,20 +1,20 @@
 package org.supvisors.event;
 
-/** States of Supvisors. Their codes are frozen; new ones may come with a release. */
+/** The states of the cluster. Existing codes never change, but a later release may add states. */
 public enum SupvisorsState {
-    /** The agents look for each other. */
+    /** The agents are connecting to each other. */
     INITIALIZATION(0),
     /** Applications are being started. */
     DEPLOYMENT(1),
-    /** All is done, failures are handled. */
+    /** Normal operation: the deployment has finished, and failures are handled as they occur. */
     OPERATION(2),
-    /** A process runs on more addresses than it should. */
+    /** A process runs on more hosts than its rule allows. */
     CONCILIATION(3),
-    /** The whole system restarts. */
+    /** The whole cluster is restarting. */
     RESTARTING(4),
-    /** The whole system stops. */
+    /** The whole cluster is shutting down. */
     SHUTTING_DOWN(5),
-    /** The whole system has stopped. */
+    /** The whole cluster has shut down. */
     SHUTDOWN(6);
 
     private final int code;
@@ -23,9 +23,7 @@ public enum SupvisorsState {
         this.code = code;
     }
 
-    /**
-     * {@return the number that stands for this state on the wire}
-     */
+    /** {@return the code of this state in the protocol} */
     public int getCode() {
         return code;
     }

@@ -2,7 +2,7 @@ package org.supvisors.event;
 
 import java.util.Map;
 
-/** The state of the whole system. */
+/** The state of the whole cluster. */
 public final class SupvisorsStatus extends SupvisorsMessage {
     private final SupvisorsState state;
 
@@ -11,16 +11,12 @@ public final class SupvisorsStatus extends SupvisorsMessage {
         fields.checkName("statename", state);
     }
 
-    /**
-     * {@return the state of Supvisors}
-     */
+    /** {@return the state of the cluster} */
     public SupvisorsState getSupvisorsState() {
         return state;
     }
 
-    /**
-     * {@return the code of the state, in [0;6]}
-     */
+    /** {@return the code of the state, from 0 to 6} */
     public int getStatecode() {
         return state.getCode();
     }

@@ -3,47 +3,49 @@ package org.supvisors.event;
 import java.util.Optional;
 
 /**
- * What a program does with synchronised events. All methods are called by the thread that runs the
- * subscriber, one after the other; the mirror has what they tell.
+ * Receives the notifications of a {@link SupvisorsSyncSubscriber}. The thread that runs the
+ * subscriber calls the methods one at a time. When a method is called, the {@link SupvisorsCluster}
+ * already contains the change.
  */
 public interface SupvisorsSyncListener extends SupvisorsEventListener {
     /**
-     * The mirror is complete for the first time. Every later change is told.
+     * Called once, when the complete cluster state has been received. Every later change is
+     * reported through the other methods.
      *
-     * @param cluster the mirror
+     * @param cluster the client's copy of the cluster state
      */
     default void onJoined(SupvisorsCluster cluster) {}
 
     /**
-     * An application or a process exists no longer.
+     * Called when an application or a process has been removed.
      *
-     * @param application name of the application
-     * @param process name of the process; empty when it is the whole application
+     * @param application the name of the application
+     * @param process the name of the process, or an empty string for the whole application
      */
     default void onRemoved(String application, String process) {}
 
     /**
-     * Messages were published, did not come, and cannot be had again.
+     * Called when published messages were lost and cannot be recovered.
      *
-     * @param gap which ones
+     * @param gap the range of lost messages
      */
     default void onGap(Gap gap) {}
 
     /**
-     * Process events happened, and nobody will tell them any more. Told before the event that shows
-     * it.
+     * Called when process events were lost and cannot be recovered. The call comes before the event
+     * that revealed the loss.
      *
-     * @param missed which ones
+     * @param missed the range of lost events
      */
     default void onMissed(Missed missed) {}
 
     /**
-     * A process changed its state on one address. Calls {@link #onProcessEvent} unless it is
-     * overridden.
+     * Called when a process has changed state on one host. The default implementation calls {@link
+     * #onProcessEvent(SupvisorsProcessEvent)}.
      *
-     * @param event what happened
-     * @param source which event it is, whoever tells it
-     * @param facts what else is known
+     * @param event the state change
+     * @param source the unique ID of the event
+     * @param facts details such as the exit code, if they are known
      */
     default void onProcessEvent(
             SupvisorsProcessEvent event, EventSource source, Optional<ProcessFacts> facts) {
@@ -51,11 +53,11 @@ public interface SupvisorsSyncListener extends SupvisorsEventListener {
     }
 
     /**
-     * The state of a process over all addresses changed. Calls {@link #onProcessStatus} unless it
-     * is overridden.
+     * Called when the state of a process across all hosts has changed. The default implementation
+     * calls {@link #onProcessStatus(SupvisorsProcessInfo)}.
      *
      * @param status the new state
-     * @param facts what else is known
+     * @param facts details such as the exit code, if they are known
      */
     default void onProcessStatus(SupvisorsProcessInfo status, Optional<ProcessFacts> facts) {
         onProcessStatus(status);

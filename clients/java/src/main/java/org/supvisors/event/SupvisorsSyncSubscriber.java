@@ -13,14 +13,15 @@ import java.util.Optional;
 import org.zeromq.ZMQ;
 
 /**
- * Keeps a mirror of the cluster that is always right, and tells every change in order, each once.
+ * Keeps a copy of the cluster state, and reports each change once and in order.
  *
- * <p>The listener first hears {@link SupvisorsSyncListener#onJoined}, then changes. When messages
- * were lost or the agent was restarted, the state is repaired without a word, and what cannot be had
- * again is told as a {@link Gap}, lost process events as {@link Missed}. With {@link #setCursor} process events go on where an earlier run
- * stopped, as far as the journal of the agent holds them.
+ * <p>The subscriber first calls {@link SupvisorsSyncListener#onJoined}, and then reports changes.
+ * After lost messages or an agent restart, it fetches the state again. It reports messages that it
+ * cannot recover as a {@link Gap}, and lost process events as {@link Missed}. With {@link
+ * #setCursor}, it replays the process events since an earlier run, if they are still in the agent's
+ * journal.
  *
- * <p>Threads, stop, close and errors are those of {@link SupvisorsEventSubscriber}.
+ * <p>Threading, stopping and error handling are the same as for {@link SupvisorsEventSubscriber}.
  */
 public final class SupvisorsSyncSubscriber implements Runnable, AutoCloseable {
     private static final double S_PER_NS = 1e-9;
@@ -39,20 +40,20 @@ public final class SupvisorsSyncSubscriber implements Runnable, AutoCloseable {
     private volatile SupvisorsErrorHandler errorHandler = new SupvisorsErrorHandler() {};
 
     /**
-     * A subscriber to the local agent.
+     * Creates a subscriber for the local agent.
      *
-     * @param port the option {@code event_port} of the agent
-     * @param context the ZeroMQ context; of a ZContext, what getContext gives
-     * @throws IllegalArgumentException {@code port} is not in [1;65535]
+     * @param port the agent's {@code event_port} option
+     * @param context the ZeroMQ context; if you have a ZContext, pass its {@code getContext()}
+     * @throws IllegalArgumentException if {@code port} is not between 1 and 65535
      */
     public SupvisorsSyncSubscriber(int port, ZMQ.Context context) {
         this(EventEndpoint.local(port), context);
     }
 
     /**
-     * A subscriber to any agent.
+     * Creates a subscriber for an agent on any host.
      *
-     * @param endpoint where the agent publishes
+     * @param endpoint the agent's host and port
      * @param context the ZeroMQ context
      */
     public SupvisorsSyncSubscriber(EventEndpoint endpoint, ZMQ.Context context) {
@@ -61,7 +62,7 @@ public final class SupvisorsSyncSubscriber implements Runnable, AutoCloseable {
     }
 
     /**
-     * Sets who is called.
+     * Sets the listener.
      *
      * @param listener called in the thread of this subscriber
      */
@@ -70,7 +71,7 @@ public final class SupvisorsSyncSubscriber implements Runnable, AutoCloseable {
     }
 
     /**
-     * Sets who hears of malformed messages and of exceptions of the listener.
+     * Sets the handler for malformed messages and for exceptions from the listener.
      *
      * @param handler called in the thread of this subscriber
      */
@@ -79,22 +80,24 @@ public final class SupvisorsSyncSubscriber implements Runnable, AutoCloseable {
     }
 
     /**
-     * Sets what is wanted; all of it unless set. Before the start.
+     * Selects the message types to receive. The default is all of them. Call this before the
+     * subscriber starts.
      *
-     * @param wanted one header at least
-     * @throws IllegalArgumentException there is none
+     * @param wanted at least one header
+     * @throws IllegalArgumentException if {@code wanted} is empty
      */
     public void setHeaders(Collection<EventHeader> wanted) {
         if (wanted.isEmpty()) {
-            throw new IllegalArgumentException("name one header at least");
+            throw new IllegalArgumentException("at least one header is required");
         }
         headers = EnumSet.copyOf(wanted);
     }
 
     /**
-     * Has the process events told that came after an earlier run. Before the start.
+     * Requests a replay of the process events since an earlier run. Call this before the subscriber
+     * starts.
      *
-     * @param cursor what {@link #getCursor} gave
+     * @param cursor a result of {@link #getCursor}
      */
     public void setCursor(Cursor cursor) {
         start = Objects.requireNonNull(cursor);
@@ -106,14 +109,14 @@ public final class SupvisorsSyncSubscriber implements Runnable, AutoCloseable {
     }
 
     /**
-     * Has the process events told that were published from a time on. Before the start.
+     * Requests a replay of the process events since a time. Call this before the subscriber starts.
      *
-     * @param time not before 1970
-     * @throws IllegalArgumentException {@code time} is before 1970
+     * @param time the time from which to replay
+     * @throws IllegalArgumentException if {@code time} is before 1970
      */
     public void setSince(Instant time) {
         if (time.isBefore(Instant.EPOCH)) {
-            throw new IllegalArgumentException("nothing was published before 1970: " + time);
+            throw new IllegalArgumentException("time must not be before 1970: " + time);
         }
         since = time;
         start = null;
@@ -124,28 +127,26 @@ public final class SupvisorsSyncSubscriber implements Runnable, AutoCloseable {
     }
 
     /**
-     * Sets how many messages may wait while the listener is slow; what comes after is repaired or
-     * told as a gap.
+     * Sets the maximum number of queued messages. Messages that do not fit are recovered later or
+     * reported as a gap. Call this before the subscriber starts.
      *
-     * @param messages 100,000 unless set; counts when set before the start
-     * @throws IllegalArgumentException {@code messages} is below 1
+     * @param messages the limit; the default is 100,000
+     * @throws IllegalArgumentException if {@code messages} is less than 1
      */
     public void setQueueLength(int messages) {
         loop.setQueueLength(messages);
     }
 
-    /**
-     * {@return the mirror; empty until the listener was told that it has joined}
-     */
+    /** {@return the copy of the cluster state, which is empty until the first snapshot arrives} */
     public SupvisorsCluster getCluster() {
         return cluster;
     }
 
     /**
-     * Returns where to go on in a later run. In a method of the listener, and after it, that event is
-     * in it.
+     * Returns the position from which a later run can resume. During a call of the listener, this
+     * is already the position after the current event.
      *
-     * @return the cursor; empty before the first snapshot, or where the agent keeps no journal
+     * @return the cursor, or empty before the first snapshot or if the agent has no journal
      */
     public Optional<Cursor> getCursor() {
         synchronized (cursorLock) {
@@ -154,16 +155,16 @@ public final class SupvisorsSyncSubscriber implements Runnable, AutoCloseable {
     }
 
     /**
-     * Connects and receives, until the end. For one thread, once.
+     * Connects and receives messages until the subscriber is stopped. Call this only once.
      *
-     * @throws IllegalStateException it runs already, or has run; or events before the start are
-     *     wanted without {@link EventHeader#EVENT}
+     * @throws IllegalStateException if the subscriber is running or has already run, or if a replay
+     *     was requested without the header {@link EventHeader#EVENT}
      */
     @Override
     public void run() {
         if ((start != null || since != null) && !headers.contains(EventHeader.EVENT)) {
             throw new IllegalStateException(
-                    "what happened before is told as events: add EventHeader.EVENT");
+                    "setCursor and setSince require EventHeader.EVENT in setHeaders");
         }
         Long sinceMs = since == null ? null : (Long) since.toEpochMilli();
         String client = new BigInteger(NAME_BITS, new SecureRandom()).toString(NAME_RADIX);
@@ -174,16 +175,16 @@ public final class SupvisorsSyncSubscriber implements Runnable, AutoCloseable {
     }
 
     /**
-     * Ends {@link #run} after the message at hand. Does not wait for it; may be called by the
-     * listener too.
+     * Makes {@link #run} return after the current message, and does not wait for that. The listener
+     * may call this method too.
      */
     public void stop() {
         loop.stop();
     }
 
     /**
-     * Ends {@link #run}, and returns when it has closed its socket: then the context can be
-     * terminated. In the listener it is the same as {@link #stop}.
+     * Stops the subscriber and waits until its socket is closed, so that you can terminate the
+     * context. Inside the listener, this is the same as {@link #stop}.
      */
     @Override
     public void close() {

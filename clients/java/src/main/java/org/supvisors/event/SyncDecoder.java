@@ -44,7 +44,7 @@ final class SyncDecoder {
             return new SyncMessage.Page(topic, pageMeta(), entries());
         }
         throw new WireException(
-                WireException.Reason.UNKNOWN_HEADER, name, "no topic of dialect 2");
+                WireException.Reason.UNKNOWN_HEADER, name, "not a dialect 2 topic");
     }
 
     private void checkCount(int count) throws WireException {
@@ -83,7 +83,7 @@ final class SyncDecoder {
         checkCount(3);
         SyncMessage.Meta meta = meta();
         if ((header == EventHeader.EVENT) != (meta.source() != null)) {
-            throw badMeta("an id belongs to event, and to it alone");
+            throw badMeta("id is required for an event, and invalid otherwise");
         }
         return new SyncMessage.Live(
                 meta, EventDecoder.decodeBody(header.getText(), frames.get(2)));
@@ -93,7 +93,7 @@ final class SyncDecoder {
         MetaFields fields = second();
         long seq = fields.number("seq");
         if (seq == 0) {
-            throw badMeta("seq is 0: numbers begin with 1");
+            throw badMeta("seq must be at least 1");
         }
         return new SyncMessage.Meta(
                 fields.identity("stream"),
@@ -130,10 +130,10 @@ final class SyncDecoder {
             ends += fields.has(end) ? 1 : 0;
         }
         if (ends != 1) {
-            throw badMeta("a page has one of next, live_from and gone");
+            throw badMeta("a page must have exactly one of next, live_from and gone");
         }
         if (meta.journal() == null && meta.gone() == null) {
-            throw badMeta("records without a journal");
+            throw badMeta("a page has records but no journal ID");
         }
         return meta;
     }
@@ -199,7 +199,7 @@ final class SyncDecoder {
 
     private SupvisorsMessage body(EventHeader header, Object value) throws WireException {
         if (!(value instanceof Map<?, ?> map)) {
-            throw badContent("no body of " + header.getText() + ": " + value);
+            throw badContent("invalid " + header.getText() + " body: " + value);
         }
         try {
             return header.message(StrictJson.asObject(map));

@@ -2,52 +2,50 @@ package org.supvisors.event;
 
 import java.util.Locale;
 
-/** A message that arrived is none of the event interface. It is the sender's fault. */
+/** A received message violates the protocol. The cause is in the sender, not in your program. */
 public final class WireException extends Exception {
     private static final long serialVersionUID = 1L;
 
     private static final int DETAIL_MAX = 200;
 
-    /** Why a message is refused: the table "Reasons" of wire/README.md. */
+    /** The kinds of protocol violation. wire/README.md explains each of them. */
     public enum Reason {
-        /** There are not two frames. */
+        /** The message has the wrong number of frames. */
         FRAME_COUNT,
-        /** The first frame is no known header. */
+        /** The first frame is not a known header. */
         UNKNOWN_HEADER,
         /** The second frame is not UTF-8. */
         NOT_UTF8,
-        /** It is not one JSON value. */
+        /** The body is not exactly one valid JSON value. */
         BAD_JSON,
-        /** It is another JSON value than an object. */
+        /** The body is valid JSON, but not an object. */
         NOT_AN_OBJECT,
-        /** A key stands twice. */
+        /** A key occurs twice. */
         DUPLICATE_KEY,
         /** A key is missing. */
         MISSING_KEY,
-        /** There is a key that does not belong there. */
+        /** The body has an unexpected key. */
         EXTRA_KEY,
-        /** A value has another type. */
+        /** A value has the wrong type. */
         WRONG_TYPE,
         /** An integer is outside its range. */
         OUT_OF_RANGE,
-        /** No state has this code. */
+        /** A state code is unknown. */
         UNKNOWN_CODE,
-        /** Two keys cannot both be right. */
+        /** The values of two keys contradict each other. */
         CONTRADICTION,
-        /** The second frame of dialect 2 is not what its topic has there. */
+        /** The second frame of a dialect 2 message is invalid for its topic. */
         BAD_META,
-        /** The third frame of dialect 2 is not what its topic has there. */
+        /** The third frame of a dialect 2 message is invalid for its topic. */
         BAD_CONTENT;
 
-        /**
-         * {@return the reason as the vectors spell it}
-         */
+        /** {@return the name of the reason as it appears in the test vectors} */
         public String getText() {
             return name().toLowerCase(Locale.ROOT);
         }
     }
 
-    /** Why. */
+    /** The kind of violation. */
     private final Reason reason;
 
     /** The first frame. */
@@ -64,16 +62,12 @@ public final class WireException extends Exception {
         return text.length() <= DETAIL_MAX ? text : text.substring(0, DETAIL_MAX) + "...";
     }
 
-    /**
-     * {@return why the message was refused}
-     */
+    /** {@return the reason why the message was rejected} */
     public Reason getReason() {
         return reason;
     }
 
-    /**
-     * {@return the first frame as text, whatever it holds; empty when there was none}
-     */
+    /** {@return the first frame as unescaped text, or an empty string if there was none} */
     public String getHeader() {
         return header;
     }

@@ -28,9 +28,9 @@ import org.supvisors.event.SupvisorsSyncSubscriber;
 import org.zeromq.ZMQ;
 
 /**
- * Prints the state of the whole cluster, then every change of it, as one JSON object a line, until
- * Ctrl-C. With a file for its cursor it begins with the events since it last ended, however it did:
- * an event is printed before it is saved, so the last one may be printed twice.
+ * Prints the state of the cluster and then every change as lines of JSON, until you press Ctrl-C.
+ * With a cursor file, the program first replays the events since its last run, even if that run was
+ * killed. The cursor is saved after an event is printed, so the last event may be printed twice.
  */
 public final class FollowCluster implements SupvisorsSyncListener {
     private final PrintStream out = new PrintStream(System.out, true, StandardCharsets.UTF_8);
@@ -43,10 +43,10 @@ public final class FollowCluster implements SupvisorsSyncListener {
     }
 
     /**
-     * Follows until the process is ended.
+     * Runs until the process is terminated.
      *
-     * @param arguments the event port; then, if wanted, the file of the cursor
-     * @throws IOException the file cannot be read
+     * @param arguments the event port, and optionally the cursor file
+     * @throws IOException if the cursor file cannot be read
      */
     public static void main(String[] arguments) throws IOException {
         if (arguments.length < 1 || arguments.length > 2) {
@@ -70,7 +70,7 @@ public final class FollowCluster implements SupvisorsSyncListener {
         }
     }
 
-    /** Writes a file that is whole, whenever the program is killed. */
+    /** Replaces the file atomically, so that it is complete even if the program is killed. */
     private static void save(Path file, Cursor cursor) {
         try {
             Path whole = Path.of(file + ".new");

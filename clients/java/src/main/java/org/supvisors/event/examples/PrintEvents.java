@@ -16,7 +16,7 @@ import org.supvisors.event.WireException;
 import org.zeromq.ZMQ;
 
 /**
- * Prints every event as one JSON object a line, the same as {@code supvisors events --json}, until
+ * Prints every event as one line of JSON, like {@code supvisors events --json}, until you press
  * Ctrl-C.
  */
 public final class PrintEvents implements SupvisorsEventListener {
@@ -25,9 +25,9 @@ public final class PrintEvents implements SupvisorsEventListener {
     private PrintEvents() {}
 
     /**
-     * Listens until the process is ended.
+     * Runs until the process is terminated.
      *
-     * @param arguments the event port; then, where it is not 127.0.0.1, the host
+     * @param arguments the event port, and optionally the host (the default is 127.0.0.1)
      */
     public static void main(String[] arguments) {
         if (arguments.length < 1 || arguments.length > 2) {
@@ -44,7 +44,7 @@ public final class PrintEvents implements SupvisorsEventListener {
                 new SupvisorsErrorHandler() {
                     @Override
                     public void onRefused(WireException error) {
-                        System.err.println("left out a malformed message: " + error.getMessage());
+                        System.err.println("dropped a malformed message: " + error.getMessage());
                     }
                 });
         subscriber.run();
@@ -78,7 +78,7 @@ public final class PrintEvents implements SupvisorsEventListener {
     private void print(SupvisorsMessage message) {
         out.println(JsonLine.of(message));
         if (out.checkError()) {
-            System.exit(0); // nobody reads us any more
+            System.exit(0); // standard output was closed
         }
     }
 }

@@ -1,2 +1,2 @@
-/** Programs that show how the client is used. */
+/** Example programs that use the client. */
 package org.supvisors.event.examples;
