@@ -503,7 +503,7 @@ def test_the_key_of_an_event_client_does_not_open_the_bus() -> None:
     run(test)
 
 
-@pytest.mark.parametrize(("port", "opens"), [(b"events", True), (b"bus", False), (b"x", False)])
+@pytest.mark.parametrize(("door", "opens"), [(b"events", True), (b"bus", False), (b"x", False)])
 def test_a_key_opens_the_door_that_it_was_given_for(door: bytes, opens: bool) -> None:
     async def test() -> None:
         async with hosts() as (alpha, beta):
