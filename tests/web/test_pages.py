@@ -16,8 +16,7 @@ from urllib.parse import quote
 
 import pytest
 
-from supvisors.config.hooks import HOOK_OPTIONS, HOOK_VARIABLES
-from supvisors.config.http import HTTP_OPTIONS
+from supvisors.config.hooks import HOOK_VARIABLES
 from supvisors.web.routes.metrics import METRICS
 from tests.cli.harness import BASE, run, write
 from tests.docs.test_pages import BLOCK, DOOR_PAGES
@@ -66,8 +65,7 @@ def test_every_block_is_run_and_every_name_is_explained() -> None:
         assert shown == (EXAMPLES / name).read_text()
         assert shown.count("\n") <= 20
     names = {
-        "http-server.md": [option.name for option in HTTP_OPTIONS],
-        "hooks.md": [*(o.name for o in HOOK_OPTIONS), *(f"${name}" for name in HOOK_VARIABLES)],
+        "hooks.md": [f"${name}" for name in HOOK_VARIABLES],
         "prometheus.md": [f"supvisors_{name}" for name in METRICS],
     }
     assert [n for page in names for n in names[page] if f"`{n}`" not in TEXTS[page]] == []

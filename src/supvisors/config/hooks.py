@@ -179,21 +179,118 @@ _MEDIA_TYPE = OptionKind(_read_media_type, "a media type", "text/plain")
 _RATE = OptionKind(_read_rate, "a number from 1 to 9999 followed by /s, /min or /h", "10/min")
 
 HOOK_OPTIONS: Final = (
-    Option("on", _ON, ("event",), "The headers that the hook is told of."),
-    Option("state", _STATES, (), "Only these states."),
-    Option("expected", BOOLEAN, None, "Of exits, only the expected or the unexpected ones."),
-    Option("application", _NAMES, (), "Only these applications."),
-    Option("process", _NAMESPECS, (), "Only these processes."),
-    Option("address", _NAMES, (), "Only these addresses."),
-    Option("url", _URL, "", "Where the message is posted."),
-    Option("headers", _HEADERS, (), "Additional request headers, one on each line."),
-    Option("command", _COMMAND, (), "The program that gets the message on standard input."),
-    Option("template", _TEMPLATE, "", "The body; without it, all facts as JSON."),
-    Option("content_type", _MEDIA_TYPE, "application/json", "The media type of the body."),
-    Option("secret_file", path_kind("hook.secret"), None, "The key of the signature."),
-    Option("rate", _RATE, (60, 60), "Messages above it are told as one summary."),
-    Option("retries", integer_kind(0, 10_000, 5), 5, "Further tries after a failure."),
-    Option("timeout", integer_kind(1, 300, 10), 10, "Seconds for one try.", "timeout_s"),
+    Option(
+        "on",
+        _ON,
+        ("event",),
+        "Kinds of notification to send.",
+        details="See [Choose the notifications](hooks.md#choose-the-notifications).",
+    ),
+    Option("state", _STATES, (), "Notify only about these states.", default_text="all states"),
+    Option(
+        "expected",
+        BOOLEAN,
+        None,
+        "Notify only about expected exits (true) or unexpected exits (false).",
+        default_text="both",
+        details="It applies to the state EXITED.",
+    ),
+    Option(
+        "application",
+        _NAMES,
+        (),
+        "Notify only about these applications.",
+        default_text="all applications",
+    ),
+    Option(
+        "process",
+        _NAMESPECS,
+        (),
+        "Notify only about these processes.",
+        default_text="all processes",
+    ),
+    Option("address", _NAMES, (), "Notify only about these hosts.", default_text="all hosts"),
+    Option(
+        "url",
+        _URL,
+        "",
+        "URL to POST the message to.",
+        details=(
+            "It must respond with a 2xx status; redirects are not followed. `user:password@` in "
+            "the URL and the environment variable `https_proxy` are supported."
+        ),
+    ),
+    Option(
+        "headers",
+        _HEADERS,
+        (),
+        "Additional request headers.",
+        details=(
+            "Write one `Name: value` on each line; see [Request headers](hooks.md#request-headers)."
+        ),
+    ),
+    Option(
+        "command",
+        _COMMAND,
+        (),
+        "Command to run for each message.",
+        details=(
+            "It receives the body on standard input and must exit with status 0. It runs as the "
+            "agent's user, without a shell."
+        ),
+    ),
+    Option(
+        "template",
+        _TEMPLATE,
+        "",
+        "Body of the message.",
+        default_text="all variables as JSON",
+        details="See [Templates](hooks.md#templates). Write `%%` for a literal `%`.",
+    ),
+    Option(
+        "content_type",
+        _MEDIA_TYPE,
+        "application/json",
+        "Media type of the body.",
+        details="It determines how the variables in `template` are escaped.",
+    ),
+    Option(
+        "secret_file",
+        path_kind("hook.secret"),
+        None,
+        "File with a key for signing the body.",
+        details=(
+            "The header `Supvisors-Signature: sha256=HEX` then carries the body's HMAC-SHA256."
+        ),
+    ),
+    Option(
+        "rate",
+        _RATE,
+        (60, 60),
+        "Maximum rate of messages from each host.",
+        default_text="60/min",
+        details=(
+            "Notifications above the limit are combined into one message, with `on` set to "
+            "`summary`."
+        ),
+    ),
+    Option(
+        "retries",
+        integer_kind(0, 10_000, 5),
+        5,
+        "How often to retry a failed delivery.",
+        details=(
+            "The delays are 1, 2, 4 … seconds, up to 60, unless [the receiver asks for "
+            "more](hooks.md#rejected-messages)."
+        ),
+    ),
+    Option(
+        "timeout",
+        integer_kind(1, 300, 10),
+        10,
+        "Time limit for one attempt, in seconds.",
+        "timeout_s",
+    ),
 )
 
 

@@ -97,14 +97,69 @@ _NAMES = OptionKind(
 _ANONYMOUS = one_of({"watch": True, "none": False}, "none")
 
 HTTP_OPTIONS: Final = (
-    Option("http_port", port_kind(65080), None, "Port of the HTTP door; without it there is none."),
-    Option("http_host", _HOST, LOOPBACK, "Address of the door; another one needs TLS."),
-    Option("http_certificate", path_kind("door.crt"), None, "TLS certificate with its chain, PEM."),
-    Option("http_key", path_kind("door.key"), None, "Private key of that certificate, PEM."),
-    Option("http_proxy", BOOLEAN, False, "A reverse proxy does TLS; every caller needs a token."),
-    Option("http_names", _NAMES, (), "Host names by which the door is reached."),
-    Option("http_path", _PATH, "", "Sub-path at the reverse proxy, for sign-in links."),
-    Option("http_anonymous", _ANONYMOUS, True, "Role of a caller on loopback without a token."),
+    Option(
+        "http_port",
+        port_kind(65080),
+        None,
+        "Port of the HTTP server, which is off without it.",
+        details="See [Enable the server](http-server.md#enable-the-server).",
+    ),
+    Option(
+        "http_host",
+        _HOST,
+        LOOPBACK,
+        "IP address on which the HTTP server listens.",
+        details="An address other than loopback requires TLS or `http_proxy`.",
+    ),
+    Option(
+        "http_certificate",
+        path_kind("door.crt"),
+        None,
+        "PEM file with the TLS certificate and its chain.",
+        details="Requires `http_key`.",
+    ),
+    Option(
+        "http_key",
+        path_kind("door.key"),
+        None,
+        "PEM file with the private key for http_certificate.",
+        details="The key must be readable only by the agent's user.",
+    ),
+    Option(
+        "http_proxy",
+        BOOLEAN,
+        False,
+        "Whether a reverse proxy handles TLS.",
+        details="If true, every client needs a token.",
+    ),
+    Option(
+        "http_names",
+        _NAMES,
+        (),
+        "Host names that clients use to reach the server.",
+        details=(
+            "A request with another `Host` header gets status 421, except for [health "
+            "checks](prometheus.md#health-checks)."
+        ),
+    ),
+    Option(
+        "http_path",
+        _PATH,
+        "",
+        "Sub-path of the server at the reverse proxy.",
+        details=(
+            "It is used in [sign-in links](http-server.md#serve-under-a-sub-path), and requires "
+            "`http_proxy` and `http_names`."
+        ),
+    ),
+    Option(
+        "http_anonymous",
+        _ANONYMOUS,
+        True,
+        "Role of a loopback client without a token.",
+        default_text="watch",
+        details="With `none`, such a client needs a token too.",
+    ),
 )
 
 

@@ -11,7 +11,7 @@ from __future__ import annotations
 import ipaddress
 import re
 from collections.abc import Callable
-from dataclasses import dataclass
+from dataclasses import KW_ONLY, dataclass
 from typing import Any, Final
 
 from supvisors.config.addresslist import AddressEntry, parse_address_list
@@ -37,7 +37,7 @@ class OptionKind:
 
     Attributes:
         read: text -> value; its ValueError says what is wrong with the text.
-        allowed: what may be written, as it follows on "Write".
+        allowed: what may be written, as it follows on "Use".
         example: a text that is accepted, once expanded.
     """
 
@@ -55,6 +55,8 @@ class Option:
             decides, or where there is none.
         help: what it is for, in one line.
         field: its name in `Settings`, where a unit makes that another one.
+        default_text: the default as docs/options.md shows it, if `default` is not self-explanatory.
+        details: Markdown that follows `help` in docs/options.md. Links are relative to docs/.
     """
 
     name: str
@@ -62,6 +64,9 @@ class Option:
     default: Any
     help: str
     field: str = ""
+    _: KW_ONLY
+    default_text: str = ""
+    details: str = ""
 
     @property
     def cure(self) -> str:
@@ -214,79 +219,240 @@ OPTIONS: Final = (
         "address_list",
         _ADDRESS_LIST,
         None,
-        "Who belongs to the system; without it, this host alone.",
+        "The hosts of the cluster.",
         "addresses",
+        default_text="this host alone",
+        details=(
+            "Use the same list on every host. Each agent [finds its own "
+            "entry](configuration.md#list-the-hosts) in the list."
+        ),
     ),
-    Option("internal_port", _INTERNAL_PORT, 65001, "First port that agents use among themselves."),
-    Option("event_port", port_kind(65002), 65002, "Port of the event interface, on 127.0.0.1."),
-    Option("event_host", _EVENT_HOST, None, "Address for event clients elsewhere, with keys."),
-    Option("rules_file", path_kind("rules.xml"), None, "XML file with rules for applications."),
-    Option("auto_fence", BOOLEAN, False, "Isolate an address that is lost, until it is unfenced."),
+    Option(
+        "internal_port",
+        _INTERNAL_PORT,
+        65001,
+        "First TCP port for traffic between hosts.",
+        details=(
+            "Each host also uses this port plus 2, plus 3 and plus 4, so [open all "
+            "four](configuration.md#open-the-firewall). It applies to the entries of "
+            "`address_list` that have no port of their own."
+        ),
+    ),
+    Option(
+        "event_port",
+        port_kind(65002),
+        65002,
+        "TCP port on which events are published.",
+        details=(
+            "The [event port](event-port.md) listens on 127.0.0.1, and also on `event_host` if "
+            "that is set."
+        ),
+    ),
+    Option(
+        "event_host",
+        _EVENT_HOST,
+        None,
+        "IP address for event clients on other hosts.",
+        details=(
+            "Clients that [connect to this address](event-port.md#clients-on-other-hosts) must "
+            "authenticate with a key. 127.0.0.1 and wildcard addresses are not allowed."
+        ),
+    ),
+    Option(
+        "rules_file",
+        path_kind("rules.xml"),
+        None,
+        "XML file with the rules for applications.",
+        details=(
+            "The [rules](rules.md) define which applications Supvisors manages, where they run "
+            "and what happens when they fail. Use the same rules on every host."
+        ),
+    ),
+    Option(
+        "auto_fence",
+        BOOLEAN,
+        False,
+        "Keep a lost host out until it is unfenced.",
+        details=(
+            "A lost host then becomes ISOLATED instead of SILENT, and cannot rejoin until you run "
+            "`supvisors unfence`. A host does not count as lost if only its agent is down and its "
+            "supervisord still responds."
+        ),
+    ),
     Option(
         "synchro_timeout",
         integer_kind(1, 3600, 15),
         15,
-        "Seconds to wait at the start for the other addresses.",
+        "Seconds to wait for the other hosts at startup.",
         "synchro_timeout_s",
     ),
     Option(
-        "tick_period",
-        integer_kind(1, 60, 1),
-        1,
-        "Seconds from beat to beat; the same on all hosts.",
-        "tick_period_s",
+        "tick_period", integer_kind(1, 60, 1), 1, "Seconds between two heartbeats.", "tick_period_s"
     ),
     Option(
         "inactivity_ticks",
         integer_kind(2, 720, 5),
         5,
-        "Beats missed in a row until an address is lost.",
+        "Missed heartbeats after which a host times out.",
+        details="With the defaults, the failure of a host is detected after 5 seconds.",
     ),
     Option(
         "quorum",
         integer_kind(1, 1000, 1),
         None,
-        "Addresses that must hear each other before one leads.",
+        "Number of connected hosts needed to elect a master.",
+        default_text="a majority of the hosts, or 1 if there are fewer than three",
+        details=(
+            "Hosts on a side of a [network partition](applications.md#when-the-network-fails) "
+            "that is smaller than this have no master. The default does not count hosts that were "
+            "shut down on purpose."
+        ),
     ),
-    Option("starting_strategy", _STARTING, StartingStrategy.CONFIG, "Where a process starts."),
+    Option(
+        "starting_strategy",
+        _STARTING,
+        StartingStrategy.CONFIG,
+        "How to choose the host on which a process starts.",
+        details=(
+            "Among the hosts that can run the process, CONFIG chooses the first in the list, "
+            "LESS_LOADED the one with the lowest [loading](glossary.md), and MOST_LOADED the one "
+            "with the highest."
+        ),
+    ),
     Option(
         "conciliation_strategy",
         _CONCILIATION,
         ConciliationStrategy.USER,
-        "What is done about a process that runs too often.",
+        "Action taken if a process runs on too many hosts.",
+        details=(
+            "USER leaves the [conflict](applications.md#conflicts) to an operator. SENICIDE keeps "
+            "the newest copy and INFANTICIDE keeps the oldest. STOP stops all copies. RESTART "
+            "stops all copies and starts one. RUNNING_FAILURE stops all copies and applies the "
+            "process's `running_failure_strategy`."
+        ),
     ),
     Option(
         "state_dir",
         _STATE_DIR,
         None,
-        "Directory of the keys and of what outlives a restart.",
+        "Directory for keys and persistent state.",
+        default_text="[next to the configuration file](configuration.md#the-default-of-state_dir)",
+        details=(
+            "It holds the keys, the [journal](event-port.md#the-journal) and the cluster's list "
+            "of hosts, and records which hosts are fenced or absent and which programs an "
+            "operator has stopped. With `none` there is no journal, and these records are lost "
+            "when all agents restart."
+        ),
     ),
     Option(
         "journal_max_mb",
         integer_kind(0, 100_000, 100),
         100,
-        "Size of the journal of events in state_dir; 0 for none.",
+        "Maximum size of the event journal, in MB.",
+        details="0 disables the journal.",
     ),
-    Option(
-        "journal_max_days", integer_kind(1, 3650, 7), 7, "Age of the oldest event in the journal."
-    ),
+    Option("journal_max_days", integer_kind(1, 3650, 7), 7, "Days to keep events in the journal."),
     Option(
         "logfile",
         path_kind("supvisors.log"),
         None,
-        "The agent's log, beside what supervisord keeps.",
+        "Log file of the agent.",
+        details=(
+            "Without it, the agent logs only to its standard output, which `supervisorctl tail "
+            "supvisors` shows. A new file gets mode 0640. The file and the directories above it "
+            "must not be owned by another user or be writable by all users."
+        ),
     ),
-    Option("logfile_maxbytes", _BYTE_SIZE, 50 * 1024**2, "Size at which the log is rotated."),
-    Option("logfile_backups", integer_kind(0, 1000, 10), 10, "Rotated logs to keep."),
-    Option("loglevel", _LOG_LEVEL, "info", "The least important lines to log."),
-    Option("user", _USER, None, "As whom a root supervisord runs the agent; else as itself."),
-    Option("directors", _NAMES, (), "Addresses that may order others; by default every one."),
-    Option("statistics", BOOLEAN, True, "Tell CPU, memory, disks and network when asked."),
-    Option("cluster", _CLUSTER, MESH, "How agents are linked; by default as a mesh."),
-    Option("cluster_name", _CLUSTER_NAME, CLUSTER_NAME, "The name of the site on its servers."),
-    Option("cluster_credentials", path_kind("nats.nk"), None, "This host's nkey seed or .creds."),
-    Option("cluster_cert", path_kind("host.pem"), None, "This host's certificate for the servers."),
-    Option("cluster_key", path_kind("host.key"), None, "The private key of that certificate."),
-    Option("cluster_ca", path_kind("ca.pem"), None, "The authority that signed the servers."),
-    Option("consoles", _NAMES, (), "Members whose orders a director does; by default none."),
+    Option(
+        "logfile_maxbytes",
+        _BYTE_SIZE,
+        50 * 1024**2,
+        "Size at which the log file is rotated.",
+        default_text="50MB",
+        details="0 disables rotation.",
+    ),
+    Option(
+        "logfile_backups", integer_kind(0, 1000, 10), 10, "Number of rotated log files to keep."
+    ),
+    Option(
+        "loglevel",
+        _LOG_LEVEL,
+        "info",
+        "Lowest level of the messages to log.",
+        details="`trace` and `blather` mean the same as `debug`.",
+    ),
+    Option(
+        "user",
+        _USER,
+        None,
+        "User that runs the agent and the HTTP server.",
+        default_text="supervisord's user",
+        details="supervisord must run as root to start them as another user.",
+    ),
+    Option(
+        "directors",
+        _NAMES,
+        (),
+        "Hosts that can become master and control other hosts.",
+        default_text="all hosts",
+        details=(
+            "See [Restrict control to some "
+            "hosts](configuration.md#restrict-control-to-some-hosts). A star and NATS mode "
+            "require this option, with an odd number of hosts up to 7."
+        ),
+    ),
+    Option(
+        "statistics",
+        BOOLEAN,
+        True,
+        "Report CPU, memory, disk and network usage on request.",
+        details="`supvisors stats` and the web UI show these figures.",
+    ),
+    Option(
+        "cluster",
+        _CLUSTER,
+        MESH,
+        "How agents connect: mesh, star or NATS servers.",
+        default_text="mesh",
+        details=(
+            "In a mesh, every host connects to every other. A star and NATS mode are for [large "
+            "clusters](large-clusters.md), and require `directors`."
+        ),
+    ),
+    Option("cluster_name", _CLUSTER_NAME, CLUSTER_NAME, "Name of the cluster on the NATS servers."),
+    Option(
+        "cluster_credentials",
+        path_kind("nats.nk"),
+        None,
+        "File with this host's NATS credential.",
+        details=(
+            "This is an nkey seed or a `.creds` file. Only the agent's user may have access to it."
+        ),
+    ),
+    Option(
+        "cluster_cert",
+        path_kind("host.pem"),
+        None,
+        "This host's TLS certificate for the NATS servers.",
+        details="Requires `cluster_key`.",
+    ),
+    Option("cluster_key", path_kind("host.key"), None, "Private key for cluster_cert."),
+    Option(
+        "cluster_ca",
+        path_kind("ca.pem"),
+        None,
+        "CA certificate for verifying the NATS servers.",
+        default_text="the system's CA certificates",
+    ),
+    Option(
+        "consoles",
+        _NAMES,
+        (),
+        "Members from which a director accepts commands.",
+        details=(
+            "Set it on the directors of a star or in NATS mode. "
+            "[Members](large-clusters.md#directors-and-members) are the hosts that are not "
+            "directors."
+        ),
+    ),
 )
