@@ -102,4 +102,4 @@ def test_root_is_told_of_a_key_that_the_door_cannot_read() -> None:
     with common_directory() as directory:
         make_certificate(directory)
         (fault,) = found(directory, f"user = nobody\nhttp_port = {free_port()}\n{TLS}door.key")
-    assert "the agent's user may read" in fault
+    assert "the agent's user can read" in fault
