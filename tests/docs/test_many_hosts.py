@@ -74,6 +74,10 @@ def test_the_loops(stores: dict[str, KeyStore], tmp_path: Path) -> None:
     status, said = run(tmp_path, "bash", "-c", SSH + first)
     assert status == 0, said
     assert all_know_each_other(stores)
+    # The playbook uses this phrase to report an import that changed nothing.
+    (unchanged,) = re.findall(r"'(.*)' not in imported.stderr", PAGE.read_text())
+    assert unchanged not in said
+    assert unchanged in run(tmp_path, "bash", "-c", SSH + first.splitlines()[-1])[1]
     lines = other.splitlines()[:-1]  # the last one needs agents
     status, said = run(tmp_path, "bash", "-c", "\n".join([SSH, *lines]))
     assert status == 0, said
