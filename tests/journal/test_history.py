@@ -73,6 +73,28 @@ def test_a_declared_loss_has_its_own_kind() -> None:
     assert [(each.kind, each.who) for each in history.since(0)] == [("address", "a"), ("loss", "b")]
 
 
+def test_failures_are_marked_and_stay_marked_after_a_restart(tmp_path: Path) -> None:
+    desk = Desk(tmp_path)
+    history = SystemHistory(desk.journal)
+    for before, after in (("RUNNING", "SILENT"), ("SILENT", "CHECKING")):
+        change = {"address": "b", "from": before, "to": after, "because": ""}
+        history.take(note("host state changed", **change))
+    history.take(note("conflict detected", process="shop:db"))
+    history.take(note("conflict resolved", process="shop:db"))
+    desk.close()
+    desk = Desk(tmp_path)
+    found = [(each.kind, each.is_failure) for each in SystemHistory(desk.journal).since(0)]
+    assert found == [("address", True), ("address", False), ("conflict", True), ("conflict", False)]
+    desk.close()
+
+
+def test_acquiring_the_lease_is_not_reported_as_a_missing_master() -> None:
+    history = SystemHistory(None)
+    history.take(note("master lease acquired", token=7))
+    (entry,) = history.since(0)
+    assert ("lease" in entry.what, entry.is_failure) == (True, False)
+
+
 def test_it_outlives_the_agent(tmp_path: Path) -> None:
     desk = Desk(tmp_path)
     history = SystemHistory(desk.journal)

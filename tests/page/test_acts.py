@@ -113,7 +113,7 @@ def test_an_application_shows_its_steps_and_then_its_progress(tab: Tab, shop: Sh
     expect(tab.main).to_contain_text(progress)
     shop.gate.unlink()
     finish(tab, "Start shop")
-    expect(tab.grid("Past plans")).to_contain_text(re.compile("start has ended[^:]*eve by http"))
+    expect(tab.grid("Past plans")).to_contain_text(re.compile("start finished[^:]*eve by http"))
     tab.go("applications?show=application:shop")
     for label, step in (
         ("Restart", "1 stop shop:web_9 alpha"),

@@ -91,7 +91,7 @@ def test_start_restart_and_stop_and_who_did_it(hosts: Cluster, top: Terminal) ->
         wait_for(lambda: f"({USER}): {verb}" in str(history(3600)), verb)  # noqa: B023
     top.press("w")
     top.wait("State of shop:web explained", "^Wanted +stopped", USER, "^gamma: yes")
-    top.press(f"gt/{USER} told")
+    top.press(f"gt/{USER} reported")
     top.wait("shop:web +stopped +operator alpha")
     top.press("Enter")
 

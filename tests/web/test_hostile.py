@@ -99,8 +99,8 @@ def test_an_asset_that_is_a_link_is_not_followed(tmp_path: Path) -> None:
         (rb'{"args":"\u0000"}', "'args'"),
         (b'{"args":"\xff"}', "'args'"),
         (rb'{"\ud800":1}', r"\ud800"),
-        (b"[1]", "no JSON object"),
-        pytest.param(b"[" * 60_000, "no JSON", id="deep"),
+        (b"[1]", "must be a JSON object"),
+        pytest.param(b"[" * 60_000, "not valid JSON", id="deep"),
     ],
 )
 def test_a_bad_body_is_refused_by_its_key(host: Host, body: bytes, word: str) -> None:

@@ -75,7 +75,7 @@ def test_watch_tail_and_commands_share_a_connection(host: Host) -> None:
         ('{"id":7,"watch":{"colour":1}}', 7, "'colour'"),
         ('{"id":7,"watch":[]}', 7, "'watch'"),
         ('{"id":[],"end":true}', None, "'id'"),
-        ("{", None, "no JSON"),
+        ("{", None, "not valid JSON"),
     ],
 )
 def test_a_bad_request_gets_an_error_with_its_id(

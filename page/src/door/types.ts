@@ -137,6 +137,7 @@ export interface Happening {
   who: string;
   what: string;
   why: string;
+  failure: boolean;
 }
 
 export interface DryRun {

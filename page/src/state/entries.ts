@@ -70,11 +70,7 @@ export function entryOfGap({ from, to, source }: Gap, dateMs: number): Entry {
   };
 }
 
-export function entryOfHappening({ date_ms, kind, who, what, why }: Happening): Entry {
-  const isBad =
-    /→ (SILENT|ISOLATED)|^is lost|has failed|FATAL|^runs on more hosts|^there is no master|are missing/.test(
-      what,
-    );
+export function entryOfHappening({ date_ms, kind, who, what, why, failure }: Happening): Entry {
   return {
     key: `${date_ms} ${who} ${what} ${why}`,
     dateMs: date_ms,
@@ -83,7 +79,7 @@ export function entryOfHappening({ date_ms, kind, who, what, why }: Happening): 
     what,
     host: "",
     why,
-    tone: isBad ? "bad" : undefined,
+    tone: failure ? "bad" : undefined,
   };
 }
 

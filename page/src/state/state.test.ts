@@ -14,7 +14,7 @@ const piece = (text: string, offset = 1, file = "1@a") => ({
 });
 
 const happening = (date_ms: number, why = "") =>
-  entryOfHappening({ date_ms, kind: "plan", who: "", what: "", why });
+  entryOfHappening({ date_ms, kind: "plan", who: "", what: "", why, failure: false });
 
 test("a line is joined over pieces, and a rotation stands after the rest of the old file", () => {
   const output = new OutputLines();

@@ -77,7 +77,7 @@ export function reasonOf({ body, facts }: ProcessStatus): string {
 }
 
 const subjectOf = (sentence: string) =>
-  sentence.replace(/^the \w+ of /, "").split(/:? /, 1)[0] ?? "";
+  sentence.replace(/^the \w+ (of|on) /, "").split(/:? /, 1)[0] ?? "";
 
 /**
  * The sentences of "What is wrong", by a key that stays while their durations grow.

@@ -160,13 +160,17 @@ class BoardBody(TypedDict):
 
 
 class HappeningBody(TypedDict):
-    """One history entry about a host, an election, a plan, a conflict or a command."""
+    """One history entry about a host, an election, a plan, a conflict or a command.
+
+    `failure` is true if the entry reports a failure, such as a lost host or a conflict.
+    """
 
     date_ms: int
     kind: str
     who: str
     what: str
     why: str
+    failure: bool
 
 
 class _RuleBody(TypedDict):

@@ -115,12 +115,13 @@ def warnings(context: CommandContext) -> object:
 def history(context: CommandContext, seconds: int) -> object:
     """Return what happened in the last seconds, the oldest first.
 
-    As structs of `date_ms`, in POSIX ms, and `kind`, `who`, `what` and `why`, in words.
+    As structs of `date_ms`, in POSIX ms, and `kind`, `who`, `what` and `why`, in words. `failure`
+    is true for an entry that reports a failure.
     """
     since_ms = time.time_ns() // NS_PER_MS - 1000 * seconds
     return [
-        {"date_ms": t_ms, "kind": kind, "who": who, "what": what, "why": why}
-        for t_ms, kind, who, what, why in context.history(since_ms)
+        {"date_ms": t_ms, "kind": kind, "who": who, "what": what, "why": why, "failure": failure}
+        for t_ms, kind, who, what, why, failure in context.history(since_ms)
     ]
 
 

@@ -193,7 +193,7 @@ class Database(JournalReader):
         """
         with as_corruption(), self._transaction():
             for entry in history:
-                self._db.execute("INSERT INTO happening VALUES (?, ?, ?, ?, ?)", entry)
+                self._db.execute("INSERT INTO happening VALUES (?, ?, ?, ?, ?)", entry.row())
             self._db.execute(
                 "DELETE FROM happening WHERE rowid <= (SELECT max(rowid) FROM happening) - ?",
                 (HISTORY_ENTRIES_MAX,),

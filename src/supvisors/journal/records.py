@@ -33,6 +33,8 @@ LIFE_BYTES: Final = 4 << 20
 FORMAT: Final = 1
 #: How long to wait for an agent that is just ending, in s.
 LOCK_TIMEOUT_S: Final = 2.0
+#: Appended to the stored kind of a failure. A column of its own would need a new `FORMAT`.
+FAILURE_MARK: Final = "!"
 
 
 class HistoryEntry(NamedTuple):
@@ -42,6 +44,7 @@ class HistoryEntry(NamedTuple):
         t_ms: when, in POSIX ms.
         kind: `address`, `loss`, `master`, `supvisors`, `plan`, `conflict` or `operator`.
         who: to whom, '' for the system.
+        is_failure: whether the entry reports a failure, such as a lost host or a conflict.
     """
 
     t_ms: int
@@ -49,6 +52,12 @@ class HistoryEntry(NamedTuple):
     who: str
     what: str
     why: str
+    is_failure: bool = False
+
+    def row(self) -> tuple[int, str, str, str, str]:
+        """Return the values for the columns of the history table."""
+        kind = self.kind + (FAILURE_MARK if self.is_failure else "")
+        return self.t_ms, kind, self.who, self.what, self.why
 
 
 class CorruptJournalError(Exception):
@@ -193,7 +202,19 @@ class JournalReader:
                 "SELECT t, kind, who, what, why FROM happening ORDER BY rowid DESC LIMIT ?",
                 (HISTORY_ENTRIES_MAX,),
             ).fetchall()
-            return convert(rows[::-1], list[HistoryEntry])
+            return [
+                HistoryEntry(
+                    t_ms,
+                    kind.removesuffix(FAILURE_MARK),
+                    who,
+                    what,
+                    why,
+                    kind.endswith(FAILURE_MARK),
+                )
+                for t_ms, kind, who, what, why in convert(
+                    rows[::-1], list[tuple[int, str, str, str, str]]
+                )
+            ]
 
     def first(self) -> int:
         """Return the number of the oldest row, 1 when there is none."""

@@ -20,6 +20,7 @@ from typing import Final
 
 from supvisors.core.outputs import Fact, LogEntry
 from supvisors.journal import HISTORY_ENTRIES_MAX, HistoryEntry, Journal
+from supvisors.model import AddressState
 
 NS_PER_MS: Final = 1_000_000
 #: Longest part of a line, in characters: peers say some of them.
@@ -34,12 +35,15 @@ class _Words:
     who: str
     what: str
     why: str = ""
+    is_failure: bool = False
 
 
 _ADDRESS_WHY: Final = "{because}"
 TEXTS: Final[Mapping[str, _Words]] = {
     "host state changed": _Words("address", "{address}", "{from} → {to}", _ADDRESS_WHY),
-    "host lost": _Words("loss", "{address}", "is lost; it was running {processes}"),
+    "host lost": _Words(
+        "loss", "{address}", "is lost; it was running {processes}", is_failure=True
+    ),
     "a host's agent restarted": _Words("address", "{address}", "its agent restarted"),
     "supervisord is shutting down or reloading": _Words(
         "address", "{address}", "its supervisord is starting a {mode}"
@@ -50,7 +54,11 @@ TEXTS: Final[Mapping[str, _Words]] = {
     "host fenced": _Words("operator", "{address}", "was fenced", "on {by}"),
     "host unfenced": _Words("operator", "{address}", "was unfenced", "on {by}"),
     "process events were lost; no host has a copy": _Words(
-        "address", "{address}", "events {first} to {last} are missing", "no host has a copy"
+        "address",
+        "{address}",
+        "events {first} to {last} are missing",
+        "no host has a copy",
+        is_failure=True,
     ),
     "master changed": _Words("master", "{master}", "leads"),
     "Supvisors state changed": _Words("supvisors", "", "{from} → {to}", "{because}"),
@@ -79,14 +87,19 @@ TEXTS: Final[Mapping[str, _Words]] = {
     "desired state received": _Words("operator", "{name}", "{wanted}", "{why}, reported by {by}"),
     "a plan begins": _Words("plan", "{who}", "{verb} began", "{why}"),
     "a plan has ended": _Words("plan", "{who}", "{verb} finished", "{why}"),
-    "a plan has failed": _Words("plan", "{who}", "{verb} has failed", "{text}"),
-    "process declared FATAL": _Words("plan", "{process}", "was marked FATAL", "{why}"),
-    "conflict detected": _Words("conflict", "{process}", "runs on more hosts than its rule allows"),
+    "a plan has failed": _Words("plan", "{who}", "{verb} has failed", "{text}", is_failure=True),
+    "process declared FATAL": _Words(
+        "plan", "{process}", "was marked FATAL", "{why}", is_failure=True
+    ),
+    "conflict detected": _Words(
+        "conflict", "{process}", "runs on more hosts than its rule allows", is_failure=True
+    ),
     "conflict resolved": _Words("conflict", "{process}", "is no longer in conflict"),
 }
 #: The value of an intent that ends another one: of a process, of an address.
 _ENDED: Final = ("is controlled by its rules again", "is no longer drained")
-_NO_MASTER: Final = _Words("master", "", "there is no master")
+_NO_MASTER: Final = _Words("master", "", "there is no master", is_failure=True)
+_FAILED_HOST_STATES: Final = (AddressState.SILENT.name, AddressState.ISOLATED.name)
 
 
 class SystemHistory:
@@ -116,7 +129,7 @@ class SystemHistory:
         facts = dict(note.facts)
         if facts.get("wanted") == "auto":
             facts["wanted"] = _ENDED[":" not in str(facts["name"])]
-        if words.kind == "master" and facts.get("master") is None:
+        if note.reason == "master changed" and facts.get("master") is None:
             words = _NO_MASTER
         entry = HistoryEntry(
             time.time_ns() // NS_PER_MS,
@@ -124,6 +137,7 @@ class SystemHistory:
             _filled(words.who, facts),
             _filled(words.what, facts),
             _filled(words.why, facts),
+            words.is_failure or facts.get("to") in _FAILED_HOST_STATES,
         )
         self._entries.append(entry)
         if self._journal is not None:

@@ -22,15 +22,6 @@ from supvisors.wire.sync.outputs import Event, Gap, Missed
 
 ENTRIES_MAX: Final = 2_000
 _ENDS: Final = (ProcessState.EXITED, ProcessState.BACKOFF, ProcessState.FATAL)
-#: Words by which an entry of the history tells of a failure.
-_FAILURES: Final = (
-    "→ SILENT",
-    "→ ISOLATED",
-    "is lost",
-    "has failed",
-    "FATAL",
-    "runs on more hosts",
-)
 
 
 @dataclass(frozen=True, slots=True, eq=False)
@@ -72,7 +63,7 @@ class Timeline:
         """Take the entries that the batch before did not have."""
         for entry in batch:
             if tuple(entry.values()) not in self._last_batch:
-                is_wrong = any(words in entry["what"] for words in _FAILURES)
+                is_wrong = entry.get("failure", False)  # an agent that was not restarted lacks it
                 name, what = entry["who"] or "Supvisors", (entry["what"], BAD if is_wrong else "")
                 self._others.append(
                     TimelineEntry(entry["date_ms"], name, what, entry["why"], is_wrong)
