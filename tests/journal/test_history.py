@@ -31,7 +31,7 @@ def told(history: SystemHistory) -> list[tuple[str, str, str]]:
             ),
             ("b", "RUNNING → SILENT", "no beat"),
         ),
-        (note("master changed", master="b", epoch=2), ("b", "leads", "")),
+        (note("master changed", master="b", epoch=2), ("b", "became the master", "")),
         (note("master changed", master=None, epoch=2), ("", "there is no master", "")),
         (
             note(
@@ -104,7 +104,11 @@ def test_it_outlives_the_agent(tmp_path: Path) -> None:
     desk = Desk(tmp_path)
     history = SystemHistory(desk.journal)
     history.take(note("master changed", master="c"))
-    assert told(history) == [("a", "leads", ""), ("b", "leads", ""), ("c", "leads", "")]
+    assert told(history) == [
+        ("a", "became the master", ""),
+        ("b", "became the master", ""),
+        ("c", "became the master", ""),
+    ]
     desk.close()
 
 

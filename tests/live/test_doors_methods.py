@@ -46,7 +46,7 @@ INFORMS: Final = [
     (Call("get_process_rules", ("app:heavy",), "rules show app:heavy"), "100"),
     (Call("get_conflicts", (), "conflicts --json"), "[]"),
     (Call("get_plans", (), "plans --json"), "[]"),
-    (Call("get_history", (28800,), "history"), "leads"),
+    (Call("get_history", (28800,), "history"), "became the master"),
     (Call("get_process_facts", ("app:base",), "facts app:base"), "automatic start of app"),
     (Call("why", ("app:base",), "why app:base"), "automatic start of app"),
     (Call("tail_process", ("app:base", "", "stdout", 100), "tail app:base"), "written"),

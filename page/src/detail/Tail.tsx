@@ -139,7 +139,7 @@ export function Tail({ namespec }: { namespec: string }) {
         <Choice
           label="Host"
           value={on}
-          options={[["", "automatic"], ...hosts.names.value]}
+          options={[["", "auto"], ...hosts.names.value]}
           choose={(on) => go(linkWith({ on }))}
         />
         <input

@@ -60,7 +60,7 @@ TEXTS: Final[Mapping[str, _Words]] = {
         "no host has a copy",
         is_failure=True,
     ),
-    "master changed": _Words("master", "{master}", "leads"),
+    "master changed": _Words("master", "{master}", "became the master"),
     "Supvisors state changed": _Words("supvisors", "", "{from} → {to}", "{because}"),
     "the agent was unresponsive for a while (suspended, or starved of CPU)": _Words(
         "supvisors", "", "this host's agent was unresponsive for {pause_s} s"
