@@ -390,7 +390,7 @@ def test_another_host_may_be_named(publisher: Publisher) -> None:
     there = ("--port", str(publisher.port), "--seconds", "0")
     done = run("events", "--host", "localhost", *there)
     assert (done.returncode, done.stdout, done.stderr) == (0, "", "")
-    check_one_line(run("events", "--host", "::1", *there), 1, f"[::1]:{publisher.port}: correct")
+    check_one_line(run("events", "--host", "::1", *there), 1, f"[::1]:{publisher.port}: check")
 
 
 def test_a_host_that_is_none_is_one_line() -> None:

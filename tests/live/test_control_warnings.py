@@ -49,7 +49,7 @@ def test_warnings_come_and_go_with_their_causes(tmp_path: Path) -> None:
         assert (done.returncode, done.stdout, done.stderr) == (0, "OK: no warnings\n", "")
 
         beta.rpc().supervisor.startProcess("shop:database")
-        wait_warned(hosts, "shop:database runs on alpha and beta for ")
+        wait_warned(hosts, "shop:database has been running on alpha and beta for ")
         crash(hosts, "shop:web", "alpha")
         wait_warned(hosts, "shop:database runs on", "shop:web is EXITED for ")
         done = run("status", "--check", "shop:web", "-c", beta.conf)

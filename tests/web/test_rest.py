@@ -65,12 +65,12 @@ def test_a_start_that_fails_is_no_error_of_http(host: Host) -> None:
 
 
 def test_a_refusal_is_the_sentence_of_the_command_line(host: Host) -> None:
-    answer = host.alice.post("processes/no:such/stop")
-    answer.refuses(404)
-    said = run("stop", "no:such", "-c", host.site.conf).stderr
+    host.alice.post("processes/no:such/stop").refuses(404, "no:such")
+    answer = host.alice.post("processes/radio/start", {"strategy": "BEST"})
+    answer.refuses(422, "LESS_LOADED")
+    said = run("start", "radio", "--strategy", "BEST", "-c", host.site.conf).stderr
     assert said == f"supvisors: {printable(answer.json['detail'])}\n"
     host.alice.post("processes/camera/start").refuses(409, "already")
-    host.alice.post("processes/radio/start", {"strategy": "BEST"}).refuses(422, "LESS_LOADED")
 
 
 def test_a_repeated_key_is_one_order_and_a_second_person_is_refused(host: Host) -> None:
