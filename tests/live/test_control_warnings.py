@@ -51,7 +51,7 @@ def test_warnings_come_and_go_with_their_causes(tmp_path: Path) -> None:
         beta.rpc().supervisor.startProcess("shop:database")
         wait_warned(hosts, "shop:database has been running on alpha and beta for ")
         crash(hosts, "shop:web", "alpha")
-        wait_warned(hosts, "shop:database runs on", "shop:web is EXITED for ")
+        wait_warned(hosts, "shop:database has been running on", "shop:web is EXITED for ")
         done = run("status", "--check", "shop:web", "-c", beta.conf)
         assert (done.returncode, done.stderr) == (1, "")
         assert "signal 9" in done.stdout
