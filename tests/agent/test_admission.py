@@ -94,7 +94,8 @@ class Director:
         """Return why a host has not joined, '' when it has."""
         before = Path(conf).read_bytes()
         try:
-            await asyncio.to_thread(join_site, line, name, "", internal_port(), conf)
+            asked = AddressEntry(name, "", internal_port())
+            await asyncio.to_thread(join_site, line, asked, conf, example=False, reload=False)
         except CommandError as error:
             assert Path(conf).read_bytes() == before
             return str(error)
@@ -211,7 +212,7 @@ def test_a_host_gets_all_that_it_needs_and_leaves_without_a_trace(tmp_path: Path
 
     async def story() -> None:
         assert await it.join(it.admission.invite(60), conf) == ""
-        assert "belongs to a site already" in await it.join(it.admission.invite(60), conf)
+        assert "already belongs to a cluster" in await it.join(it.admission.invite(60), conf)
 
     play(it, story)
     site = site_of(conf)

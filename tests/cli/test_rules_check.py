@@ -56,13 +56,13 @@ def test_a_file_is_held_against_a_configuration(tmp_path: Path) -> None:
     done = run("rules", "check", rules, "-c", conf)
     assert done.returncode == 1
     assert f"{rules}:3: " in done.stdout
-    assert "gamma is not in address_list" in done.stdout
+    assert "gamma is not a host of this cluster" in done.stdout
 
     rules.write_text(TEXT.format(1).replace('program name="db"', 'program name="dbx"'))
     done = run("rules", "check", rules, "-c", conf)
     assert done.returncode == 0
     assert "warning: " in done.stdout
-    assert "db has no such process in this configuration" in done.stdout
+    assert "no process of the group db on this host matches this rule" in done.stdout
 
 
 def test_a_mistake_in_the_configuration_hides_none_in_the_rules(tmp_path: Path) -> None:

@@ -1,4 +1,4 @@
-"""The site of `examples/rules.xml` on loopback: four applications, twenty programs, three hosts.
+"""The site of `managed_rules.xml` on loopback: four applications, twenty programs, three hosts.
 
 Holds: `programs`, the programs of that site, each the same on every host; `managed`, a cluster of
 it or of other rules; what its clients heard of starts and stops, in order.
@@ -18,7 +18,7 @@ from supvisors.model import ProcessState
 from tests.live.cluster import EVERY_S, QUICK, Cluster, cluster
 from tests.live.harness import Site, wait_for
 
-RULES: Final = Path(__file__).resolve().parents[2] / "examples" / "rules.xml"
+RULES: Final = Path(__file__).with_name("managed_rules.xml")
 
 #: What runs for as long as nobody ends it.
 STAYS: Final = "sleep 1000"
@@ -75,7 +75,7 @@ def managed(
     """Make the site, whose hosts are not started yet. They share one rules file.
 
     Args:
-        rules: text of the rules file, that of the example by default.
+        rules: text of the rules file, `RULES` by default.
         options: further lines of `[supvisors]`.
         written: the programs, those of the site by default.
     """

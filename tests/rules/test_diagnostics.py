@@ -10,14 +10,14 @@ from supvisors.rules.parse import parse_text
 from tests.rules.harness import ADDRESSES, in_application, in_program, mistakes
 
 PROGRAM = "application shop, program web"
-RANK = "Write a whole number from -9999 to 9999, for example: <start_sequence>1</start_sequence>."
+RANK = "Use a whole number from -9999 to 9999, for example: <start_sequence>1</start_sequence>."
 OF_PROGRAM = (
     "addresses, instances, required, start_sequence, stop_sequence, wait_exit, expected_loading, "
     "loading, starting_failure_strategy, running_failure_strategy, extra_args, reference"
 )
 ADDRESSES_CURE = (
-    "Write addresses of address_list or aliases, separated by commas, or * for all of them, or # "
-    "for the one with the index of the process, for example: <addresses>alpha, beta</addresses>."
+    "Use host names or aliases separated by commas, * for all hosts, or # to select the host by "
+    "the number at the end of the process name, for example: <addresses>alpha, beta</addresses>."
 )
 
 #: text -> all that is said of it
@@ -29,138 +29,143 @@ MISTAKES = {
     in_program("<start_sequence>12345</start_sequence>"): [
         f"4: {PROGRAM}, start_sequence = '12345': not in the range from -9999 to 9999. {RANK}"
     ],
-    in_program("<start_sequence/>"): [f"4: {PROGRAM}, start_sequence: it is empty. {RANK}"],
+    in_program("<start_sequence/>"): [f"4: {PROGRAM}, start_sequence: the value is empty. {RANK}"],
     in_application("\n<starting_strategy>BEST</starting_strategy>"): [
-        "4: application shop, starting_strategy = 'BEST': not one of the words that are known "
-        "here. Write CONFIG, LESS_LOADED or MOST_LOADED, for example: "
+        "4: application shop, starting_strategy = 'BEST': not an allowed value. Use CONFIG, "
+        "LESS_LOADED or MOST_LOADED, for example: "
         "<starting_strategy>LESS_LOADED</starting_strategy>."
     ],
     in_program("<addresses>alpha, </addresses>"): [
-        f"4: {PROGRAM}, addresses = 'alpha,': an entry is empty. {ADDRESSES_CURE}"
+        f"4: {PROGRAM}, addresses = 'alpha,': the list has an empty entry. {ADDRESSES_CURE}"
     ],
     in_program("<addresses>alpha, alpha</addresses>"): [
-        f"4: {PROGRAM}, addresses = 'alpha, alpha': alpha is written twice. {ADDRESSES_CURE}"
+        f"4: {PROGRAM}, addresses = 'alpha, alpha': alpha is listed twice. {ADDRESSES_CURE}"
     ],
     in_program("<addresses>alpha, *</addresses>"): [
-        f"4: {PROGRAM}, addresses = 'alpha, *': * and # stand alone in 'addresses', or not at "
-        f"all. {ADDRESSES_CURE}"
+        f"4: {PROGRAM}, addresses = 'alpha, *': * and # are allowed only as the entire value of "
+        f"<addresses>. {ADDRESSES_CURE}"
     ],
     in_program("<addresses>alpha beta</addresses>"): [
-        f"4: {PROGRAM}, addresses = 'alpha beta': entries are not separated by commas. "
+        f"4: {PROGRAM}, addresses = 'alpha beta': a comma is missing between two names. "
         f"{ADDRESSES_CURE}"
     ],
     # names
     in_program("<addresses>alpha, north, gama</addresses>"): [
-        f"4: {PROGRAM}, addresses = 'alpha, north, gama': north is not in address_list. "
-        "Write one of the names that are known here: alpha, beta, gamma.",
-        f"4: {PROGRAM}, addresses = 'alpha, north, gama': gama is not in address_list. "
-        "Write gamma, if you meant that.",
+        f"4: {PROGRAM}, addresses = 'alpha, north, gama': north is not a host of this cluster. "
+        "Use one of the known names: alpha, beta, gamma.",
+        f"4: {PROGRAM}, addresses = 'alpha, north, gama': gama is not a host of this cluster. If "
+        "you meant gamma, correct the spelling.",
     ],
     '<root><alias name="disks">alpha, bet</alias>\n<alias name="x">disks</alias></root>': [
-        "1: alias disks = 'alpha, bet': bet is not in address_list. Write beta, if you meant that.",
-        "2: alias x = 'disks': disks is not in address_list. Write one of the names that are known "
-        "here: alpha, beta, gamma.",
+        "1: alias disks = 'alpha, bet': bet is not a host of this cluster. If you meant beta, "
+        "correct the spelling.",
+        "2: alias x = 'disks': disks is not a host of this cluster. Use one of the known names: "
+        "alpha, beta, gamma.",
     ],
     '<root><alias name="disks">*</alias></root>': [
-        "1: alias disks = '*': * and # stand alone in 'addresses', or not at all. Write addresses "
-        "of address_list, separated by commas, for example: <alias>alpha, beta</alias>."
+        "1: alias disks = '*': * and # are allowed only as the entire value of <addresses>. Use "
+        "host names separated by commas, for example: <alias>alpha, beta</alias>."
     ],
     '<root><alias name="alpha">beta</alias></root>': [
-        "1: alias alpha: an address has that name. Write another name."
+        "1: alias alpha: a host already has this name. Rename the alias."
     ],
     '<root><alias name="disks">beta</alias><application name="a"><program name="b">'
     "<addresses>disk</addresses></program></application></root>": [
-        "1: application a, program b, addresses = 'disk': disk is not in address_list and no "
-        "alias. Write disks, if you meant that."
+        "1: application a, program b, addresses = 'disk': disk is not a host of this cluster or "
+        "an alias. If you meant disks, correct the spelling."
     ],
     "<root><application/>\n<model/>\n<alias>alpha</alias></root>": [
-        '1: application: it has no name. Write name, for example: <application name="…">.',
-        '2: model: it has no name. Write name, for example: <model name="…">.',
-        '3: alias: it has no name. Write name, for example: <alias name="…">.',
+        '1: application: the name attribute is missing. Use this form: <application name="…">.',
+        '2: model: the name attribute is missing. Use this form: <model name="…">.',
+        '3: alias: the name attribute is missing. Use this form: <alias name="…">.',
     ],
     in_application("<program/>"): [
         "3: application shop, program: it has no name and no pattern. Write name or pattern, for "
         'example: <program name="…">.'
     ],
     in_application('<program name="web" pattern="w"/>'): [
-        f"3: {PROGRAM}: it has both name and pattern. Write name or pattern, for example: "
+        f"3: {PROGRAM}: name and pattern cannot be used together. Use this form: "
         '<program name="…">.'
     ],
     in_application('<program name="shop:web"/><program pattern=""/>'): [
-        "3: application shop, program, name = 'shop:web': not one word without blanks, colons and "
-        "slashes. Write one word without blanks, colons and slashes.",
-        "3: application shop, program, pattern: not one word without blanks, colons and slashes. "
-        "Write one word without blanks, colons and slashes.",
+        "3: application shop, program, name = 'shop:web': not a valid name. Use a name without "
+        "spaces, colons or slashes.",
+        "3: application shop, program, pattern: not a valid name. Use a name without spaces, "
+        "colons or slashes.",
     ],
     '<root><application name="supvisors"/></root>': [
-        "1: application supvisors: this is the agent itself, which supervisord looks after. "
-        "Remove it."
+        "1: application supvisors: this group is the Supvisors agent, which rules cannot "
+        "manage. Remove this rule."
     ],
     # places
-    "<rules/>": ["1: <rules>: the first element is not <root>. Write <root>."],
+    "<rules/>": ["1: <rules>: the top-level element must be <root>. Rename it."],
     '<root colour="red"><application name="shop" nmae="x"/></root>': [
-        "1: root, colour = 'red': there is no such attribute here. Remove it.",
-        "1: application shop, nmae = 'x': there is no such attribute here. "
-        "Write name, if you meant that.",
+        "1: root, colour = 'red': this attribute is not allowed here. Remove it.",
+        "1: application shop, nmae = 'x': this attribute is not allowed here. If you meant "
+        "name, correct the spelling.",
     ],
     "<root>\n<aplication/>\n<program/></root>": [
-        "2: aplication: there is no such element here. Write application, if you meant that.",
-        "3: program: there is no such element here. Write one of the elements of this place: "
+        "2: aplication: this element is not allowed here. If you meant application, correct the "
+        "spelling.",
+        "3: program: this element is not allowed here. Use one of the allowed elements: "
         "application, model, alias.",
     ],
     in_program("<colour>red</colour>\n<required>true<b/></required>"): [
-        f"4: {PROGRAM}, colour = 'red': there is no such element here. Write one of the elements "
-        f"of this place: {OF_PROGRAM}.",
-        f"5: {PROGRAM}, required, b: there is no such element here. Remove it.",
+        f"4: {PROGRAM}, colour = 'red': this element is not allowed here. Use one of the allowed "
+        f"elements: {OF_PROGRAM}.",
+        f"5: {PROGRAM}, required, b: this element is not allowed here. Remove it.",
     ],
     in_program('<required to="x">false</required>'): [
-        f"4: {PROGRAM}, required, to = 'x': there is no such attribute here. Remove it."
+        f"4: {PROGRAM}, required, to = 'x': this attribute is not allowed here. Remove it."
     ],
     in_program("<starting_strategy>CONFIG</starting_strategy>"): [
-        f"4: {PROGRAM}, starting_strategy = 'CONFIG': there is no such element here. "
-        "Write starting_failure_strategy, if you meant that."
+        f"4: {PROGRAM}, starting_strategy = 'CONFIG': this element is not allowed here. If you "
+        "meant starting_failure_strategy, correct the spelling."
     ],
     in_application("words"): [
-        "2: application shop = 'words': there is text between the elements. Remove it."
+        "2: application shop = 'words': text is not allowed between elements. Remove it."
     ],
     # what is written twice
     '<root><application name="a"/>\n<application name="a"/></root>': [
-        "2: application a: it is written twice, the first time in line 1. Remove one of them."
+        "2: application a: this is defined twice (first on line 1). Remove one of them."
     ],
     '<root><model name="a"/>\n<model name="a"/></root>': [
-        "2: model a: it is written twice, the first time in line 1. Remove one of them."
+        "2: model a: this is defined twice (first on line 1). Remove one of them."
     ],
     '<root><alias name="a">beta</alias>\n<alias name="a">beta</alias></root>': [
-        "2: alias a: it is written twice. Remove one of them."
+        "2: alias a: this is defined twice. Remove one of them."
     ],
     in_application('<program name="web"/>\n<program pattern="web"/>\n<program name="web"/>'): [
-        f"5: {PROGRAM}: it is written twice, the first time in line 3. Remove one of them."
+        f"5: {PROGRAM}: this is defined twice (first on line 3). Remove one of them."
     ],
     in_application('<program pattern="web"/>\n<program pattern="web"/>'): [
-        "4: application shop, program pattern web: it is written twice, the first time in line 3. "
+        "4: application shop, program pattern web: this is defined twice (first on line 3). "
         "Remove one of them."
     ],
     in_program("<wait_exit>true</wait_exit>\n<wait_exit>true</wait_exit>"): [
-        f"5: {PROGRAM}, wait_exit: it is written twice, the first time in line 4. "
-        "Remove one of them."
+        f"5: {PROGRAM}, wait_exit: this is defined twice (first on line 4). Remove one of them."
     ],
     in_program("<expected_loading>1</expected_loading>\n<loading>1</loading>"): [
-        f"5: {PROGRAM}, loading: it is written twice, the first time in line 4. Remove one of them."
+        f"5: {PROGRAM}, loading: this is defined twice (first on line 4). Remove one of them."
     ],
     # references
     in_program("<reference>small</reference>"): [
-        f"4: {PROGRAM}, reference = 'small': there is no such model. There are no models yet."
+        f"4: {PROGRAM}, reference = 'small': no model has this name. No models are defined."
     ],
     '<root><model name="small"/><model name="x">\n<reference>smal</reference></model></root>': [
-        "2: model x, reference = 'smal': there is no such model. Write small, if you meant that."
+        "2: model x, reference = 'smal': no model has this name. If you meant small, correct "
+        "the spelling."
     ],
     '<root><model name="a"><reference>b</reference></model>\n'
     '<model name="b"><reference>a</reference></model>\n'
     '<model name="c"><reference>b</reference></model>\n'
     '<model name="d"><reference>d</reference></model></root>': [
-        "1: model a, reference = 'b': it comes back to this model. Remove one of the references.",
-        "2: model b, reference = 'a': it comes back to this model. Remove one of the references.",
-        "4: model d, reference = 'd': it comes back to this model. Remove one of the references.",
+        "1: model a, reference = 'b': the references form a cycle that leads back to this "
+        "model. Remove one of the references.",
+        "2: model b, reference = 'a': the references form a cycle that leads back to this "
+        "model. Remove one of the references.",
+        "4: model d, reference = 'd': the references form a cycle that leads back to this "
+        "model. Remove one of the references.",
     ],
 }
 
@@ -202,6 +207,6 @@ def test_a_file_that_cannot_be_read(tmp_path: object) -> None:
             load_rules(path, ADDRESSES, lambda option: ("conf", 7))
         (mistake,) = caught.value.mistakes
         assert str(mistake) == (
-            f"conf:7: [supvisors] rules_file = '{path}': it cannot be read ({words}). "
-            "Name a file that the agent's user may read."
+            f"conf:7: [supvisors] rules_file = '{path}': cannot read the rules file ({words}). "
+            "Check the path, and that the agent's user can read the file."
         )

@@ -14,21 +14,23 @@ from supvisors.rules.document import parse
 from supvisors.rules.table import BYTES_MAX
 from tests.rules.harness import ADDRESSES, FILE, book, mistakes
 
-XML = "Correct it there, or above."
+XML = "Check this line and the lines before it."
 
 #: bytes -> what is said of them
 BROKEN = {
-    b"": f"1: no XML: Document is empty. {XML}",
-    b"<root>\n<a></root>": f"2: no XML: Opening and ending tag mismatch: a line 2 and root. {XML}",
-    b"<root>\n&what;</root>": f"2: no XML: Entity 'what' not defined. {XML}",
-    b"<root>\n\xff</root>": "2: not UTF-8. Save the file as UTF-8.",
-    "<root/>".encode("utf-16"): "1: not UTF-8. Save the file as UTF-8.",
-    "<root/>".encode("utf-16-le"): "1: not UTF-8. Save the file as UTF-8.",
+    b"": f"1: invalid XML: Document is empty. {XML}",
+    b"<root>\n<a></root>": (
+        f"2: invalid XML: Opening and ending tag mismatch: a line 2 and root. {XML}"
+    ),
+    b"<root>\n&what;</root>": f"2: invalid XML: Entity 'what' not defined. {XML}",
+    b"<root>\n\xff</root>": "2: the text is not UTF-8. Save the file as UTF-8.",
+    "<root/>".encode("utf-16"): "1: the text is not UTF-8. Save the file as UTF-8.",
+    "<root/>".encode("utf-16-le"): "1: the text is not UTF-8. Save the file as UTF-8.",
     b"<!-- a --> <?p i?>\n<!DOCTYPE root><root/>": (
-        "2: it has a document type. Remove <!DOCTYPE …>."
+        "2: a document type declaration is not allowed. Remove <!DOCTYPE …>."
     ),
     b'\xef\xbb\xbf<?xml version="1.0"?><!DOCTYPE root SYSTEM "http://127.0.0.1/"><root/>': (
-        "1: it has a document type. Remove <!DOCTYPE …>."
+        "1: a document type declaration is not allowed. Remove <!DOCTYPE …>."
     ),
 }
 
@@ -42,14 +44,14 @@ def test_an_entity_brings_no_file(tmp_path: Path) -> None:
     secret = tmp_path / "secret"
     secret.write_text("gamma")
     text = f'<!DOCTYPE root [<!ENTITY s SYSTEM "file://{secret}">]><root>&s;</root>'
-    assert mistakes(text) == ["1: it has a document type. Remove <!DOCTYPE …>."]
+    assert mistakes(text) == ["1: a document type declaration is not allowed. Remove <!DOCTYPE …>."]
 
 
 def test_a_larger_file_is_refused_and_not_read_to_its_end() -> None:
     blank = b"<root/>" + b" " * (BYTES_MAX - len(b"<root/>"))
     assert parse(blank, FILE).root.tag == "root"
     (said,) = mistakes(blank + b" ")
-    assert said == f" larger than {BYTES_MAX} bytes. Name a rules file."
+    assert said == f" the file is larger than {BYTES_MAX} bytes. Check that this is the rules file."
     with pytest.raises(ConfigError, match="larger than"):
         load_rules("/dev/zero", ADDRESSES, lambda option: ("", None))
 

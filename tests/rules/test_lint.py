@@ -37,32 +37,33 @@ def test_what_fits_is_not_warned_of() -> None:
 #: elements of `shop` -> what is said beside the processes web_1, web_2 and db
 MISFITS = {
     '\n<program name="web"/>': [
-        "4: application shop, program web: shop has no such process in this configuration. "
-        "Write web_2, if you meant that, unless only other hosts have it."
+        "4: application shop, program web: no process of the group shop on this host matches "
+        "this rule. If you meant web_2, correct the spelling. Ignore this if it exists only on "
+        "other hosts."
     ],
     '\n<program pattern="queue"/>': [
-        "4: application shop, program pattern queue: shop has no such process in this "
-        "configuration. Write one of the processes: web_1, web_2, db, unless only other hosts "
-        "have it."
+        "4: application shop, program pattern queue: no process of the group shop on this host "
+        "matches this rule. Use one of the processes: web_1, web_2, db. Ignore this if it "
+        "exists only on other hosts."
     ],
     '<program pattern="web"/>\n<program pattern="web_"/>': [
-        "3: application shop, program pattern web: every process that it fits has a rule that "
-        "fits it better. Remove it, or correct the pattern."
+        "3: application shop, program pattern web: this rule is never used, because every "
+        "matching process has a more specific rule. Remove the rule, or correct its pattern."
     ],
     '<program pattern="web_"><addresses>#</addresses></program>'
     '\n<program name="db"><addresses>#</addresses></program>': [
         "4: application shop, program db, addresses = '#': db does not end in a number, so # "
-        "gives it no address. Write addresses, or rename the process.",
+        "selects no host for it. List the hosts by name, or rename the process.",
     ],
     f"\n{RANK}<program name='db'/>": [
-        "2: application shop, start_sequence = '1': no process of it has a start rank, so nothing "
-        "is started at this rank. Write a start_sequence above 0 for its programs, or remove this "
-        "one."
+        "2: application shop, start_sequence = '1': none of its programs has a start_sequence, "
+        "so none starts automatically. Give its programs a start_sequence above 0, or remove "
+        "this element."
     ],
     f'\n<program name="db">{RANK}</program>': [
-        "2: application shop: it has no start rank, so the ranks of its programs are not reached "
-        "by themselves, only when an operator starts it. Write a start_sequence above 0, unless "
-        "you mean to start it by hand."
+        "2: application shop: its programs have a start_sequence but the application has none, "
+        "so it starts only when an operator starts it. To start it automatically, give the "
+        "application a start_sequence above 0."
     ],
 }
 
@@ -75,16 +76,18 @@ def test_a_misfit(elements: str, words: list[str]) -> None:
 def test_an_index_beyond_the_address_list() -> None:
     text = in_application('<program pattern="web_"><addresses>#</addresses></program>')
     assert said(text, shop=["web_2", "web_3"]) == [
-        "3: application shop, program pattern web_, addresses = '#': web_3 has the index 3, and "
-        "address_list ends at 2. Write addresses, or rename the process."
+        "3: application shop, program pattern web_, addresses = '#': web_3 selects host number "
+        "3, but the hosts are numbered from 0 to 2. List the hosts by name, or rename the "
+        "process."
     ]
 
 
 def test_an_application_that_is_not_there() -> None:
     text = '<root><application name="shop"/>\n<application name="offices"/></root>'
     assert said(text, shop=[], office=[]) == [
-        "2: application offices: this configuration has no such group of programs. "
-        "Write office, if you meant that, unless only other hosts have it."
+        "2: application offices: this host's Supervisor configuration has no group or program "
+        "with this name. If you meant office, correct the spelling. Ignore this if it exists "
+        "only on other hosts."
     ]
 
 

@@ -91,8 +91,9 @@ def test_what_a_model_says_wins_over_the_application_too() -> None:
 
 
 REQUIRED = (
-    "application shop, program web, required = 'true': without a start rank nothing starts it, so "
-    "it is taken for optional. Write a start_sequence above 0, or remove required."
+    "application shop, program web, required = 'true': this element is ignored, because a "
+    "program without a start_sequence is not started with its application. Add a start_sequence "
+    "above 0, or remove <required>."
 )
 
 

@@ -42,8 +42,8 @@ def load_rules(
     except (OSError, ValueError) as error:
         file, line = where(OPTION)
         words = error.strerror if isinstance(error, OSError) else str(error)
-        problem = f"it cannot be read ({words})"
-        cure = "Name a file that the agent's user may read"
+        problem = f"cannot read the rules file ({words})"
+        cure = "Check the path, and that the agent's user can read the file"
         mistake = Mistake(file, line, OPTION, path, problem, cure, is_temporary=True)
         raise ConfigError((mistake,)) from error
     return parse_rules(data, path, addresses)

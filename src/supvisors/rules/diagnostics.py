@@ -43,5 +43,5 @@ def cure_of_name(name: str, known: Iterable[str], what: str) -> str:
     names = list(known)
     near = difflib.get_close_matches(name, names, n=1)
     if near:
-        return f"Write {near[0]}, if you meant that"
-    return f"Write one of the {what}: {', '.join(names)}" if names else f"There are no {what} yet"
+        return f"If you meant {near[0]}, correct the spelling"
+    return f"Use one of the {what}: {', '.join(names)}" if names else f"No {what} are defined"

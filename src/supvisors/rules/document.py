@@ -23,6 +23,7 @@ from supvisors.config import ConfigError, Mistake
 from supvisors.rules.table import BYTES_MAX
 
 SCHEMA: Final = "rules.xsd"
+_FIX_SYNTAX: Final = "Check this line and the lines before it"
 
 _BYTE_ORDER_MARK: Final = b"\xef\xbb\xbf"
 #: What may stand before the first element, and a document type there. No part of it is tried
@@ -86,8 +87,10 @@ def parse(data: bytes, file: str) -> Document:
         root = etree.fromstring(data.removeprefix(_BYTE_ORDER_MARK), parser)
     except etree.XMLSyntaxError as error:
         line = error.lineno or 1
-        problem = re.sub(r", line \d+, column \d+.*", "", error.msg or "it is empty", flags=re.S)
-        raise _error(file, line, f"no XML: {problem}", "Correct it there, or above") from error
+        problem = re.sub(
+            r", line \d+, column \d+.*", "", error.msg or "the file is empty", flags=re.S
+        )
+        raise _error(file, line, f"invalid XML: {problem}", _FIX_SYNTAX) from error
     docinfo = root.getroottree().docinfo
     assert docinfo.internalDTD is None, "a document type came through"
     schema = _schema()
@@ -99,18 +102,30 @@ def parse(data: bytes, file: str) -> Document:
 def _trouble(data: bytes) -> tuple[int | None, str, str] | None:
     """Return line, problem and cure of what is not even given to the parser."""
     if len(data) > BYTES_MAX:
-        return None, f"larger than {BYTES_MAX} bytes", "Name a rules file"
+        return (
+            None,
+            f"the file is larger than {BYTES_MAX} bytes",
+            "Check that this is the rules file",
+        )
     try:
         data.decode("utf-8")
     except UnicodeDecodeError as error:
-        return data.count(b"\n", 0, error.start) + 1, "not UTF-8", "Save the file as UTF-8"
+        return (
+            data.count(b"\n", 0, error.start) + 1,
+            "the text is not UTF-8",
+            "Save the file as UTF-8",
+        )
     if b"\0" in data:
-        return data[: data.index(b"\0")].count(b"\n") + 1, "not UTF-8", "Save the file as UTF-8"
+        return (
+            data[: data.index(b"\0")].count(b"\n") + 1,
+            "the text is not UTF-8",
+            "Save the file as UTF-8",
+        )
     found = _DOCTYPE.match(data.removeprefix(_BYTE_ORDER_MARK))
     if found:
         return (
             data.count(b"\n", 0, found.end()) + 1,
-            "it has a document type",
+            "a document type declaration is not allowed",
             "Remove <!DOCTYPE …>",
         )
     return None

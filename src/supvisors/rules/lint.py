@@ -14,7 +14,7 @@ from supvisors.model import AddressMarker, own_index
 from supvisors.rules.book import ManagedApplication, Program, SiteRules
 from supvisors.rules.diagnostics import Diagnostics, cure_of_name, join
 
-_ELSEWHERE: Final = ", unless only other hosts have it"
+_ELSEWHERE: Final = ". Ignore this if it exists only on other hosts"
 
 
 def against(
@@ -30,7 +30,7 @@ def against(
     for managed in book.applications.values():
         names = processes.get(managed.name)
         if names is None:
-            problem = "this configuration has no such group of programs"
+            problem = "this host's Supervisor configuration has no group or program with this name"
             cure = cure_of_name(managed.name, processes, "groups") + _ELSEWHERE
             said.warn(managed.line, managed.path, problem, cure)
             continue
@@ -46,12 +46,16 @@ def _programs(
     for program in managed.programs:
         fitting = [name for name in names if program.fits(name)]
         if not fitting:
-            problem = f"{managed.name} has no such process in this configuration"
+            problem = f"no process of the group {managed.name} on this host matches this rule"
             cure = cure_of_name(program.text, names, "processes") + _ELSEWHERE
             said.warn(program.line, program.path, problem, cure)
         elif program not in holding.values():
-            problem = "every process that it fits has a rule that fits it better"
-            said.warn(program.line, program.path, problem, "Remove it, or correct the pattern")
+            problem = (
+                "this rule is never used, because every matching process has a more specific rule"
+            )
+            said.warn(
+                program.line, program.path, problem, "Remove the rule, or correct its pattern"
+            )
         else:
             held = [name for name in names if holding[name] is program]
             _indexes(program, held, address_count, said)
@@ -65,12 +69,15 @@ def _indexes(program: Program, names: Sequence[str], address_count: int, said: D
     for name in names:
         index = own_index(name)
         if index is None:
-            problem = f"{name} does not end in a number, so # gives it no address"
+            problem = f"{name} does not end in a number, so # selects no host for it"
         elif index >= address_count:
-            problem = f"{name} has the index {index}, and address_list ends at {address_count - 1}"
+            problem = (
+                f"{name} selects host number {index}, but the hosts are numbered from 0 to "
+                f"{address_count - 1}"
+            )
         else:
             continue
-        said.warn(program.line, path, problem, "Write addresses, or rename the process", "#")
+        said.warn(program.line, path, problem, "List the hosts by name, or rename the process", "#")
 
 
 def _ranks(managed: ManagedApplication, names: Sequence[str], said: Diagnostics) -> None:
@@ -80,13 +87,13 @@ def _ranks(managed: ManagedApplication, names: Sequence[str], said: Diagnostics)
     rank = managed.rule.start_sequence
     path = join(managed.path, "start_sequence")
     if rank > 0 and not ranked:
-        problem = "no process of it has a start rank, so nothing is started at this rank"
-        cure = "Write a start_sequence above 0 for its programs, or remove this one"
+        problem = "none of its programs has a start_sequence, so none starts automatically"
+        cure = "Give its programs a start_sequence above 0, or remove this element"
         said.warn(managed.line, path, problem, cure, str(rank))
     elif rank <= 0 and ranked:
         problem = (
-            "it has no start rank, so the ranks of its programs are not reached by themselves, "
-            "only when an operator starts it"
+            "its programs have a start_sequence but the application has none, so it starts only "
+            "when an operator starts it"
         )
-        cure = "Write a start_sequence above 0, unless you mean to start it by hand"
+        cure = "To start it automatically, give the application a start_sequence above 0"
         said.warn(managed.line, managed.path, problem, cure)

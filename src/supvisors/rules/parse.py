@@ -15,7 +15,7 @@ from supvisors.rules.book import SiteRules
 from supvisors.rules.diagnostics import Diagnostics
 from supvisors.rules.resolve import resolve
 
-_CURE_OF_FORM: Final = "Write it as rules.xsd asks for"
+_CURE_OF_FORM: Final = "Correct the element so that it matches the schema rules.xsd"
 
 
 def parse_text(

@@ -18,13 +18,17 @@ from supvisors.rules.table import (
     ADDRESS_LIST,
     NAME,
     NAME_CURE,
+    NAME_PROBLEM,
     OF_APPLICATION,
     OF_PROGRAM,
     ElementRow,
 )
 
 #: Our own groups, which supervisord looks after.
-OWN_GROUPS: Final = {"supvisors": "the agent itself", "supvisors_http": "the HTTP door"}
+OWN_GROUPS: Final = {
+    "supvisors": "the Supvisors agent",
+    "supvisors_http": "the HTTP server of Supvisors",
+}
 _ROOT_HOLDS: Final = ("application", "model", "alias")
 _ROWS: Final = {
     "application": {row.name: row for row in OF_APPLICATION},
@@ -71,7 +75,7 @@ def read(root: Element, addresses: Sequence[str] | None, said: Diagnostics) -> D
         said: takes every mistake.
     """
     if root.tag != "root":
-        said.refuse(root.line, f"<{root.tag}>", "the first element is not <root>", "Write <root>")
+        said.refuse(root.line, f"<{root.tag}>", "the top-level element must be <root>", "Rename it")
         return Declarations((), {})
     return _Reader(addresses or (), addresses is not None, said).read(root)
 
@@ -95,8 +99,8 @@ class _Reader:
         self._refuse_doubles(applications)
         for application in applications:
             if own := OWN_GROUPS.get(application.name):
-                problem = f"this is {own}, which supervisord looks after"
-                self.said.refuse(application.line, application.path, problem, "Remove it")
+                problem = f"this group is {own}, which rules cannot manage"
+                self.said.refuse(application.line, application.path, problem, "Remove this rule")
         return Declarations(
             tuple(applications), {model.name: model for model in models if model.name}
         )
@@ -112,7 +116,7 @@ class _Reader:
             if name in self.aliases:
                 self._refuse_double(element.line, path)
             elif name in self.addresses:
-                problem, cure = "an address has that name", "Write another name"
+                problem, cure = "a host already has this name", "Rename the alias"
                 self.said.refuse(element.line, path, problem, cure)
             if name:
                 self.aliases[name] = words
@@ -122,10 +126,10 @@ class _Reader:
     ) -> None:
         for word in words if self.knows_addresses else ():
             if word not in known:
-                cure = cure_of_name(word, known, "names that are known here")
-                problem = f"{word} is not in address_list"
+                cure = cure_of_name(word, known, "known names")
+                problem = f"{word} is not a host of this cluster"
                 if len(known) > len(self.addresses):
-                    problem += " and no alias"
+                    problem += " or an alias"
                 self.said.refuse(element.line, path, problem, cure, element.text)
 
     def _dissolve(self, words: tuple[str, ...]) -> tuple[str, ...]:
@@ -142,13 +146,13 @@ class _Reader:
         own = join(path, f"{element.tag} {kind}{shown}".strip())
         if len(given) != 1:
             example = f'<{element.tag} {attributes[0]}="…">'
-            problem = f"it has no {' and no '.join(attributes)}"
+            problem = f"the {' or '.join(attributes)} attribute is missing"
             if given:
-                problem = f"it has both {' and '.join(attributes)}"
-            cure = f"Write {' or '.join(attributes)}, for example: {example}"
+                problem = f"{' and '.join(attributes)} cannot be used together"
+            cure = f"Use this form: {example}"
             self.said.refuse(element.line, own, problem, cure)
         elif not NAME.fullmatch(text):
-            problem = "not one word without blanks, colons and slashes"
+            problem = NAME_PROBLEM
             self.said.refuse(
                 element.line, join(path, element.tag, given[0]), problem, NAME_CURE, text
             )
@@ -214,7 +218,7 @@ class _Reader:
         try:
             return row.kind.read(element.text)
         except ValueError as error:
-            problem = str(error) if element.text else "it is empty"
+            problem = str(error) if element.text else "the value is empty"
             self.said.refuse(element.line, path, problem, row.cure, element.text)
             return None
 
@@ -226,14 +230,16 @@ class _Reader:
             if name not in attributes:
                 cure = _cure_of_place(name, attributes, "attributes")
                 own = join(path or element.tag, name)
-                self.said.refuse(element.line, own, "there is no such attribute here", cure, value)
+                self.said.refuse(
+                    element.line, own, "this attribute is not allowed here", cure, value
+                )
         for child in element.children:
             if child.tag not in children:
                 cure = _cure_of_place(child.tag, children, "elements")
-                problem = "there is no such element here"
+                problem = "this element is not allowed here"
                 self.said.refuse(child.line, join(path, child.tag), problem, cure, child.text)
         if children and element.text:
-            problem = "there is text between the elements"
+            problem = "text is not allowed between elements"
             self.said.refuse(element.line, path or element.tag, problem, "Remove it", element.text)
 
     # --- what is written twice -------------------------------------------------------------
@@ -247,9 +253,9 @@ class _Reader:
             first.setdefault(key, each.line)
 
     def _refuse_double(self, line: int, path: str, first: int | None = None) -> None:
-        where = f", the first time in line {first}" if first else ""
-        self.said.refuse(line, path, f"it is written twice{where}", "Remove one of them")
+        where = f" (first on line {first})" if first else ""
+        self.said.refuse(line, path, f"this is defined twice{where}", "Remove one of them")
 
 
 def _cure_of_place(name: str, known: Sequence[str], what: str) -> str:
-    return cure_of_name(name, known, f"{what} of this place") if known else "Remove it"
+    return cure_of_name(name, known, f"allowed {what}") if known else "Remove it"

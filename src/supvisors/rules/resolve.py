@@ -68,8 +68,9 @@ def _process_rule(
         said.warn(
             program.lines.get("required", program.line),
             join(program.path, "required"),
-            "without a start rank nothing starts it, so it is taken for optional",
-            "Write a start_sequence above 0, or remove required",
+            "this element is ignored, because a program without a start_sequence is not started "
+            "with its application",
+            "Add a start_sequence above 0, or remove <required>",
             "true",
         )
         return ProcessRule(**{**fields, "required": False})
@@ -98,11 +99,11 @@ def _check_references(sheet: Declarations, said: Diagnostics) -> None:
         name = written.values.get("reference")
         if name is not None and name not in sheet.models:
             cure = cure_of_name(name, sheet.models, "models")
-            said.refuse(*_at_reference(written), "there is no such model", cure, name)
+            said.refuse(*_at_reference(written), "no model has this name", cure, name)
     for model in sheet.models.values():
         if model in list(_referred(model, sheet)):
             name = model.values["reference"]
-            problem = "it comes back to this model"
+            problem = "the references form a cycle that leads back to this model"
             said.refuse(*_at_reference(model), problem, "Remove one of the references", name)
 
 

@@ -31,7 +31,8 @@ PERCENT_MAX: Final = 100
 
 #: Names of groups and processes, as Supervisor allows them.
 NAME: Final = re.compile(r"[^ \t\r\n:/]+")
-NAME_CURE: Final = "Write one word without blanks, colons and slashes"
+NAME_PROBLEM: Final = "not a valid name"
+NAME_CURE: Final = "Use a name without spaces, colons or slashes"
 
 
 @dataclass(frozen=True, slots=True)
@@ -40,7 +41,7 @@ class ElementKind:
 
     Attributes:
         read: text -> value; its ValueError says what is wrong with the text.
-        allowed: what may be written, as it follows on "Write".
+        allowed: what may be written, as it follows on "Use".
         example: a text that is accepted.
     """
 
@@ -69,7 +70,7 @@ class ElementRow:
     def cure(self) -> str:
         """What to write instead of a wrong value."""
         example = f"<{self.name}>{self.kind.example}</{self.name}>"
-        return f"Write {self.kind.allowed}, for example: {example}"
+        return f"Use {self.kind.allowed}, for example: {example}"
 
 
 # --- Kinds of values -----------------------------------------------------------------------
@@ -90,7 +91,7 @@ def _integer(low: int, high: int, example: int) -> ElementKind:
 def _one_of(words: dict[str, Any], example: str) -> ElementKind:
     def read(text: str) -> Any:
         if text not in words:
-            raise ValueError("not one of the words that are known here")
+            raise ValueError("not an allowed value")
         return words[text]
 
     return ElementKind(read, f"{', '.join(list(words)[:-1])} or {list(words)[-1]}", example)
@@ -103,14 +104,14 @@ def _member_of(strategies: type[StrEnum], example: StrEnum) -> ElementKind:
 def _read_list(text: str) -> tuple[str, ...]:
     words = tuple(re.sub(r"[ \t\r\n]+", " ", word).strip(" ") for word in text.split(","))
     if "" in words:
-        raise ValueError("an entry is empty" if text else "it is empty")
+        raise ValueError("the list has an empty entry" if text else "the value is empty")
     if any(" " in word for word in words):
-        raise ValueError("entries are not separated by commas")
+        raise ValueError("a comma is missing between two names")
     if any(character in word for word in words for character in "*#"):
-        raise ValueError("* and # stand alone in 'addresses', or not at all")
+        raise ValueError("* and # are allowed only as the entire value of <addresses>")
     twice = next((word for word in words if words.count(word) > 1), None)
     if twice is not None:
-        raise ValueError(f"{twice} is written twice")
+        raise ValueError(f"{twice} is listed twice")
     return words
 
 
@@ -122,7 +123,7 @@ def _read_addresses(text: str) -> tuple[str, ...] | AddressMarker:
 
 def _read_name(text: str) -> str:
     if not NAME.fullmatch(text):
-        raise ValueError("not one word without blanks, colons and slashes")
+        raise ValueError(NAME_PROBLEM)
     return text
 
 
@@ -131,11 +132,11 @@ _PERCENT = _integer(0, PERCENT_MAX, 25)
 _BOOLEAN = _one_of({"true": True, "false": False}, "true")
 _INSTANCES = _one_of({"one": "one", "each": "each"}, "each")
 _EXTRA_ARGS = _one_of({each.value: each for each in ExtraArgs}, "none")
-_LIST = ElementKind(_read_list, "addresses of address_list, separated by commas", "alpha, beta")
+_LIST = ElementKind(_read_list, "host names separated by commas", "alpha, beta")
 _ADDRESSES = ElementKind(
     _read_addresses,
-    "addresses of address_list or aliases, separated by commas, or * for all of them, or # for "
-    "the one with the index of the process",
+    "host names or aliases separated by commas, * for all hosts, or # to select the host by the "
+    "number at the end of the process name",
     "alpha, beta",
 )
 _REFERENCE = ElementKind(_read_name, "the name of a model", "small")

@@ -47,6 +47,9 @@ def check(
     It also verifies that the Python interpreter of the running or installed supervisord can import
     Supvisors. Otherwise supervisord would exit on its next start or reload.
 
+    Further lines list the programs in the rules file that would not move to another host if theirs
+    were lost, with the reason and the fix. These lines are not errors.
+
     The exit status is 1 if there are errors, and 0 otherwise. The command starts no program and
     does not affect a running cluster.
     """
@@ -81,6 +84,10 @@ def _as_dict(reading: ConfReading, examination: ConfFindings) -> dict[str, objec
         "ok": examination.is_good,
         "interpreter": str(examination.interpreter),
         "findings": as_dicts(examination.findings),
+        "no_failover": [
+            {"processes": list(gap.processes), "reason": str(gap.reason)}
+            for gap in examination.failover_gaps
+        ],
         "summary": {
             "address": settings.local.name,
             "event_host": EVENT_HOST,

@@ -8,7 +8,7 @@ import shutil
 import signal
 import sys
 from collections.abc import Iterator, Sequence
-from contextlib import ExitStack, contextmanager
+from contextlib import ExitStack, contextmanager, suppress
 from typing import Annotated, Final
 
 import typer
@@ -30,9 +30,10 @@ from supvisors.cli.conf.starter_rules import starter_rules, with_example
 from supvisors.cli.errors import CommandError
 from supvisors.cli.remote import activate
 from supvisors.cli.show.question import YesOption
-from supvisors.config import AddressEntry, leaves_loopback, locate_in_files
+from supvisors.config import AddressEntry, ConfigError, Settings, leaves_loopback, locate_in_files
 from supvisors.config.addresslist import is_name
 from supvisors.config.settings import UNNAMED
+from supvisors.rules import parse_rules
 from supvisors.state.register_file import ROSTER
 from supvisors.system.host_facts import host_facts, reachable_address
 
@@ -70,7 +71,7 @@ def init(
     setup = HostSetup(conf)
     is_set_up = setup.has_block(INIT) or setup.has_block(JOIN)
     options, target = (_keep_host if is_set_up else _new_host)(setup, name, place)
-    rules = _rules_change(setup, target.settings.rules_file, example=example)
+    rules = _rules_change(setup, target.settings, example=example)
     changes = setup.plan(None if is_set_up else INIT, options, rules=rules, example=example)
     with target.open() as store:
         needs_key = not store.has_own() and not setup.has_block(JOIN)
@@ -154,12 +155,13 @@ def _check_no_old_cluster(target: KeyTarget) -> None:
         )
 
 
-def _rules_change(setup: HostSetup, file: str | None, *, example: bool) -> FileChange | None:
+def _rules_change(setup: HostSetup, settings: Settings, *, example: bool) -> FileChange | None:
     """Return the change that creates the rules file or adds the example to it, if one is needed."""
+    file = settings.rules_file
     if file is None:
         return None
     before = content_of(file)
-    if before is None and setup.has_block(JOIN):
+    if before is None and len(settings.addresses) > 1:
         problem = f"the rules file {file} is missing"
         raise CommandError(problem, "copy it from another host of the cluster")
     if before is None:
@@ -172,13 +174,21 @@ def _rules_change(setup: HostSetup, file: str | None, *, example: bool) -> FileC
         raise CommandError(problem, " ".join(map(str, found.faults)))
     if not example or found.rules.is_managed(EXAMPLE_GROUP):
         return None
-    return FileChange(file, before, with_example(before))
+    after = with_example(before)
+    with suppress(ConfigError):
+        if parse_rules(after, file, None)[0].is_managed(EXAMPLE_GROUP):
+            return FileChange(file, before, after)
+    problem = f"cannot add the example to {file}, because it does not end with </root>"
+    raise CommandError(problem, "end the file with that tag, or leave out --example")
 
 
 def _show(
     changes: Sequence[FileChange], target: KeyTarget, *, needs_key: bool, in_full: bool
 ) -> None:
     """Print the planned changes. Without `in_full`, print only the lines that load Supvisors."""
+    rules_file = target.settings.rules_file
+    if rules_file is not None and rules_file not in (change.file for change in changes):
+        print(f"Use the existing rules in {rules_file}")
     if needs_key:
         print(f"Create this host's key in {target.store.directory}")
     for change in changes:
@@ -232,17 +242,17 @@ def _print_next_steps(setup: HostSetup, target: KeyTarget, step: str, *, example
     settings = target.settings
     print()
     rules = examine_rules(settings.rules_file, None).rules if settings.rules_file else None
-    own = [g for g in setup.reading.processes if rules is not None and not rules.is_managed(g)]
+    own = [g for g in setup.reading.processes if rules is None or not rules.is_managed(g)]
     if own:
         names = ", ".join(own[:_NAMES_SHOWN_MAX]) + ", ..." * (len(own) > _NAMES_SHOWN_MAX)
         print(f"Supvisors does not start, stop or move your existing programs ({names}).")
-        print(f"To put one under failover, follow the comments in {settings.rules_file}.")
+        print("If several hosts start the same program, each keeps running its own copy.")
+        guide = settings.rules_file or "docs/rules.md"
+        print(f"To run one copy with failover, follow the steps in {guide}.")
     if example:
         how = "its marked lines from " * (setup.example_file == setup.file)
         print(f"To remove the example later, delete {how}{setup.example_file}")
-        print(
-            f"and its <application> in {settings.rules_file}, then run 'supvisors cluster update'."
-        )
+        print(f"and its <application> in {settings.rules_file}, then reload supervisord.")
     if not leaves_loopback(settings.local):
         print(f"Other machines cannot reach {settings.local.host}, the address of this host.")
         print(f"If they are to join, first correct address_list in {setup.block_file}.")

@@ -26,6 +26,7 @@ from supvisors.cli.conf.file_change import FileChange, content_of
 from supvisors.cli.conf.host_setup import RULES_NAME, HostSetup, files_with, has_factory
 from supvisors.cli.conf.key_target import KeyTarget, site_of, tell
 from supvisors.cli.conf.marked_block import EXAMPLE, INIT, JOIN
+from supvisors.cli.conf.section import examine_rules
 from supvisors.cli.conf.supervisor_conf import ConfReading
 from supvisors.cli.errors import CommandError
 from supvisors.cli.remote import activate, server
@@ -63,16 +64,16 @@ def join_site(
     setup.plan(JOIN, local, rules=_rules_change(setup, site, b""), example=example)
     pid = setup.check_interpreter(reload=reload)
     own, welcome = _register(setup, site, invitation, asked)
-    _store(site, welcome)
-    rules = _rules_change(setup, site, welcome.rules)
-    options = {**_cluster_options(own, welcome), **local}
-    if rules is not None:
-        options["rules_file"] = rules.file
-    for change in _with_backup(setup.plan(JOIN, options, rules=rules, example=example), rules):
-        change.apply()
-        print(f"{'Created' if change.before is None else 'Updated'} {change.file}")
+    try:
+        _configure(setup, site, {**_cluster_options(own, welcome), **local}, welcome, example)
+    except CommandError as error:
+        raise CommandError(
+            f"{error}. The cluster already lists {own.name}, so use the same invitation again, or "
+            f"first run 'supvisors cluster remove {own.name}' on {invitation.director}"
+        ) from error
     print(f"{own.name} has joined the cluster of {invitation.director}.", flush=True)
     _warn_of_other_rules(site, welcome, invitation.director)
+    _warn_of_autostart(setup, site.settings.rules_file or setup.rules_file)
     if reload:
         _reload(setup.file, pid, {own.name, invitation.director})
     elif not example and activate.is_agent_running(setup.file):
@@ -98,6 +99,20 @@ def _register(
     if welcome.refusal:
         raise CommandError(welcome.refusal)
     return request, welcome
+
+
+def _configure(
+    setup: HostSetup, site: KeyTarget, options: dict[str, str], welcome: Welcome, example: bool
+) -> None:
+    """Save the cluster's keys, roster and rules, and then the configuration."""
+    rules = _rules_change(setup, site, welcome.rules)
+    if rules is not None:
+        options = {**options, "rules_file": rules.file}
+    changes = setup.plan(JOIN, options, rules=rules, example=example)
+    _store(site, welcome)
+    for change in _with_backup(changes, rules):
+        change.apply()
+        print(f"{'Created' if change.before is None else 'Updated'} {change.file}")
 
 
 def _invitation(line: str) -> Invitation:
@@ -215,6 +230,16 @@ def _warn_of_other_rules(site: KeyTarget, welcome: Welcome, director: str) -> No
             f"this host keeps its own rules file {file}, which differs from the one on {director}: "
             "all hosts need the same rules, so copy that file here"
         )
+
+
+def _warn_of_autostart(setup: HostSetup, rules_file: str) -> None:
+    rules = examine_rules(rules_file, None).rules
+    for section, group in setup.reading.autostarted:
+        if rules is not None and rules.is_managed(group):
+            tell(
+                f"the cluster manages {group}, but this supervisord also starts it, so it can run "
+                f"twice: set autostart = false in [{section}]"
+            )
 
 
 def _reload(file: str, pid: int, hosts: set[str]) -> None:

@@ -49,11 +49,12 @@ def _rules(ctx: typer.Context) -> None:
 
 @rules.command("reload")
 def reload_rules(as_json: JsonOption = False, conf: ConfOption = None) -> None:
-    """Read the rules file anew, on every host or on none.
+    """Reload the rules file on all hosts.
 
-    All agents read theirs first. Where one has a mistake, is not the same as the others, or does
-    not answer, nothing is changed anywhere, and the reason is told. A host that is not RUNNING is
-    not asked, and named. 'supvisors rules check FILE' tells of mistakes beforehand.
+    Copy the new file to every host first. If a host's file has an error or differs from the others,
+    or if a host does not respond, no host changes its rules and the command reports the reason.
+    Hosts that are not RUNNING are skipped and listed. To find errors in advance, run
+    'supvisors rules check FILE'.
     """
     result = server.call(conf, "reload_rules")
     confirm("reload_rules", result, str(result), as_json)
@@ -66,21 +67,21 @@ def show(
         typer.Argument(
             metavar="NAME",
             show_default=False,
-            help="An application or processes. Without it all applications with rules.",
+            help="An application or a program. The default is all applications in the rules file.",
             autocompletion=complete_name,
         ),
     ] = "",
     as_json: JsonOption = False,
     conf: ConfOption = None,
 ) -> None:
-    """Show the rules in force, as the agent of this host has them."""
+    """Show the active rules, as loaded by the agent on this host."""
     with connected(conf, programs=[name]) as where:
         found = _asked(where, name)
     with until_reader_leaves():
         if as_json:
             print(json.dumps(found, indent=2))
         elif not found["applications"] and not found["processes"]:
-            print("no application is managed: there is no rules file, or it names none")
+            print("no application is managed: there is no rules file, or it names no application")
         else:
             console = open_console()
             show_rules(console, found)
@@ -110,7 +111,7 @@ def show_rules(console: Console, found: Body) -> None:
     """Print rules as `supvisors.get_application_rules` and `get_process_rules` give them."""
     print_table(
         console,
-        ("APPLICATION", "START", "STOP", "STRATEGY", "WHEN A START FAILS", "WHEN IT FAILS"),
+        ("APPLICATION", "START", "STOP", "STRATEGY", "ON START FAILURE", "ON RUN FAILURE"),
         (
             (each["application_name"], *_ranks(each), each["starting_strategy"], *_failures(each))
             if each["managed"]

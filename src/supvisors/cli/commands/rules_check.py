@@ -26,20 +26,22 @@ def check_rules(
         str, typer.Argument(metavar="FILE", show_default=False, help="The rules file to check.")
     ],
     as_json: Annotated[
-        bool, typer.Option("--json", help="Print one JSON object instead of lines.")
+        bool, typer.Option("--json", help="Print the result as a JSON object.")
     ] = False,
     conf: ConfOption = None,
 ) -> int:
-    """Find what is wrong with a rules file, without a running system.
+    """Check a rules file for errors. This does not need a running supervisord.
 
-    One line for each fault or warning: file and line, element, value, what is wrong, and what to
-    do. The file is held against the addresses and programs of a supervisord.conf: CONF, or the one
-    that supervisorctl would take. Where there is none, it is looked at alone.
+    Prints one line for each error or warning, with the location, the problem and the fix. The rules
+    are also compared with the hosts and programs in CONF, or in the supervisord.conf that
+    supervisorctl would use. If there is no such file, only the rules themselves are checked.
 
-    It ends with 0 when there is no fault, else with 1.
+    The exit status is 1 if there are errors, and 0 otherwise.
     """
     if not Path(file).is_file():
-        raise CommandError(f"{file} is no file", "name a rules file")
+        raise CommandError(
+            f"{file} does not exist or is not a file", "give the path of a rules file"
+        )
     own = conf_file.find(conf) if conf is not None else conf_file.find_default()
     found = examine_rules(file, supervisor_conf.read(own) if own is not None else None)
     findings = [Finding(Severity.FAULT, mistake) for mistake in found.faults]
@@ -55,7 +57,9 @@ def check_rules(
             console.print(Text(f"{file}: {count(findings)}", "bold"))
             return FAILURE
         names = ", ".join(found.rules.applications) or "none"
-        against = f"as {own} needs it" if own is not None else "without a supervisord.conf"
-        text = f": {file}: {digest}, {against} (applications: {names})"
+        against = (
+            f"checked against {own}" if own is not None else "checked without a supervisord.conf"
+        )
+        text = f": {file}: digest {digest}, {against} (applications: {names})"
         console.print(Text.assemble(("OK", "bold green"), text))
     return SUCCESS

@@ -15,6 +15,7 @@ from enum import StrEnum
 from typing import Final
 
 from supvisors.cli.conf.door import examine_door
+from supvisors.cli.conf.failover import FailoverGap, failover_gaps
 from supvisors.cli.conf.interpreter import Outcome, check_interpreter
 from supvisors.cli.conf.places import mistake_at, value_of
 from supvisors.cli.conf.ports import examine_ports
@@ -71,11 +72,13 @@ class ConfFindings:
     Attributes:
         settings: what `[supvisors]` says, None when it has a mistake.
         interpreter: whether supervisord's Python can run Supvisors.
+        failover_gaps: the programs that would not fail over. Their notes are among the findings.
     """
 
     findings: tuple[Finding, ...]
     settings: Settings | None
     interpreter: Outcome
+    failover_gaps: tuple[FailoverGap, ...] = ()
 
     @property
     def is_good(self) -> bool:
@@ -90,6 +93,7 @@ def examine(reading: ConfReading) -> ConfFindings:
     warnings = [*_supervisors_warnings(reading), *_unreadable_files(reading)]
     infos: list[Mistake] = []
     settings = None
+    gaps: list[FailoverGap] = []
     if reading.parser is not None:
         told = {(fault.section, fault.option) for fault in faults}
         faults += [new for new in _plugin_faults(reading) if (new.section, new.option) not in told]
@@ -100,6 +104,8 @@ def examine(reading: ConfReading) -> ConfFindings:
         infos += _without_keys(reading) if section.lacks_keys else ()
         settings = section.settings
         infos += [*_open_site(reading, settings), *_large_site(reading, settings)]
+        if settings is not None and section.rules is not None:
+            gaps = failover_gaps(reading, settings, section.rules)
         has_peers = settings is not None and len(settings.addresses) > 1
         port_faults, port_warnings = examine_ports(
             reading, section.event_port, settings.local if settings and has_peers else None
@@ -115,9 +121,11 @@ def examine(reading: ConfReading) -> ConfFindings:
             *(Finding(Severity.FAULT, mistake) for mistake in faults),
             *(Finding(Severity.WARNING, mistake) for mistake in warnings),
             *(Finding(Severity.INFO, mistake) for mistake in infos),
+            *(Finding(Severity.INFO, gap.note) for gap in gaps),
         ),
         settings,
         interpreter.outcome,
+        tuple(gaps),
     )
 
 

@@ -9,17 +9,21 @@ from __future__ import annotations
 
 import fnmatch
 import glob
+import hashlib
 import os
 import platform
 import shlex
 import sys
 from collections.abc import Mapping, Sequence
+from contextlib import suppress
 from dataclasses import replace
+from functools import cached_property
 from typing import Final
 
 from supvisors.cli.conf import conf_file, supervisor_conf
 from supvisors.cli.conf.file_change import FileChange, content_of
 from supvisors.cli.conf.interpreter import check_interpreter
+from supvisors.cli.conf.interpreter_search import UnknownInterpreterError, find_interpreter
 from supvisors.cli.conf.key_target import KeyTarget
 from supvisors.cli.conf.marked_block import EXAMPLE, MarkedBlock
 from supvisors.cli.conf.places import value_of
@@ -29,7 +33,7 @@ from supvisors.cli.conf.supervisor_conf import ConfReading
 from supvisors.cli.conf.supervisor_errors import FACTORY_OPTION, as_mistakes
 from supvisors.cli.demo import example_app
 from supvisors.cli.errors import CommandError
-from supvisors.config import ConfigError, Mistake, Settings, locate_in_files
+from supvisors.config import ConfigError, Mistake, locate_in_files
 from supvisors.config.addresslist import is_name
 from supvisors.config.settings import UNNAMED
 from supvisors.keys import KeyStore
@@ -117,7 +121,8 @@ class HostSetup:
                 f"no file was changed: {found.mistake.problem}. {found.mistake.cure}. Then run "
                 "this command again"
             )
-        pid = found.interpreter.pid if found.interpreter is not None else 0
+        # A supervisord that runs without the file must be another one that has the same pid file.
+        pid = 0 if found.interpreter is None or self.is_new else found.interpreter.pid
         if reload and not pid:
             raise CommandError(
                 f"--reload needs a running supervisord, but none uses {self.file}, so no file was "
@@ -253,18 +258,30 @@ class HostSetup:
             lines += ["autostart = false", "autorestart = false", "redirect_stderr = true"]
         return lines
 
+    @cached_property
+    def _agent_user(self) -> str | None:
+        """The name or number of the user that the agent will run as, if that is known."""
+        written = self.reading.collected.options.get("user", "").strip()
+        if user := written or self.reading.parser.saneget("supervisord", "user", ""):
+            return str(user)
+        with suppress(UnknownInterpreterError):  # `check_interpreter` reports it
+            if (owner := find_interpreter(self.reading).user) is not None and not self.is_new:
+                return str(owner.uid)
+        return None
+
     def _state_dir(self) -> str:
         default = self.reading.collected.state_dir
         if default is not None and os.path.isdir(default):
             return default
-        is_root = value_of(self.reading, "supervisord", "user") in ("", "root", "0")
+        is_root = self._agent_user in (None, "root", "0")
         is_free = other_owner(SYSTEM_DIRECTORY, self.reading.instance) is None
-        if self._is_system and is_root and is_free and "user" not in self.reading.collected.options:
+        if self._is_system and is_root and is_free:
             return SYSTEM_DIRECTORY
         if default is not None:
             return default
-        if os.geteuid() == 0 and not is_root:  # only root can create a directory for that user
-            return f"{SYSTEM_DIRECTORY}-{self.reading.parser.saneget('supervisord', 'user')}"
+        if os.geteuid() == 0:  # only root can create a directory here, whoever will use it
+            digest = hashlib.sha256(os.fsencode(self.file)).hexdigest()[:8]
+            return f"{SYSTEM_DIRECTORY}-{digest}"
         raise CommandError(
             f"there is no safe place for the keys, because the directory of {self.file} belongs "
             "to another user or is writable for other users",
@@ -309,7 +326,7 @@ class HostSetup:
                 f"{self.block_file}: [supvisors] state_dir is none, but the keys need a directory",
                 "write an absolute path, for example: state_dir = %(here)s/state",
             )
-        settings = _with_agent_user(reading, settings)
+        settings = replace(settings, user=self._agent_user)  # root creates the keys for that user
         alone = replace(settings, addresses=(settings.local,), event_host=None)  # needs no keys yet
         _reject(directory_check.examine(alone, locate_in_files(*reading.files)).faults, problem)
         return KeyTarget(settings, KeyStore(settings.state_dir or ""))
@@ -324,13 +341,6 @@ def has_factory(reading: ConfReading, factory: str) -> bool:
 def files_with(reading: ConfReading, block: MarkedBlock) -> list[str]:
     """Return the files of a configuration that have this block."""
     return [f for f in reading.files if os.path.isfile(f) and block.is_in(content_of(f))]
-
-
-def _with_agent_user(reading: ConfReading, settings: Settings) -> Settings:
-    """Name supervisord's user in `settings`, so that root creates the keys for that user."""
-    if settings.user is not None or not reading.parser.has_option("supervisord", "user"):
-        return settings
-    return replace(settings, user=reading.parser.saneget("supervisord", "user"))
 
 
 def _reject(mistakes: Sequence[Mistake], problem: str) -> None:

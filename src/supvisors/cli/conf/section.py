@@ -44,6 +44,7 @@ class SectionFindings:
         settings: None when there is a mistake.
         event_port: None when that is the mistake.
         lacks_keys: agents talk to each other without keys.
+        rules: None when there is no rules file, or it has a mistake.
     """
 
     settings: Settings | None
@@ -51,6 +52,7 @@ class SectionFindings:
     faults: tuple[Mistake, ...]
     warnings: tuple[Mistake, ...]
     lacks_keys: bool = False
+    rules: SiteRules | None = None
 
 
 @dataclass(frozen=True, slots=True)
@@ -101,6 +103,7 @@ def examine_section(reading: ConfReading) -> SectionFindings:
         (*faults, *log_faults, *state_dir.faults, *_other_owner(reading, sound), *ruled.faults),
         (*told_besides, *state_dir.warnings, *_moving_state_dir(reading, sound), *ruled.warnings),
         count > 1 and not has_keys and not has_hub,
+        ruled.rules,
     )
 
 

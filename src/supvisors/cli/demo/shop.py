@@ -58,7 +58,9 @@ RULES: Final = """\
   </application>
   <application name="office">
     <start_sequence>1</start_sequence>
+    <!-- No failover: running_failure_strategy is CONTINUE by default. -->
     <program name="reports"><start_sequence>1</start_sequence></program>
+    <!-- No failover: the printer is attached to one host. -->
     <program name="printer">
       <start_sequence>2</start_sequence>
       <addresses>{printer}</addresses>
@@ -66,6 +68,7 @@ RULES: Final = """\
   </application>
   <application name="station">
     <start_sequence>1</start_sequence>
+    <!-- No failover: every host has its own camera. -->
     <program name="camera">
       <start_sequence>1</start_sequence>
       <instances>each</instances>

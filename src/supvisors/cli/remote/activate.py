@@ -40,9 +40,7 @@ def activation_step(file: str, pid: int) -> str:
     """
     if not pid:
         return f"start supervisord, with its service or with 'supervisord -c {file}'."
-    try:
-        server.call(file, "supervisor.getPID")
-    except CommandError:  # it has no HTTP server yet
+    if not _answers(server.find_server(file), pid):
         return f"reload supervisord with 'kill -HUP {pid}'. {RELOAD_WARNING}"
     return f"run 'supervisorctl -c {file} reload'. {RELOAD_WARNING}"
 
@@ -83,11 +81,19 @@ def reload_and_wait(file: str, pid: int, is_ready: Callable[[Any], bool]) -> Any
 
 
 def _reload(where: Server, pid: int) -> None:
-    try:
+    if _answers(where, pid):
         server.ask(where, "supervisor.restart")
-    except CommandError:  # it may have no HTTP server yet
-        try:
-            os.kill(pid, signal.SIGHUP)
-        except OSError as error:
-            problem = f"the files are written, but supervisord (pid {pid}) cannot be reloaded"
-            raise CommandError(f"{problem} ({error.strerror})", "restart it as root") from error
+        return
+    try:
+        os.kill(pid, signal.SIGHUP)
+    except OSError as error:
+        problem = f"the files are written, but supervisord (pid {pid}) cannot be reloaded"
+        raise CommandError(f"{problem} ({error.strerror})", "restart it as root") from error
+
+
+def _answers(where: Server, pid: int) -> bool:
+    """Return False if supervisord has no HTTP server yet, or `serverurl` leads to another one."""
+    try:
+        return bool(server.ask(where, "supervisor.getPID") == pid)
+    except CommandError:
+        return False
