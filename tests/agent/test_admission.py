@@ -250,7 +250,7 @@ def test_an_invitation_counts_once_and_for_its_time(tmp_path: Path) -> None:
         it.later_s = 61
         assert "has expired" in await it.join(short, delta)
         old = msgspec.structs.replace(read_invitation(short), expires_s=1)
-        assert "too old" in await it.join(old.line, delta)
+        assert "has expired" in await it.join(old.line, delta)
         it.later_s = 3601
         it.admission.look()
         assert "cannot connect to the invitation port" in await it.join(line, delta)

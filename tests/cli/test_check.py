@@ -101,7 +101,7 @@ def test_a_fault_hides_none_behind_it(tmp_path: Path) -> None:
     lines = "\n".join(line for _, line in findings(conf))
     for words in ("address_list = ", "quorum = 'none'", "directory /no/such does not exist"):
         assert words in lines
-    assert "gamma is not in address_list" in lines
+    assert "gamma is not a host of this cluster" in lines
     assert "alpha is not in" not in lines
     assert "beta is not in" not in lines
 
@@ -221,8 +221,8 @@ FINDINGS = {
     ),
     f"{BASE}[supvisors]\nrules_file = /no/such/rules.xml\n": (
         "fault",
-        ":9: [supvisors] rules_file = '/no/such/rules.xml': it cannot be read (No such file or "
-        "directory). Name a file that the agent's user may read.",
+        ":9: [supvisors] rules_file = '/no/such/rules.xml': cannot read the rules file (No such "
+        "file or directory). Check the path, and that the agent's user can read the file.",
     ),
     f"{BASE}[program:web]\ncommand = x\nstdout_logfile_maxbytes = 0\n": (
         "warning",
@@ -289,10 +289,17 @@ EVERYWHERE = (
 
 
 def rules_findings(tmp_path: Path, rules: str) -> list[tuple[str, str]]:
-    """Return the findings of a configuration with these rules, without the directory."""
+    """Return the findings of a configuration with these rules, without the directory.
+
+    The list of programs that would not fail over is left out: see test_failover_list.py.
+    """
     conf = write(tmp_path, WITH_RULES)
     write(tmp_path, f"<root>\n{rules}\n</root>\n", "rules.xml")
-    return [(severity, line.removeprefix(f"{tmp_path}/")) for severity, line in findings(conf)]
+    return [
+        (severity, line.removeprefix(f"{tmp_path}/"))
+        for severity, line in findings(conf)
+        if not (severity == "info" and "not fail over" in line)
+    ]
 
 
 def test_mistakes_of_the_rules_file_are_faults_with_its_lines(tmp_path: Path) -> None:
@@ -303,9 +310,9 @@ def test_mistakes_of_the_rules_file_are_faults_with_its_lines(tmp_path: Path) ->
     found = rules_findings(tmp_path, rules)
     assert [severity for severity, _ in found] == ["fault", "fault", "warning"]
     starts = [
-        "rules.xml:3: application shop, program web, colour: there is no such element here.",
-        "rules.xml:4: application shop, program web, wait_exit = '1': not one of the words",
-        "rules.xml:4: application shop, program web, required = 'true': without a start rank",
+        "rules.xml:3: application shop, program web, colour: this element is not allowed here.",
+        "rules.xml:4: application shop, program web, wait_exit = '1': not an allowed value",
+        "rules.xml:4: application shop, program web, required = 'true': this element is ignored",
     ]
     for (_, line), start in zip(found, starts, strict=True):
         assert line.startswith(start)
@@ -361,13 +368,15 @@ def test_rules_for_what_is_not_there_are_warned_of(tmp_path: Path) -> None:
         '<program name="queue_2"/></application>'
     )
     assert [line for _, line in rules_findings(tmp_path, rules)][:3] == [
-        "rules.xml:2: application shops: this configuration has no such group of programs. "
-        "Write shop, if you meant that, unless only other hosts have it.",
-        "rules.xml:3: application shop, start_sequence = '1': no process of it has a start rank, "
-        "so nothing is started at this rank. Write a start_sequence above 0 for its programs, or "
-        "remove this one.",
-        "rules.xml:4: application shop, program queue_2: shop has no such process in this "
-        "configuration. Write queue_1, if you meant that, unless only other hosts have it.",
+        "rules.xml:2: application shops: this host's Supervisor configuration has no group or "
+        "program with this name. If you meant shop, correct the spelling. Ignore this if it "
+        "exists only on other hosts.",
+        "rules.xml:3: application shop, start_sequence = '1': none of its programs has a "
+        "start_sequence, so none starts automatically. Give its programs a start_sequence above "
+        "0, or remove this element.",
+        "rules.xml:4: application shop, program queue_2: no process of the group shop on this host "
+        "matches this rule. If you meant queue_1, correct the spelling. Ignore this if it exists "
+        "only on other hosts.",
     ]
 
 
@@ -382,8 +391,8 @@ def test_json_of_a_mistake_in_the_rules_file(tmp_path: Path) -> None:
         "line": 2,
         "option": "application",
         "value": "",
-        "problem": "it has no name",
-        "cure": 'Write name, for example: <application name="…">',
+        "problem": "the name attribute is missing",
+        "cure": 'Use this form: <application name="…">',
         "section": "",
     }
 
@@ -452,6 +461,7 @@ def test_json_says_the_same(tmp_path: Path, free_port: int) -> None:
         "interpreter": "suitable",
         "ok": True,
         "findings": [],
+        "no_failover": [],
         "summary": {
             "address": "alpha",
             "event_host": "127.0.0.1",

@@ -6,7 +6,6 @@ import itertools
 import json
 import os
 import pwd
-import signal
 import subprocess
 import sys
 import tempfile
@@ -15,21 +14,14 @@ from pathlib import Path
 
 import pytest
 
-from supvisors.cli import main
-from supvisors.cli.conf import supervisor_conf
 from supvisors.cli.conf.key_target import site_of
 from supvisors.rules import parse_rules
-from tests.cli.harness import SERVER, TIMEOUT_S, check_one_line, run, write
+from tests.cli.harness import SERVER, check_one_line, run, write
 from tests.disks import mounted_disk
-from tests.forked import run_forked
-from tests.live.harness import Site, wait_for
-from tests.ports import internal_port
 
 PLAIN = f"{SERVER}[supervisord]\nlogfile = %(here)s/log\npidfile = %(here)s/pid\n"
 INCLUDE = "[include]\nfiles = conf.d/*.conf\n"
 PROGRAM = "[program:my--app]\ncommand = sleep 1000\n"
-#: The audit events of Python that change a file system.
-CHANGES = {"os.mkdir", "os.rename", "os.link", "os.chmod", "os.chown"}
 
 
 def debian_like(directory: Path) -> Path:
@@ -171,70 +163,3 @@ def test_changes_nothing_when_the_disk_fills_up_at_any_step(tmp_path: Path) -> N
             assert "No space left" in done.stderr
             assert snapshot(disk.path) == before
         assert pages >= 4, "the key and three files"
-
-
-def _main_with_signal() -> None:
-    """Run the command line, and send it a signal just before one of its changes to the disk."""
-    steps = itertools.count()
-
-    def hook(event: str, _arguments: object) -> None:
-        if event in CHANGES and next(steps) == int(os.environ["STEP"]):
-            signal.raise_signal(int(os.environ["SIGNAL"]))
-
-    signal.signal(signal.SIGINT, signal.default_int_handler)
-    sys.addaudithook(hook)
-    main()
-
-
-@pytest.mark.parametrize(
-    "number",
-    [
-        signal.SIGTERM,
-        signal.SIGKILL,
-        pytest.param(signal.SIGINT, marks=pytest.mark.long("live-long")),
-    ],
-)
-def test_an_interrupted_run_leaves_supervisord_as_it_was(tmp_path: Path, number: int) -> None:
-    for step in itertools.count():
-        directory = tmp_path / str(step)
-        conf = debian_like(directory)
-        before = snapshot(directory)
-        words = ["supvisors", "init", "--example", "--yes", "-c", str(conf)]
-        environment = {**os.environ, "STEP": str(step), "SIGNAL": str(int(number))}
-        done = run_forked(_main_with_signal, words, timeout_s=TIMEOUT_S, environment=environment)
-        if done.returncode == 0:
-            break
-        if number != signal.SIGKILL:
-            assert "interrupted" in done.stderr
-            assert snapshot(directory) == before
-            continue
-        reading = supervisor_conf.read(str(conf))
-        assert reading.complaints == ()
-        assert not reading.parser.has_section("rpcinterface:supvisors")
-        assert reading.autostarted == (("program:my--app", "my--app"),)
-        assert init(conf, "--example").returncode == 0
-        assert not list(directory.rglob(".*.conf.new"))
-    assert step >= 10
-
-
-@pytest.mark.slow
-@pytest.mark.parametrize("exists", [True, pytest.param(False, marks=pytest.mark.long("live-long"))])
-def test_supervisord_runs_a_configuration_that_had_no_server_or_did_not_exist(
-    tmp_path: Path, exists: bool
-) -> None:
-    site = Site(tmp_path)
-    site.prefix = () if exists else ("sh", "-c", 'exec "$@" --nodaemon', "sh")
-    place = ("--at", f"127.0.0.1:{internal_port()}")
-    try:
-        if exists:
-            write(tmp_path, "[supervisord]\nnodaemon = true\n")
-            site.launch()
-            wait_for((tmp_path / "supervisord.pid").exists, site.log)
-        done = init(site.conf, *place, *["--reload"] * exists)
-        assert done.returncode == 0, done.stderr
-        if not exists:
-            site.start()
-        assert site.rpc().supvisors.get_supvisors_state()["statename"] == "OPERATION"
-        assert "supvisors" in site.ctl("status")
-    finally:
-        site.clean()

@@ -58,7 +58,7 @@ STUB = {
     "get_strategies": STRATEGIES,
     "get_process_rules": lambda name: [JOB] if name.startswith("cron") else [DB],
 }
-HEAD = "APPLICATION START STOP STRATEGY WHEN A START FAILS WHEN IT FAILS"
+HEAD = "APPLICATION START STOP STRATEGY ON START FAILURE ON RUN FAILURE"
 OF_PROCESS = [
     "PROCESS START STOP RULE",
     "web:db 2 2 addresses #, instances each, required, wait_exit",

@@ -28,7 +28,7 @@ def test_a_file_alone(tmp_path: Path) -> None:
     assert done.returncode == 0, done.stderr
     assert "rules.xml: " in done.stdout
     assert done.stdout.startswith("OK: ")
-    assert done.stdout.endswith(", without a supervisord.conf (applications: db)\n")
+    assert done.stdout.endswith(", checked without a supervisord.conf (applications: db)\n")
 
 
 def test_every_mistake_has_a_line(tmp_path: Path) -> None:
@@ -50,7 +50,7 @@ def test_a_file_is_held_against_a_configuration(tmp_path: Path) -> None:
     conf = write(tmp_path, f"{BASE}{PROGRAMS}{ADDRESSES}")
     done = run("rules", "check", rules, "-c", conf)
     assert (done.returncode, done.stderr) == (0, "")
-    assert f", as {conf} needs it (applications: db)" in done.stdout
+    assert f", checked against {conf} (applications: db)" in done.stdout
 
     rules.write_text(TEXT.format(1).replace("beta", "gamma"))
     done = run("rules", "check", rules, "-c", conf)
@@ -91,4 +91,4 @@ def test_as_json_with_the_digest_that_status_shows(tmp_path: Path) -> None:
 @pytest.mark.parametrize("name", ["none.xml", "."])
 def test_what_is_no_file(name: str, tmp_path: Path) -> None:
     done = run("rules", "check", tmp_path / name)
-    check_one_line(done, 1, "is no file: name a rules file")
+    check_one_line(done, 1, "is not a file", "path of a rules file")

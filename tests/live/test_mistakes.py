@@ -116,7 +116,7 @@ def test_a_mistake_in_the_rules_file_on_reload_and_the_cure(
     rules.write_text("<root>\n")
     site.rpc().supervisor.restart()
     wait_for(lambda: "invalid configuration" in site.agent_log(), site.log)
-    check_rules_refused(site, f"{rules}:2: no XML")
+    check_rules_refused(site, f"{rules}:2: invalid XML")
     assert site.pid == pid
 
     rules.write_text(RULES.format("true"))

@@ -80,8 +80,8 @@ MISTAKES = {
         '3: alias: the name attribute is missing. Use this form: <alias name="…">.',
     ],
     in_application("<program/>"): [
-        "3: application shop, program: it has no name and no pattern. Write name or pattern, for "
-        'example: <program name="…">.'
+        "3: application shop, program: the name or pattern attribute is missing. Use this "
+        'form: <program name="…">.'
     ],
     in_application('<program name="web" pattern="w"/>'): [
         f"3: {PROGRAM}: name and pattern cannot be used together. Use this form: "
