@@ -32,6 +32,7 @@ def _main_with_signal() -> None:
             signal.raise_signal(int(os.environ["SIGNAL"]))
 
     signal.signal(signal.SIGINT, signal.default_int_handler)
+    sys.dont_write_bytecode = True  # otherwise a late import would count as a step
     sys.addaudithook(hook)
     main()
 
