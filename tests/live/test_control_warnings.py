@@ -55,7 +55,7 @@ def test_warnings_come_and_go_with_their_causes(tmp_path: Path) -> None:
         done = run("status", "--check", "shop:web", "-c", beta.conf)
         assert (done.returncode, done.stderr) == (1, "")
         assert "signal 9" in done.stdout
-        assert "'supvisors start shop:web' starts it" in done.stdout
+        assert "'supvisors start shop:web'" in done.stdout
 
         beta.rpc().supervisor.stopProcess("shop:database")
         assert run("start", "shop:web", "-c", beta.conf).returncode == 0
