@@ -210,8 +210,9 @@ $(RUN): pyproject.toml $(SETUP)
 	@sh $(SETUP) run
 	@touch $@
 
-$(VENV_4_2)/.ready: pyproject.toml $(SETUP)
-	@sh $(SETUP) dev-4.2 $(VENV_4_2)
+# It uses the same build of Python as .venv.
+$(VENV_4_2)/.ready: $(DEV)
+	@PYTHON=$(BIN)/python sh $(SETUP) dev-4.2 $(VENV_4_2)
 	@touch $@
 
 $(DEV): pyproject.toml $(SETUP)

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import json
 import os
+import shutil
 import subprocess
 import sysconfig
 import venv
@@ -197,20 +198,16 @@ def test_rejects_an_interpreter_without_the_agents_dependencies(
 
 @pytest.mark.needs("root")
 def test_root_runs_another_users_interpreter_as_that_user() -> None:
+    """The planted environment makes each run of the planted program create a file."""
     with common_directory() as directory:
-        theirs = Environment(directory / "theirs")
-        mark = directory / "mark"
         conf = write(directory, BASE.replace(RPC, "pidfile = %(here)s/pid\n"))
-        mark.touch()
-        mark.chmod(0o666)
-        command = [str(theirs.python), "-c", "input('')  # supervisord"]
-        with running(command, user=NOBODY_ID, group=NOBODY_ID, cwd="/") as planted:
-            record = f"import os; open({str(mark)!r}, 'a').write(f'{{os.getresuid()}} ')\n"
-            (theirs.packages / "record.pth").write_text(record)
+        command = [str(shutil.copy("/bin/sh", directory / "python")), "-c", "read supervisord"]
+        environment = {"LD_DEBUG": "libs", "LD_DEBUG_OUTPUT": str(directory / "run")}
+        with running(command, user=NOBODY_ID, group=NOBODY_ID, cwd="/", env=environment) as planted:
             (directory / "pid").write_text(str(planted.pid))
             assert checked(conf).outcome is Outcome.UNSUITABLE
-        assert mark.read_text().startswith(str((NOBODY_ID,) * 3))
-        assert "(0" not in mark.read_text()
+        runs = [path for path in directory.glob("run.*") if path.name != f"run.{planted.pid}"]
+        assert {(path.stat().st_uid, path.stat().st_gid) for path in runs} == {(NOBODY_ID,) * 2}
 
 
 def test_a_forged_command_line_is_not_executed(tmp_path: Path, other: Environment) -> None:

@@ -226,7 +226,7 @@ def test_a_damaged_roll_is_said_and_starts_everything(
     site.end_processes()
     site.start()
     site.wait_state("sleeper", "RUNNING")
-    assert f"cannot read {roll}" in site.log()
+    assert f"cannot read the PID table {roll}" in site.log()
     assert why in site.log() or content is None
 
 

@@ -30,8 +30,9 @@ def commands_with_link_to(package: Path, system: Path) -> list[str]:
     system.mkdir()
     (system / "supvisors").symlink_to(package)
     (system / "supervisor").symlink_to(supervisor.__path__[0])
-    for legacy in Path(supervisor.__path__[0]).parent.glob("pkg_resources"):  # for Supervisor 4.2
-        (system / legacy.name).symlink_to(legacy)
+    for name in ("pkg_resources", "setuptools"):  # for Supervisor 4.2
+        for legacy in Path(supervisor.__path__[0]).parent.glob(name):
+            (system / name).symlink_to(legacy)
     output = subprocess.check_output([sys.executable, "-I", "-S", "-c", PROBE, system])
     return list(json.loads(output))
 

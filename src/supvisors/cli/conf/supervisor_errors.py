@@ -49,6 +49,7 @@ CURES: Final = (
         "cannot be resolved",
         "Correct the spelling, or install the module in Supervisor's Python environment",
     ),
+    Cure("Invalid module name", "Use the form package.module:function", FACTORY_OPTION),  # in 4.2
     Cure("does not specify a command", "Add a line such as: command = /usr/bin/program", "command"),
     Cure(f"does not specify a {FACTORY_OPTION}", "Add this option to the section", FACTORY_OPTION),
     Cure("process_num", "Set process_name = %(program_name)s_%(process_num)02d", "process_name"),
