@@ -385,7 +385,7 @@ def test_a_star_gets_a_member(tmp_path: Path, capsys: pytest.CaptureFixture[str]
         member.launch()
         site.wait_site("alpha", "m1")
         hosts.poke("m1", witnesses=["alpha"])
-        with pytest.raises(CommandError, match=r"m1 cannot send commands.*--force"):
+        with pytest.raises(CommandError, match=r"m1 is not allowed to send commands.*--force"):
             roster.leave(conf=site.conf("m1"))
         roster.remove("m1", conf=site.conf("alpha"))
         roster.leave(force=True, conf=site.conf("m1"))
