@@ -118,7 +118,7 @@ def test_a_conflict_comes_and_goes(hosts: Cluster, top: Terminal) -> None:
     start(hosts, "shop:twin", "beta")
     start(hosts, "shop:twin", "gamma")
     top.press("go")
-    top.wait(r"Problems.*\n(  .*\n)*  shop:twin +● RUNNING +runs on")
+    top.wait(r"Problems.*\n(  .*\n)*  shop:twin +● RUNNING +has been running on")
     top.press("gc")
     top.wait(r"\[Conflicts 1\]", "^  shop:twin +● RUNNING +beta, gamma")
     top.press("j", "xy")
