@@ -21,7 +21,7 @@ PARALLEL := $(BIN)/pytest --numprocesses $(shell expr 2 \* $(CORES) + 1) \
 TEST := $(BIN)/python -m tests.runner
 
 .DEFAULT_GOAL := help
-.PHONY: help demo check form types fast setup test test-python test-java test-cpp test-interop test-browser test-netns test-tools test-extended test-supervisor-4.2 smoke-conda coverage lint-workflows page screenshots live live-long scenarios events-long soak fuzz chaos sim bench thousand lock lock-java fmt dist fuzz-java fuzz-cpp changelog-draft changelog clean
+.PHONY: help demo check form types fast setup test test-python test-java test-cpp test-interop test-browser test-netns test-tools test-extended test-supervisor-4.2 smoke-conda coverage lint-workflows docs page screenshots live live-long scenarios events-long soak fuzz chaos sim bench thousand lock lock-java fmt dist fuzz-java fuzz-cpp changelog-draft changelog clean
 
 help:  ## list the targets
 	@awk -F ':.*## ' '/^[a-z0-9.-]+:.*## / { printf "  make %-19s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
@@ -105,6 +105,9 @@ coverage: setup  ## run the tests with branch coverage, including subprocesses: 
 
 lint-workflows:  ## check the GitHub Actions workflows; uses actionlint from the PATH, or builds it with Go
 	$(or $(shell command -v actionlint),go run github.com/rhysd/actionlint/cmd/actionlint@v1.7.12)
+
+docs: $(DEV)  ## build the documentation site in build/docs; a broken link is an error
+	$(BIN)/mkdocs build
 
 page:  ## format, check and build the web UI from the sources in page/
 	@sh $(SETUP) page

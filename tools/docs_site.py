@@ -1,0 +1,42 @@
+"""An MkDocs hook that gives the documentation site the same layout as the repository.
+
+MkDocs normally reads only `docs/`. Our pages also link to the README, the protocol specification
+and the examples. With the repository's layout, each relative link works both on the site and in a
+checkout.
+"""
+
+from __future__ import annotations
+
+from pathlib import Path
+from typing import Final
+
+from mkdocs.config.defaults import MkDocsConfig
+from mkdocs.structure.files import File, Files
+
+#: The pages of the site and the files that they link to, relative to the repository root.
+PATTERNS: Final = (
+    "README.md",
+    "ARCHITECTURE.md",
+    "CONTRIBUTING.md",
+    "SECURITY.md",
+    "LICENSE",
+    "bench/README.md",
+    "changelog.d/README.md",
+    "docs/**/*",
+    "examples/**/*",
+    "packaging/systemd/*",
+    "wire/**/*",
+)
+
+
+def on_files(files: Files, config: MkDocsConfig) -> Files:
+    """Return the theme's files together with the repository files that match `PATTERNS`."""
+    root = Path(config.docs_dir).parent
+    theme = [file for file in files if file.src_dir != config.docs_dir]
+    ours = [
+        File(str(path.relative_to(root)), str(root), config.site_dir, config.use_directory_urls)
+        for pattern in PATTERNS
+        for path in sorted(root.glob(pattern))
+        if path.is_file() and "__pycache__" not in path.parts
+    ]
+    return Files(theme + ours)
