@@ -2,6 +2,8 @@
 
 PYTHON ?= python3
 export PYTHON
+# The package is built for the Python that Debian's supervisord runs on.
+DEBIAN_PYTHON := /usr/bin/python3
 # The tests start the same programs hundreds of times, so let Python cache their bytecode.
 unexport PYTHONDONTWRITEBYTECODE
 
@@ -21,7 +23,7 @@ PARALLEL := $(BIN)/pytest --numprocesses $(shell expr 2 \* $(CORES) + 1) \
 TEST := $(BIN)/python -m tests.runner
 
 .DEFAULT_GOAL := help
-.PHONY: help demo check form types fast setup test test-python test-java test-cpp test-interop test-browser test-netns test-tools test-extended test-supervisor-4.2 smoke-conda coverage lint-workflows docs page screenshots live live-long scenarios events-long soak fuzz chaos sim bench thousand lock lock-java fmt dist fuzz-java fuzz-cpp changelog-draft changelog clean
+.PHONY: help demo check form types fast setup test test-python test-java test-cpp test-interop test-browser test-netns test-tools test-extended test-supervisor-4.2 smoke-conda coverage lint-workflows docs page screenshots live live-long scenarios events-long soak fuzz chaos sim bench thousand lock lock-java fmt dist deb test-package fuzz-java fuzz-cpp changelog-draft changelog clean
 
 help:  ## list the targets
 	@awk -F ':.*## ' '/^[a-z0-9.-]+:.*## / { printf "  make %-19s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
@@ -95,6 +97,9 @@ test-supervisor-4.2: $(VENV_4_2)/.ready setup-net  ## run the tests with real su
 	  --logs build/test-logs/supervisor-4.2 --part python --part extended --part netns \
 	  $(or $(ARGS),tests/plugin tests/live tests/web tests/cli tests/docs)
 
+test-package: $(DEV) setup-net setup-package deb  ## test the Debian package and the tutorial on private Debian hosts (needs root)
+	SUPVISORS_PACKAGE=1 $(BIN)/pytest -rfEsP tests/package $(ARGS)
+
 smoke-conda:  ## run a live smoke test on conda-forge's Pythons (needs micromamba): VERSIONS="3.13 newest"
 	@sh tools/smoke_conda.sh $(or $(VERSIONS),3.12 3.13 newest)
 
@@ -157,6 +162,9 @@ dist: $(DEV)  ## build the release files in dist/: the wheel, its SBOM and the j
 	$(MVN) verify
 	cd $(M2) && sha256sum --check --quiet --ignore-missing $(CHECKSUMS)
 	cp clients/java/target/supvisors-client-*.jar dist/
+
+deb:  ## build the Debian package in dist/ (needs Debian and python3-venv, but not root)
+	@$(DEBIAN_PYTHON) -I tools/build_deb.py
 
 fuzz-cpp:  ## fuzz the C++ client's decoder with clang's sanitizers: SECONDS=600
 	@sh $(SETUP) cpp

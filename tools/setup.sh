@@ -8,6 +8,7 @@
 #   setup.sh page  Chromium, and the npm packages of the web UI (these need Node.js 20.19)
 #   setup.sh net   ip, for network namespaces
 #   setup.sh http  curl, Node.js, OpenSSL, Prometheus, nginx, Caddy and the OpenAPI tools
+#   setup.sh package  mmdebstrap and python3-venv, to build and test the Debian package
 #   setup.sh top   tmux, for the tests of `supvisors top`
 #   setup.sh nats  Debian's nats-server, to test a server that is too old
 #   setup.sh go    an event subscriber built with go-zeromq (needs Go)
@@ -214,9 +215,14 @@ http)
         say "could not download the Debian packages of Caddy, nginx and Prometheus"
     install_openapi_tools || say "could not install the OpenAPI tools"
     ;;
+package)
+    ensure mmdebstrap mmdebstrap
+    /usr/bin/python3 -c 'import ensurepip' 2>/dev/null || debian python3-venv ||
+        say "python3-venv is missing; as root, run 'apt-get install python3-venv'"
+    ;;
 top) ensure tmux tmux ;;
 nats) unpack nats usr/sbin/nats-server nats-server || say "could not download Debian's nats-server" ;;
 go) make_gozeromq || say "could not build the go-zeromq subscriber, which needs Go" ;;
 zmq41) make_libzmq41 || say "could not build libzmq 4.1, which needs g++" ;;
-*) fail "usage: setup.sh run | dev | cpp | java | net | http | page | top | nats | go | zmq41 | supervisor | dev-4.2 DIR" ;;
+*) fail "usage: setup.sh run | dev | cpp | java | net | http | page | package | top | nats | go | zmq41 | supervisor | dev-4.2 DIR" ;;
 esac

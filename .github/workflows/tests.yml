@@ -58,6 +58,17 @@ jobs:
       - uses: actions/checkout@v5
       - run: make test-supervisor-4.2
 
+  package:
+    name: test-package
+    runs-on: ubuntu-24.04
+    timeout-minutes: 30
+    container:
+      image: python:3.11-bookworm
+      options: --privileged --init
+    steps:
+      - uses: actions/checkout@v5
+      - run: make test-package
+
   part:
     name: test-${{ matrix.part }}
     runs-on: ubuntu-24.04

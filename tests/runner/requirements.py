@@ -64,6 +64,7 @@ EXTENDED_FILES = frozenset(
 LONG_TARGETS = {
     "live-long": "SUPVISORS_LIVE_LONG",
     "soak": "SUPVISORS_SOAK",
+    "test-package": "SUPVISORS_PACKAGE",
 }
 
 
@@ -184,6 +185,7 @@ REQUIREMENTS = {
         _can_create_namespaces,
         f"{_apt('iproute2')}, and run the tests as root (a container must be privileged)",
     ),
+    "mmdebstrap": Requirement("netns", _programs("mmdebstrap"), _apt("mmdebstrap")),
     "user-namespaces": Requirement(
         "netns",
         lambda: _succeeds("unshare", "--user", "--map-root-user", "--net", "ip", "addr"),

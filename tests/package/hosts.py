@@ -1,0 +1,174 @@
+"""Empty Debian hosts with systemd as PID 1, each in its own namespaces, on one private network."""
+
+from __future__ import annotations
+
+import os
+import ssl
+import subprocess
+import time
+from collections.abc import Iterator, Mapping, Sequence
+from contextlib import ExitStack, contextmanager, suppress
+from pathlib import Path
+
+import pytest
+
+from tests.live.harness import wait_for
+from tests.live.netns import Net
+from tests.package.debian_root import ROOT, debian_root
+
+BOOT = Path(__file__).with_name("boot.sh")
+COMMAND_TIMEOUT_S = 600
+#: The marks of every test that uses these hosts. The first one also waits for the Debian root.
+MARKS = [
+    pytest.mark.long("test-package"),
+    pytest.mark.needs("netns", "mmdebstrap"),
+    pytest.mark.slow,
+    pytest.mark.timeout(1800),
+]
+
+
+def built_package() -> Path:
+    """Return the package that `make deb` has built."""
+    packages = list((ROOT / "dist").glob("supvisors-ng_*.deb"))
+    assert len(packages) == 1, "run 'make deb'"
+    return packages[0]
+
+
+def _own_cgroup() -> Path:
+    mounts = (line.split() for line in Path("/proc/mounts").read_text().splitlines())
+    mount_point = next(mount[1] for mount in mounts if mount[2] == "cgroup2")
+    lines = Path("/proc/self/cgroup").read_text().splitlines()
+    return Path(mount_point + next(line[3:] for line in lines if line.startswith("0::")))
+
+
+class Host:
+    """One host. Its files are in memory, and disappear when it is killed."""
+
+    def __init__(self, name: str, net: Net, directory: Path) -> None:
+        self.name = name
+        self._net = net
+        self._cgroup = _own_cgroup() / net.space(name)
+        self._init_pid = 0
+        known = "\n".join(["127.0.0.1 localhost", *(f"{net.ip(n)} {n}" for n in net.names)])
+        root = debian_root()
+        directory.mkdir(parents=True)
+        self._cgroup.mkdir()
+        self._process = subprocess.Popen(
+            [
+                *("sh", "-c", 'echo $$ > "$0/cgroup.procs" && exec "$@"', self._cgroup),
+                *("nsenter", f"--net=/var/run/netns/{net.space(name)}"),
+                *("setpriv", "--pdeathsig=KILL"),
+                *("unshare", "--mount", "--uts", "--ipc", "--cgroup", "--pid", "--kill-child"),
+                *("sh", BOOT, root, directory, name, known),
+            ],
+            stdin=subprocess.DEVNULL,
+            start_new_session=True,
+        )
+
+    def wait_until_booted(self) -> None:
+        """Wait until systemd has started all services."""
+
+        def init_pid() -> int:
+            assert self._process.poll() is None, f"{self.name} did not boot"
+            with suppress(FileNotFoundError, IndexError):
+                return int((self._cgroup / "init.scope/cgroup.procs").read_text().split()[0])
+            return 0
+
+        self._init_pid = wait_for(init_pid, f"systemd on {self.name}")
+        self.wait_for("systemctl is-active multi-user.target && systemctl is-active ssh")
+
+    def attempt(
+        self, script: str, *, user: str = "root", stdin: bytes = b"", online: bool = False
+    ) -> tuple[int, str]:
+        """Run a bash script in the user's home, and return its exit status and all its output.
+
+        Args:
+            online: give the script this machine's network and pip settings, for downloads.
+        """
+        namespaces = ["--mount", "--uts", "--ipc", "--cgroup", "--pid"]
+        variables = {"LANG": "C.UTF-8", "TERM": "dumb", "PATH": "/usr/sbin:/usr/bin"}
+        if online:
+            variables |= self._download_settings()
+        else:
+            namespaces.append("--net")
+        done = subprocess.run(
+            [
+                *("nsenter", f"--target={self._init_pid}", *namespaces),
+                *("runuser", "--login", user, f"--whitelist-environment={','.join(variables)}"),
+                f"--command=set -eo pipefail\n{script}",
+            ],
+            env=variables,
+            input=stdin,
+            stdout=subprocess.PIPE,
+            stderr=subprocess.STDOUT,
+            timeout=COMMAND_TIMEOUT_S,
+            check=False,
+        )
+        return done.returncode, done.stdout.decode(errors="replace")
+
+    def run(
+        self, script: str, *, user: str = "root", stdin: bytes = b"", online: bool = False
+    ) -> str:
+        """Like `attempt`, but require success and return only the output."""
+        status, output = self.attempt(script, user=user, stdin=stdin, online=online)
+        assert status == 0, f"{user}@{self.name}: exit status {status} of: {script}\n{output}"
+        return output.strip()
+
+    def wait_for(self, script: str, timeout_s: float = 120) -> str:
+        """Repeat a script until it succeeds, and return its output."""
+        deadline_s = time.monotonic() + timeout_s
+        while (result := self.attempt(script))[0]:
+            assert time.monotonic() < deadline_s, f"{self.name}: {script}\n{result[1]}"
+            time.sleep(0.5)
+        return result[1].strip()
+
+    def write(self, path: str, content: str | bytes, *, user: str = "root") -> None:
+        """Create a file. A relative path starts in the user's home."""
+        data = content.encode() if isinstance(content, str) else content
+        self.run(f"mkdir -p $(dirname {path}); cat > {path}", user=user, stdin=data)
+
+    def _download_settings(self) -> dict[str, str]:
+        """Copy what pip needs on this machine's network, and return the variables for it."""
+        certificates = os.environ.get("PIP_CERT") or ssl.get_default_verify_paths().cafile or ""
+        for source, target in (
+            ("/etc/resolv.conf", "/etc/resolv.conf"),
+            ("/etc/pip.conf", "/etc/pip.conf"),
+            (os.path.expanduser("~/.config/pip/pip.conf"), "/etc/xdg/pip/pip.conf"),
+            (certificates, certificates),
+        ):
+            if os.path.isfile(source):
+                self.write(target, Path(source).read_bytes())
+        names = [n for n in os.environ if n.startswith("PIP_") or n.lower().endswith("_proxy")]
+        if names:
+            self.write("/etc/sudoers.d/pip", f'Defaults env_keep += "{" ".join(names)}"\n')
+        return {name: os.environ[name] for name in names}
+
+    def power_off(self) -> None:
+        """Disconnect the host and kill all its processes, so that no peer gets a last packet."""
+        self._net.cut |= {(self.name, other) for other in self._net.names}
+        self._process.kill()  # this kills systemd, and the kernel then kills its namespace
+        self._process.wait()
+        events = self._cgroup / "cgroup.events"
+        wait_for(lambda: "populated 0" in events.read_text(), f"the end of {self.name}")
+
+    def close(self) -> None:
+        """Kill the host and remove its control groups."""
+        self.power_off()
+        for folder, _, _ in os.walk(self._cgroup, topdown=False):
+            os.rmdir(folder)
+
+
+@contextmanager
+def debian_hosts(directory: Path, names: Sequence[str]) -> Iterator[Mapping[str, Host]]:
+    """Boot hosts that can resolve each other's names and log in to each other with ssh."""
+    net = Net(names)
+    with ExitStack() as stack:
+        stack.callback(net.close)
+        net.open()
+        hosts = {}
+        for name in names:
+            hosts[name] = Host(name, net, directory / name)
+            stack.callback(hosts[name].close)
+        for host in hosts.values():
+            host.wait_until_booted()
+        yield hosts

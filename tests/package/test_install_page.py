@@ -1,0 +1,104 @@
+"""Every command of docs/install.md works, for a user with sudo on an empty Debian host."""
+
+from __future__ import annotations
+
+import io
+import sys
+import tarfile
+from collections.abc import Iterator
+from pathlib import Path
+
+import pytest
+
+from tests.architecture.tree import MADE
+from tests.package.debian_root import ROOT
+from tests.package.hosts import MARKS, Host, debian_hosts
+from tests.package.pages import run_page, sections, steps
+
+pytestmark = MARKS
+
+PAGE = sections((ROOT / "docs" / "install.md").read_text())
+DEBIAN = "Install the Debian package"
+EXISTING = "Install into the environment of your supervisord"
+NEW = "Install into a new virtual environment"
+NATS = "Run a NATS server with systemd"
+UPGRADE = "Upgrade"
+REMOVE_DEBIAN = "Remove the Debian package"
+REMOVE_PIP = "Remove a pip installation"
+PROGRAM = "\n[program:worker]\ncommand = sleep infinity\n"
+
+
+@pytest.fixture
+def host(tmp_path: Path) -> Iterator[Host]:
+    """An empty host on which the user admin has a copy of this checkout."""
+    skipped = MADE - {"static"}  # the built web UI is committed
+    archive = io.BytesIO()
+    with tarfile.open(fileobj=archive, mode="w") as tar:
+        tar.add(ROOT, "checkout", filter=lambda x: None if Path(x.name).name in skipped else x)
+    with debian_hosts(tmp_path, ["alpha"]) as hosts:
+        hosts["alpha"].run("tar -x", user="admin", stdin=archive.getvalue())
+        yield hosts["alpha"]
+
+
+def follow(host: Host, title: str) -> None:
+    run_page(host, PAGE[title], user="admin", directory="checkout")
+
+
+def test_every_section_with_commands_has_a_test() -> None:
+    titles = {title for title, text in PAGE.items() if steps(text)}
+    assert titles == {DEBIAN, EXISTING, NEW, NATS, UPGRADE, REMOVE_DEBIAN, REMOVE_PIP}
+
+
+def test_a_normal_user_builds_installs_and_removes_the_package(host: Host) -> None:
+    follow(host, DEBIAN)
+    host.wait_for("supvisors status --check")
+    assert host.run("find /usr/lib/supvisors/ ! -user root") == ""
+    follow(host, UPGRADE)
+    follow(host, REMOVE_DEBIAN)
+    host.run("systemctl restart supervisor")
+    host.wait_for("supervisorctl pid")
+
+
+def test_pip_adds_supvisors_to_a_running_supervisord(host: Host) -> None:
+    host.run("apt install -y python3-venv; python3 -m venv /opt/supervisor")
+    host.run("/opt/supervisor/bin/pip install supervisor", online=True)
+    host.run("/opt/supervisor/bin/echo_supervisord_conf > /etc/supervisord.conf")
+    host.run("/opt/supervisor/bin/supervisord -c /etc/supervisord.conf")
+    pid = host.wait_for("/opt/supervisor/bin/supervisorctl pid")
+    follow(host, EXISTING)
+    host.wait_for("/opt/supervisor/bin/supvisors status --check")
+    assert host.run("/opt/supervisor/bin/supervisorctl pid") == pid
+
+
+def test_the_unit_runs_a_new_environment_and_keeps_programs_over_a_crash(host: Host) -> None:
+    host.run("apt install -y python3-venv")
+    follow(host, NEW)
+    assert host.run("systemd-analyze verify /etc/systemd/system/supervisord.service") == ""
+    host.wait_for("supvisors status --check")
+    host.run("cat >> /etc/supervisor/supervisord.conf", stdin=PROGRAM.encode())
+    host.run("systemctl reload supervisord")
+    host.wait_for("supervisorctl status worker | grep RUNNING")
+    worker = host.run("supervisorctl pid worker")
+
+    host.run("kill -KILL $(supervisorctl pid)")
+    host.wait_for("supervisorctl status worker | grep RUNNING && supvisors status --check")
+    assert host.run("pgrep -xf 'sleep infinity'") == worker
+
+    follow(host, REMOVE_PIP)
+    host.run("systemctl restart supervisord")
+    host.wait_for("supervisorctl status worker | grep RUNNING")
+    host.run("systemctl stop supervisord")
+    assert host.attempt("pgrep -xf 'sleep infinity'") == (1, "")
+
+
+def test_the_unit_runs_and_reloads_a_nats_server(host: Host) -> None:
+    server = Path(sys.executable).with_name("nats-server")
+    host.write("/usr/local/bin/nats-server", server.read_bytes())
+    host.run("chmod +x /usr/local/bin/nats-server")
+    host.write("/etc/nats/nats-server.conf", "jetstream { store_dir: /var/lib/nats }\n")
+    follow(host, NATS)
+    assert host.run("systemd-analyze verify /etc/systemd/system/nats-server.service") == ""
+    host.wait_for("journalctl --unit nats-server | grep 'Server is ready'")
+    host.run("test -d /var/lib/nats/jetstream; pgrep -u nats nats-server")
+    host.run("systemctl reload nats-server")
+    host.wait_for("journalctl --unit nats-server | grep 'Reloaded server configuration'")

@@ -1,0 +1,119 @@
+"""The script that disables our sections before the package is removed. These tests need no root."""
+
+from __future__ import annotations
+
+import os
+import runpy
+from pathlib import Path
+
+import pytest
+
+from tests.package.debian_root import ROOT
+
+SCRIPT = runpy.run_path(str(ROOT / "packaging/debian/plugin_sections.py"))
+MARK = SCRIPT["MARK"]
+FACTORY = "supervisor.rpcinterface_factory = supvisors.plugin:make_supvisors_rpcinterface\n"
+PLUGIN = f"[rpcinterface:supvisors]\n{FACTORY}"
+MAIN = "[supervisord]\n[include]\nfiles = %(here)s/*.ini\n"
+
+
+def write(directory: Path, main: str, included: str) -> None:
+    (directory / "main.conf").write_bytes(main.encode())
+    (directory / "part.ini").write_bytes(included.encode())
+
+
+def edit(directory: Path, *, enable: bool = False) -> list[str]:
+    configuration = SCRIPT["Configuration"](directory / "main.conf")
+    return [file.name for file in SCRIPT["edit"]([configuration], enable=enable)]
+
+
+def snapshot(directory: Path) -> dict[str, tuple[bytes, int]]:
+    return {file.name: (file.read_bytes(), file.lstat().st_mode) for file in directory.iterdir()}
+
+
+def active_lines(directory: Path) -> list[str]:
+    text = (directory / "main.conf").read_text() + (directory / "part.ini").read_text()
+    return [line for line in text.splitlines() if not line.startswith(MARK)]
+
+
+@pytest.mark.parametrize(
+    ("in_main", "included"),
+    [
+        ("", PLUGIN),
+        (PLUGIN, ""),
+        (PLUGIN.replace("\n", "\r\n"), ""),
+        ("", PLUGIN.rstrip()),
+        ("", PLUGIN.replace(":supvisors]", ":cluster] ; any name works").replace("= ", ":\n  ")),
+        ("[rpcinterface:supvisors]\nxmlrpc_commands = all\n", PLUGIN),
+        ("[ctlplugin:x]\nsupervisor.ctl_factory = supvisors.supervisorctl:make\n", PLUGIN),
+        ("[program:supvisors]\ncommand = python -m supvisors.agent\n", PLUGIN),
+    ],
+)
+def test_only_our_sections_are_disabled_and_then_restored_exactly(
+    tmp_path: Path, in_main: str, included: str
+) -> None:
+    others = "[supvisors]\n; é\n[rpcinterface:other]\nsupervisor.rpcinterface_factory = other:f\n"
+    write(tmp_path, MAIN + in_main + others, included)
+    (tmp_path / "part.ini").chmod(0o640)
+    before = snapshot(tmp_path)
+    assert edit(tmp_path)
+    assert active_lines(tmp_path) == (MAIN + others).splitlines()
+    assert edit(tmp_path) == []
+    assert edit(tmp_path, enable=True)
+    assert snapshot(tmp_path) == before
+
+
+def test_a_linked_file_stays_a_link(tmp_path: Path) -> None:
+    (tmp_path / "main.conf").write_text(MAIN)
+    (tmp_path / "target").write_text(PLUGIN)
+    (tmp_path / "part.ini").symlink_to("target")
+    assert edit(tmp_path) == ["target"]
+    assert (tmp_path / "part.ini").is_symlink()
+
+
+@pytest.mark.parametrize(
+    ("main", "included", "fact"),
+    [
+        (f"{MAIN}[group:all]\nprograms = web, supvisors\n", PLUGIN, r"\[group:all\]"),
+        (MAIN + PLUGIN, "no section\n", "part.ini"),
+        (MAIN.replace("%(here)s", "%(ENV_NOT_SET)s"), PLUGIN, "ENV_NOT_SET"),
+        (f"{MAIN}[rpcinterface:supvisors]\n  {FACTORY}  [program:web]\n", "", "indentation"),
+    ],
+)
+def test_nothing_changes_if_the_result_is_not_known_to_be_valid(
+    tmp_path: Path, main: str, included: str, fact: str
+) -> None:
+    write(tmp_path, main, included)
+    before = snapshot(tmp_path)
+    with pytest.raises(SCRIPT["UnsafeError"], match=fact):
+        edit(tmp_path)
+    assert snapshot(tmp_path) == before
+
+
+def test_no_file_changes_if_one_is_read_only(tmp_path: Path) -> None:
+    write(tmp_path, MAIN + PLUGIN, PLUGIN)
+    (tmp_path / "part.ini").chmod(0o444)
+    before = snapshot(tmp_path)
+    with pytest.raises(SCRIPT["UnsafeError"], match=r"part.ini.*read-only"):
+        edit(tmp_path)
+    assert snapshot(tmp_path) == before
+
+
+def test_the_first_file_is_restored_if_the_second_cannot_be_replaced(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    def replace(source: str, target: Path) -> None:
+        os.rename(source, tmp_path if target.name == "part.ini" else target)
+
+    write(tmp_path, MAIN + PLUGIN, PLUGIN)
+    before = snapshot(tmp_path)
+    monkeypatch.setattr(os, "replace", replace)
+    with pytest.raises(SCRIPT["UnsafeError"], match=r"part\.ini"):
+        edit(tmp_path)
+    assert snapshot(tmp_path) == before
+
+
+def test_lines_are_not_restored_if_their_header_was_deleted(tmp_path: Path) -> None:
+    write(tmp_path, MAIN, f"[program:web]\ncommand = web\n{MARK}command = agent\n")
+    with pytest.raises(SCRIPT["UnsafeError"], match="edited"):
+        edit(tmp_path, enable=True)

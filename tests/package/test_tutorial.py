@@ -1,0 +1,73 @@
+"""The tutorial works word for word on three empty Debian hosts."""
+
+from __future__ import annotations
+
+import time
+from collections.abc import Mapping
+from pathlib import Path
+
+from tests.live.harness import wait_for
+from tests.package.debian_root import ROOT
+from tests.package.hosts import MARKS, Host
+from tests.package.pages import (
+    count_commands,
+    example_host,
+    run_page,
+    sections,
+    steps,
+    three_empty_hosts,
+)
+
+pytestmark = MARKS
+
+TUTORIAL = (ROOT / "docs" / "tutorial.md").read_text()
+TIME_MAX_S = 600
+
+
+def hosts_running(hosts: Mapping[str, Host], command: str) -> list[str]:
+    return [name for name, host in hosts.items() if not host.attempt(f"pgrep -xf '{command}'")[0]]
+
+
+def assert_failover_after_power_failure(hosts: Mapping[str, Host]) -> None:
+    assert example_host(hosts) == "alpha"
+    survivors = {name: host for name, host in hosts.items() if name != "alpha"}
+    began_s = time.monotonic()
+    hosts["alpha"].power_off()
+    wait_for(lambda: example_host(survivors), "the failover", every_s=0.5)
+    print(f"The application answered {time.monotonic() - began_s:.0f} s after a power failure.")
+
+
+def test_the_tutorial_leads_to_a_failover(tmp_path: Path) -> None:
+    parts = sections(TUTORIAL)
+    *set_up, kill = (text for title, text in parts.items() if title[0].isdigit())
+    later = [text for title, text in parts.items() if not title[0].isdigit() and steps(text)]
+    bring_back, own_program, clean_up = later
+    lines, commands = count_commands("".join([*set_up, kill]))
+    assert lines <= 12
+
+    with three_empty_hosts(tmp_path) as hosts:
+        alpha = hosts["alpha"]
+        assert all(host.attempt("command -v python3")[0] for host in hosts.values())
+
+        began_s = time.monotonic()
+        run_page(alpha, "".join(set_up))
+        assert example_host(hosts) == "alpha"
+        run_page(alpha, kill)
+        assert example_host(hosts) == "beta"
+        elapsed_s = time.monotonic() - began_s
+        print(f"Failover after {lines} command lines ({commands} commands) and {elapsed_s:.0f} s.")
+        assert elapsed_s < TIME_MAX_S
+        assert hosts["beta"].run("supervisorctl version") == "4.2.5"
+
+        run_page(alpha, bring_back)
+        assert example_host(hosts) == "beta"
+        run_page(alpha, own_program)
+        assert len(hosts_running(hosts, "sleep infinity")) == 1
+        run_page(alpha, clean_up)
+        for host in hosts.values():
+            host.wait_for("supervisorctl pid")
+            assert "supvisors" not in host.run("ps -eww -o args")
+
+        # The tutorial kills only the processes. Start again, and let the whole host fail.
+        run_page(alpha, "".join(set_up))
+        assert_failover_after_power_failure(hosts)

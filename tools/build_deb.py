@@ -1,0 +1,206 @@
+"""Builds the Debian package in dist/: `make deb`. Run it with Debian's Python; it needs no root.
+
+The package contains a virtual environment in /usr/lib/supvisors, with the libraries from
+requirements.lock. Symbolic links connect it to the system's Python in both directions: supervisord
+sees only the package `supvisors`, and the environment sees only Debian's Supervisor. Unlike a
+`.pth` file, a link also takes effect in a supervisord that is already running.
+"""
+
+from __future__ import annotations
+
+import email.utils
+import gzip
+import hashlib
+import importlib.metadata
+import os
+import platform
+import re
+import shutil
+import string
+import subprocess
+import sys
+import time
+from collections.abc import Iterator
+from pathlib import Path
+
+ROOT = Path(__file__).parents[1]
+SOURCES = ROOT / "packaging" / "debian"
+BUILD = ROOT / "build" / "deb"
+#: The files of the package. The paths below are relative to it.
+TREE = BUILD / "tree"
+
+PYTHON = f"{sys.version_info.major}.{sys.version_info.minor}"
+PREFIX = Path("usr/lib/supvisors")
+LIBRARIES = PREFIX / f"lib/python{PYTHON}/site-packages"
+SYSTEM_LIBRARIES = Path("usr/lib/python3/dist-packages")
+DOCUMENTS = Path("usr/share/doc/supvisors-ng")
+#: Modules that come from Debian's packages. Supervisor 4.2 imports pkg_resources.
+SYSTEM_MODULES = ("supervisor", "pkg_resources")
+COMPLETIONS = {
+    "bash": "usr/share/bash-completion/completions/supvisors",
+    "zsh": "usr/share/zsh/vendor-completions/_supvisors",
+    "fish": "usr/share/fish/vendor_completions.d/supvisors.fish",
+}
+MAINTAINER = "{} <{}>".format(
+    os.environ.get("DEBFULLNAME", "Supvisors maintainers"),
+    os.environ.get("DEBEMAIL", "supvisors-ng@example.org"),
+)
+BUILD_TIME_S = int(os.environ.get("SOURCE_DATE_EPOCH", time.time()))
+
+_LICENCE_FILE = re.compile(r"(^|/)(licen[cs]e|copying|notice)[^/]*(/|$)", re.I)
+
+
+def _run(*command: str | Path, **variables: str) -> str:
+    environment = {**os.environ, "PYTHONDONTWRITEBYTECODE": "1", **variables}
+    return subprocess.check_output(command, cwd=ROOT, env=environment, text=True)
+
+
+def _write(path: str | Path, content: str | bytes) -> None:
+    data = content.encode() if isinstance(content, str) else content
+    file = TREE / path
+    file.parent.mkdir(parents=True, exist_ok=True)
+    file.write_bytes(gzip.compress(data, mtime=0) if file.suffix == ".gz" else data)
+
+
+def _link(path: Path, target: Path) -> None:
+    (TREE / path).parent.mkdir(parents=True, exist_ok=True)
+    (TREE / path).symlink_to(os.path.relpath(target, path.parent))
+
+
+def install_environment() -> None:
+    """Create the private environment, for now with the Supervisor from requirements.lock."""
+    pip = BUILD / "pip" / "bin" / "pip"
+    if subprocess.call([sys.executable, "-m", "venv", pip.parents[1]], stdout=subprocess.DEVNULL):
+        sys.exit("make deb: Python's venv module is missing. Run 'apt install python3-venv'.")
+    options = ("--quiet", "--disable-pip-version-check", "--no-deps", "--no-compile")
+    for arguments in ("--require-hashes", "--requirement", "requirements.lock"), (".",):
+        _run(pip, "install", *options, "--target", TREE / LIBRARIES, *arguments)
+        shutil.rmtree(TREE / LIBRARIES / "bin")
+    for record in (TREE / LIBRARIES).glob("*.dist-info/direct_url.json"):  # it has the build path
+        record.unlink()
+    _write(PREFIX / "pyvenv.cfg", "home = /usr/bin\ninclude-system-site-packages = false\n")
+    _link(PREFIX / "bin/python", Path(f"usr/bin/python{PYTHON}"))
+
+
+def add_help() -> None:
+    """Generate the manual page and the shell completions from the installed command line."""
+    python = (sys.executable, "-S")
+    path = str(TREE / LIBRARIES)
+    date = time.strftime("%Y-%m-%d", time.gmtime(BUILD_TIME_S))
+    page = _run(*python, "-m", "tools.man_page", date, PYTHONPATH=path)
+    _write("usr/share/man/man1/supvisors.1.gz", page)
+    for shell, file in COMPLETIONS.items():
+        script = _run(
+            *python, "-m", "supvisors.cli", PYTHONPATH=path, _SUPVISORS_COMPLETE=f"source_{shell}"
+        )
+        if shell == "zsh":  # zsh runs this file as the function for the first completion
+            script += '\n_supvisors_completion "$@"\n'
+        _write(file, script.lstrip())  # zsh looks for "#compdef" in the first line
+
+
+def connect_to_system() -> None:
+    """Replace the bundled Supervisor with Debian's, and let supervisord import the plugin."""
+    for folder in (TREE / LIBRARIES).glob("supervisor*"):
+        shutil.rmtree(folder)
+    for module in SYSTEM_MODULES:
+        _link(LIBRARIES / module, SYSTEM_LIBRARIES / module)
+    _link(SYSTEM_LIBRARIES / "supvisors", LIBRARIES / "supvisors")
+    _write("usr/bin/supvisors", (SOURCES / "supvisors").read_bytes())
+    _write(PREFIX / "plugin_sections.py", (SOURCES / "plugin_sections.py").read_bytes())
+
+
+def _licences() -> Iterator[str]:
+    """Yield the name, version and licence texts of each bundled library."""
+    found = importlib.metadata.distributions(path=[str(TREE / LIBRARIES)])
+    for library in sorted(found, key=lambda each: each.name.lower()):
+        if library.name == "supvisors-ng":
+            continue
+        fields = library.metadata.json
+        name = fields.get("license_expression") or fields.get("license")
+        files = [
+            file
+            for file in library.files or ()
+            if file.parts[0].endswith(".dist-info") and _LICENCE_FILE.search(str(file))
+        ]
+        if not name and not files:
+            sys.exit(f"make deb: {library.name} declares no licence, so it cannot be bundled.")
+        yield f"{'=' * 79}\n{library.name} {library.version}\n{'=' * 79}"
+        if name:
+            yield f"License: {name}"
+        yield from (f"--- {file.name}\n\n{file.read_text().strip()}" for file in files)
+    yield f"{'=' * 79}\nThe libraries of the web UI\n{'=' * 79}"
+    yield (TREE / LIBRARIES / "supvisors/web/static/licenses.txt").read_text().strip()
+
+
+def add_documents(version: str) -> None:
+    """Add the documentation, the examples and the licences."""
+    heading = (SOURCES / "copyright").read_text().strip()
+    _write(DOCUMENTS / "copyright", "\n\n".join([heading, *_licences()]) + "\n")
+    changes = (
+        f"supvisors-ng ({version}) unstable; urgency=medium\n\n  * See CHANGELOG.md.\n\n"
+        f" -- {MAINTAINER}  {email.utils.formatdate(BUILD_TIME_S).replace('-0000', '+0000')}\n"
+    )
+    _write(DOCUMENTS / "changelog.gz", changes)
+    for page in (ROOT / "README.md", ROOT / "CHANGELOG.md", *ROOT.glob("docs/*.md")):
+        _write(DOCUMENTS / page.relative_to(ROOT), page.read_bytes())
+    for unit in ROOT.glob("packaging/systemd/*.service"):
+        _write(DOCUMENTS / "examples" / unit.name, unit.read_bytes())
+    _write("usr/share/lintian/overrides/supvisors-ng", (SOURCES / "lintian-overrides").read_bytes())
+
+
+def compile_bytecode() -> None:
+    """Include bytecode, which users other than root could not write at run time."""
+    options = ("-q", "-j", "0", "-s", TREE, "-p", "/")
+    _run(sys.executable, "-m", "compileall", *options, TREE / LIBRARIES)
+
+
+def add_control_files(version: str, architecture: str) -> None:
+    """Describe the package to dpkg, and give all files their final modes."""
+    files = sorted(path for path in TREE.rglob("*") if path.is_file() and not path.is_symlink())
+    sums = (
+        f"{hashlib.md5(file.read_bytes()).hexdigest()}  {file.relative_to(TREE)}\n"
+        for file in files
+    )
+    _write("DEBIAN/md5sums", "".join(sums))
+    control = string.Template((SOURCES / "control").read_text()).substitute(
+        version=version,
+        architecture=architecture,
+        maintainer=MAINTAINER,
+        size_kib=sum(file.stat().st_size // 1024 + 1 for file in files),
+        python=PYTHON,
+        next_python=f"{sys.version_info.major}.{sys.version_info.minor + 1}",
+        libc=platform.libc_ver()[1],
+    )
+    _write("DEBIAN/control", control)
+    programs = {TREE / "usr/bin/supvisors"}
+    for name in "preinst", "postinst", "prerm", "postrm":
+        _write(f"DEBIAN/{name}", (SOURCES / name).read_bytes())
+        programs.add(TREE / "DEBIAN" / name)
+    for path in (TREE, *TREE.rglob("*")):
+        if not path.is_symlink():
+            path.chmod(0o755 if path.is_dir() or path in programs else 0o644)
+
+
+def main() -> None:
+    """Build the package and print its path."""
+    shutil.rmtree(TREE, ignore_errors=True)
+    install_environment()
+    (ours,) = importlib.metadata.distributions(name="supvisors-ng", path=[str(TREE / LIBRARIES)])
+    version = re.sub(r"\.?(a|b|rc|dev)(?=\d)", r"~\1", ours.version)  # ~ sorts before the release
+    architecture = _run("dpkg", "--print-architecture").strip()
+    add_help()
+    connect_to_system()
+    add_documents(version)
+    compile_bytecode()
+    add_control_files(version, architecture)
+    dist = ROOT / "dist"
+    dist.mkdir(exist_ok=True)
+    for older in dist.glob("supvisors-ng_*.deb"):  # the documentation installs supvisors-ng_*.deb
+        older.unlink()
+    package = dist / f"supvisors-ng_{version}_{architecture}.deb"
+    _run("dpkg-deb", "--root-owner-group", "-Zxz", "-z2", "--build", TREE, package)
+    print(package.relative_to(ROOT))
+
+
+if __name__ == "__main__":
+    main()
