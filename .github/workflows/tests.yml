@@ -30,7 +30,7 @@ jobs:
         with:
           go-version: stable
           cache: false
-      - run: make --keep-going form types lint-workflows
+      - run: make --keep-going form types docs lint-workflows
 
   python:
     name: test-python (${{ matrix.python }})

@@ -27,7 +27,7 @@ ALL_PAGES = [ROOT / "README.md", *sorted((ROOT / "docs").glob("*.md"))]
 #: They need a door: tests/web/test_pages.py runs them.
 DOOR_PAGES = ("http-server.md", "http-api.md", "prometheus.md", "hooks.md")
 #: These install the Debian package, and have their own tests in a private Debian root.
-DEBIAN_PAGES = ("tutorial.md", "install.md")
+DEBIAN_PAGES = ("README.md", "tutorial.md", "install.md")
 PAGES = [page for page in ALL_PAGES if page.name not in (*DOOR_PAGES, *DEBIAN_PAGES)]
 BLOCK = re.compile(r"^```(\w+)\n(.*?)^```$", re.M | re.S)
 #: Words a shell block may begin with: what these pages are about. `make` runs in CI itself.

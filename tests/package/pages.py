@@ -2,12 +2,16 @@
 
 from __future__ import annotations
 
+import io
 import re
+import tarfile
 from collections.abc import Iterator, Mapping
 from contextlib import contextmanager
 from dataclasses import dataclass
 from pathlib import Path
 
+from tests.architecture.tree import MADE
+from tests.package.debian_root import ROOT
 from tests.package.hosts import Host, built_package, debian_hosts
 
 #: A `sh` block, and the `text` block that follows it before any other block or heading.
@@ -74,6 +78,15 @@ def run_page(host: Host, markdown: str, *, user: str = "root", directory: str = 
         )
         missing = missing_lines(step.shown_output, output)
         assert not missing, f"{step.script}did not print {missing}, but:\n{output}"
+
+
+def copy_checkout(host: Host) -> None:
+    """Give the user admin a copy of this checkout, without generated files, in `~/checkout`."""
+    skipped = MADE - {"static"}  # the built web UI is committed
+    archive = io.BytesIO()
+    with tarfile.open(fileobj=archive, mode="w") as tar:
+        tar.add(ROOT, "checkout", filter=lambda x: None if Path(x.name).name in skipped else x)
+    host.run("tar -x", user="admin", stdin=archive.getvalue())
 
 
 @contextmanager

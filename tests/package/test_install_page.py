@@ -2,18 +2,15 @@
 
 from __future__ import annotations
 
-import io
 import sys
-import tarfile
 from collections.abc import Iterator
 from pathlib import Path
 
 import pytest
 
-from tests.architecture.tree import MADE
 from tests.package.debian_root import ROOT
 from tests.package.hosts import MARKS, Host, debian_hosts
-from tests.package.pages import run_page, sections, steps
+from tests.package.pages import copy_checkout, run_page, sections, steps
 
 pytestmark = MARKS
 
@@ -31,12 +28,8 @@ PROGRAM = "\n[program:worker]\ncommand = sleep infinity\n"
 @pytest.fixture
 def host(tmp_path: Path) -> Iterator[Host]:
     """An empty host on which the user admin has a copy of this checkout."""
-    skipped = MADE - {"static"}  # the built web UI is committed
-    archive = io.BytesIO()
-    with tarfile.open(fileobj=archive, mode="w") as tar:
-        tar.add(ROOT, "checkout", filter=lambda x: None if Path(x.name).name in skipped else x)
     with debian_hosts(tmp_path, ["alpha"]) as hosts:
-        hosts["alpha"].run("tar -x", user="admin", stdin=archive.getvalue())
+        copy_checkout(hosts["alpha"])
         yield hosts["alpha"]
 
 
