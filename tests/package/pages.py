@@ -90,11 +90,11 @@ def copy_checkout(host: Host) -> None:
 
 
 @contextmanager
-def three_empty_hosts(directory: Path) -> Iterator[Mapping[str, Host]]:
-    """Boot alpha, beta and gamma, and put the package into root's home on alpha."""
+def three_empty_hosts(directory: Path, folder: str = ".") -> Iterator[Mapping[str, Host]]:
+    """Boot alpha, beta and gamma, and put the package into a folder of root's home on alpha."""
     with debian_hosts(directory, ("alpha", "beta", "gamma")) as hosts:
         package = built_package()
-        hosts["alpha"].write(package.name, package.read_bytes())
+        hosts["alpha"].write(f"{folder}/{package.name}", package.read_bytes())
         yield hosts
 
 

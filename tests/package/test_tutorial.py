@@ -62,7 +62,7 @@ def test_the_tutorial_leads_to_a_failover(tmp_path: Path) -> None:
         run_page(alpha, bring_back)
         assert example_host(hosts) == "beta"
         run_page(alpha, own_program)
-        assert len(hosts_running(hosts, "sleep infinity")) == 1
+        assert len(wait_for(lambda: hosts_running(hosts, "sleep infinity"), every_s=0.5)) == 1
         run_page(alpha, clean_up)
         for host in hosts.values():
             host.wait_for("supervisorctl pid")
