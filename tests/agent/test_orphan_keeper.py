@@ -245,7 +245,7 @@ def test_what_the_agents_user_may_not_stop_is_said(play: Play) -> None:
         finally:
             os.setresuid(0, 0, 0)
         assert done.fault == "FAILED"
-        assert f"run 'kill {it.running['one'].pid}' there" in done.text
+        assert f"run 'kill {it.running['one'].pid}' on that host" in done.text
         assert it.states("one") == []
         keeper.close()
 

@@ -122,7 +122,7 @@ def test_an_absent_host_is_not_asked(tmp_path: Path, capsys: Capture) -> None:
     stub = site([], get_all_addresses_info=states, get_status={"absent": ["a"]})
     with serving(stub, tmp_path) as conf:
         assert update(conf=conf) == 0
-    assert capsys.readouterr().out == "a:\n  skipped, because marked as absent\n"
+    assert capsys.readouterr().out == ("a:\n  skipped, because the host is marked as absent\n")
 
 
 def rollout(names: str, health: Callable[[str, list[str]], Any], updated: str = "") -> Stub:

@@ -53,9 +53,9 @@ def test_member_and_director_agree_on_their_options_whatever_their_lists() -> No
         (
             {"cluster": "nats://n1"},
             "cluster",
-            "requires the directors option, which is not set. List three",
+            "is required when the cluster option is 'star' or lists NATS servers. List three",
         ),
-        ({"cluster": "star"}, "cluster", "requires the directors option"),
+        ({"cluster": "star"}, "cluster", "the directors option is not set"),
         ({**HUB, "directors": "d1, d2"}, "directors", "2 directors are listed, but"),
         ({**HUB, "directors": "d1,2,3,4,5,6,7,8,9"}, "directors", "odd number up to 7"),
         ({**HUB, "address_list": "d1, d2"}, "directors", "d3 is not in address_list"),

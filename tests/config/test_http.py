@@ -65,7 +65,7 @@ def found(directory: Path, text: str, severity: str = "fault") -> list[str]:
         (f"{HOOK}headers = A: sesame\n  content-type: a/b", "content_type"),
         (f"{HOOK}header = A: sesame", "you meant headers"),
         (f"{HOOK}headers = A: b\nAuthorization: sesame", "unknown option"),
-        (f"{HOOK}url = http://a:b@c/\nheaders = authorization: sesame", "Remove one"),
+        (f"{HOOK}url = http://a:b@c/\nheaders = authorization: sesame", "Remove either"),
         ("[supvisors_hook:h]\ncommand = cat\nheaders = A: sesame", "use url"),
         (f"{HOOK}rate = 0/s", "10/min"),
         (f"{HOOK}secret_file = %(here)s/open.key", "chmod 600"),

@@ -257,9 +257,9 @@ def test_fences_that_are_not_kept_are_warned_of() -> None:
     _, (warning,) = parse({"address_list": "alpha, beta"})
     assert str(warning) == (
         f"{FILE}:22: [supvisors] state_dir: not set, and the agent cannot create a default "
-        "directory next to this file or in /var/lib/supvisors, so it forgets which hosts are "
-        "fenced when it restarts. Set it to an absolute path, for example: state_dir = "
-        "%(here)s/state."
+        "directory next to the configuration file or in /var/lib/supvisors. Without a state "
+        "directory, the agent forgets which hosts are fenced when it restarts. Set it to an "
+        "absolute path, for example: state_dir = %(here)s/state."
     )
     assert parse({"address_list": "alpha, beta", "state_dir": "/var/lib/x"})[1] == ()
     with pytest.raises(ConfigError) as caught:

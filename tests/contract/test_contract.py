@@ -838,7 +838,10 @@ def test_nonsense_is_dropped_and_counted(driver: Driver, alpha: Agent, beta: Pup
     assert dict(alpha.bus.counts) == {
         ("beta", "invalid message format"): 1,
         ("beta", "incompatible protocol version"): 1,
-        ("beta", "a record that belongs to another host"): 1,
+        (
+            "beta",
+            "the message claims to report on one host, but contains an event of another host",
+        ): 1,
         ("beta", "unexpected message type"): 3,
         ("beta", "from an unknown run of the agent"): 1,
         ("beta", "refers to an unknown host"): 2,
@@ -853,7 +856,14 @@ def test_a_flood_before_the_list_is_bounded(driver: Driver, alpha: Agent, beta: 
         beta.record(number)
         if number % 100 == 0:  # what is in the socket is bounded as well
             met(driver, alpha, beta)
-    driver.until(lambda: dropped(alpha, "too many messages were waiting for an earlier one") == 10)
+    driver.until(
+        lambda: (
+            dropped(
+                alpha, "too many messages were waiting for an earlier message that has not arrived"
+            )
+            == 10
+        )
+    )
     ask(driver, alpha, beta)
     beta.give_list(1)
     met(driver, alpha, beta, seq=numbers[-1])

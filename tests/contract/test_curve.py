@@ -283,8 +283,8 @@ def test_a_wrong_key_of_the_server_is_told_on_both_sides() -> None:
                 f"supvisors keys add alpha '{alpha.keys.public}'",
             )
             assert beta.has_said(
-                "another host aborted the handshake: the key stored for it is wrong, or it has no "
-                "key address=alpha",
+                "another host aborted the handshake: either the key stored for it on this host is "
+                "wrong, or it has no key address=alpha",
                 "supvisors keys add alpha KEY",
             )
             assert await is_quiet(router)
@@ -356,7 +356,8 @@ def test_without_the_key_of_a_peer_nothing_is_said_to_it_in_the_clear() -> None:
             dealer.send(b"secret")
             await until(
                 lambda: beta.has_said(
-                    "cannot connect to a host because its key is missing", "address=alpha"
+                    "cannot connect to a host because its public key is missing on this host",
+                    "address=alpha",
                 )
             )
             assert await is_quiet(clear)

@@ -339,7 +339,7 @@ def test_a_bucket_of_an_operator_serves_with_a_warning(hosts: HubHosts, hub_url:
         config = {"name": stream, "subjects": [hosts.subjects.key(">")]}
         operator.request(api("CREATE", stream), config)
     alpha = hosts.up("alpha", [hub_url])
-    hosts.told(alpha, "members could corrupt the master lease", "delete the bucket")
+    hosts.told(alpha, "not directors could corrupt the master lease", "delete the bucket")
     assert hosts.lease(alpha, 0).outcome == "done"
 
 
@@ -377,7 +377,7 @@ def test_an_old_server_carries_beats_and_gives_no_lease(hosts: HubHosts, tmp_pat
     hub.start()
     try:
         alpha, member = hosts.up("alpha", hub.urls), hosts.up("m", hub.urls)
-        hosts.told(alpha, "the server runs NATS 2.", "no master: upgrade it to 2.11")
+        hosts.told(alpha, "the server runs NATS 2.", "no master: upgrade that server to 2.11")
         assert hosts.lease(alpha, 0).outcome == "failed"
         hears(hosts, alpha, member)
     finally:

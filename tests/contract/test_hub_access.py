@@ -32,7 +32,10 @@ pytestmark = pytest.mark.slow  # each test has a server
 NAMES = (*DIRECTORS, "m", "other")
 BEAT = CODEC.encode(HeartbeatEnvelope("b1", 0, 1, Heartbeat(1, SupvisorsState.OPERATION)))
 REQUEST = CODEC.encode(RelayRequest(1, msgspec.Raw(b"0")))
-CURE = "add the output of 'supvisors keys nats' to the NATS servers' configuration, and reload them"
+CURE = (
+    "add the output of 'supvisors keys nats' to the NATS servers' configuration, and reload the "
+    "servers"
+)
 
 
 @pytest.fixture

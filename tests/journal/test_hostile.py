@@ -64,7 +64,7 @@ def test_a_file_that_is_no_journal_is_set_aside(directory: Path, damage: str) ->
         assert desk.take(4)
         desk.settle()
         assert sources(desk.read(desk.journal.last - 1))[-1][1:] == ("alpha", "b1", 4)
-        assert any("the journal is damaged; starting a new one" in s for s in desk.log.lines)
+        assert any("the event journal is damaged; starting a new one" in s for s in desk.log.lines)
     finally:
         desk.close()
 

@@ -177,7 +177,7 @@ def test_a_damaged_file_is_set_aside_and_a_new_one_begun(desk: Open, tmp_path: P
     file.write_bytes(b"rubbish" * 1000)
     again = Desk(tmp_path)
     try:
-        assert any("the journal is damaged; starting a new one" in s for s in again.log.lines)
+        assert any("the event journal is damaged; starting a new one" in s for s in again.log.lines)
         assert again.journal.safe[0] != identity
         assert again.take(2)
         assert again.read(1, identity=identity).gone is not None
@@ -240,7 +240,7 @@ def test_a_full_disk_costs_nothing_while_memory_lasts(
             "cannot be written; events are still delivered" in said for said in it.log.lines
         )
     )
-    assert "the journal in" in it.journal.warnings()[0]
+    assert "the event journal in" in it.journal.warnings()[0]
     page = it.read(2990)
     assert numbers(page) == list(range(2991, 3000)), "what waits for the disk can be had"
     assert page.safe < 2999
@@ -271,7 +271,7 @@ def test_what_a_full_disk_cost_is_a_hole_and_is_said(
     it.settle()
     assert numbers(it.read(0, count=10_000)) == [*range(1, 1002), 3001]
     assert it.journal.warnings() == [
-        f"1999 events are missing from the journal in {it.journal.directory}"
+        f"1999 events are missing from the event journal in {it.journal.directory}"
     ]
     it.until(lambda: any("written again lost=1999" in said for said in it.log.lines))
 

@@ -112,7 +112,7 @@ def test_a_fence_acts_though_the_disk_is_full(tmp_path: Path) -> None:
         wait_for(lambda: "cannot be written" in hosts.sites["alpha"].agent_log(), hosts.logs)
         wait_for(lambda: "cannot be written" in str(hosts.status("alpha")["warnings"]), hosts.logs)
         warnings = "\n".join(hosts.status("alpha")["warnings"])
-        assert "Free space on its disk" in warnings
+        assert "Make sure that the disk is not full" in warnings
         assert "applied, but not saved" in _refused(hosts, "alpha", "unfence", "beta")
         hosts.wait_operation()
         hosts.wait_true()

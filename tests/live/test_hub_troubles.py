@@ -25,7 +25,8 @@ pytestmark = pytest.mark.slow
 
 NAME: Final = "alpha"
 CURE: Final = (
-    "add the output of 'supvisors keys nats' to the NATS servers' configuration, and reload them"
+    "add the output of 'supvisors keys nats' to the NATS servers' configuration, and reload the "
+    "servers"
 )
 
 

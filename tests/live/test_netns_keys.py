@@ -68,7 +68,7 @@ def test_a_key_that_is_removed_acts_at_once_and_so_does_its_return(
             _wait_logged(
                 hosts,
                 name,
-                "cannot connect to a host because its key is missing",
+                "cannot connect to a host because its public key is missing on this host",
                 "gamma",
                 "keys add gamma",
             )

@@ -140,7 +140,7 @@ def test_one_that_comes_back_within_a_second_keeps_all(watched: Watched) -> None
     killed_s = time.monotonic()
     beta.kill()
     beta.launch()
-    wait_for(lambda: "it is taken over" in beta.log(), beta.log)
+    wait_for(lambda: "takes the process over" in beta.log(), beta.log)
     is_in_time = time.monotonic() < killed_s + PATIENCE_S
     hosts.wait_operation("beta")
     shown = hosts.wait_alike()

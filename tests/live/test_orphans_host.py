@@ -78,7 +78,7 @@ def test_what_runs_is_taken_over_and_not_started_again(
     (told,) = [p for p in loaded["processes"] if p["name"] == "sleeper"]
     assert (told["state"], told["pid"], told["cause"]) == (RUNNING, sleeper, BY_SURVIVAL)
     assert told["event_ns"] > 0
-    assert "it is taken over and not started again" in site.log()
+    assert ("takes the process over, so it is not started again") in site.log()
 
 
 def test_it_is_stopped_and_started_like_any_other(site: Site, probe: Probe, sleeper: int) -> None:

@@ -39,7 +39,7 @@ def test_second_supervisord_refuses_the_directory_and_ignores_its_stops(
     site.write(WEB, f"{options}\nstate_dir = {staging.directory}/state")
     site.start(ready=False)
     site.wait_state("web", "RUNNING")
-    owner = f"it belongs to the supervisord of {staging.conf}"
+    owner = f"this directory belongs to the supervisord of {staging.conf}"
     for program in ("supvisors", "supvisors_http"):
         assert owner in site.wait_state(program, "FATAL")["spawnerr"]
     checked = run("check", site.conf)
@@ -91,6 +91,6 @@ def test_supervisords_with_one_file_and_one_pid_file_do_not_share_stops(site: Si
     stop = {"kind": "process", "name": "web:web", "wanted": "stopped", "stamp": 1, "by": "alpha"}
     (state / "intents.json").write_text(json.dumps({"v": 1, "intents": [stop]}))
     site.start(ready=False)
-    wait_for(lambda: "it belongs to the supervisord of" in site.log(), site.log)
+    wait_for(lambda: "this directory belongs to the supervisord of" in site.log(), site.log)
     assert site.info("web")["pid"]
     site.wait_state("supvisors", "FATAL")

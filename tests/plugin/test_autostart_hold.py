@@ -124,7 +124,7 @@ def test_a_damaged_file_holds_nothing_back_and_is_told(
     assert not intents.why_held_back("g:n")
     log = logger.getvalue().decode()
     assert f"ERRO supvisors: cannot read {tmp_path / FILE_NAME}" in log
-    assert "stop them again" in log
+    assert "stop those programs again" in log
     assert guard.failures == {}
 
 

@@ -290,7 +290,7 @@ def test_one_user_cannot_take_the_places_of_others(it: Stage, good: Socket) -> N
                 it.turn()
                 it.publish(BODIES[0])
         (warning,) = it.publisher.warnings()
-        assert f"by uid {NOBODY.pw_uid}; at the limit" in warning
+        assert (f"by uid {NOBODY.pw_uid}. When the limit is reached") in warning
         it.publish(BODIES[1])
         while tuple(good.recv_multipart()) != encode(BODIES[1]):
             pass

@@ -52,8 +52,8 @@ MISFITS = {
     ],
     '<program pattern="web_"><addresses>#</addresses></program>'
     '\n<program name="db"><addresses>#</addresses></program>': [
-        "4: application shop, program db, addresses = '#': db does not end in a number, so # "
-        "selects no host for it. List the hosts by name, or rename the process.",
+        "4: application shop, program db, addresses = '#': db does not end in a number, so # in "
+        "<addresses> selects no host for it. List the hosts by name, or rename the process.",
     ],
     f"\n{RANK}<program name='db'/>": [
         "2: application shop, start_sequence = '1': none of its programs has a start_sequence, "

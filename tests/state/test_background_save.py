@@ -71,8 +71,8 @@ def test_a_disk_that_hangs_is_said_and_gets_the_last_in_the_end(
     monkeypatch.setattr(module, "PATIENCE_S", 3600.0)
     kept.save(THIRD)  # does not wait again
     assert kept.warnings() == [
-        f"{tmp_path}: its disk does not respond. Check the disk; until it recovers, changes to "
-        "fences are lost if the agent restarts."
+        f"{tmp_path}: its disk does not respond. Check the disk; until the disk recovers, changes "
+        "to fences are lost if the agent restarts."
     ]
     assert on_disk(tmp_path) == FIRST
     disk.set()
@@ -89,7 +89,7 @@ def test_what_the_disk_refuses_is_said(tmp_path: Path) -> None:
     (tmp_path / "file").write_text("")
     kept.save(FIRST)
     (warning,) = kept.warnings()
-    assert "cannot be written (Not a directory). Free space on its disk" in warning
+    assert ("cannot be written (Not a directory). Make sure that the disk is not full") in warning
     (tmp_path / "file").unlink()
     kept.save(SECOND)
     assert kept.warnings() == []

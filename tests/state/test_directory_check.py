@@ -75,8 +75,8 @@ def test_with_a_key_of_our_own_only_the_others_are_missed(tmp_path: Path) -> Non
     (warning,) = map(str, found.warnings)
     assert warning == (
         f"{FILE}:7: [supvisors] state_dir = '{tmp_path}': there is no key for beta, so the agent "
-        "cannot connect to them. For each host, run 'supvisors keys show' there, then 'supvisors "
-        "keys add ADDRESS KEY' here."
+        "cannot connect to them. For each host, run 'supvisors keys show' on that host, then "
+        "'supvisors keys add ADDRESS KEY' here."
     )
     store.add("beta", zmq.curve_keypair()[0].decode())
     assert look(FAR, tmp_path) == StateDir(store.load(), (), ())
@@ -117,8 +117,8 @@ def test_a_file_in_its_place_is_told(tmp_path: Path) -> None:
     (warning,) = map(str, look(NEAR, tmp_path / "state").warnings)
     assert warning == (
         f"{FILE}:7: [supvisors] state_dir = '{tmp_path}/state': {tmp_path}/state is not a "
-        "directory, so saved state such as fences is lost when the agent restarts, and there is "
-        "no event journal. Set the path of a directory."
+        "directory, so saved state, such as which hosts are fenced, is lost when the agent "
+        "restarts, and there is no event journal. Set the path of a directory."
     )
 
 
@@ -128,8 +128,8 @@ def test_a_user_that_may_not_write_there_is_told(tmp_path: Path) -> None:
     (warning,) = map(str, look(NEAR, tmp_path, "daemon").warnings)
     assert warning == (
         f"{FILE}:7: [supvisors] state_dir = '{tmp_path}': user daemon cannot write to {tmp_path}, "
-        "so saved state such as fences is lost when the agent restarts, and there is no event "
-        f"journal. Run 'chown -R daemon {tmp_path}'."
+        "so saved state, such as which hosts are fenced, is lost when the agent restarts, and "
+        f"there is no event journal. Run 'chown -R daemon {tmp_path}'."
     )
     (inside,) = look(NEAR, tmp_path / "state", "daemon").warnings
     assert inside.cure == (f"Create {tmp_path}/state, and make daemon its owner")

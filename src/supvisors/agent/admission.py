@@ -45,7 +45,7 @@ INVITATIONS_MAX: Final = 1000
 SECRET_BYTES: Final = 16
 #: So many refusals are logged and shown in a minute; each host is told its own.
 REFUSALS_MAX: Final = 8
-_AGAIN: Final = "run 'supvisors cluster invite' to create a new one"
+_AGAIN: Final = "run 'supvisors cluster invite' to create a new invitation"
 
 
 @dataclass(frozen=True, slots=True)
@@ -216,14 +216,17 @@ class Admission:
         if keys is None or self._listed(name) or entry.key == keys.peers.get(name):
             return
         if name in (*settings.directors, *settings.consoles):
-            reason = "the 'directors' or 'consoles' option gives it the right to send commands"
+            reason = (
+                "the 'directors' or 'consoles' option gives a host of that name the right to send "
+                "commands"
+            )
         elif name in keys.peers and name not in settings.removed:
             reason = "another key is already known for it"
         else:
             return
         raise CommandRejectedError(
             "FAILED",
-            f"the name {name} is reserved, because {reason}: choose another one with --name, or "
+            f"the name {name} is reserved, because {reason}: choose another name with --name, or "
             f"approve this host with 'supvisors keys add {name} KEY --replace' on "
             f"{settings.local.name} and join again",
         )

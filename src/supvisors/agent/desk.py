@@ -104,8 +104,8 @@ class Desk:
         except OSError as error:
             warning = (
                 f"cannot create the control socket {path} ({error.strerror or error}), so the HTTP "
-                "server cannot connect: make its directory writable for the agent, which keeps "
-                "retrying"
+                "server cannot connect to the agent: make the socket's directory writable for the "
+                "agent, which keeps retrying"
             )
             if not self._socket_warnings:
                 self._services.note(

@@ -152,7 +152,7 @@ class MemberCommands:
             call.reply(
                 fault="BAD_ARGUMENTS",
                 text="the request is too large to send between hosts: run the command on a "
-                "director",
+                "director host",
             )
             return
         self._forwarded[key] = _Forwarded(call, director, self._loop.time())

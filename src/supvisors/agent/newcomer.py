@@ -25,7 +25,9 @@ if TYPE_CHECKING:
     from supvisors.agent.admission import Admission
 
 MINUTES_MAX: Final = 7 * 24 * 60
-GIVE_KEYS = "run 'supvisors keys init' on every host, exchange the keys, and restart the agents"
+GIVE_KEYS = (
+    "run 'supvisors keys init' on every host, exchange the public keys, and restart the agents"
+)
 
 
 class NewcomerDesk:

@@ -32,7 +32,7 @@ _UNKNOWN_END: Final = ExitFacts(
     spawn_error="exit status unknown, because the process outlived its supervisord"
 )
 _NO_MORE_TRIES: Final = ExitFacts(
-    spawn_error="its supervisord died before it could retry the start"
+    spawn_error="supervisord died before it could retry starting this process"
 )
 
 
@@ -194,8 +194,8 @@ class OrphanKeeper:
             entry.stop()
         except OSError as error:
             text = (
-                f"{name} on {self._address} outlived its supervisord, and the agent cannot stop "
-                f"it ({error.strerror}): run 'kill {entry.pid}' there"
+                f"{name} on {self._address} outlived its supervisord, and the agent cannot stop it "
+                f"({error.strerror}): run 'kill {entry.pid}' on that host"
             )
             return DoneFrame(0, "FAILED", text)
         self._tell(name, ProcessState.STOPPING, entry.pid, cause=str(arguments.get("cause", "")))

@@ -143,8 +143,8 @@ class RelayOutlet(Outlet):
         found = [*behind, *self._saver.warnings()]
         if self._mark is not None and self._mark.error is not None:
             found.append(
-                f"{self._mark.path} cannot be written ({self._mark.error.strerror}): free space on "
-                "its disk, or make it writable; the agent keeps retrying"
+                f"{self._mark.path} cannot be written ({self._mark.error.strerror}): free some "
+                "disk space, or make the file writable; the agent keeps retrying"
             )
         return found
 

@@ -122,7 +122,7 @@ class RelayService:
                 self._refused.add(member)
                 facts = ("address", member), ("why", str(error)[:200])
                 self._services.note(
-                    LogEntry("cannot decode a request from a member", facts, "warn")
+                    LogEntry("cannot decode a request from a member host", facts, "warn")
                 )
             return
         if isinstance(asked, Follow) and self._feed.knows(member, asked):
@@ -172,8 +172,8 @@ class RelayService:
         spec, reply = ROUTED.get(asked.method), partial(_reply, answer)
         if spec is None or spec.name in OWN_COMMANDS:
             text = (
-                f"{self._address} does not accept '{asked.method}' from members: check that both "
-                "hosts run the same Supvisors version"
+                f"{self._address} does not accept '{asked.method}' from hosts that are not "
+                "directors: check that both hosts run the same Supvisors version"
             )
             reply(fault="UNKNOWN_METHOD", text=text)
         elif (spec.acts or spec.role is not Role.WATCH) and member not in self._consoles:
@@ -222,6 +222,6 @@ def _reply(answer: Answered, *, result: object = None, fault: str = "", text: st
         data, fault, text = (
             b"null",
             "FAILED",
-            ("the response is too large to send between hosts: run the command on a director"),
+            ("the response is too large to send between hosts: run the command on a director host"),
         )
     answer(as_json(DeskAnswer(0, msgspec.Raw(data), fault, text)))

@@ -237,7 +237,7 @@ def _open_port(
         cure = f"Choose another port, or stop that process ('ss -ltnp sport = :{port}' shows it)"
     except (OSError, zmq.ZMQError) as error:
         problem = f"the agent cannot listen on {host}:{port} ({os.strerror(error.errno or 0)})"
-        cure = "Assign that address to this host: 'ip address' shows the current ones"
+        cure = "Assign that address to this host: 'ip address' lists the addresses that it has now"
         if error.errno == errno.EACCES:
             cure, is_temporary = (
                 ("Choose a port that the agent's user is allowed to use, usually 1024 or above"),

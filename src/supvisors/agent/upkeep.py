@@ -70,8 +70,8 @@ class HostUpkeep:
         old, new = self._hello.options, read["options"]
         options = sorted(name for name in {*old, *new} if old.get(name) != new.get(name))
         notes = [
-            f"the group {name} is skipped because it contains the agent: run 'supervisorctl "
-            f"update {name}' on that host"
+            f"the group {name} is skipped because it contains the Supvisors agent: run "
+            f"'supervisorctl update {name}' on that host"
             for name in read["spared"]
         ]
         if not notes and (ours := [name for name in options if not name.startswith("http_")]):

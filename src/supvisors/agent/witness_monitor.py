@@ -234,8 +234,9 @@ class WitnessAttendant:
                 "or /etc/hosts"
             )
         return (
-            f"cannot reach port {self._port} of {self._address} (liveness probe): open it in that "
-            "host's firewall, otherwise a stopped agent there is mistaken for a lost host"
+            f"cannot reach port {self._port} of {self._address} (liveness probe): open the port in "
+            "that host's firewall. Otherwise, if only its agent stops, the whole host is mistaken "
+            "for a lost host"
         )
 
     # --- the connection --------------------------------------------------------------------
@@ -444,6 +445,8 @@ class WitnessMonitor:
     def _tell(self, problem: str) -> None:
         if problem and problem != self._problem:
             self._log.write(
-                "warn", "supervisord cannot respond to liveness probes", [("why", problem)]
+                "warn",
+                "supervisord cannot respond to liveness probes from other hosts",
+                [("why", problem)],
             )
         self._problem = problem

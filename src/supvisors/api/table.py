@@ -76,13 +76,18 @@ _APPLICATION = Parameter("name", str, "The name of an application.")
 _EITHER = Parameter("name", str, "An application name, a process as `group:name`, or `group:*`.")
 _PROCESS = Parameter("namespec", str, "A process, as `group:name`.")
 _PROCESSES = Parameter("namespec", str, "A process as `group:name`, or a whole group as `group:*`.")
-_STRATEGY = Parameter("strategy", str, "The name of a strategy; empty for the configured one.", "")
+_STRATEGY = Parameter(
+    "strategy", str, "The name of a strategy; leave it empty to use the configured strategy.", ""
+)
 _ARGS = Parameter("args", str, "Extra command-line arguments, quoted as in a shell.", "")
 _WAIT = Parameter(
     "wait", bool, "Wait for completion instead of returning once accepted.", default=True
 )
 _WHERE = Parameter(
-    "address", str, "The host; empty for the one where the process runs or last ran.", ""
+    "address",
+    str,
+    "The name of a host; leave it empty for the host where the process runs or last ran.",
+    "",
 )
 _CHANNEL = Parameter("channel", str, "`stdout` or `stderr`.", "stdout")
 _LENGTH = Parameter("length", int, "The maximum number of bytes to read.", 1600)
@@ -96,9 +101,14 @@ _SECONDS = Parameter("seconds", int, "How many seconds of history to return.")
 _AT_A_TIME = Parameter("at_a_time", int, "How many processes to restart in each batch.", 1)
 _HOST = Parameter("host", str, "The DNS name or IP address of the host.")
 _PORT = Parameter(
-    "port", int, "The host's `internal_port`; 0 for the same as on the called host.", 0
+    "port",
+    int,
+    "The host's `internal_port`; 0 means the same port as on the host that receives the call.",
+    0,
 )
-_KEY = Parameter("key", str, "The host's public key; empty to keep the stored key, if any.", "")
+_KEY = Parameter(
+    "key", str, "The host's public key; leave it empty to keep the stored key, if any.", ""
+)
 _MINUTES = Parameter("minutes", int, "How many minutes the invitation is valid.", 60)
 _DIGEST = Parameter("digest", str, "The `digest` returned by `reread_configuration`.")
 _HOOK = Parameter("name", str, "The name of a hook.")
@@ -129,10 +139,10 @@ _ROWS: Final = (
     CommandSpec("get_warnings", _WATCH, "GET /warnings",
                 "Return the current warnings.", (), list[str]),
     CommandSpec("get_board", _WATCH, "GET /board",
-                "Return the master, plans, intents, conflicts and warnings.",
+                "Return the master, plans in progress, operator requests, conflicts and warnings.",
                 (), results.BoardBody),
     CommandSpec("get_history", _WATCH, "GET /happenings",
-                "Return the history of host states, elections, plans and commands.",
+                "Return the history of host states, elections, starts, stops and commands.",
                 (_SECONDS,), list[results.HappeningBody]),
     CommandSpec("conciliate", _OPERATE, "POST /conciliate",
                 "Resolve all conflicts.", (_STRATEGY,), only_begins=True),
@@ -140,7 +150,8 @@ _ROWS: Final = (
                 "Create an invitation with which one new host can join the cluster.",
                 (_MINUTES,), str),
     CommandSpec("reload_rules", _ADMIN, "POST /rules/reload",
-                "Reload the rules file on all hosts, or on none if one rejects it.", (), str),
+                "Reload the rules file on all hosts. If one host rejects it, none applies it.",
+                (), str),
     CommandSpec("restart", _ADMIN, "POST /site/restart",
                 "Stop all applications in stop order, then restart every supervisord.",
                 only_begins=True),
@@ -174,7 +185,8 @@ _ROWS: Final = (
                 "Declare that a host is switched off, so that the quorum does not count it.",
                 (_ADDRESS,)),
     CommandSpec("add_address", _ADMIN, "POST /addresses/{name}/add",
-                "Add a host to the cluster, or replace its key.", (_ADDRESS, _HOST, _PORT, _KEY)),
+                "Add a host to the cluster, or replace its public key.",
+                (_ADDRESS, _HOST, _PORT, _KEY)),
     CommandSpec("remove_address", _ADMIN, "POST /addresses/{name}/remove",
                 "Remove a host from the cluster.", (_ADDRESS,)),
     # --- the upkeep of a host
@@ -269,10 +281,10 @@ _ROWS: Final = (
                 (_ADDRESS,), results.DryRunBody),
     # --- the door
     CommandSpec("get_hooks", _VIEW, "GET /hooks",
-                "Return the hooks of this host with their delivery counts.",
+                "Return the notification hooks of this host with their delivery counts.",
                 (), list[results.HookBody]),
     CommandSpec("test_hook", _ADMIN, "POST /hooks/{name}/test",
-                "Send a test message through a hook.", (_HOOK,)),
+                "Send a test message through a notification hook.", (_HOOK,)),
     CommandSpec("open_session", _ADMIN, "",
                 "Create a one-time sign-in link for the web UI.", (_ROLE, _USER), str),
 )

@@ -253,7 +253,11 @@ class BusSession:
             case RecordEnvelope(boot, seq, record):
                 if _is_of(peer, record):
                     return inbox.record(boot, seq, record)
-                self.drop(peer, "a record that belongs to another host")
+                self.drop(
+                    peer,
+                    "the message claims to report on one host, but contains an event of another "
+                    "host",
+                )
             case _:
                 self.drop(peer, "unexpected message type")
         return []
@@ -303,7 +307,11 @@ class BusSession:
             case RecordsReply(number, address, boot, after, records):
                 if all(_is_of(address, record) for record in records):
                     return inbox.take_records(number, peer, boot, after, records)
-                self.drop(peer, "a record that belongs to another host")
+                self.drop(
+                    peer,
+                    "the message claims to report on one host, but contains an event of another "
+                    "host",
+                )
         return []
 
     def _take_relayed(self, peer: str, reply: RelayReply) -> None:

@@ -201,7 +201,9 @@ class StreamInbox:
         if len(self._early) < self._early_max or seq == self._delivered.seq + 1:
             self._early[seq] = record
         else:
-            self._dropped("too many messages were waiting for an earlier one")
+            self._dropped(
+                "too many messages were waiting for an earlier message that has not arrived"
+            )
         return self._settle()
 
     # --- fetches ---------------------------------------------------------------------------

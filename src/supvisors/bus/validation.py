@@ -146,7 +146,9 @@ def check_call(call: Call) -> None:
     if call.verb in ("start", "stop", "tail"):
         word("the process name in a call", call.namespec)
     if (call.verb == "request") != (call.request is not None):
-        raise InvalidValueError("a call must carry a request exactly when its action is 'request'")
+        raise InvalidValueError(
+            "a call with the action 'request' must carry a request, and other calls must not"
+        )
     if call.verb in ("restart", "shutdown") and call.leader is None:
         raise InvalidValueError("a restart or shutdown of supervisord must come from the master")
     if call.verb == "read_rules" and (call.leader is None or not call.argument):
@@ -174,18 +176,18 @@ def _check_request(request: Request) -> None:
         raise InvalidValueError("conciliate without a strategy")
     if (request.verb == "add_address") != (request.entry is not None):
         raise InvalidValueError(
-            "a request must carry a roster entry exactly when its action is 'add_address'"
+            "an 'add_address' request must carry a host list entry, and other requests must not"
         )
     if request.entry is not None:
         _check_entry(request.entry)
         if request.entry.name != request.names[0] or request.entry.removed:
-            raise InvalidValueError("the roster entry does not match the host to add")
+            raise InvalidValueError("the host list entry does not match the host to add")
 
 
 def _check_entry(entry: RosterEntry) -> None:
     """Refuse what no operator can write; names become those of files, and of subjects."""
     count(entry.slot, entry.stamp)
-    word("the key or author of a roster entry", entry.key or "none", entry.by or "nobody")
+    word("the key or author of a host list entry", entry.key or "none", entry.by or "nobody")
     _check_endpoint(entry.host, entry.port)
     if ADDRESS_NAME.fullmatch(entry.name) is None:
         raise InvalidValueError(f"{entry.name[:40]!r} is not a valid name for a host")

@@ -238,7 +238,8 @@ def check_no_door(meant: Sequence[str]) -> None:
             "configuration"
         )
         raise CommandRejectedError(
-            "FAILED", f"this would stop the HTTP server and hooks on every host: {cure}"
+            "FAILED",
+            f"this would stop the HTTP server and notification hooks on every host: {cure}",
         )
 
 
@@ -249,8 +250,8 @@ def _check_others(meant: Sequence[str]) -> None:
         raise CommandRejectedError(
             "FAILED",
             "the agent cannot be stopped or restarted through the cluster: run 'supvisors stop "
-            f"{AGENT}' or 'supvisors restart {AGENT}' on the host itself, or use supervisorctl "
-            "there",
+            f"{AGENT}' or 'supvisors restart {AGENT}' on the host itself, or use supervisorctl on "
+            "that host",
         )
 
 

@@ -193,7 +193,7 @@ HOOK_OPTIONS: Final = (
         None,
         "Notify only about expected exits (true) or unexpected exits (false).",
         default_text="both",
-        details="It applies to the state EXITED.",
+        details="This filter applies to the state EXITED.",
     ),
     Option(
         "application",
@@ -216,8 +216,8 @@ HOOK_OPTIONS: Final = (
         "",
         "URL to POST the message to.",
         details=(
-            "It must respond with a 2xx status; redirects are not followed. `user:password@` in "
-            "the URL and the environment variable `https_proxy` are supported."
+            "The receiver must respond with a 2xx status; redirects are not followed. "
+            "`user:password@` in the URL and the environment variable `https_proxy` are supported."
         ),
     ),
     Option(
@@ -235,8 +235,8 @@ HOOK_OPTIONS: Final = (
         (),
         "Command to run for each message.",
         details=(
-            "It receives the body on standard input and must exit with status 0. It runs as the "
-            "agent's user, without a shell."
+            "The command receives the message body on standard input and must exit with status 0. "
+            "It runs as the agent's user, without a shell."
         ),
     ),
     Option(
@@ -252,13 +252,13 @@ HOOK_OPTIONS: Final = (
         _MEDIA_TYPE,
         "application/json",
         "Media type of the body.",
-        details="It determines how the variables in `template` are escaped.",
+        details="The media type determines how the variables in `template` are escaped.",
     ),
     Option(
         "secret_file",
         path_kind("hook.secret"),
         None,
-        "File with a key for signing the body.",
+        "File with a secret key for signing the message body.",
         details=(
             "The header `Supvisors-Signature: sha256=HEX` then carries the body's HMAC-SHA256."
         ),
@@ -330,7 +330,7 @@ def _check_headers(reading: SectionReading, hook: HookSettings) -> None:
         )
     if "Authorization" in dict(hook.headers) and "@" in urlsplit(hook.url).netloc:
         problem = "the Authorization header conflicts with the user and password in url"
-        reading.refuse("headers", problem, "Remove one of the two")
+        reading.refuse("headers", problem, "Remove either the header or the user and password")
 
 
 def _check_json_template(reading: SectionReading, hook: HookSettings) -> None:

@@ -101,7 +101,7 @@ HTTP_OPTIONS: Final = (
         "http_port",
         port_kind(65080),
         None,
-        "Port of the HTTP server, which is off without it.",
+        "Port of the HTTP server, which runs only if this option is set.",
         details="See [Enable the server](http-server.md#enable-the-server).",
     ),
     Option(
@@ -148,8 +148,8 @@ HTTP_OPTIONS: Final = (
         "",
         "Sub-path of the server at the reverse proxy.",
         details=(
-            "It is used in [sign-in links](http-server.md#serve-under-a-sub-path), and requires "
-            "`http_proxy` and `http_names`."
+            "The path is used in [sign-in links](http-server.md#serve-under-a-sub-path), and "
+            "requires `http_proxy` and `http_names`."
         ),
     ),
     Option(

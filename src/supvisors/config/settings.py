@@ -215,18 +215,22 @@ def _check_cluster(reading: SectionReading, values: Mapping[str, Any]) -> None:
         if values["consoles"]:
             reading.refuse(
                 "consoles",
-                "this option applies only to a star or in NATS mode, but this cluster is a mesh",
-                "List these hosts in directors instead",
+                "this option applies only if the cluster option is 'star' or lists NATS servers, "
+                "but this cluster is a mesh (the default)",
+                "List these hosts in the directors option instead",
             )
     elif not count:
         cure = "List three hosts that can become master, for example: directors = h1, h2, h3"
         reading.refuse(
-            "cluster", "a star or NATS mode requires the directors option, which is not set", cure
+            "cluster",
+            "the directors option is not set, but it is required when the cluster option is 'star' "
+            "or lists NATS servers",
+            cure,
         )
     elif count % 2 == 0 or count > DIRECTORS_MAX:
         problem = (
-            f"{count} directors are listed, but a star or NATS mode requires an odd number up to "
-            f"{DIRECTORS_MAX}"
+            f"{count} directors are listed, but a cluster with a star topology or NATS servers "
+            f"requires an odd number up to {DIRECTORS_MAX}"
         )
         reading.refuse("directors", problem, "List three or five hosts")
 
@@ -277,8 +281,9 @@ def _set_local(
     if len(entries) > 1 and not reading.is_written("state_dir"):
         reading.warn(
             "state_dir",
-            "not set, and the agent cannot create a default directory next to this file or in "
-            f"{SYSTEM_DIRECTORY}, so it forgets which hosts are fenced when it restarts",
+            "not set, and the agent cannot create a default directory next to the configuration "
+            f"file or in {SYSTEM_DIRECTORY}. Without a state directory, the agent forgets which "
+            "hosts are fenced when it restarts",
             "Set it to an absolute path, for example: state_dir = %(here)s/state",
         )
 

@@ -234,7 +234,7 @@ OPTIONS: Final = (
         "First TCP port for traffic between hosts.",
         details=(
             "Each host also uses this port plus 2, plus 3 and plus 4, so [open all "
-            "four](configuration.md#open-the-firewall). It applies to the entries of "
+            "four](configuration.md#open-the-firewall). The option applies to the entries of "
             "`address_list` that have no port of their own."
         ),
     ),
@@ -272,7 +272,7 @@ OPTIONS: Final = (
         "auto_fence",
         BOOLEAN,
         False,
-        "Keep a lost host out until it is unfenced.",
+        "Exclude a lost host until an operator readmits it.",
         details=(
             "A lost host then becomes ISOLATED instead of SILENT, and cannot rejoin until you run "
             "`supvisors unfence`. A host does not count as lost if only its agent is down and its "
@@ -303,9 +303,9 @@ OPTIONS: Final = (
         "Number of connected hosts needed to elect a master.",
         default_text="a majority of the hosts, or 1 if there are fewer than three",
         details=(
-            "Hosts on a side of a [network partition](applications.md#when-the-network-fails) "
-            "that is smaller than this have no master. The default does not count hosts that were "
-            "shut down on purpose."
+            "After a [network partition](applications.md#when-the-network-fails), a side with "
+            "fewer hosts than this number has no master. The default does not count hosts that "
+            "were shut down on purpose."
         ),
     ),
     Option(
@@ -338,10 +338,10 @@ OPTIONS: Final = (
         "Directory for keys and persistent state.",
         default_text="[next to the configuration file](configuration.md#the-default-of-state_dir)",
         details=(
-            "It holds the keys, the [journal](event-port.md#the-journal) and the cluster's list "
-            "of hosts, and records which hosts are fenced or absent and which programs an "
-            "operator has stopped. With `none` there is no journal, and these records are lost "
-            "when all agents restart."
+            "The directory holds the authentication keys, the [event "
+            "journal](event-port.md#the-journal) and the cluster's list of hosts, and records "
+            "which hosts are fenced or absent and which programs an operator has stopped. With "
+            "`none` there is no journal, and these records are lost when all agents restart."
         ),
     ),
     Option(
@@ -358,9 +358,9 @@ OPTIONS: Final = (
         None,
         "Log file of the agent.",
         details=(
-            "Without it, the agent logs only to its standard output, which `supervisorctl tail "
-            "supvisors` shows. A new file gets mode 0640. The file and the directories above it "
-            "must not be owned by another user or be writable by all users."
+            "Without this option, the agent logs only to its standard output, which `supervisorctl "
+            "tail supvisors` shows. A new file gets mode 0640. The file and the directories above "
+            "it must not be owned by another user or be writable by all users."
         ),
     ),
     Option(
@@ -397,8 +397,8 @@ OPTIONS: Final = (
         default_text="all hosts",
         details=(
             "See [Restrict control to some "
-            "hosts](configuration.md#restrict-control-to-some-hosts). A star and NATS mode "
-            "require this option, with an odd number of hosts up to 7."
+            "hosts](configuration.md#restrict-control-to-some-hosts). If `cluster` is `star` or "
+            "lists NATS servers, this option is required and must list 1, 3, 5 or 7 hosts."
         ),
     ),
     Option(
@@ -415,8 +415,8 @@ OPTIONS: Final = (
         "How agents connect: mesh, star or NATS servers.",
         default_text="mesh",
         details=(
-            "In a mesh, every host connects to every other. A star and NATS mode are for [large "
-            "clusters](large-clusters.md), and require `directors`."
+            "In a mesh, every host connects to every other. The star topology and NATS mode are "
+            "for [large clusters](large-clusters.md), and require `directors`."
         ),
     ),
     Option("cluster_name", _CLUSTER_NAME, CLUSTER_NAME, "Name of the cluster on the NATS servers."),
@@ -426,7 +426,8 @@ OPTIONS: Final = (
         None,
         "File with this host's NATS credential.",
         details=(
-            "This is an nkey seed or a `.creds` file. Only the agent's user may have access to it."
+            "The file is an nkey seed (a NATS secret key) or a `.creds` file. Only the agent's "
+            "user may have access to it."
         ),
     ),
     Option(
@@ -448,9 +449,9 @@ OPTIONS: Final = (
         "consoles",
         _NAMES,
         (),
-        "Members from which a director accepts commands.",
+        "Non-director hosts that may send commands.",
         details=(
-            "Set it on the directors of a star or in NATS mode. "
+            "Set this option on the directors, when `cluster` is `star` or lists NATS servers. "
             "[Members](large-clusters.md#directors-and-members) are the hosts that are not "
             "directors."
         ),

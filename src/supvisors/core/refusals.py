@@ -38,6 +38,6 @@ def extra_arguments(namespec: str, allowed: ExtraArgs, *, is_here: bool = False)
         return ""
     return (
         f"{namespec} accepts extra arguments only on the host where it starts: run 'supvisors "
-        f"start {namespec} --here --args …' there. To allow them from other hosts, set extra_args "
-        "to all in its rule, or set the 'directors' option"
+        f"start {namespec} --here --args …' on that host. To allow extra arguments from other "
+        "hosts, set extra_args to all in its rule, or set the 'directors' option"
     )

@@ -203,12 +203,12 @@ class Journal:
         found = self._pages.warnings()
         if self._trouble:
             found.append(
-                f"the journal in {self.directory} cannot be written ({self._trouble}): free space "
-                "on its disk, or make it writable; the agent keeps retrying"
+                f"the event journal in {self.directory} cannot be written ({self._trouble}): free "
+                "some disk space, or make the directory writable; the agent keeps retrying"
             )
         if self.lost_count:
             found.append(
-                f"{self.lost_count} events are missing from the journal in {self.directory}"
+                f"{self.lost_count} events are missing from the event journal in {self.directory}"
             )
         return found
 
@@ -276,7 +276,7 @@ class Journal:
     def _set_aside(self, error: CorruptJournalError) -> None:
         aside = set_aside(self.directory)
         facts = [("why", error), ("moved_to", aside)]
-        self._log.write("warn", "the journal is damaged; starting a new one", facts)
+        self._log.write("warn", "the event journal is damaged; starting a new one", facts)
 
     def _recover(self) -> None:
         """Take up what an agent that was killed had not committed, and the next number."""
@@ -407,7 +407,7 @@ class Journal:
         is_new, self._trouble = words != self._trouble, words
         if is_new:
             facts = [("directory", self.directory), ("why", words)]
-            what = "the journal cannot be written; events are still delivered to clients"
+            what = "the event journal cannot be written; events are still delivered to clients"
             self._deliver(partial(self._log.write, "warn", what, facts))
 
     def _say_no_trouble(self) -> None:
@@ -417,4 +417,6 @@ class Journal:
         self._trouble, self._lost_told = "", self.lost_count
         level = "warn" if lost else "info"
         facts = [("lost", lost), ("last", self._safe[1])]
-        self._deliver(partial(self._log.write, level, "the journal can be written again", facts))
+        self._deliver(
+            partial(self._log.write, level, "the event journal can be written again", facts)
+        )

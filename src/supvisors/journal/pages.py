@@ -141,7 +141,9 @@ class PageReader:
     def warnings(self) -> list[str]:
         """Return what an operator should look at."""
         trouble = self._trouble
-        return [f"the journal in {self._directory} cannot be read: {trouble}"] if trouble else []
+        return (
+            [f"the event journal in {self._directory} cannot be read: {trouble}"] if trouble else []
+        )
 
     @contextlib.contextmanager
     def paused(self) -> Iterator[None]:
@@ -209,7 +211,7 @@ class PageReader:
         is_new, self._trouble = words != self._trouble, words
         if is_new:
             facts = [("directory", self._directory), ("why", words)]
-            reason = "the journal cannot be read; clients will retry"
+            reason = "the event journal cannot be read; clients will retry"
             self._deliver(functools.partial(self._log.write, "warn", reason, facts))
 
 

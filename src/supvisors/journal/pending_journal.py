@@ -70,7 +70,7 @@ class PendingJournal:
     def start(self, on_open: Callable[[Journal], None]) -> None:
         """Begin to retry. `on_open` is called in the event loop, and owns the journal from then."""
         self._on_open = on_open
-        self._log.write("warn", "the journal cannot be opened; retrying", self._facts())
+        self._log.write("warn", "the event journal cannot be opened; retrying", self._facts())
         self._thread.start()
 
     def take(self, source: Source, t_ms: int, record: Callable[[int, int], bytes]) -> None:
@@ -91,12 +91,13 @@ class PendingJournal:
     def warnings(self) -> list[str]:
         """Return why the journal is not open, and how many events it will lack."""
         found = [
-            f"the journal in {self.directory} cannot be opened ({self._error}), so events cannot "
-            "be replayed: free space on its disk, or make it writable; the agent keeps retrying"
+            f"the event journal in {self.directory} cannot be opened ({self._error}), so events "
+            "cannot be replayed: free some disk space, or make the directory writable; the agent "
+            "keeps retrying"
         ]
         if self.lost_count:
             found.append(
-                f"{self.lost_count} events are missing from the journal in {self.directory}"
+                f"{self.lost_count} events are missing from the event journal in {self.directory}"
             )
         return found
 
@@ -108,7 +109,7 @@ class PendingJournal:
             count = self.lost_count + sum(each.record is not None for each in self._buffer)
             facts = [*self._facts(), ("lost", count)]
             self._log.write(
-                "warn", "the agent is exiting before its journal could be opened", facts
+                "warn", "the agent is exiting before its event journal could be opened", facts
             )
             self._on_open = None
         self._hand_over()
@@ -163,5 +164,7 @@ class PendingJournal:
             for boot, number in reversed(lives):
                 journal.pass_over((address, boot, number))
         facts = [("directory", self.directory), ("lost", self.lost_count)]
-        self._log.write("warn" if self.lost_count else "info", "the journal is now open", facts)
+        self._log.write(
+            "warn" if self.lost_count else "info", "the event journal is now open", facts
+        )
         on_open(journal)

@@ -121,9 +121,9 @@ class PidTable:
         is_new = not self.problem
         causes = "; ".join(f"{parent}: {cause}" for parent, cause in errors.items())
         self.problem = (
-            f"cannot write the PID table ({causes}), so programs would run twice if supervisord "
-            "were killed and started again: make one of these directories writable for "
-            "supervisord, which keeps retrying"
+            f"cannot write the PID table ({causes}), which lists the running programs. Without it, "
+            "programs would run twice if supervisord were killed and started again. Make one of "
+            "these directories writable for supervisord, which keeps retrying"
         )
         if is_new:
             self._guard.say("error", self.problem)

@@ -76,7 +76,7 @@ class RuntimeDirectory:
             self.problem = (
                 f"cannot create the agent's socket in {listener.directory} ({error.strerror}), so "
                 f"no new agent can connect: make {os.path.dirname(listener.directory)} writable "
-                "for supervisord, which keeps retrying, or restart it with another TMPDIR"
+                "for supervisord, which keeps retrying, or restart supervisord with another TMPDIR"
             )
             if is_new:
                 self._guard.say("error", self.problem)

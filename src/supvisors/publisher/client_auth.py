@@ -63,7 +63,7 @@ class ClientAuth:
             keys = self._store.reload(self._keys)
         except KeysError as error:
             self._log.write(
-                "warn", "cannot reload the client keys, keeping the previous ones", [("why", error)]
+                "warn", "cannot reload the client keys, keeping the previous keys", [("why", error)]
             )
             return frozenset()
         if keys is None:

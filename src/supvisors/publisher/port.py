@@ -134,8 +134,8 @@ def crowd_warning(owners: Sequence[str], host: str, port: int) -> str:
     whose, most = Counter(owners).most_common(1)[0]
     return (
         f"{len(owners)} of {CONNECTIONS_MAX} client connections to {host}:{port} are in use, "
-        f"{most} of them by {whose}; at the limit, the user or host with the most connections "
-        f"loses one: 'ss -tnp sport = :{port}' shows the programs"
+        f"{most} of them by {whose}. When the limit is reached, the agent closes one connection of "
+        f"the user or host that has the most. 'ss -tnp sport = :{port}' shows the programs"
     )
 
 

@@ -69,7 +69,7 @@ def _indexes(program: Program, names: Sequence[str], address_count: int, said: D
     for name in names:
         index = own_index(name)
         if index is None:
-            problem = f"{name} does not end in a number, so # selects no host for it"
+            problem = f"{name} does not end in a number, so # in <addresses> selects no host for it"
         elif index >= address_count:
             problem = (
                 f"{name} selects host number {index}, but the hosts are numbered from 0 to "

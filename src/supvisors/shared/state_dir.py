@@ -84,7 +84,7 @@ def other_owner(directory: str, instance: Instance) -> tuple[str, str] | None:
     owner = owner_of(directory)
     if owner is None or owner.is_same_process(instance):
         return None
-    problem = f"it belongs to the supervisord of {owner.conf[0]}"
+    problem = f"this directory belongs to the supervisord of {owner.conf[0]}"
     is_same = owner.is_same(instance)
     if owner.is_running() and (instance.pid or not is_same):
         return f"{problem}, which is running as pid {owner.pid}", SEPARATE_DIRECTORIES
@@ -92,7 +92,8 @@ def other_owner(directory: str, instance: Instance) -> tuple[str, str] | None:
         return None
     record = os.path.join(directory, OWNER_NAME)
     return problem, (
-        f"{SEPARATE_DIRECTORIES}, or remove {record} if this supervisord replaces the other one"
+        f"{SEPARATE_DIRECTORIES}. If this supervisord replaces the one that used the directory "
+        f"before, remove {record} instead"
     )
 
 

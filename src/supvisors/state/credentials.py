@@ -69,7 +69,7 @@ def _fault_of(option: str, path: str) -> tuple[str, str] | None:
         ), f"Run 'chmod 600 {path}'"
     if is_credential and SEED.search(content) is None:
         return (
-            "it contains no NATS user nkey seed",
+            "it contains no NATS user nkey seed (secret key)",
             f"Use a .creds file, or delete this file. {_MAKE}",
         )
     return None

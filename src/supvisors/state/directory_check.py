@@ -131,8 +131,8 @@ def _others(settings: Settings, keys: Keys) -> Iterator[tuple[str, str]]:
     if lacking:
         yield (
             f"there is no key for {', '.join(lacking)}, so the agent cannot connect to them",
-            "For each host, run 'supvisors keys show' there, then 'supvisors keys add ADDRESS "
-            "KEY' here",
+            "For each host, run 'supvisors keys show' on that host, then 'supvisors keys add "
+            "ADDRESS KEY' here",
         )
     if settings.event_host is not None and not keys.clients:
         yield (
@@ -159,8 +159,8 @@ def _no_writing(settings: Settings, path: str) -> Iterator[tuple[str, str]]:
         if nearest != path:
             cure = f"Create {path}, and make {name} its owner"
     yield (
-        f"{problem}, so saved state such as fences is lost when the agent restarts, and there is "
-        "no event journal",
+        f"{problem}, so saved state, such as which hosts are fenced, is lost when the agent "
+        "restarts, and there is no event journal",
         cure,
     )
 

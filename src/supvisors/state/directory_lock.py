@@ -107,6 +107,6 @@ class StateDirLock:
                 raise
             fix = f"{SEPARATE_DIRECTORIES}, or stop that agent: 'fuser {self._path}' shows it"
             raise StateDirInUseError(
-                "another agent has locked it", fix, is_temporary=True
+                "another agent has locked this directory", fix, is_temporary=True
             ) from error
         self._fd = fd

@@ -85,7 +85,7 @@ ROSTER: Final = RegisterKind(
     "roster",
     RosterEntry,
     "this host uses the hosts in address_list until it reaches a director",
-    "Wait until it has reached one, then check 'supvisors status'",
+    "Wait until this host has reached a director, then check 'supvisors status'",
 )
 CHECKPOINTS: Final = RegisterKind(
     "checkpoints",
@@ -178,6 +178,6 @@ class StateFile(Generic[Register]):
         return StateError(
             self._path,
             f"{problem} ({error.strerror})",
-            f"Free space on its disk, or let the agent's user {action} there; until then, changes "
-            f"to {self._kind.name} are lost if the agent restarts",
+            f"Make sure that the disk is not full and that the agent's user can {action} files in "
+            "this directory. Until then, changes to this file are lost if the agent restarts",
         )

@@ -93,7 +93,9 @@ COMMANDS = {
         "Show the log of a process, starting at a byte offset.",
         "namespec where channel offset bytes file",
     ),
-    "sboard": Command("get_board", "Show the master, plans, conflicts and warnings."),
+    "sboard": Command(
+        "get_board", "Show the master, running starts and stops, conflicts and warnings."
+    ),
     "swarnings": Command("get_warnings", "Show the current warnings."),
     "splan_start": Command("plan_start", "Show what a start would do.", "name strategy"),
     "splan_stop": Command("plan_stop", "Show what a stop would do.", "name"),
@@ -130,8 +132,10 @@ COMMANDS = {
     "supdate_progress": Command(
         "get_update", "Show the progress of the last update on a host.", "address"
     ),
-    "shooks": Command("get_hooks", "Show the hooks of this host."),
-    "stest_hook": Command("test_hook", "Send a test message through a hook.", "hook", "delivered"),
+    "shooks": Command("get_hooks", "Show the notification hooks of this host."),
+    "stest_hook": Command(
+        "test_hook", "Send a test message through a notification hook.", "hook", "delivered"
+    ),
     "spage": Command("open_session", "Print a one-time sign-in link for the web UI.", "role user"),
     "sstart_application": Command(
         "start_application", "Start an application.", "strategy application wait", "started"

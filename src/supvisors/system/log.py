@@ -74,7 +74,10 @@ class Log:
         try:
             self._file.reopen()
         except OSError as error:
-            fix = f"let user {os.geteuid()} write to it (logrotate: 'create'), then send SIGUSR2"
+            fix = (
+                f"let user {os.geteuid()} write to the log file (logrotate: 'create'), then send "
+                "SIGUSR2"
+            )
             facts = ("file", path), ("why", error.strerror), ("fix", fix)
             self.write("error", "cannot reopen the log file, keeping the previous one", facts)
         else:
@@ -91,7 +94,7 @@ class Log:
             return []
         return [
             f"the log file {self._file.baseFilename} cannot be written ({error.strerror}): free "
-            "space on its disk, or make it writable; the agent keeps retrying"
+            "some disk space, or make the file writable; the agent keeps retrying"
         ]
 
     def set_level(self, level: str) -> None:

@@ -155,7 +155,7 @@ def _read_hook(section: ConfSection) -> tuple[HookSettings, bytes]:
     hook = parse_hook(section.name, section.options, section.problems, section.where)
     if hook.command and shutil.which(hook.command[0]) is None:
         problem = f"the program {hook.command[0]} was not found"
-        raise section.error("command", problem, "Install it, or specify its full path")
+        raise section.error("command", problem, "Install the program, or specify its full path")
     return hook, _read_file(section, "secret_file", is_secret=True) if hook.secret_file else b""
 
 

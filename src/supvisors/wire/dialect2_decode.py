@@ -166,7 +166,9 @@ def _page_meta(frames: Sequence[bytes]) -> PageMeta:
     meta: PageMeta = _read(_PAGE_META, frames, 1, Reason.BAD_META)
     ends = (meta.next is not None) + (meta.live_from is not None) + (meta.gone is not None)
     if ends != 1:
-        detail = "a page must have exactly one of next, live_from and gone"
+        detail = (
+            "a page of replayed events must have exactly one of the fields next, live_from and gone"
+        )
         raise WireError(Reason.BAD_META, _name(frames), detail)
     if meta.journal is None and meta.gone is None:
         raise WireError(Reason.BAD_META, _name(frames), "the page has records but no journal ID")

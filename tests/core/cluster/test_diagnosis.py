@@ -97,8 +97,8 @@ def test_an_agent_that_has_just_been_stopped_is_no_matter_of_the_network() -> No
     it.peers["beta"].beats = False
     it.seconds(6)
     assert warnings(it) == (
-        "the agent on beta exited 6 s ago and has not come back yet: unless it is being "
-        "restarted, run 'supervisorctl start supvisors' there"
+        "the agent on beta exited 6 s ago and has not come back yet: unless it is being restarted, "
+        "run 'supervisorctl start supvisors' on that host"
     )
 
 
@@ -181,7 +181,9 @@ def test_which_options_and_versions_differ() -> None:
     it.peers["beta"].beat = replace(it.peers["beta"].beat, digests=theirs)
     it.seconds(1)
     assert "options (quorum = 3 on beta; quorum = 2 here): make the [supvisors]" in warnings(it)
-    assert "beta runs Supvisors 1.1, but this host runs 1.0: upgrade the older one" in warnings(it)
+    assert (
+        "beta runs Supvisors 1.1, but this host runs 1.0: upgrade the host with the older version"
+    ) in warnings(it)
 
 
 def test_what_is_wrong_on_another_host() -> None:

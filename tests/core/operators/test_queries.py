@@ -25,4 +25,4 @@ def test_an_older_host_is_named_with_the_cure() -> None:
     site.turn(RemoteQuery(1, "tail", "beta", "a:b", "stdout 4 0 0"))
     site.turn(RemoteQuery(2, "statistics", "beta", "", "host"))
     site.live(6)
-    assert all("upgrade it" in str(site.response(number)) for number in (1, 2))
+    assert all("upgrade the host" in str(site.response(number)) for number in (1, 2))

@@ -175,7 +175,7 @@ class HubConnection:
             return (
                 f"an agent on {self._rival} already uses the name {self._identity.name}, so the "
                 f"agent on {socket.gethostname()} has been disconnected from NATS {since}: give "
-                "one of them a different identifier"
+                "one of the two hosts a different identifier"
             )
         whys = dict.fromkeys(self._failures.values())
         servers = ",".join(self._options.servers)
@@ -395,8 +395,8 @@ class HubConnection:
         else:
             self.troubles.say(
                 "rival",
-                f"an agent on {host} also tried to use the name {name} and was rejected; the "
-                f"agent on {socket.gethostname()} keeps running: give one of them a different "
+                f"an agent on {host} also tried to use the name {name} and was rejected; the agent "
+                f"on {socket.gethostname()} keeps running: give one of the two hosts a different "
                 "identifier",
             )
             if not self._owes_claim:  # a flood of claims is answered now and then

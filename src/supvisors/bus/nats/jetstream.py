@@ -240,7 +240,9 @@ class LeaseStore:
                 f"the server runs NATS {version[0]}.{version[1]}, which can grant the master "
                 "lease to several hosts at once"
             )
-            troubles.say("version", f"{line}, so there is no master: upgrade it to 2.11 or newer")
+            troubles.say(
+                "version", f"{line}, so there is no master: upgrade that server to 2.11 or newer"
+            )
             return True
         troubles.end("version")
         bucket = await self._find("the master lease", self._bucket_config())
@@ -259,7 +261,10 @@ class LeaseStore:
         self._stale_s = {name: self._stale_s.get(name, now) for name in stale}
         if gone := [name for name, since_s in self._stale_s.items() if now >= since_s + STALE_S]:
             name = " ".join(min(gone).split())[:100]
-            line = f"the NATS server {name} has no current copy of the master lease"
+            line = (
+                f"the NATS server {name} has no current copy of the master lease (the entry that "
+                "names the master)"
+            )
             cure = "start that server, or fix its network"
             self._connection.troubles.say(
                 "gone", f"{line}, so the cluster may not survive another server failure: {cure}"
@@ -292,8 +297,8 @@ class LeaseStore:
             troubles.say("anew", f"{line}: the master steps down, and a new master is elected")
         if key == plain and self._is_sound:
             line = (
-                f"the NATS bucket {self._subjects.bucket} accepts any key, so members could "
-                "corrupt the master lease"
+                f"the NATS bucket {self._subjects.bucket} accepts any key name, so hosts that are "
+                "not directors could corrupt the master lease (the entry that names the master)"
             )
             troubles.say("open", f"{line}: delete the bucket, and Supvisors recreates it correctly")
         else:

@@ -23,7 +23,8 @@ _DENIED: Final = re.compile(r'permissions violation for (publish|subscription) t
 #: The name of that key is a secret of the directors.
 _LEASE_KEY: Final = re.compile(r"^(\$KV\.[^.]*\.).*")
 _USERS_CURE: Final = (
-    "add the output of 'supvisors keys nats' to the NATS servers' configuration, and reload them"
+    "add the output of 'supvisors keys nats' to the NATS servers' configuration, and reload the "
+    "servers"
 )
 TROUBLES_MAX: Final = 8
 #: The errors that only their words tell apart.
@@ -35,8 +36,8 @@ _BY_WORDS: Final = {
     "'cluster' option",
     "route port": "that is the port for connections between NATS servers: use the client port in "
     "the 'cluster' option",
-    "^nkeys: ": "the cluster_credentials file contains no nkey seed: delete it, and run "
-    "'supvisors keys nats --init'",
+    "^nkeys: ": "the cluster_credentials file contains no nkey seed (NATS secret key): delete the "
+    "file, and run 'supvisors keys nats --init'",
 }
 
 

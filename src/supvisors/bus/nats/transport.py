@@ -209,5 +209,7 @@ class NatsTransport(NetworkTransport):
         if len(self._partial) > PARTIAL_MAX:
             oldest = next(iter(self._partial))
             del self._partial[oldest]
-            self._session.drop(oldest, "too many messages were waiting for an earlier one")
+            self._session.drop(
+                oldest, "too many messages were waiting for an earlier message that has not arrived"
+            )
         return None

@@ -34,12 +34,13 @@ _REFUSED: Final = "rejected because of their key"
 _CUT: Final = "connections cut"
 _IN_THE_CLEAR: Final = (
     "agents communicate without encryption, and this operating system cannot identify the user of "
-    "a connection, so any local user can send commands: run 'supvisors keys init' and exchange "
-    "the keys"
+    "a connection, so any local user can send commands: run 'supvisors keys init' and exchange the "
+    "public keys"
 )
 _WITHOUT_KEYS: Final = (
     "agents communicate without keys, which works only on this machine and only for root and the "
-    "agent's own user; to encrypt the connections, run 'supvisors keys init' and exchange the keys"
+    "agent's own user; to encrypt the connections, run 'supvisors keys init' and exchange the "
+    "public keys"
 )
 #: From a beat to the look at the keys: it has left by then, and until the next one those connect
 #: again whom other keys disconnect.
@@ -147,7 +148,7 @@ class ZmqEngine:
             keys = self._store.reload(self._keys)
         except KeysError as error:
             self._log.write(
-                "warn", "cannot reload the host keys, keeping the previous ones", [("why", error)]
+                "warn", "cannot reload the host keys, keeping the previous keys", [("why", error)]
             )
             return
         if keys is None:
@@ -210,8 +211,8 @@ class ZmqEngine:
         except NotLoopbackError:
             self._fail(
                 peer.name,
-                "it is on another machine, which requires keys: create keys on every host, and "
-                "restart the agents",
+                "it is on another machine, and connections between machines require keys: create "
+                "keys on every host, and restart the agents",
             )
         except BusPortInUseError as error:
             if peer.name not in self._pending:
@@ -246,7 +247,7 @@ class ZmqEngine:
         known = self._keys.peers if self._keys is not None else self._peers
         lacking = (
             f"this host has no key for {name} and cannot connect to it: run 'supvisors keys show' "
-            f"there, then 'supvisors keys add {name} KEY' here"
+            f"on that host, then 'supvisors keys add {name} KEY' here"
             for name in self._peers
             if name not in known
         )
@@ -272,8 +273,8 @@ class ZmqEngine:
             "and how to fix this"
             if what == _REFUSED
             else f"{count} connections from {whose} to the agent's internal ports were closed "
-            "because that user is not allowed: if they come from another agent, give all agents "
-            "keys or run them as the same user"
+            "because that user is not allowed: if the connections come from another agent, "
+            "give all agents keys or run them as the same user"
             for whose, what, count in self._recent
         ]
 

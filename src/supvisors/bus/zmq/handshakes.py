@@ -38,7 +38,7 @@ class HandshakeFailure(Enum):
     """The reason for a failed handshake, and a cure with the values that it names."""
 
     NO_KEY = (
-        "cannot connect to a host because its key is missing",
+        "cannot connect to a host because its public key is missing on this host",
         "on this host: supvisors keys add {peer} KEY, where KEY is the output of 'supvisors keys "
         "show' on that host",
     )
@@ -47,7 +47,8 @@ class HandshakeFailure(Enum):
         "on that host: supvisors keys add {local} '{own_key}'",
     )
     BROKEN_OFF = (
-        "another host aborted the handshake: the key stored for it is wrong, or it has no key",
+        "another host aborted the handshake: either the key stored for it on this host is wrong, "
+        "or it has no key",
         "on that host: supvisors keys show (or supvisors keys init if it has no key); on this "
         "host: supvisors keys add {peer} KEY --replace, where KEY is the printed key",
     )

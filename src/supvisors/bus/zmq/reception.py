@@ -129,6 +129,6 @@ def knock(invitation: Invitation, ip: str, request: bytes) -> bytes:
         if not socket.poll(ANSWER_TIMEOUT_S * 1000):
             raise DirectorUnreachableError(
                 f"{invitation.director} did not respond within {ANSWER_TIMEOUT_S} s: check "
-                "'supvisors status' there, then run this command again"
+                "'supvisors status' on that host, then run this command again"
             )
         return bytes(socket.recv())

@@ -21,7 +21,7 @@ from supvisors.cli.errors import CommandError
 
 _PREFIX: Final = "from="
 UNBOUND_WARNING: Final = (
-    "the lines do not record which host printed them, so if they come from several hosts, one "
+    "the input lines do not record which host printed them. If they come from several hosts, one "
     "host may have supplied the key of another"
 )
 #: The shell filter that adds the prefix. Unlike sed, awk also terminates an unfinished last line.
@@ -101,7 +101,9 @@ def _split_word(text: str) -> tuple[str, str]:
 
 def _line(where: str, text: str, hint: str) -> KeyLine:
     if text.startswith("#"):
-        problem = "comments are not allowed, because a host could use one to hide another's key"
+        problem = (
+            "comments are not allowed, because a host could use one to hide another host's key"
+        )
         raise CommandError(f"{where}: {problem}", hint)
     return KeyLine(where, *_split_word(text))
 
@@ -118,8 +120,9 @@ def _bound_line(where: str, text: str, hint: str) -> KeyLine:
         # The claimed name is not quoted: it is untrusted text, and could be a misplaced secret.
         raise CommandError(
             f"{where}: {source} printed a line that does not begin with its own name",
-            f"from= must give the host's name in the cluster; if it does, inspect {source} for "
-            "tampering and collect the keys without it",
+            "check that the from= prefix of this line is the name that the host has in the "
+            f"cluster. If the prefix is correct, {source} may be compromised: inspect {source} for "
+            "tampering, and collect the keys again from the other hosts only",
         )
     return KeyLine(f"{where} (from {source})", name, value)
 

@@ -97,7 +97,7 @@ def list_hooks(as_json: JsonOption = False, conf: ConfOption = None) -> None:
 
 @hooks.command("test")
 def try_hook(
-    name: Annotated[str, typer.Argument(metavar="NAME", help="The name of the hook.")],
+    name: Annotated[str, typer.Argument(metavar="NAME", help="The name of the notification hook.")],
     as_json: JsonOption = False,
     conf: ConfOption = None,
 ) -> None:

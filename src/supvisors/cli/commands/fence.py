@@ -51,5 +51,8 @@ def absent(address: AddressArgument, as_json: JsonOption = False, conf: ConfOpti
     """
     with connected(conf, hosts=[address]) as where:
         done = server.ask(where, "absent", address)
-    text = f"{address} is marked as absent, and does not count for the quorum until it returns"
+    text = (
+        f"{address} is marked as absent, and does not count for the quorum (the hosts needed to "
+        "elect a master) until it returns"
+    )
     confirm("absent", done, text, as_json)

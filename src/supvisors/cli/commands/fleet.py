@@ -32,7 +32,7 @@ OnlyArgument = Annotated[
 ]
 WithoutOption = Annotated[
     list[str] | None,
-    typer.Option("--without", metavar="HOST", help="Skip this host. Can be repeated."),
+    typer.Option("--without", metavar="HOST", help="Skip the named host. Can be repeated."),
 ]
 _KINDS: Final = ("removed", "changed", "added")
 _TITLES: Final = ("PACKAGE", "AGENT", "PLUGIN", "SUPERVISORD", "PYTHON", "RESTART", "HOSTS")

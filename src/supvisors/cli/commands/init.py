@@ -255,10 +255,14 @@ def _print_next_steps(setup: HostSetup, target: KeyTarget, step: str, *, example
         print(f"and its <application> in {settings.rules_file}, then reload supervisord.")
     if not leaves_loopback(settings.local):
         print(f"Other machines cannot reach {settings.local.host}, the address of this host.")
-        print(f"If they are to join, first correct address_list in {setup.block_file}.")
+        print(
+            f"Before hosts on other machines can join, correct address_list in {setup.block_file}."
+        )
     is_default = os.path.abspath(conf_file.find_default() or "") == setup.file
     invite = "supvisors cluster invite" + f" -c {shlex.quote(setup.file)}" * (not is_default)
     if step:
         print(f"Next, {step}")
-    print(f"{'Then' if step else 'Next'}, add each further host. Failover needs three in all:")
+    print(
+        f"{'Then' if step else 'Next'}, add each further host. Failover needs three hosts in all:"
+    )
     print(f"    {invite} | ssh HOST supvisors cluster join -{' --example' * example} --reload")

@@ -45,7 +45,7 @@ KEPT_TIMEOUT_S: Final = 10.0
 #: The cluster sets these options, and a later section cannot unset an option.
 _OF_THE_SITE: Final = ("quorum", "directors", "cluster")
 _RESTART_AGENT: Final = "run 'supervisorctl reread' and 'supervisorctl restart supvisors'"
-_KEPT: Final = "the roster and the keys"
+_KEPT: Final = "the host list and the keys"
 
 
 def join_site(
@@ -138,7 +138,7 @@ def _check_free(setup: HostSetup, site: KeyTarget) -> None:
     if (others and is_configured) or setup.has_block(JOIN):
         names = f" (with {', '.join(others[:5])})" if others else ""
         problem = f"this host already belongs to a cluster{names}"
-        raise CommandError(problem, "to join another one, run 'supvisors cluster leave' first")
+        raise CommandError(problem, "to join another cluster, run 'supvisors cluster leave' first")
     for option in _OF_THE_SITE:
         if option in setup.reading.collected.options:
             file, line = locate_in_files(*setup.reading.files)(option)
@@ -195,7 +195,9 @@ def _store(site: KeyTarget, welcome: Welcome) -> None:
             if "cluster" not in welcome.options:  # a member keeps no roster
                 StateFile(directory, ROSTER).save(welcome.roster)
         except (OSError, StateError) as error:
-            raise CommandError(str(error), "fix that, then run this command again") from error
+            raise CommandError(
+                str(error), "fix this problem, then run this command again"
+            ) from error
 
 
 def _rules_change(setup: HostSetup, site: KeyTarget, rules: bytes | None) -> FileChange | None:
@@ -278,7 +280,7 @@ def leave_site(conf: str | None, *, force: bool) -> None:
     if not changes and ("," in written.get("address_list", "") or site.settings.servers):
         file = reading.collected.file
         print(f"{name} keeps {_KEPT} of the other hosts, because {file} still refers to them.")
-        print("Next, remove them from [supvisors], and run 'supvisors cluster leave' again.")
+        print("Next, remove those hosts from [supvisors], and run 'supvisors cluster leave' again.")
         return
     _forget(site)
     for change in changes:

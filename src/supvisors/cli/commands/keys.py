@@ -112,8 +112,8 @@ def add(
         store.add(address, key, replace=replace)
     if address not in site.names:
         tell(
-            f"{address} is not in address_list; its key is stored, but is not used until you add "
-            "the host"
+            f"{address} is not in address_list; the key of that host is stored, but is not used "
+            "until you add the host"
         )
 
 

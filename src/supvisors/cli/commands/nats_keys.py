@@ -105,8 +105,8 @@ def _own_key(conf: str, settings: Settings) -> str:
         if not os.path.lexists(path):
             _write(path, new_seed(), owner)
             tell(
-                f"created {path}; collect the line that each host prints, and pass them to "
-                "'supvisors keys nats'"
+                f"created {path}; collect the line that each host prints, and pass all the lines "
+                "to 'supvisors keys nats'"
             )
         with acting_as(owner):
             found = SEED.search(read_whole(os.path.realpath(path), FILE_BYTES_MAX))
@@ -118,7 +118,9 @@ def _own_key(conf: str, settings: Settings) -> str:
         cure = (
             "the file is never overwritten, so remove it or set cluster_credentials to another path"
         )
-        raise CommandError(f"{path} does not contain an nkey user seed", cure) from error
+        raise CommandError(
+            f"{path} does not contain an nkey user seed (NATS secret key)", cure
+        ) from error
     except OSError as error:
         cure = (
             "set cluster_credentials to a file in an existing directory that the agent's user "

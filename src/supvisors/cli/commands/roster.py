@@ -34,15 +34,16 @@ def add(
         str,
         typer.Argument(
             metavar="HOST[:PORT]",
-            help="Its network address and internal_port. The default port is that of this host.",
+            help="The new host's network address and internal_port. The default port is that of "
+            "this host.",
         ),
     ],
     key: Annotated[
         str,
         typer.Argument(
             metavar="[KEY]",
-            help="Its public key, as 'supvisors keys show' prints it on that host. Use - to read "
-            "the key from standard input.",
+            help="The new host's public key, as 'supvisors keys show' prints it on that host. Use "
+            "- to read the key from standard input.",
             show_default=False,
         ),
     ] = "",
@@ -73,7 +74,8 @@ def remove(address: AddressArgument, as_json: JsonOption = False, conf: ConfOpti
 
 def invite(
     minutes: Annotated[
-        int, typer.Option(min=1, max=10_080, help="The number of minutes until it expires.")
+        int,
+        typer.Option(min=1, max=10_080, help="The number of minutes until the invitation expires."),
     ] = 60,
     as_json: JsonOption = False,
     conf: ConfOption = None,

@@ -38,8 +38,8 @@ def rotate(
         typer.Option(
             metavar="HOST",
             help=(
-                "Switch even if this host does not accept the new key, which disconnects it "
-                "from the local host. Can be repeated."
+                "Switch to the new key even if the named host does not accept it yet. That host is "
+                "then disconnected from the local host. Can be repeated."
             ),
         ),
     ] = None,

@@ -55,7 +55,7 @@ def status(
         typer.Option(
             metavar="HOST",
             show_default=False,
-            help="Show only this host and the programs that run on it. Can be repeated.",
+            help="Show only the named host and the programs that run on it. Can be repeated.",
             autocompletion=complete_address,
         ),
     ] = None,

@@ -88,7 +88,7 @@ def tail(
         typer.Option(
             metavar="HOST",
             show_default=False,
-            help="Read the log on this host.",
+            help="Read the log on the named host.",
             autocompletion=complete_address,
         ),
     ] = "",
@@ -207,7 +207,7 @@ def _pieces(read: Read, length: int, pause_s: float) -> Iterator[OutputBody | st
         if piece["gap"]:
             yield (
                 f"some output may be missing: the log on {piece['address']} was truncated or "
-                "replaced, or the process has moved there"
+                "replaced, or the process has moved to that host"
             )
         yield piece
         time.sleep(0 if piece["more"] else pause_s)

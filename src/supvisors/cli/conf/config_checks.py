@@ -252,8 +252,9 @@ def _without_keys(reading: ConfReading) -> Iterator[Mistake]:
         reading,
         SECTION,
         "address_list",
-        "the agents do not use keys, which is allowed because they all run on this machine; any "
-        "local process that runs as root or as the agents' user can send them commands",
+        "the agents do not use keys for authentication, which is allowed because they all run on "
+        "this machine. However, any local process that runs as root or as the agents' user can "
+        "send them commands",
         "To prevent that, run 'supvisors keys init' for each agent and exchange the public keys",
     )
 
@@ -278,8 +279,8 @@ def _large_site(reading: ConfReading, settings: Settings | None) -> Iterator[Mis
             reading,
             SECTION,
             "address_list",
-            f"in a mesh, each agent receives a heartbeat from all {count - 1} other hosts in "
-            "every tick_period, which is designed for up to 300 hosts",
+            f"in a mesh topology, each agent receives a heartbeat from all {count - 1} other hosts "
+            "in every tick_period. A mesh is designed for up to 300 hosts",
             "For a larger cluster, set directors, and set cluster = star or cluster = NATS "
             "server URLs; see docs/large-clusters.md",
         )

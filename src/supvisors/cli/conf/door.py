@@ -63,8 +63,8 @@ def _without_effect(reading: ConfReading, settings: Settings | None) -> Iterator
             )
     elif hooks and settings is not None and not (settings.state_dir and settings.journal_max_mb):
         problem = (
-            "the event journal is disabled, so hooks miss events that occur while the HTTP "
-            "server is down"
+            "the event journal is disabled, so notification hooks miss events that occur while the "
+            "HTTP server is down"
         )
         yield mistake_at(
             reading, hooks[0], "", problem, "Set state_dir, and set journal_max_mb to more than 0"

@@ -204,7 +204,8 @@ class _Application:
         rule = self._rules[name]
         if not rule.single:
             problem = (
-                "instances is each: every host has its own copy, and a lost one is not replaced"
+                "<instances> is 'each', so every host has its own copy, and the copy of a lost "
+                "host is not replaced"
             )
             fix = "To run one copy that moves between hosts, remove the instances element"
             yield _Cause(Reason.ONE_PER_HOST, problem, fix)
@@ -216,7 +217,10 @@ class _Application:
                 "other programs can fill the remaining allowed hosts, leaving less than the "
                 f"expected_loading of {rule.expected_loading}% free"
             )
-            fix = "Allow more hosts, lower the loadings, or keep other programs off those hosts"
+            fix = (
+                "Allow more hosts, lower the expected_loading values, or keep other programs off "
+                "those hosts"
+            )
             yield _Cause(Reason.LOADING, problem, fix, is_certain=False)
 
     def _own_causes(self, name: str) -> Iterator[_Cause]:
@@ -224,7 +228,7 @@ class _Application:
         if self._is_pinned(name):
             value = "#" if rule.addresses is AddressMarker.OWN_INDEX else ", ".join(rule.addresses)
             problem = f"<addresses>{value}</addresses> allows no second host"
-            fix = "List at least two hosts there, or remove the element"
+            fix = "List at least two hosts in <addresses>, or remove the element"
             yield _Cause(Reason.ONE_ALLOWED_HOST, problem, fix)
         if rule.running_failure_strategy is RunningFailureStrategy.CONTINUE:
             problem = "running_failure_strategy is CONTINUE (the default), which restarts nothing"
@@ -251,12 +255,12 @@ class _Application:
                     f"restarting the application needs the required program {other}, which can "
                     "run on only one host"
                 )
-                fix = f"List at least two hosts in the addresses of {other}"
+                fix = f"List at least two hosts in the <addresses> element of {other}"
                 yield _Cause(Reason.NEEDS_ANOTHER, problem, fix, is_certain=False)
         if self._has_autostart:
             problem = (
                 f"{self.name} has a program with autostart = true: every host starts its own copy, "
-                "which is a conflict and not a standby"
+                "and Supvisors treats the extra copies as a conflict, not as standbys"
             )
             yield _Cause(Reason.AUTOSTART, problem, "Set autostart = false", is_certain=False)
 

@@ -67,7 +67,7 @@ class FileChange:
             raise CommandError(problem, "mount it read-write, then run this command again")
         # Root could replace such a file, but the mode shows that it is not meant to be edited.
         if self.before is not None and not os.stat(path).st_mode & _ANY_WRITE_BIT:
-            fix = f"if it may be changed, run 'chmod u+w {path}' and then this command again"
+            fix = f"to allow the change, run 'chmod u+w {path}', then run this command again"
             raise CommandError(f"cannot write {self.file}, because it is read-only", fix)
         for place in (directory, path) if self.before is not None else (directory,):
             if not os.access(place, os.W_OK):

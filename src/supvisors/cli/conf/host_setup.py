@@ -118,8 +118,9 @@ class HostSetup:
         found = check_interpreter(self.reading)
         if found.mistake is not None:
             raise CommandError(
-                f"no file was changed: {found.mistake.problem}. {found.mistake.cure}. Then run "
-                "this command again"
+                "no file was changed, because the check of supervisord's Python installation "
+                f"failed: {found.mistake.problem}. {found.mistake.cure}. After that, run this "
+                "command again"
             )
         # A supervisord that runs without the file must be another one that has the same pid file.
         pid = 0 if found.interpreter is None or self.is_new else found.interpreter.pid
@@ -208,7 +209,9 @@ class HostSetup:
             change.check_writable()
         if rules is not None and any(_matches(rules.file, p) for p in self._include_patterns()):
             problem = f"[include] in {self.file} would make supervisord read {rules.file}"
-            raise CommandError(problem, "use a narrower pattern there, such as conf.d/*.conf")
+            raise CommandError(
+                problem, "use a narrower pattern in [include], such as conf.d/*.conf"
+            )
         self._validate(self._read(b"".join(additions.values())), options)
         return changes
 
@@ -283,8 +286,8 @@ class HostSetup:
             digest = hashlib.sha256(os.fsencode(self.file)).hexdigest()[:8]
             return f"{SYSTEM_DIRECTORY}-{digest}"
         raise CommandError(
-            f"there is no safe place for the keys, because the directory of {self.file} belongs "
-            "to another user or is writable for other users",
+            "there is no safe place for this host's secret key, because the directory of "
+            f"{self.file} belongs to another user or is writable for other users",
             "run this command as root, or move the configuration to a directory of your own",
         )
 

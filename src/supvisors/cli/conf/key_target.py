@@ -47,7 +47,7 @@ class KeyTarget:
             except OSError as error:
                 problem = f"cannot create the directory {directory} ({error.strerror})"
                 raise CommandError(
-                    problem, "create it and make the agent's user its owner"
+                    problem, "create the directory and make the agent's user its owner"
                 ) from error
         with as_command_error(), acting_as(owner):
             yield self.store

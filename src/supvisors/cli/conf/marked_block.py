@@ -38,7 +38,9 @@ class MarkedBlock:
         _, end, after = rest.partition(self.end)
         if begin and not end:
             problem = f"{file} lacks the comment that marks the end of the generated lines"
-            raise CommandError(problem, f"add this line after them: {self.end.decode().strip()}")
+            raise CommandError(
+                problem, f"add this line after the generated lines: {self.end.decode().strip()}"
+            )
         return before + b"\n" * bool(after and before and not before.endswith(b"\n")) + after
 
 

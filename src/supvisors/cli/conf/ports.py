@@ -119,7 +119,7 @@ def port_taken(
         problem = (
             f"{where} is currently in use, and you lack the permission to see by which process"
         )
-        cure = "Choose another port, unless this supervisord is the one that uses it"
+        cure = "Choose another port, unless the port is in use by this supervisord itself"
     elif not is_own:
         problem = f"another process is listening on {where}"
         cure = (

@@ -121,5 +121,7 @@ def print_missing(answers: HostAnswers) -> None:
         print(printable(f"{', '.join(hosts)}:"), printable(f"  failed: {why}"), sep="\n")
     if answers.absent:
         print(
-            printable(f"{names(answers.absent)}:"), "  skipped, because marked as absent", sep="\n"
+            printable(f"{names(answers.absent)}:"),
+            "  skipped, because the host is marked as absent",
+            sep="\n",
         )

@@ -50,7 +50,8 @@ ProcessOption = Annotated[
     ),
 ]
 AddressOption = Annotated[
-    list[str] | None, typer.Option(metavar="HOST", help="Show only this host. Can be repeated.")
+    list[str] | None,
+    typer.Option(metavar="HOST", help="Show only the named host. Can be repeated."),
 ]
 
 

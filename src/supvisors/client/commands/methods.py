@@ -50,11 +50,11 @@ class CommandMethods:
         return cast(list[str], await self._call("get_warnings"))
 
     async def get_board(self) -> results.BoardBody:
-        """Return the master, plans, intents, conflicts and warnings."""
+        """Return the master, plans in progress, operator requests, conflicts and warnings."""
         return cast(results.BoardBody, await self._call("get_board"))
 
     async def get_history(self, seconds: int) -> list[results.HappeningBody]:
-        """Return the history of host states, elections, plans and commands."""
+        """Return the history of host states, elections, starts, stops and commands."""
         return cast(list[results.HappeningBody], await self._call("get_history", seconds))
 
     async def conciliate(self, *, strategy: str = "") -> None:
@@ -66,7 +66,7 @@ class CommandMethods:
         return cast(str, await self._call("invite", minutes))
 
     async def reload_rules(self) -> str:
-        """Reload the rules file on all hosts, or on none if one rejects it."""
+        """Reload the rules file on all hosts. If one host rejects it, none applies it."""
         return cast(str, await self._call("reload_rules"))
 
     async def restart(self) -> None:
@@ -125,7 +125,7 @@ class CommandMethods:
         await self._call("absent", name)
 
     async def add_address(self, name: str, host: str, *, port: int = 0, key: str = "") -> None:
-        """Add a host to the cluster, or replace its key."""
+        """Add a host to the cluster, or replace its public key."""
         await self._call("add_address", name, host, port, key)
 
     async def remove_address(self, name: str) -> None:
@@ -287,11 +287,11 @@ class CommandMethods:
         return cast(results.DryRunBody, await self._call("plan_loss", name))
 
     async def get_hooks(self) -> list[results.HookBody]:
-        """Return the hooks of this host with their delivery counts."""
+        """Return the notification hooks of this host with their delivery counts."""
         return cast(list[results.HookBody], await self._call("get_hooks"))
 
     async def test_hook(self, name: str) -> None:
-        """Send a test message through a hook."""
+        """Send a test message through a notification hook."""
         await self._call("test_hook", name)
 
     async def open_session(self, *, role: str = "operate", user: str = "local") -> str:

@@ -78,8 +78,9 @@ def _about_peers(
     without = [p.name for p in membership.peers if p.beat is not None and not p.beat.witness]
     if has_witness and without:
         yield (
-            f"the supervisord on {', '.join(without)} does not support liveness probes, so a "
-            "stopped agent there is mistaken for a lost host: upgrade Supvisors there"
+            f"the supervisord on {', '.join(without)} does not support liveness probes, so if only "
+            "the agent stops, the whole host is mistaken for a lost host: upgrade Supvisors on "
+            "that host"
         )
     for name, count in sorted(membership.dropped.items()):
         entry = coordinator.roster.get(name)
@@ -121,8 +122,8 @@ def _why_no_master(coordinator: Coordinator) -> str:
     if lease.seen is not None and lease.seen.holder:
         return (
             f"no master: {lease.seen.holder} was the last master; another director takes over "
-            f"{TTL_S:.0f} s after the last renewal of the master lease, provided that a majority "
-            "of the NATS servers respond"
+            f"{TTL_S:.0f} s after the old master last renewed its lease in NATS, provided that a "
+            "majority of the NATS servers respond"
         )
     return (
         "no master: no director holds the master lease; check that a majority of the NATS servers "
@@ -164,7 +165,7 @@ def _about(
     elif peer.beat is not None and peer.beat.leaving == "agent":
         yield (
             f"the agent on {peer.name} exited {lasting(unheard_s)} ago and has not come back yet: "
-            "unless it is being restarted, run 'supervisorctl start supvisors' there"
+            "unless it is being restarted, run 'supervisorctl start supvisors' on that host"
         )
     elif not membership.is_usable(peer):
         yield (
@@ -176,7 +177,7 @@ def _about(
         side = "ahead of" if ahead_ms > 0 else "behind"
         yield (
             f"the clock of {peer.name} is {abs(ahead_ms) / 1000:.0f} s {side} this host's clock: "
-            "synchronise both with the same time server"
+            "synchronise both clocks with the same time server"
         )
     if peer.beat is not None:
         yield from _differences(peer.name, peer.beat.digests, digests)
@@ -224,8 +225,8 @@ def _about_missing(
         case _ if absences.has_left(name):
             yield (
                 f"{name} is {peer.state.name}: its supervisord was shut down ({unheard}); start "
-                f"supervisord there, or run 'supvisors absent {name}' if the host is meant to "
-                "stay off"
+                f"supervisord on that host, or run 'supvisors absent {name}' if the host is meant "
+                "to stay off"
             )
         case _ if not absences.is_absent(name):
             yield (
@@ -241,17 +242,17 @@ def _about_agent(away: Away, heard_s: float, now: float) -> str:
         case "orphaned":
             return (
                 f"the supervisord on {away.address} died without stopping its programs, and its "
-                f"agent is unreachable: its process states {heard}; start supervisord there, and "
-                "check the network to that host"
+                f"agent is unreachable: its process states {heard}; start supervisord on that "
+                "host, and check the network to that host"
             )
         case "stopped":
-            how, cure = "stopped by an operator", "run 'supervisorctl start supvisors' there"
+            how, cure = "stopped by an operator", "run 'supervisorctl start supvisors' on that host"
         case "refused":
             how = f"failed to start: {away.why}"
-            cure = "fix the error there, then run 'supervisorctl start supvisors'"
+            cure = "fix the error on that host, then run 'supervisorctl start supvisors'"
         case "dies":
             how = f"it keeps crashing: {away.why}"
-            cure = "run 'supervisorctl tail supvisors' there to see why"
+            cure = "run 'supervisorctl tail supvisors' on that host to see why"
         case _:
             how, cure = "running but unreachable", "check the network to that host"
     return (
@@ -264,7 +265,7 @@ def _differences(name: str, theirs: Digests, ours: Digests) -> Iterator[str]:
     if theirs.version and ours.version and theirs.version != ours.version:
         yield (
             f"{name} runs Supvisors {theirs.version}, but this host runs {ours.version}: upgrade "
-            "the older one, then restart its supervisord"
+            "the host with the older version, then restart its supervisord"
         )
     for field, what in (
         ("addresses", "address_list"),
@@ -273,8 +274,8 @@ def _differences(name: str, theirs: Digests, ours: Digests) -> Iterator[str]:
         if getattr(theirs, field) != getattr(ours, field):
             which = _which(name, theirs, ours) if field == "settings" else ""
             yield (
-                f"{name} and this host differ in their {what}{which}: make the [supvisors] "
-                "section the same on both"
+                f"{name} and this host differ in their {what}{which}: make the [supvisors] section "
+                "the same on both hosts"
             )
     if theirs.rules != ours.rules:
         yield (

@@ -95,7 +95,7 @@ class Enrolment:
         (name,) = request.names
         entry, peer = request.entry, self._addresses.get(name)
         if peer is not None and request.argument == ONLY_NEW:
-            return f"the name {name} is already in use: choose another one with --name"
+            return f"the name {name} is already in use: choose another name with --name"
         why_not = self._why_not_now() or (
             self._why_not_add(peer, entry) if entry is not None else self._why_not_remove(name)
         )

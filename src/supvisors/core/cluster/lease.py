@@ -100,11 +100,11 @@ class Lease:
         now = self._clock.now
         self._highest = max(self._highest, epoch)
         if self.has_run_out:
-            self._step_down("the lease was not renewed in time")
+            self._step_down("the master lease was not renewed in time")
         elif self._token is not None and not may_hold:
             self._step_down("this host is no longer eligible to be master")
         elif self._token is not None and self._highest > self._token:
-            self._step_down("another director acquired a newer lease")
+            self._step_down("another director acquired a newer master lease")
         if self._under_way is not None and now >= self._under_way.sent_s + ANSWER_TIMEOUT_S:
             self._under_way, self._is_unsure = None, True
         if now >= self._known_s + HOLD_S:  # another bucket may have the same revision by now
@@ -216,9 +216,9 @@ class Lease:
         self._revision, self.seen, self._is_unsure = revision, value, False
         if self._token is not None and not self._is_ours:
             self._step_down(
-                "the lease no longer exists in NATS"
+                "the master lease no longer exists in NATS"
                 if value is None
-                else "another director holds the lease"
+                else "another director holds the master lease"
             )
         self._highest = max(self._highest, value.token if value is not None else 0)
 

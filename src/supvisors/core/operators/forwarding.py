@@ -198,8 +198,8 @@ class RequestForwarder:
         is_dropped = answer.unheard and query.verb not in ("tail", "update")
         if answer.fault == "INCORRECT_PARAMETERS" or is_dropped:
             cure = (
-                "try again; if it runs an older Supvisors version, upgrade it and restart its "
-                "supervisord"
+                "try again; if that host runs an older Supvisors version, upgrade the host and "
+                "restart its supervisord"
             )
             answer = CallResult(
                 "", "FAILED", f"{query.address} did not respond to this request: {cure}"

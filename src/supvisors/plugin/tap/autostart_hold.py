@@ -63,7 +63,7 @@ class AutostartHold:
             self._guard.say(
                 "error",
                 f"cannot read {path} ({error}), so autostart may start programs that an operator "
-                "had stopped: stop them again, which makes the agent rewrite the file",
+                "had stopped: stop those programs again, which makes the agent rewrite the file",
             )
 
     def why_held_back(self, namespec: str, was_removed: bool = False) -> str:
@@ -114,7 +114,7 @@ def of_processes(data: bytes) -> dict[str, dict[str, Any]]:
         raise ValueError(f"unsupported file version, expected {VERSION}")
     intents = content.get("intents")
     if not isinstance(intents, list) or not all(isinstance(i, dict) for i in intents):
-        raise ValueError("the file contains no valid list of intents")
+        raise ValueError("the file contains no valid list of operator requests")
     named = {str(i.get("name")): i for i in intents if i.get("kind") == "process"}
     here = content.get("address")
     return {n: i for n, i in named.items() if not here or n.partition(" at ")[2] in ("", here)}

@@ -141,8 +141,8 @@ class Takeover:
         self._guard.say(
             "warn",
             f"{entry.namespec} is still running as pid {entry.pid} after the previous supervisord "
-            "died: it is taken over and not started again; its output is lost until you restart "
-            "it",
+            "died: this supervisord takes the process over, so it is not started again. Its output "
+            "is lost until you restart the process",
         )
 
     def _replace(self, entry: RollEntry) -> None:

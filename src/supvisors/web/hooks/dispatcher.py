@@ -79,7 +79,7 @@ class HookDispatcher:
                 except (StreamClosedError, HttpError) as error:
                     self._log.write(
                         "warn",
-                        "event stream for hooks interrupted; resuming from the journal",
+                        "event stream for hooks interrupted; resuming from the event journal",
                         [("reason", error)],
                     )
 

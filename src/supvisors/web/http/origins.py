@@ -35,7 +35,9 @@ def check_host(request: HTTPConnection, settings: HttpSettings) -> None:
     names = dict.fromkeys([*settings.names, reached, "127.0.0.1", "localhost", "::1"])
     if _name_in(host) not in names:
         problem = f"the Host header '{host}' is not a name of this server ({', '.join(names)})"
-        raise HttpError("MISDIRECTED_REQUEST", f"{problem}; to allow it, add it to http_names")
+        raise HttpError(
+            "MISDIRECTED_REQUEST", f"{problem}; to allow this name, add it to http_names"
+        )
 
 
 def check_origin(request: HTTPConnection, settings: HttpSettings) -> None:

@@ -77,7 +77,7 @@ METRICS: Final = {
     ),
     "journal_bytes": ("", "Size of the event journal in bytes."),
     "journal_records": ("", "Sequence number of the latest record in the event journal."),
-    "journal_lost_total": ("", "Events that could not be written to the journal."),
+    "journal_lost_total": ("", "Events that could not be written to the event journal."),
     "events_total": ("header", "Messages that the HTTP server received from the agent, by type."),
     "gaps_total": ("", "Gaps (runs of lost messages) in the event stream from the agent."),
     "readers": ("kind", "Number of open client streams, by format."),

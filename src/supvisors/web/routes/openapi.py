@@ -23,8 +23,8 @@ from supvisors.web.routes.table import LIVE_PATH, OTHER_ROUTES, STREAMED, RouteS
 _KEY: Final = Parameter(
     "Idempotency-Key",
     str,
-    "Makes retries safe. A request that repeats a key gets the original response, and the "
-    "command does not run again.",
+    "Makes retries safe. A request that repeats an earlier Idempotency-Key gets the original "
+    "response, and the command does not run again.",
     "",
 )
 _FOLLOW: Final = (
