@@ -150,22 +150,27 @@ MISTAKES = {
     ],
     # references
     in_program("<reference>small</reference>"): [
-        f"4: {PROGRAM}, reference = 'small': no model has this name. No models are defined."
+        f"4: {PROGRAM}, reference = 'small': no <model> element has this name. No models are "
+        "defined."
     ],
     '<root><model name="small"/><model name="x">\n<reference>smal</reference></model></root>': [
-        "2: model x, reference = 'smal': no model has this name. If you meant small, correct "
+        "2: model x, reference = 'smal': no <model> element has this name. If you meant small, "
+        "correct "
         "the spelling."
     ],
     '<root><model name="a"><reference>b</reference></model>\n'
     '<model name="b"><reference>a</reference></model>\n'
     '<model name="c"><reference>b</reference></model>\n'
     '<model name="d"><reference>d</reference></model></root>': [
-        "1: model a, reference = 'b': the references form a cycle that leads back to this "
-        "model. Remove one of the references.",
-        "2: model b, reference = 'a': the references form a cycle that leads back to this "
-        "model. Remove one of the references.",
-        "4: model d, reference = 'd': the references form a cycle that leads back to this "
-        "model. Remove one of the references.",
+        "1: model a, reference = 'b': the <reference> elements form a cycle that leads back to "
+        "this "
+        "<model>. Remove one of the references.",
+        "2: model b, reference = 'a': the <reference> elements form a cycle that leads back to "
+        "this "
+        "<model>. Remove one of the references.",
+        "4: model d, reference = 'd': the <reference> elements form a cycle that leads back to "
+        "this "
+        "<model>. Remove one of the references.",
     ],
 }
 

@@ -134,7 +134,8 @@ class SupvisorsEventInterface(Subscriptions, threading.Thread):
     ) -> None:
         if cursor is not None and not synchronised:
             raise ValueError(
-                "cursor requires synchronised=True; a plain client cannot replay events"
+                "cursor requires synchronised=True: only a synchronised client can resume from a "
+                "saved position in the event stream"
             )
         threading.Thread.__init__(self, name="supvisors-events", daemon=False)
         self.logger = logger

@@ -99,7 +99,8 @@ def _policy(context: CommandContext) -> Policy:
 def _body(context: CommandContext, outcome: DryRunOutcome, *notes: str) -> object:
     view = context.view
     doubts = [
-        f"this prediction ignores a plan that is in progress: {plan.why}" for plan in view.plans
+        f"this prediction ignores a start or stop that is in progress: {plan.why}"
+        for plan in view.plans
     ]
     if len({digest for _, digest in view.rules}) > 1:
         doubts.append(

@@ -364,13 +364,13 @@ def _check_filters(reading: SectionReading, hook: HookSettings) -> None:
     if unknown := [state for state in hook.state if state not in known]:
         reading.refuse(
             "state",
-            f"the state {unknown[0]} never occurs with '{on}'",
+            f"the state {unknown[0]} never occurs in the notifications selected by 'on = {on}'",
             f"Use one or more of {', '.join(known)}",
         )
     for option, headers in _SUBJECTS.items():
         if reading.is_written(option) and headers.isdisjoint(hook.on):
             reading.refuse(
                 option,
-                f"this filter does not apply to '{on}'",
+                f"this filter does not apply to the notifications selected by 'on = {on}'",
                 "Remove the filter, or change the option 'on'",
             )

@@ -449,11 +449,10 @@ OPTIONS: Final = (
         "consoles",
         _NAMES,
         (),
-        "Non-director hosts that may send commands.",
+        "Hosts that may send commands but not become master.",
         details=(
-            "Set this option on the directors, when `cluster` is `star` or lists NATS servers. "
-            "[Members](large-clusters.md#directors-and-members) are the hosts that are not "
-            "directors."
+            "This option applies when `cluster` is `star` or lists NATS servers. Set it on the "
+            "[hosts that can become master (directors)](large-clusters.md#directors-and-members)."
         ),
     ),
 )

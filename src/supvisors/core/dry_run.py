@@ -103,7 +103,7 @@ def _why_no_master(view: ClusterView, lost: str) -> str:
             f"{len(left)} left"
         )
     if view.directors and left.isdisjoint(view.directors):
-        return "no failover, because no director would be left"
+        return "no failover, because no director (a host that can become master) would be left"
     return ""
 
 

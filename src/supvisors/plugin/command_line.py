@@ -13,7 +13,7 @@ import shlex
 from contextlib import suppress
 from typing import Final
 
-HIDDEN: Final = "(not shown; run 'supervisorctl start' on its host to see it)"
+HIDDEN: Final = "(not shown; run 'supervisorctl start' on the process's host to see it)"
 #: A first word with other characters may be `PASSWORD=x`, or a whole command line in quotes.
 _PROGRAM_NAME: Final = re.compile(r"[\w./+-]+")
 

@@ -203,7 +203,9 @@ class CurvePort:
         if change.cut:
             self._connections.cut(connection, Violation.SUBSCRIPTIONS)
         if is_subscription and self._is_shifted:
-            self._connections.cut(connection, "a subscription that followed an invalid message")
+            self._connections.cut(
+                connection, "the client's subscription arrived after an invalid message"
+            )
             return []
         if not self._is_shifted:
             self._apply(change)

@@ -99,11 +99,11 @@ def _check_references(sheet: Declarations, said: Diagnostics) -> None:
         name = written.values.get("reference")
         if name is not None and name not in sheet.models:
             cure = cure_of_name(name, sheet.models, "models")
-            said.refuse(*_at_reference(written), "no model has this name", cure, name)
+            said.refuse(*_at_reference(written), "no <model> element has this name", cure, name)
     for model in sheet.models.values():
         if model in list(_referred(model, sheet)):
             name = model.values["reference"]
-            problem = "the references form a cycle that leads back to this model"
+            problem = "the <reference> elements form a cycle that leads back to this <model>"
             said.refuse(*_at_reference(model), problem, "Remove one of the references", name)
 
 

@@ -139,7 +139,7 @@ _ADDRESSES = ElementKind(
     "number at the end of the process name",
     "alpha, beta",
 )
-_REFERENCE = ElementKind(_read_name, "the name of a model", "small")
+_REFERENCE = ElementKind(_read_name, "the name of a <model> element", "small")
 _STARTING = _member_of(StartingStrategy, StartingStrategy.LESS_LOADED)
 _STARTING_FAILURE = _member_of(StartingFailureStrategy, StartingFailureStrategy.STOP)
 _RUNNING_FAILURE = _member_of(RunningFailureStrategy, RunningFailureStrategy.RESTART_PROCESS)

@@ -57,8 +57,11 @@ def classic_conflict() -> tuple[str, str] | None:
 def explain_overwritten_files() -> str:
     """Return the error message for an installation whose `supvisors/__init__.py` is not ours."""
     problem, fix = classic_conflict() or (
-        "the installation is incomplete. This happens when classic Supvisors is uninstalled from "
-        "the same environment, because both projects contain files with the same names",
+        (
+            "the installation is incomplete. This happens when classic Supvisors (the original "
+            "project) is uninstalled from the same Python environment: both projects use the same "
+            "file names, so files of this one are removed too"
+        ),
         f'Reinstall Supvisors: run "{reinstall_command()}"',
     )
     return f"{problem}. {fix}."

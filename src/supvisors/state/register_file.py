@@ -84,14 +84,17 @@ ABSENCES: Final = RegisterKind(
 ROSTER: Final = RegisterKind(
     "roster",
     RosterEntry,
-    "this host uses the hosts in address_list until it reaches a director",
+    (
+        "this host uses the hosts in address_list until it gets the current host list from a "
+        "director (a host that can become master)"
+    ),
     "Wait until this host has reached a director, then check 'supvisors status'",
 )
 CHECKPOINTS: Final = RegisterKind(
     "checkpoints",
     Checkpoint,
     "an event client that reconnects may receive old events again",
-    "Restart disconnected clients without their saved cursors",
+    "Restart disconnected clients without their saved positions in the event stream (cursors)",
 )
 
 

@@ -127,7 +127,9 @@ COMMANDS = {
         "reread_configuration", "Show what an update would do on a host.", "address"
     ),
     "supdate": Command(
-        "update_groups", "Start the update that sreread previewed.", "address digest"
+        "update_groups",
+        "Apply the configuration changes that the sreread command showed.",
+        "address digest",
     ),
     "supdate_progress": Command(
         "get_update", "Show the progress of the last update on a host.", "address"
@@ -204,7 +206,12 @@ COMMANDS = {
     "sinvite": Command("invite", "Print an invitation for one new host.", "minutes"),
     "sfence": Command("fence", "Isolate a host from the cluster.", "address", "fenced"),
     "sunfence": Command("unfence", "Allow a fenced host to rejoin.", "address", "unfenced"),
-    "sabsent": Command("absent", "Declare that a host is switched off.", "address", "absent"),
+    "sabsent": Command(
+        "absent",
+        "Mark a host as switched off, so that the cluster does not wait for it.",
+        "address",
+        "absent",
+    ),
     "sreload_rules": Command(
         "reload_rules", "Reload the rules file on all hosts.", done="rules reloaded"
     ),

@@ -319,7 +319,7 @@ class ProblemRows(ViewTable[Subject]):
 
     def empty_text(self) -> str:
         if not self.site.is_live:
-            return "Unknown; there were no problems at the last update"
+            return "The current state is unknown; there were no problems at the last update"
         if self.site.board_problem:
             return "No failures reported; warnings are not available"
         return "No problems"

@@ -171,7 +171,11 @@ def _page_meta(frames: Sequence[bytes]) -> PageMeta:
         )
         raise WireError(Reason.BAD_META, _name(frames), detail)
     if meta.journal is None and meta.gone is None:
-        raise WireError(Reason.BAD_META, _name(frames), "the page has records but no journal ID")
+        raise WireError(
+            Reason.BAD_META,
+            _name(frames),
+            "a page of replayed events has no ID of the event journal that it came from",
+        )
     return meta
 
 

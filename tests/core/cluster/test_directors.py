@@ -53,7 +53,10 @@ def test_whoever_is_no_director_gives_no_order(verb: Verb) -> None:
     asked = call(it, verb)
     it.turn(CallReceived("gamma", asked))
     assert of(RunLocal, it.outputs) == []
-    why = "alpha accepts commands only from the directors (alpha, beta)"
+    why = (
+        "alpha accepts commands only from the directors (alpha, beta), the hosts listed in the "
+        "'directors' option"
+    )
     assert of(SendCallResult, it.outputs) == [
         SendCallResult("gamma", CallResult(asked.call_id, "FAILED", why))
     ]
@@ -113,7 +116,8 @@ def test_without_a_director_nobody_leads() -> None:
     assert it.core.view().master is None
     found = [line for line in it.core.view().warnings if "directors" in line]
     assert found == [
-        "no master: this host cannot reach any of the directors (beta); check those hosts and the "
+        "no master: this host cannot reach any of the directors (beta), the hosts that can become "
+        "master; check those hosts and the "
         "network"
     ]
 
@@ -124,7 +128,8 @@ def test_an_operator_is_told_where_to_order() -> None:
     response = it.response(request)
     assert response is not None
     assert response.text == (
-        "alpha is not a director and cannot send commands to other hosts: run the command on one "
+        "alpha is not a director (a host listed in the 'directors' option), so it cannot send "
+        "commands to other hosts: run the command on one "
         "of beta"
     )
     assert of(SendCall, it.outputs) == []

@@ -107,7 +107,7 @@ def test_a_peer_that_lies_keeps_a_dead_host_alive_for_a_time_only(
     silent(it, "beta")
     it.peers["gamma"].beat = replace(it.peers["gamma"].beat, heard=(LOCAL, "beta", *others))
     assert "SILENT" not in published(it.seconds(int(believed_s) - 2), "beta")
-    assert any("it will be declared lost in" in warning for warning in it.core.view().warnings)
+    assert any(" will be declared lost in" in warning for warning in it.core.view().warnings)
     assert published(it.seconds(4), "beta")[-1] == "SILENT"
     assert [
         lost.record.address

@@ -78,9 +78,9 @@ def _about_peers(
     without = [p.name for p in membership.peers if p.beat is not None and not p.beat.witness]
     if has_witness and without:
         yield (
-            f"the supervisord on {', '.join(without)} does not support liveness probes, so if only "
-            "the agent stops, the whole host is mistaken for a lost host: upgrade Supvisors on "
-            "that host"
+            f"the supervisord on {', '.join(without)} does not support liveness probes, which tell "
+            "a stopped agent from a dead host. If only its agent stops, the host is treated as "
+            "lost: upgrade Supvisors on that host"
         )
     for name, count in sorted(membership.dropped.items()):
         entry = coordinator.roster.get(name)
@@ -103,30 +103,30 @@ def _why_no_master(coordinator: Coordinator) -> str:
         )
     if directors.is_member and membership.usable:
         return (
-            "no master: none of the reachable directors is the master; run 'supvisors status' on "
-            "a director to see why"
+            "no master: none of the reachable directors (hosts that can become master) is the "
+            "master; run 'supvisors status' on one of them to see why"
         )
     if directors.is_member:
         return (
-            f"no master: this host cannot reach any of the directors ({directors.words}); check "
-            "those hosts and the network"
+            f"no master: this host cannot reach any of the directors ({directors.words}), the "
+            "hosts that can become master; check those hosts and the network"
         )
     if not coordinator.has_directors and membership.assembled:
         return (
             f"no master: only {membership.director_count} of the directors ({directors.words}) "
-            "can be reached, and electing a master needs more than half of them; check the other "
-            "directors and the network"
+            "can be reached; the directors are the hosts that can become master, and an election "
+            "needs more than half of them: check the other directors and the network"
         )
     if lease is None or count < quorum or not membership.assembled:
         return coordinator.leadership.why_no_master(count, quorum)
     if lease.seen is not None and lease.seen.holder:
         return (
-            f"no master: {lease.seen.holder} was the last master; another director takes over "
+            f"no master: {lease.seen.holder} was the last master; another host takes over "
             f"{TTL_S:.0f} s after the old master last renewed its lease in NATS, provided that a "
             "majority of the NATS servers respond"
         )
     return (
-        "no master: no director holds the master lease; check that a majority of the NATS servers "
+        "no master: no host holds the master lease; check that a majority of the NATS servers "
         "are running with JetStream enabled"
     )
 
@@ -153,7 +153,8 @@ def _about(
     if relay is not None:
         left_s = membership.believed_until_s(peer) - now
         end = (
-            f"; it will be declared lost in {lasting(left_s)} unless a second host can reach it"
+            f"; {peer.name} will be declared lost in {lasting(left_s)} unless a second host can "
+            "reach it"
             if isfinite(left_s)
             else ""
         )

@@ -86,13 +86,17 @@ class Directors:
                 self._local
             ):
                 text = (
-                    f"{self._local} is not a director and cannot send commands to other hosts: "
+                    f"{self._local} is not a director (a host listed in the 'directors' option), "
+                    "so it cannot send commands to other hosts: "
                     f"run the command on one of {self.words}"
                 )
                 self._outbox.emit(CompleteRequest(request, "FAILED", text))
                 return Wake()
             case CallReceived(address=address, call=call) if not self.may(address):
-                why = f"{self._local} accepts commands only from the directors ({self.words})"
+                why = (
+                    f"{self._local} accepts commands only from the directors ({self.words}), the "
+                    "hosts listed in the 'directors' option"
+                )
                 self._outbox.emit(SendCallResult(address, CallResult(call.call_id, "FAILED", why)))
                 return Wake()
             case StreamRecordReceived(record=Intent()) if self.has_members:

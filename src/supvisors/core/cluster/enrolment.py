@@ -156,7 +156,8 @@ class Enrolment:
         if alive:
             return (
                 f"{', '.join(alive)} may still be running on {name}, and removing the host could "
-                f"start a second copy: run 'supvisors drain {name}' first, then stop any "
+                f"cause a second copy to start elsewhere: run 'supvisors drain {name}' first, then "
+                "stop any "
                 "processes that remain there"
             )
         return ""

@@ -247,7 +247,8 @@ class Leadership:
         if self.vote is None and self._directors.words and not waited:
             return (
                 "no master: this host cannot reach any of the directors "
-                f"({self._directors.words}); check those hosts and the network"
+                f"({self._directors.words}), the hosts that can become master; check those hosts "
+                "and the network"
             )
         if self.vote is None:
             return f"no master: waiting for {', '.join(waited) or 'heartbeats'}"
@@ -255,12 +256,14 @@ class Leadership:
         if voted == self._local.name:
             others = [a.name for a in self._addresses if self._votes_otherwise(a)]
             return (
-                f"no master: this host is a candidate, but {', '.join(others)} voted for another "
-                "host that has no working connection with this one; check the network"
+                f"no master: this host is a candidate for master, but {', '.join(others)} voted "
+                "for another candidate, and the two candidates have no working connection; check "
+                "the network"
             )
         if any(peer.beat is not None and peer.beat.follows for peer in self._addresses):
             return (
-                f"no master: the other hosts follow {voted}, which this host cannot reach; check "
+                f"no master: the other hosts follow {voted} as their master, but this host cannot "
+                "reach it; check "
                 f"the network to {voted}"
             )
         return f"no master: the election is in progress, and this host has voted for {voted}"

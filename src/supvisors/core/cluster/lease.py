@@ -104,7 +104,7 @@ class Lease:
         elif self._token is not None and not may_hold:
             self._step_down("this host is no longer eligible to be master")
         elif self._token is not None and self._highest > self._token:
-            self._step_down("another director acquired a newer master lease")
+            self._step_down("another host acquired a newer master lease")
         if self._under_way is not None and now >= self._under_way.sent_s + ANSWER_TIMEOUT_S:
             self._under_way, self._is_unsure = None, True
         if now >= self._known_s + HOLD_S:  # another bucket may have the same revision by now
@@ -218,7 +218,7 @@ class Lease:
             self._step_down(
                 "the master lease no longer exists in NATS"
                 if value is None
-                else "another director holds the master lease"
+                else "another host holds the master lease"
             )
         self._highest = max(self._highest, value.token if value is not None else 0)
 

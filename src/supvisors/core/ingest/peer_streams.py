@@ -240,7 +240,11 @@ class PeerStreams:
                 self._record(peer, record)
             case _:
                 self._membership.drop(
-                    peer.name, "the sender reported a process change of another host"
+                    peer.name,
+                    (
+                        "the sender reported a change to a process on another host, but may "
+                        "report only its own processes"
+                    ),
                 )
 
     def _catch_up(self, peer: Address, recent: tuple[ProcessChanged, ...]) -> None:

@@ -216,7 +216,8 @@ def _response(order: DirectCommand, kept: CallResult, failed: str) -> CompleteRe
     if kept.fault:
         done = "the process was stopped" if order.verb == "stop" else "the process was started"
         text = (
-            f"{done}, but the master did not confirm that it recorded the new desired state: "
+            f"{done}, but the master did not confirm that it saved this as the state in which to "
+            "keep the process: "
             f"{kept.text}"
         )
         return CompleteRequest(order.request, "FAILED", text)

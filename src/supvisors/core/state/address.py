@@ -32,11 +32,13 @@ class AddressTrigger(Enum):
     CHECK_FAILED = "its process list was not received in time"
     ABSENT = "no heartbeat arrived during startup"
     TOLD = "the master cannot reach it either"
-    NOT_EXPECTED = "it was shut down on purpose and is not expected"
+    NOT_EXPECTED = "it was shut down on purpose, so the cluster does not wait for it"
     INACTIVE = "heartbeat timed out and no other host can reach it"
     DIED = "its supervisord is dead and no host can reach its agent"
     LEFT = "its supervisord was shut down"
-    ORPHANED = "its supervisord died, and its agent monitors the programs that still run"
+    ORPHANED = (
+        "its supervisord died, but its agent is alive and monitors the programs that still run"
+    )
     FENCED = "it was fenced"
     LINK_CUT = "the connection to it was closed"
     NAMES_US = "it has fenced this host, and isolation applies in both directions"

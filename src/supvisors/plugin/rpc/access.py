@@ -112,6 +112,8 @@ def _read(text: str) -> dict[str, str]:
         if allows not in ALLOWED or not set(families) <= set(FAMILIES):
             raise ValueError(f"'{part.strip()}' is not a valid value")
         if not written.keys().isdisjoint(families):
-            raise ValueError(f"'{part.strip()}' sets a second value for the same kind of server")
+            raise ValueError(
+                f"'{part.strip()}' sets a second value for the same kind of server (unix or inet)"
+            )
         written.update(dict.fromkeys(families, allows))
     return written

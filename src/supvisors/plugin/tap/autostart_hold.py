@@ -114,7 +114,10 @@ def of_processes(data: bytes) -> dict[str, dict[str, Any]]:
         raise ValueError(f"unsupported file version, expected {VERSION}")
     intents = content.get("intents")
     if not isinstance(intents, list) or not all(isinstance(i, dict) for i in intents):
-        raise ValueError("the file contains no valid list of operator requests")
+        raise ValueError(
+            "the file contains no valid list of the programs that operators have stopped or "
+            "disabled"
+        )
     named = {str(i.get("name")): i for i in intents if i.get("kind") == "process"}
     here = content.get("address")
     return {n: i for n, i in named.items() if not here or n.partition(" at ")[2] in ("", here)}

@@ -308,11 +308,14 @@ def _check(headers: Sequence[str], *beginnings: Cursor | int | None) -> None:
         raise ValueError(f"headers must be one or more of {', '.join(HEADERS)}, not {unknown}")
     given = [beginning for beginning in beginnings if beginning is not None]
     if len(given) > 1:
-        raise ValueError("a cursor and a start time cannot be combined: give only one of them")
+        raise ValueError(
+            "a cursor (a saved position in the event stream) and a start time cannot be combined: "
+            "give only one of them"
+        )
     if given and PROCESS_EVENT_HEADER not in headers:
         raise ValueError(
-            f"past events are replayed with the header '{PROCESS_EVENT_HEADER}': add it to the "
-            "headers"
+            "replaying past events requires a subscription to the header "
+            f"'{PROCESS_EVENT_HEADER}': add it to the headers"
         )
 
 

@@ -100,7 +100,10 @@ class Cursor(msgspec.Struct, frozen=True, omit_defaults=True):
         try:
             return msgspec.json.decode(text, type=cls)
         except (msgspec.DecodeError, UnicodeDecodeError) as error:
-            raise ValueError(f"invalid cursor: {error}; start without a cursor") from None
+            raise ValueError(
+                f"invalid cursor: {error}; the saved position in the event stream cannot be used, "
+                "so start without a cursor"
+            ) from None
 
 
 class JournalPosition:
