@@ -182,7 +182,10 @@ def test_without_keys_nothing_leaves_loopback(tmp_path: Path) -> None:
     ("options", "words"),
     [
         ({"cluster": "nats://n1", "directors": "alpha"}, "not used in NATS mode.*keys nats"),
-        ({"directors": "beta"}, "alpha is not a director: create the invitation on one of beta"),
+        (
+            {"directors": "beta"},
+            "alpha is not a director .*: create the invitation on one of beta",
+        ),
         ({"address_list": "alpha"}, "agents need keys"),
     ],
 )

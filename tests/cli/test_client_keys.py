@@ -91,7 +91,7 @@ def test_a_key_that_others_may_read_is_refused(tmp_path: Path) -> None:
     assert run("keys", "client", "make", file).returncode == 0
     file.chmod(0o644)
     done = run("events", "--port", "1", "--server-key", 40 * "a", "--key", file)
-    check_one_line(done, 1, "others may read this secret key", f"'chmod 600 {file}'")
+    check_one_line(done, 1, "other users can read this secret key file", f"'chmod 600 {file}'")
 
 
 def test_the_public_key_is_printed_again(

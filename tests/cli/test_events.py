@@ -365,7 +365,7 @@ def test_it_says_that_it_is_cut(monkeypatch: pytest.MonkeyPatch, is_let_in_first
     assert process.returncode == 1, said
     assert said.count("\n") == 1
     assert (
-        f"127.0.0.1:{number} keeps closing the connection, because this user, host or key" in said
+        f"127.0.0.1:{number} keeps closing the connection, because it already has too many" in said
     )
 
 

@@ -130,8 +130,8 @@ def test_only_a_new_key_needs_the_extra(tmp_path: Path) -> None:
     )
     assert done.stdout == account("shop", {"beta": KEY}, ["alpha"])
     assert (
-        "these directors have no key in the input, so the NATS servers will reject them: alpha"
-        in done.stderr
+        "no key for these hosts of the 'directors' option, "
+        "so the NATS servers will reject them: alpha" in done.stderr
     )
     done = run_in_new_interpreter("keys", "nats", "--init", "-c", conf, PYTHONPATH=without)
     assert (done.returncode, done.stdout) == (1, "")

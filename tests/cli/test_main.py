@@ -123,7 +123,7 @@ def test_the_console_command_is_the_same() -> None:
         (["events", "--count", "0"], ["--count"]),
         (["events", "--seconds", "-1"], ["--seconds"]),
         (["events", "--since", "yesterday"], ["'yesterday'", "2h"]),
-        (["events", "process", "--since", "2h"], ["'event'", "add that header"]),
+        (["events", "process", "--since", "2h"], ["'event'", "to the kinds of event to show"]),
         (["record"], ["FILE", "See 'supvisors record --help'"]),
         (["replay", "x", "--drop", "2"], ["--drop", "0<=x<=1"]),
         (["demo", "--addresses", "6"], ["--addresses", "1<=x<=5"]),

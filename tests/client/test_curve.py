@@ -77,7 +77,7 @@ def test_a_key_that_others_may_read_is_refused(tmp_path: Path) -> None:
     Curve.load(40 * "a", str(file))
     for mode in (0o640, 0o604, 0o602):
         file.chmod(mode)
-        with pytest.raises(PermissionError, match="others may read this secret key"):
+        with pytest.raises(PermissionError, match="other users can read this secret key file"):
             Curve.load(40 * "a", str(file))
 
 
@@ -89,5 +89,5 @@ def test_who_gives_us_a_key_may_give_it_to_our_group(tmp_path: Path) -> None:
     file.chmod(0o440)
     Curve.load(40 * "a", str(file))
     file.chmod(0o444)
-    with pytest.raises(PermissionError, match="others may read this secret key"):
+    with pytest.raises(PermissionError, match="other users can read this secret key file"):
         Curve.load(40 * "a", str(file))

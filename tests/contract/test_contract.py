@@ -843,7 +843,7 @@ def test_nonsense_is_dropped_and_counted(driver: Driver, alpha: Agent, beta: Pup
             "the message claims to report on one host, but contains an event of another host",
         ): 1,
         ("beta", "unexpected message type"): 3,
-        ("beta", "from an unknown run of the agent"): 1,
+        ("beta", "from an unknown agent process"): 1,
         ("beta", "refers to an unknown host"): 2,
     }
     assert len(alpha.facts) == facts

@@ -339,7 +339,7 @@ def test_a_bucket_of_an_operator_serves_with_a_warning(hosts: HubHosts, hub_url:
         config = {"name": stream, "subjects": [hosts.subjects.key(">")]}
         operator.request(api("CREATE", stream), config)
     alpha = hosts.up("alpha", [hub_url])
-    hosts.told(alpha, "not directors could corrupt the master lease", "delete the bucket")
+    hosts.told(alpha, "cannot become master could corrupt the master lease", "delete the bucket")
     assert hosts.lease(alpha, 0).outcome == "done"
 
 

@@ -29,7 +29,10 @@ from tests.core.stage import LOCAL
 
 SEEDS = range(8)
 TOO_FAR = "invalid value: a counter or timestamp is too far in the future"
-NOT_ITS_OWN = "invalid value: a command or desired state was sent in the name of another host"
+NOT_ITS_OWN = (
+    "invalid value: the sender claimed that a command or an "
+    "operator's request came from another host"
+)
 
 
 @pytest.mark.parametrize("seed", SEEDS)

@@ -324,10 +324,10 @@ def test_what_is_dropped_is_told_ever_less_often(driver: MeshDriver) -> None:
     beta = driver.puppet("beta", alpha)
     for number in range(1, 121):
         beta.record(number, boot="b9")
-    driver.until(lambda: alpha.bus.counts.get(("beta", "from an unknown run of the agent")) == 120)
+    driver.until(lambda: alpha.bus.counts.get(("beta", "from an unknown agent process")) == 120)
     assert isinstance(driver.log, Lines)
     assert driver.log.lines == [
-        'info message from another host dropped peer=beta why="from an unknown run of the agent" '
+        'info message from another host dropped peer=beta why="from an unknown agent process" '
         f"total={total}"
         for total in (1, 10, 100)
     ]

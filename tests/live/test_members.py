@@ -270,7 +270,7 @@ def test_without_a_director_a_member_shows_its_own_host_and_why(
     wait_for(lambda: through(hosts, "far") == "", hosts.logs, every_s=EVERY_S)
     status = hosts.status("far")
     assert status["warnings"][0].startswith(
-        "this host cannot reach any director (d1, d2, d3), so only far"
+        "this host cannot reach any director (d1, d2, d3), so the status shows only far"
     )
     assert {name for each in status["processes"] for name in each["addresses"]} == {"far"}
     with pytest.raises(Fault, match="desk cannot reach any director"):

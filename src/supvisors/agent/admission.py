@@ -217,8 +217,8 @@ class Admission:
             return
         if name in (*settings.directors, *settings.consoles):
             reason = (
-                "the 'directors' or 'consoles' option gives a host of that name the right to send "
-                "commands"
+                "it is listed in the 'directors' or 'consoles' option, so a host with that name "
+                "may send commands to the cluster"
             )
         elif name in keys.peers and name not in settings.removed:
             reason = "another key is already known for it"
@@ -278,7 +278,7 @@ def _rules(file: str | None) -> bytes | None:
         return read_whole(file, WELCOME_BYTES_MAX // 2) if file is not None else None
     except OSError as error:
         text = (
-            f"the director cannot read {file} ({error.strerror}): make the file readable, then "
-            "join again"
+            f"the inviting host cannot read {file} ({error.strerror}): make the file readable, "
+            "then join again"
         )
         raise CommandRejectedError("FAILED", text) from error

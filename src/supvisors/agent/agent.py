@@ -250,7 +250,7 @@ class Agent:
 
     def _guard_failed(self, error: Exception) -> None:
         context = {
-            "message": "the thread that limits the memory of incoming messages failed",
+            "message": "the thread that limits how much memory incoming messages use failed",
             "exception": error,
         }
         self._loop.call_soon_threadsafe(self._loop.call_exception_handler, context)

@@ -91,8 +91,8 @@ class MemberCommands:
             self._services.run(call)
         elif director is None and spec.acts:
             text = (
-                f"{self._services.address} cannot reach any director and cannot execute this "
-                "command itself"
+                f"{self._services.address} cannot reach any director (a host that can become "
+                "master), and only a director can execute this command"
             )
             call.reply(fault="FAILED", text=f"{text}: check 'supvisors status', then try again")
         elif director is None:
@@ -117,7 +117,7 @@ class MemberCommands:
                     )
                 continue
             del self._forwarded[key]
-            text = f"the director {each.director.name} did not respond"
+            text = f"the command was forwarded to {each.director.name}, which did not respond"
             if acts:
                 each.call.reply(fault="FAILED", text=f"{text}: {UNKNOWN_OUTCOME}")
             elif is_late:
@@ -152,7 +152,7 @@ class MemberCommands:
             call.reply(
                 fault="BAD_ARGUMENTS",
                 text="the request is too large to send between hosts: run the command on a "
-                "director host",
+                "director host (one that is listed in the 'directors' option)",
             )
             return
         self._forwarded[key] = _Forwarded(call, director, self._loop.time())

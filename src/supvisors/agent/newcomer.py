@@ -98,8 +98,8 @@ class NewcomerDesk:
             )
         if settings.directors and local.name not in settings.directors:
             return (
-                f"{local.name} is not a director: create the invitation on one of "
-                f"{', '.join(settings.directors)}"
+                f"{local.name} is not a director (a host that can become master): create the "
+                f"invitation on one of {', '.join(settings.directors)}"
             )
         if local.name in settings.removed:
             return (

@@ -41,7 +41,7 @@ _USUAL: Final = frozenset(
         "late response",
         "late heartbeat",
         "sent before the agent restarted",
-        "from an unknown run of the agent",
+        "from an unknown agent process",
     }
 )
 #: Readers of the durable stream at a time.

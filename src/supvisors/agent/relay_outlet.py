@@ -153,9 +153,9 @@ class RelayOutlet(Outlet):
         if self._member is None or self._services.core.directors():
             return ()
         return (
-            f"this host cannot reach any director ({', '.join(self._settings.directors)}), so "
-            f"only {self._address} itself is shown; its programs keep running: check the "
-            "directors and the network",
+            f"this host cannot reach any director ({', '.join(self._settings.directors)}), so the "
+            f"status shows only {self._address} itself, whose programs keep running. Directors "
+            "are the hosts that can become master: check the directors and the network",
         )
 
     def look(self) -> None:

@@ -122,7 +122,7 @@ class RelayService:
                 self._refused.add(member)
                 facts = ("address", member), ("why", str(error)[:200])
                 self._services.note(
-                    LogEntry("cannot decode a request from a member host", facts, "warn")
+                    LogEntry("cannot decode a request from another host", facts, "warn")
                 )
             return
         if isinstance(asked, Follow) and self._feed.knows(member, asked):
@@ -130,7 +130,10 @@ class RelayService:
         elif not isinstance(asked, AwaitCommand):
             self._queue(member, asked, answer)
         elif not self._taken.ask(member, asked.key, answer):
-            text = f"the director {self._address} has no record of this command: {UNKNOWN_OUTCOME}"
+            text = (
+                f"the command was forwarded to {self._address}, which has no record of this "
+                f"command: {UNKNOWN_OUTCOME}"
+            )
             _reply(answer, fault="FAILED", text=text)
 
     def _queue(self, member: str, asked: RelayCall, answer: Answered) -> None:
@@ -172,15 +175,15 @@ class RelayService:
         spec, reply = ROUTED.get(asked.method), partial(_reply, answer)
         if spec is None or spec.name in OWN_COMMANDS:
             text = (
-                f"{self._address} does not accept '{asked.method}' from hosts that are not "
-                "directors: check that both hosts run the same Supvisors version"
+                f"{self._address} does not accept '{asked.method}' from hosts that cannot become "
+                "master: check that both hosts run the same Supvisors version"
             )
             reply(fault="UNKNOWN_METHOD", text=text)
         elif (spec.acts or spec.role is not Role.WATCH) and member not in self._consoles:
             text = (
                 f"{member} is not allowed to send commands to other hosts or read their logs: run "
                 f"the command on {self._address}, or add {member} to the 'consoles' option on the "
-                "directors"
+                "directors (the hosts that can become master)"
             )
             reply(fault="FAILED", text=text)
         elif spec.acts and wall_clock_ms() > asked.heard_ms + self._order_ms:
@@ -222,6 +225,9 @@ def _reply(answer: Answered, *, result: object = None, fault: str = "", text: st
         data, fault, text = (
             b"null",
             "FAILED",
-            ("the response is too large to send between hosts: run the command on a director host"),
+            (
+                "the response is too large to send between hosts: run the command on a director "
+                "host (one that is listed in the 'directors' option)"
+            ),
         )
     answer(as_json(DeskAnswer(0, msgspec.Raw(data), fault, text)))

@@ -81,7 +81,10 @@ _STRATEGY = Parameter(
 )
 _ARGS = Parameter("args", str, "Extra command-line arguments, quoted as in a shell.", "")
 _WAIT = Parameter(
-    "wait", bool, "Wait for completion instead of returning once accepted.", default=True
+    "wait",
+    bool,
+    "Return when the command has finished, not as soon as it is accepted.",
+    default=True,
 )
 _WHERE = Parameter(
     "address",
@@ -95,7 +98,10 @@ _OFFSET = Parameter(
     "offset", int, "The byte offset to start at; negative counts from the end.", -1600
 )
 _FILE = Parameter(
-    "file", str, "The `file` value of the previous response, to follow log rotation.", ""
+    "file",
+    str,
+    "Pass the previous response's `file` value to detect log rotation.",
+    "",
 )
 _SECONDS = Parameter("seconds", int, "How many seconds of history to return.")
 _AT_A_TIME = Parameter("at_a_time", int, "How many processes to restart in each batch.", 1)
@@ -112,7 +118,9 @@ _KEY = Parameter(
 _MINUTES = Parameter("minutes", int, "How many minutes the invitation is valid.", 60)
 _DIGEST = Parameter("digest", str, "The `digest` returned by `reread_configuration`.")
 _HOOK = Parameter("name", str, "The name of a hook.")
-_ROLE = Parameter("role", str, "The role of the session.", "operate")
+_ROLE = Parameter(
+    "role", str, "The role of the browser session, which sets its permissions.", "operate"
+)
 _USER = Parameter("user", str, "The user name to show in the history and in logs.", "local")
 
 _WATCH, _VIEW, _OPERATE, _ADMIN = Role
@@ -139,7 +147,7 @@ _ROWS: Final = (
     CommandSpec("get_warnings", _WATCH, "GET /warnings",
                 "Return the current warnings.", (), list[str]),
     CommandSpec("get_board", _WATCH, "GET /board",
-                "Return the master, plans in progress, operator requests, conflicts and warnings.",
+                "Return the master, start/stop plans, operator requests, conflicts and warnings.",
                 (), results.BoardBody),
     CommandSpec("get_history", _WATCH, "GET /happenings",
                 "Return the history of host states, elections, starts, stops and commands.",

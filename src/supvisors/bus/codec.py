@@ -399,7 +399,9 @@ def _record(form: _AnyRecord) -> StreamRecord:
         if record is not None
     ]
     if len(given) != 1:
-        raise InvalidValueError(f"expected one record of a known type, got {len(given)}")
+        raise InvalidValueError(
+            f"a message must contain exactly one entry of a known type, but has {len(given)}"
+        )
     check_record(given[0])
     return given[0]
 

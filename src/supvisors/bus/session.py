@@ -152,7 +152,10 @@ class BusSession:
         if not _is_plausible(envelope, local_ms * 1_000_000):
             self.drop(peer, "a counter or timestamp is too far in the future")
         elif not is_own(peer, envelope):
-            self.drop(peer, "a command or desired state was sent in the name of another host")
+            self.drop(
+                peer,
+                "the sender claimed that a command or an operator's request came from another host",
+            )
         else:
             return envelope
         return None

@@ -191,7 +191,7 @@ class StreamInbox:
             self._dropped(
                 "sent before the agent restarted"
                 if boot in self._left
-                else "from an unknown run of the agent"
+                else "from an unknown agent process"
             )
             return []
         if seq in self._early or (self._is_listed and seq <= self._delivered.seq):
@@ -237,7 +237,7 @@ class StreamInbox:
                 self._dropped(
                     "sent before the agent restarted"
                     if boot in self._left
-                    else "from an unknown run of the agent"
+                    else "from an unknown agent process"
                 )
                 return []
             self._follow(boot)

@@ -128,7 +128,7 @@ def check_beat(beat: Heartbeat) -> None:
         _check_vote(beat.vote)
     for fence in beat.fences:
         count(fence.generation)
-        word("the host name in a fence", fence.address)
+        word("the name of a fenced host", fence.address)
     if beat.ending is not None:
         word(
             "the request ID or operator of a shutdown or restart",
@@ -137,14 +137,18 @@ def check_beat(beat: Heartbeat) -> None:
         )
     for absence in beat.absences:
         count(absence.stamp)
-        word("the host name or author of an absence", absence.address, absence.by)
+        word(
+            "the name of a host marked as absent, or of the user who marked it",
+            absence.address,
+            absence.by,
+        )
 
 
 def check_call(call: Call) -> None:
     """Refuse a call that no agent makes."""
     word("the call ID or agent ID", call.call_id, call.agent_boot)
     if call.verb in ("start", "stop", "tail"):
-        word("the process name in a call", call.namespec)
+        word("the process name in a remote call", call.namespec)
     if (call.verb == "request") != (call.request is not None):
         raise InvalidValueError(
             "a call with the action 'request' must carry a request, and other calls must not"
@@ -187,7 +191,11 @@ def _check_request(request: Request) -> None:
 def _check_entry(entry: RosterEntry) -> None:
     """Refuse what no operator can write; names become those of files, and of subjects."""
     count(entry.slot, entry.stamp)
-    word("the key or author of a host list entry", entry.key or "none", entry.by or "nobody")
+    word(
+        "the public key of a listed host, or the name of the user who listed it",
+        entry.key or "none",
+        entry.by or "nobody",
+    )
     _check_endpoint(entry.host, entry.port)
     if ADDRESS_NAME.fullmatch(entry.name) is None:
         raise InvalidValueError(f"{entry.name[:40]!r} is not a valid name for a host")
@@ -227,16 +235,16 @@ def check_record(record: StreamRecord) -> None:
             word("the plan ID", record.plan_id)
             _check_rest(record)
         case StateOverride():
-            word("the process name in a state override", record.namespec)
+            word("the name of a process whose state is overridden", record.namespec)
             count(record.after_ns)
         case HostLost():
-            word("the host name in a record", record.address)
+            word("the host name in a state update", record.address)
             count(record.beat, record.at_ns)
             _check_processes(record.processes)
         case HostRecovered():
-            word("the host name in a record", record.address)
+            word("the host name in a state update", record.address)
         case _:
-            word("the host name in a record", record.address)
+            word("the host name in a state update", record.address)
             _check_tap_record(record)
 
 
@@ -254,8 +262,8 @@ def _check_rest(plan: PlanStatus) -> None:
 
 def check_intent(intent: Intent) -> None:
     """Refuse a register that no agent writes."""
-    word("the name or author of a desired state", intent.name, intent.by)
-    word("the member name in a desired state", intent.at or intent.by)
+    word("the target or the user of an operator's request", intent.name, intent.by)
+    word("the host name in an operator's request", intent.at or intent.by)
     count(intent.stamp, intent.begun)
 
 
@@ -296,7 +304,7 @@ def _check_vote(vote: Vote) -> None:
 
 
 def _check_tap_record(record: TapRecord) -> None:
-    word("the boot ID in a record", record.boot)
+    word("the boot ID in a state update", record.boot)
     count(record.seq, most=PUBLISHED_MAX)
     match record:
         case ProcessChanged():
@@ -331,7 +339,9 @@ def _check_processes(processes: Iterable[ProcessInfo]) -> None:
 
 def _check_expected(state: ProcessState, expected: bool) -> None:
     if not expected and state is not ProcessState.EXITED:
-        raise InvalidValueError(f"an unexpected exit in state {state.name}")
+        raise InvalidValueError(
+            f"a process is marked as having exited unexpectedly, but its state is {state.name}"
+        )
 
 
 def _check_exit(exit_facts: ExitFacts | None) -> None:

@@ -88,7 +88,7 @@ class Curve:
             info = os.fstat(stream.fileno())
         # If another user owns the file, group access is how that user shares it with us.
         if info.st_mode & (0o077 if info.st_uid == os.geteuid() else 0o007):
-            raise PermissionError(errno.EPERM, "others may read this secret key", file)
+            raise PermissionError(errno.EPERM, "other users can read this secret key file", file)
         return curve
 
     def apply(self, socket: zmq.Socket[bytes]) -> None:

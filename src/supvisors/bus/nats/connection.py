@@ -379,7 +379,7 @@ class HubConnection:
         try:
             claim = msgspec.json.decode(message.data, type=_Claim)
         except (msgspec.MsgspecError, UnicodeError, RecursionError):
-            self._dropped("invalid announcement of a host name")
+            self._dropped("cannot decode the message in which an agent announces its host name")
             return
         name, host = self._identity.name, " ".join(claim.host.split())[:100] or "another host"
         if claim.boot == self._identity.boot:

@@ -297,8 +297,9 @@ class LeaseStore:
             troubles.say("anew", f"{line}: the master steps down, and a new master is elected")
         if key == plain and self._is_sound:
             line = (
-                f"the NATS bucket {self._subjects.bucket} accepts any key name, so hosts that are "
-                "not directors could corrupt the master lease (the entry that names the master)"
+                f"the NATS bucket {self._subjects.bucket} accepts any key name, so even hosts "
+                "that cannot become master could corrupt the master lease (the entry that names "
+                "the master)"
             )
             troubles.say("open", f"{line}: delete the bucket, and Supvisors recreates it correctly")
         else:

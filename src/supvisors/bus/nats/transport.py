@@ -95,7 +95,10 @@ class NatsTransport(NetworkTransport):
             self._director_s = now
         elif now > self._director_s + self._patience_s:
             self._patience_s = min(2 * self._patience_s, DEAF_MAX_S)
-            self.connection.turn_away("no director can be reached through this server")
+            self.connection.turn_away(
+                "no director can be reached through this server (directors are the hosts that "
+                "can become master)"
+            )
         self._ticked_s = now
 
     def add(self, peer: str) -> None:

@@ -172,7 +172,9 @@ class ZmqEngine:
             self._unsaved_keys[name] = write, str(error)
             if not has_failed:
                 facts = [("address", name), ("why", error)]
-                self._log.write("warn", "a key cannot be updated; retrying", facts)
+                self._log.write(
+                    "warn", "the stored public key of a host cannot be updated; retrying", facts
+                )
 
     # --- addresses that come and go --------------------------------------------------------
 

@@ -111,7 +111,10 @@ def _print_lines(reading: ConfReading, examination: ConfFindings) -> None:
         Text.assemble(
             ("OK", "bold green")
             if examination.interpreter is Outcome.SUITABLE
-            else ("Valid, but supervisord was not verified", "bold yellow"),
+            else (
+                "Valid, but supervisord was not verified to be able to load Supvisors",
+                "bold yellow",
+            ),
             f": {reading.file}: host {settings.local.name}, events on "
             f"{EVENT_HOST}:{settings.event_port}, {_plural(programs, 'program')} (applications: "
             f"{groups})",

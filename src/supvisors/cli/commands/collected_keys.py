@@ -21,8 +21,8 @@ from supvisors.cli.errors import CommandError
 
 _PREFIX: Final = "from="
 UNBOUND_WARNING: Final = (
-    "the input lines do not record which host printed them. If they come from several hosts, one "
-    "host may have supplied the key of another"
+    "the input lines do not record which host printed them. If they come from several hosts, a "
+    "compromised host may have supplied a false key for another host"
 )
 #: The shell filter that adds the prefix. Unlike sed, awk also terminates an unfinished last line.
 _ADD_PREFIX: Final = """awk -v host=$host '{print "from=" host, $0}'"""
@@ -139,5 +139,8 @@ def _reject_joined_lines(lines: list[KeyLine], known_names: Collection[str], hin
         if line.name not in known_names:
             endings += [line.name[at:] for at in range(1, len(line.name))]
         if not names.isdisjoint(endings):
-            problem = "this may be two joined lines, which would hide the real key of a host"
+            problem = (
+                "this may be two joined lines (a newline is missing), so the key in the second "
+                "line would be ignored"
+            )
             raise CommandError(f"{line.where}: {problem}", hint)

@@ -40,10 +40,10 @@ StrategyOption = Annotated[
     typer.Option(
         metavar="STRATEGY",
         show_default=False,
-        help="How to choose the host: CONFIG (0) takes the first suitable host in the rule's list, "
-        "LESS_LOADED (1) the one with the lowest loading (the total expected_loading of its "
-        "programs), and MOST_LOADED (2) the one with the highest. The default is the "
-        "configured starting_strategy.",
+        help="How to choose the host: CONFIG (0) takes the first suitable host that the rules "
+        "file lists for the program. LESS_LOADED (1) takes the least loaded host, and "
+        "MOST_LOADED (2) the most loaded. A host's load is the total expected_loading of its "
+        "programs. The default is the configured starting_strategy.",
         autocompletion=lambda: ["CONFIG", "LESS_LOADED", "MOST_LOADED"],
     ),
 ]
@@ -140,9 +140,9 @@ def _note_idle_hosts(name: str, facts: Facts) -> None:
     idle = [host for host in _hosts(facts, "STOPPED", "EXITED", "FATAL") if host not in running]
     if running and idle:
         complain(
-            f"note: {name} is not running on {all_hosts.names(idle)}, because 'supvisors start' "
-            "starts a program that is not listed in the rules file on one host only. Run "
-            f"'supvisors start {name} --here' on each other host that should run it"
+            f"note: {name} is not running on {all_hosts.names(idle)}. The program is not listed "
+            "in the rules file, so 'supvisors start' starts it on one host only. Run 'supvisors "
+            f"start {name} --here' on each other host that should run it"
         )
 
 

@@ -30,7 +30,12 @@ hooks = typer.Typer(add_completion=False, rich_markup_mode=None, invoke_without_
 
 
 def page(
-    role: Annotated[Role, typer.Option(help="Role of the browser session.")] = Role.OPERATE,
+    role: Annotated[
+        Role,
+        typer.Option(
+            help="What the browser session is allowed to do. The role watch is read-only."
+        ),
+    ] = Role.OPERATE,
     no_browser: Annotated[
         bool, typer.Option("--no-browser", help="Print the link without opening a browser.")
     ] = False,

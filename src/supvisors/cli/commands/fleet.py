@@ -66,7 +66,7 @@ def update(
             "--timeout",
             metavar="SECONDS",
             min=1,
-            help="The time limit for each host, in addition to --healthy-time.",
+            help="How long to wait for each host to update. --healthy-time is added to this limit.",
         ),
     ] = 300,
     healthy_time_s: Annotated[
@@ -75,7 +75,8 @@ def update(
             "--healthy-time",
             metavar="SECONDS",
             min=0,
-            help="How long the updated programs must run without a failure before the next step.",
+            help="How long the updated programs must run without a failure before the update "
+            "continues.",
         ),
     ] = 10,
     yes: YesOption = False,

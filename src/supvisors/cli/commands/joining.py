@@ -163,7 +163,10 @@ def _own_entry(setup: HostSetup, site: KeyTarget, asked: AddressEntry, ip: str) 
         )
     event_port = site.settings.event_port
     if event_port - (own.port or 0) in BUS_PORT_OFFSETS:
-        problem = f"with port {own.port}, the agent would need event_port {event_port} for itself"
+        problem = (
+            f"port {own.port} conflicts with event_port {event_port}, which is among the ports "
+            "that the agent would use to communicate with other hosts"
+        )
         raise CommandError(problem, "choose another port with --at HOST:PORT")
     return own
 
@@ -274,7 +277,7 @@ def leave_site(conf: str | None, *, force: bool) -> None:
     if name not in site.settings.removed and not _is_removed(reading, conf, name, force=force):
         tell(
             f"the other hosts still list {name}: run 'supvisors cluster remove {name}' on one of "
-            "them (on a director, if you have named directors)"
+            "them (if the 'directors' option is set, on a host that it lists)"
         )
     written = reading.collected.options
     if not changes and ("," in written.get("address_list", "") or site.settings.servers):
@@ -331,7 +334,10 @@ def _is_removed(reading: ConfReading, conf: str | None, name: str, *, force: boo
     except CommandError as error:
         if force:
             return False
-        fix = f"run 'supvisors cluster remove {name}' on a director, then add --force here"
+        fix = (
+            f"run 'supvisors cluster remove {name}' on a director (a host that can become "
+            "master), then repeat this command here with --force"
+        )
         raise CommandError(f"{error}; alternatively, {fix}") from error
     # the agent would else write the roster after it was removed here
     end_s = time.monotonic() + KEPT_TIMEOUT_S

@@ -89,8 +89,8 @@ def nats(
     print(account(settings.cluster_name, users, settings.directors), end="")
     if lacking := [name for name in settings.directors if name not in users]:
         tell(
-            "these directors have no key in the input, so the NATS servers will reject them: "
-            f"{', '.join(lacking)}; {_AGAIN}"
+            "the collected lines contain no key for these hosts of the 'directors' option, so "
+            f"the NATS servers will reject them: {', '.join(lacking)}; {_AGAIN}"
         )
 
 

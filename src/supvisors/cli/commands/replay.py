@@ -47,7 +47,11 @@ def replay(
         ),
     ] = 0.0,
     seed: Annotated[
-        int | None, typer.Option(metavar="N", help="Random seed, to make these faults repeatable.")
+        int | None,
+        typer.Option(
+            metavar="N",
+            help="Random seed, to drop, repeat and swap the same messages in every run.",
+        ),
     ] = None,
     stay: Annotated[
         float,

@@ -98,8 +98,8 @@ def rotate(
         )
     if site.settings.event_host is not None:
         tell(
-            "event clients on other hosts can use this host's old key until the agent restarts; "
-            f"after that they need the new key: '{pair[0]}'"
+            "remote programs that subscribe to this host's events can use this host's old key "
+            f"until the agent restarts; after that they need the new key: '{pair[0]}'"
         )
     return SUCCESS
 

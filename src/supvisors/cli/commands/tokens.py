@@ -50,7 +50,10 @@ def _tokens(ctx: typer.Context) -> None:
 @tokens.command()
 def add(
     name: TokenName,
-    role: Annotated[Role | None, typer.Option(help="Role of the token. Defaults to watch.")] = None,
+    role: Annotated[
+        Role | None,
+        typer.Option(help="What the token is allowed to do. The default, watch, is read-only."),
+    ] = None,
     days: Annotated[
         int | None,
         typer.Option(metavar="N", min=1, max=36_500, help="Expire the token after N days."),
@@ -71,8 +74,8 @@ def add(
     """Create a token and print it. It cannot be shown again."""
     if line is not None and (role or days):
         raise typer.BadParameter(
-            "--hash cannot be combined with --role or --days, because LINE already contains the "
-            "role and the expiry date"
+            "--hash cannot be combined with --role or --days, because the value of --hash "
+            "already contains the role and the expiry date"
         )
     token, record = new_token(
         name, role or Role.WATCH, int(time.time()) + days * 86_400 if days else 0

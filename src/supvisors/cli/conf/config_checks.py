@@ -266,7 +266,7 @@ def _open_site(reading: ConfReading, settings: Settings | None) -> Iterator[Mist
             SECTION,
             "directors",
             "not set, so root on any host in address_list can start and stop programs on every "
-            "host (but can pass extra arguments only to programs on its own host)",
+            "host. Extra arguments can be passed only to programs on the caller's own host",
             "To restrict this, list the hosts from which you operate the cluster, for example: "
             f"directors = {settings.addresses[0].name}, {settings.addresses[1].name}",
         )
@@ -281,8 +281,9 @@ def _large_site(reading: ConfReading, settings: Settings | None) -> Iterator[Mis
             "address_list",
             f"in a mesh topology, each agent receives a heartbeat from all {count - 1} other hosts "
             "in every tick_period. A mesh is designed for up to 300 hosts",
-            "For a larger cluster, set directors, and set cluster = star or cluster = NATS "
-            "server URLs; see docs/large-clusters.md",
+            "For a larger cluster, set directors to the hosts that can become master. Then set "
+            "cluster = star, or set cluster to the URLs of NATS servers; see "
+            "docs/large-clusters.md",
         )
 
 

@@ -110,7 +110,12 @@ def _cluster_cause(settings: Settings, hosts: Sequence[str] | None) -> tuple[str
             f"only {settings.directors[0]} can be the master, and no program is moved while that "
             "host is down"
         )
-        cause = _Cause(Reason.SINGLE_DIRECTOR, problem, "Name three directors", is_certain=False)
+        cause = _Cause(
+            Reason.SINGLE_DIRECTOR,
+            problem,
+            "Name three directors (hosts that can become master) in the 'directors' option",
+            is_certain=False,
+        )
         return "directors", cause
     return None
 
@@ -214,8 +219,8 @@ class _Application:
         yield from own or self._causes_in_other_programs(name)
         if not own and capacity.may_be_full(rule, self._allowed_hosts(name)):
             problem = (
-                "other programs can fill the remaining allowed hosts, leaving less than the "
-                f"expected_loading of {rule.expected_loading}% free"
+                "other programs can fill the remaining allowed hosts, so that none has room for "
+                f"this program (expected_loading {rule.expected_loading}%)"
             )
             fix = (
                 "Allow more hosts, lower the expected_loading values, or keep other programs off "
@@ -234,7 +239,9 @@ class _Application:
             problem = "running_failure_strategy is CONTINUE (the default), which restarts nothing"
             restarts = self._lost_with(name, RunningFailureStrategy.RESTART_APPLICATION)
             if restarts:
-                problem += f", unless {restarts} is lost too and restarts the application"
+                problem += (
+                    f", unless {restarts} is lost too, in which case the whole application restarts"
+                )
             yield _Cause(Reason.CONTINUE, problem, f"Set it to {_RESTARTS}", not restarts)
         if rule.running_failure_strategy is RunningFailureStrategy.STOP_APPLICATION:
             problem = "running_failure_strategy is STOP_APPLICATION, which stops the application"

@@ -186,11 +186,7 @@ def _moving_state_dir(reading: ConfReading, settings: Settings) -> Iterator[Mist
         return
     if "state_dir" in reading.collected.options:
         link = stable_path(os.path.join(settings.state_dir, "any")).link
-        cause = (
-            f"this directory is inside the release that the symbolic link {link} points to"
-            if link
-            else ""
-        )
+        cause = f"this directory is inside the target of the symbolic link {link}" if link else ""
     else:
         conf = os.path.abspath(reading.file)
         stable = stable_path(conf)

@@ -41,8 +41,9 @@ _READY: Final = b"\x05READY"
 _FIRST_WORDS: Final = b"\xff" + b"\0" * 7 + b"\x01\x7f\x03"
 _GREETING_BYTES: Final = 64
 _CUT: Final = (
-    "keeps closing the connection, because this user, host or key has too many connections: close "
-    "some of them. 'supvisors status' on that host shows which client has the most"
+    "keeps closing the connection, because it already has too many connections from your user, "
+    "host or key: close some of them. 'supvisors status' on that host shows which client has the "
+    "most"
 )
 
 

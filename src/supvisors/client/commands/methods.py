@@ -50,7 +50,7 @@ class CommandMethods:
         return cast(list[str], await self._call("get_warnings"))
 
     async def get_board(self) -> results.BoardBody:
-        """Return the master, plans in progress, operator requests, conflicts and warnings."""
+        """Return the master, start/stop plans, operator requests, conflicts and warnings."""
         return cast(results.BoardBody, await self._call("get_board"))
 
     async def get_history(self, seconds: int) -> list[results.HappeningBody]:
