@@ -254,3 +254,9 @@ def test_a_narrow_terminal_folds_and_loses_nothing() -> None:
     text = "".join("".join(shown(status, width=40)).split())
     assert text.count("a") > len(name)
     assert "\N{HORIZONTAL ELLIPSIS}" not in text
+
+
+def test_a_running_host_is_not_shown_as_switched_off() -> None:
+    alpha, beta = shown(changed(absent=["alpha", "beta"]))[3:5]
+    assert "absent" not in alpha
+    assert "absent" in beta

@@ -141,6 +141,9 @@ def show_status(
     rules, copies = found.get("rules", {}), _held_copies(intents)
     has_rules = any(rules.values()) if show_all else len(set(rules.values())) > 1
     hidden = set() if show_all else _healthy_own_groups(found).difference(named)
+    # A host that has just joined or returned is RUNNING shortly before its absence is cleared.
+    running = {b["address_name"] for b in found["addresses"] if b["statename"] == "RUNNING"}
+    absent = set(found.get("absent", ())) - running
     print_table(
         console,
         ("HOST", "STATE", "LOADING", "LAST SEEN", *(["RULES"] if has_rules else []), ""),
@@ -151,7 +154,7 @@ def show_status(
                 f"{body['loading']} %",
                 _age(body["local_time"], now_ms),
                 *([_digest(rules.get(name))] if has_rules else []),
-                _marks(name, master, intents, found.get("absent", ())),
+                _marks(name, master, intents, absent),
             )
             for body in found["addresses"]
         ),
