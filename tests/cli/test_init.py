@@ -6,6 +6,7 @@ import itertools
 import json
 import os
 import pwd
+import socket
 import subprocess
 import sys
 import tempfile
@@ -18,6 +19,7 @@ from supvisors.cli.conf.key_target import site_of
 from supvisors.rules import parse_rules
 from tests.cli.harness import SERVER, check_one_line, run, write
 from tests.disks import mounted_disk
+from tests.ports import internal_port
 
 PLAIN = f"{SERVER}[supervisord]\nlogfile = %(here)s/log\npidfile = %(here)s/pid\n"
 INCLUDE = "[include]\nfiles = conf.d/*.conf\n"
@@ -89,6 +91,8 @@ def test_changes_nothing_in_a_dry_run_or_without_confirmation(tmp_path: Path) ->
         ("[program:broken]\n", 0o644, (), ("cannot load", "program:broken", "command")),
         ("[include]\nfiles = supv*\n", 0o644, (), ("[include]", "supvisors-rules.xml")),
         ("[program:example]\ncommand = a\n", 0o644, ("--example",), ("[program:example]",)),
+        ("[program:supvisors]\ncommand = a\n", 0o644, (), ("conf:6", "[program:supvisors]")),
+        (f"{PROGRAM}[group:supvisors]\nprograms = my--app\n", 0o644, (), ("[group:supvisors]",)),
         ("", 0o644, ("--at", "203.0.113.9"), ("203.0.113.9", "--at")),
         ("", 0o644, ("--at", "127.0.0.1:65535"), ("65535", "internal_port")),
         ("", 0o644, ("--name", "supervisor"), ("--name",)),
@@ -147,6 +151,24 @@ def test_keeps_owner_mode_and_link_and_gives_the_keys_to_supervisords_user(
     assert "[supvisors]" in real.read_text()
     assert (real.stat().st_uid, real.stat().st_mode & 0o777) == (nobody.pw_uid, 0o640)
     assert os.stat(site_of(str(link)).store.own_path).st_uid == nobody.pw_uid
+
+
+@pytest.mark.needs("root")
+def test_rejects_a_socket_that_supervisords_user_could_not_create(public_path: Path) -> None:
+    conf = write(public_path, "[supervisord]\nuser = nobody\n")
+    check_one_line(init(conf, "--dry-run"), 1, "cannot create a socket", "[unix_http_server]")
+
+
+def test_rejects_a_socket_that_another_process_uses(tmp_path: Path) -> None:
+    conf = write(tmp_path, "[supervisord]\n")
+    with socket.create_server(str(tmp_path / "supervisor.sock"), family=socket.AF_UNIX):  # type: ignore[arg-type]
+        check_one_line(init(conf), 1, "another process uses", "supervisor.sock")
+
+
+def test_warns_of_a_port_that_is_in_use(tmp_path: Path) -> None:
+    with socket.create_server(("127.0.0.1", port := internal_port())):
+        done = init(debian_like(tmp_path), "--dry-run", "--at", f"127.0.0.1:{port}")
+    assert f"listening on 127.0.0.1:{port}" in done.stderr
 
 
 @pytest.mark.needs("mount")

@@ -6,6 +6,7 @@ from pathlib import Path
 
 import pytest
 
+from supvisors.cli.commands.joining import _with_backup
 from supvisors.cli.conf.file_change import FileChange
 from supvisors.cli.conf.marked_block import JOIN
 from supvisors.cli.errors import CommandError
@@ -44,3 +45,23 @@ def test_a_file_that_was_edited_in_the_meantime_is_not_overwritten(tmp_path: Pat
     with pytest.raises(CommandError, match="was edited"):
         FileChange(str(file), b"[a]\n", b"[a]\n" + BLOCK).apply()
     assert file.read_bytes() == b"[edited]\n"
+
+
+@pytest.mark.parametrize("before", [b"", b"[program:web]\ncommand = web\n"])
+def test_an_option_after_the_block_is_not_left_without_its_section(before: bytes) -> None:
+    content = before + JOIN.around(["[supvisors]"]) + b"; mine\n\nuser = nobody\n"
+    with pytest.raises(CommandError, match=r"a\.conf has the line 'user = nobody'"):
+        JOIN.removed_from(content, "a.conf")
+
+
+def test_join_keeps_a_private_rules_file_private_and_an_older_backup_intact(tmp_path: Path) -> None:
+    rules = tmp_path / "rules.xml"
+    rules.write_bytes(b"mine")
+    rules.chmod(0o600)
+    (tmp_path / "rules.xml.old").write_bytes(b"older")
+    change = FileChange(str(rules), b"mine", b"the cluster's")
+    for step in _with_backup([change], change):
+        step.apply()
+    files = {path.read_bytes(): path.stat().st_mode & 0o777 for path in tmp_path.iterdir()}
+    assert b"older" in files
+    assert files[b"mine"] == 0o600

@@ -22,10 +22,19 @@ RULES: Final = """
     <program name="web"><instances>each</instances><start_sequence>2</start_sequence></program>
   </application>
   <application name="nginx"/>
+  <application name="pair">
+    <program name="first"><stop_sequence>1</stop_sequence></program>
+    <program name="last"><stop_sequence>2</stop_sequence></program>
+  </application>
 </root>
 """
 PROGRAMS: Final = programs(
-    {"shop": ("db", "web"), "nginx": ("nginx",), "odd": ("broken", "stubborn")},
+    {
+        "shop": ("db", "web"),
+        "nginx": ("nginx",),
+        "odd": ("broken", "stubborn"),
+        "pair": ("first", "last"),
+    },
     commands={
         "web": f"sh -c 'seq 2000; exec {STAYS}'",
         "broken": "sh -c 'sleep 2; exit 1'",
@@ -73,6 +82,18 @@ def test_restart_by_plain_name_restarts_every_copy_of_an_unmanaged_program(hosts
     before = pids(hosts, "ntp")
     assert output(hosts, "restart ntp").endswith("ntp is restarted\n")
     assert not {0, *before} & set(pids(hosts, "ntp"))
+
+
+def test_restart_of_a_stopped_unmanaged_program_names_the_hosts_left_out(hosts: Cluster) -> None:
+    output(hosts, "stop ntp")
+    done = run("restart", "ntp", "-c", hosts.sites["alpha"].conf)
+    assert done.returncode == 0
+    assert "ntp is not running on beta" in done.stderr
+
+
+def test_restart_by_plain_name_never_ignores_a_stop_order(hosts: Cluster) -> None:
+    done = run("restart", "pair", "-c", hosts.sites["alpha"].conf)
+    check_one_line(done, 1, "stop order", "'supvisors stop pair'", "'pair:*'")
 
 
 def test_start_and_stop_can_be_repeated(hosts: Cluster) -> None:

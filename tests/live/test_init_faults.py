@@ -5,15 +5,19 @@ from __future__ import annotations
 import itertools
 import os
 import signal
+import socket
+import subprocess
 import sys
+from collections.abc import Iterator
+from contextlib import contextmanager
 from pathlib import Path
 
 import pytest
 
 from supvisors.cli import main
 from supvisors.cli.conf import supervisor_conf
-from tests.cli.harness import TIMEOUT_S, write
-from tests.cli.test_init import debian_like, init, snapshot
+from tests.cli.harness import RPC, TIMEOUT_S, check_one_line, run, write
+from tests.cli.test_init import PLAIN, debian_like, init, snapshot
 from tests.forked import run_forked
 from tests.live.harness import Site, wait_for
 from tests.ports import internal_port
@@ -66,6 +70,57 @@ def test_an_interrupted_run_leaves_supervisord_as_it_was(tmp_path: Path, number:
         assert init(conf, "--example").returncode == 0
         assert not list(directory.rglob(".*.conf.new"))
     assert step >= 10
+
+
+@contextmanager
+def daemon(directory: Path, conf: str | Path) -> Iterator[int]:
+    """Start supervisord from `directory`, and yield its pid."""
+    command = [sys.executable, "-m", "supervisor.supervisord", "-c", conf]
+    subprocess.run(command, cwd=directory, check=True)
+    pidfile = directory / "pid"
+    pid = int(wait_for(lambda: pidfile.exists() and pidfile.read_text()))
+    try:
+        yield pid
+    finally:
+        os.kill(pid, signal.SIGKILL)
+
+
+def test_a_copy_of_a_configuration_does_not_reload_the_original(tmp_path: Path) -> None:
+    text = PLAIN.replace("%(here)s", str(tmp_path))
+    with daemon(tmp_path, write(tmp_path, text)):
+        copy = write(tmp_path / "copy", text)
+        check_one_line(init(copy, "--reload", "--dry-run"), 1, f"none uses {copy}")
+
+
+def test_a_relative_path_that_a_reload_would_not_find_is_an_error(tmp_path: Path) -> None:
+    conf = write(tmp_path, f"{PLAIN}directory = /\n")
+    with daemon(tmp_path, conf.name) as pid:
+        facts = (f"pid {pid}", f"'-c {conf.name}'", "absolute path")
+        check_one_line(init(conf, "--reload", "--dry-run"), 1, *facts)
+        conf.write_text(conf.read_text() + RPC)
+        done = run("check", conf)
+    assert done.returncode == 1
+    assert all(fact in done.stdout for fact in facts)
+
+
+def test_check_fails_if_a_reload_would_find_the_http_port_taken(tmp_path: Path) -> None:
+    conf = write(tmp_path, PLAIN)
+    with daemon(tmp_path, conf), socket.create_server(("127.0.0.1", 0)) as other:
+        port = other.getsockname()[1]
+        conf.write_text(f"{PLAIN}{RPC}[inet_http_server]\nport = 127.0.0.1:{port}\n")
+        done = run("check", conf)
+    assert done.returncode == 1
+    assert "would exit on a reload" in done.stdout
+
+
+def test_check_fails_for_a_variable_that_only_the_shell_has(tmp_path: Path) -> None:
+    conf = write(tmp_path, PLAIN)
+    with daemon(tmp_path, conf):
+        conf.write_text(f"{PLAIN}{RPC}[program:a]\ncommand = %(ENV_TOOL)s %(ENV_PATH)s\n")
+        done = run("check", conf, TOOL="true")
+    assert done.returncode == 1
+    assert "TOOL is set in your shell" in done.stdout
+    assert "PATH is set" not in done.stdout
 
 
 @LONG

@@ -30,6 +30,7 @@ from supvisors.cli.remote.own_agent import carry_out, is_own_agent
 from supvisors.cli.remote.server import Server
 from supvisors.cli.remote.targets import connected, expand, resolve
 
+_RULES: Final = "get_process_rules"
 _METHODS: Final = {
     "start": ("start_process", "start_application"),
     "restart": ("restart_process", "restart_application"),
@@ -118,7 +119,7 @@ def _check_start(
 ) -> str:
     """Check that the processes of a start are running, and return the message to print."""
     namespec = as_namespec(target)
-    rules = server.ask(where, "get_process_rules", namespec)
+    rules = server.ask(where, _RULES, namespec)
     if not is_process(target):
         rules = [rule for rule in rules if rule["start_sequence"] > 0 and not rule["wait_exit"]]
     names = set(map(namespec_of, rules))
@@ -218,13 +219,29 @@ def restart(
     with connected(conf, programs=[name]) as where:
         if rolling is None:
             target = _target(where, name, "--args" if extra_args else "")
+            _check_stop_order(where, name, target)
             method, params = _call("restart", target, strategy, extra_args)
         else:
             method, params = "rolling_restart", [as_namespec(name), rolling]
         concerns = partial(plan_concerns, name)
         order(where, method, params, concerns=concerns, wait=not no_wait, as_json=as_json)
+        namespec = as_namespec(name)
+        if not no_wait and not any(r["managed"] for r in server.ask(where, _RULES, namespec)):
+            _note_idle_hosts(name, server.ask(where, "get_process_facts", namespec))
     text = requested(f"restart of {name}") if no_wait else f"{name} is restarted"
     confirm(method, True, text, as_json)
+
+
+def _check_stop_order(where: Server, name: str, target: str) -> None:
+    """Reject the restart of an application if it would ignore the stop order of its rules."""
+    if is_process(name) or not is_process(target):
+        return
+    if len({rule["stop_sequence"] for rule in server.ask(where, _RULES, target)}) > 1:
+        raise CommandError(
+            f"the rules give {name} a stop order but no start order, so it was not restarted",
+            f"run 'supvisors stop {name}' and 'supvisors start {name}', or restart '{name}:*' to "
+            "ignore the order",
+        )
 
 
 def _target(where: Server, name: str, process_option: str) -> str:

@@ -82,6 +82,7 @@ def init(
         _show(changes, target, needs_key=needs_key, in_full=dry_run)
     else:
         print(f"Supvisors is already set up in {setup.block_file}. No file needs to change.")
+    setup.warn_of_taken_ports(target.settings.event_port, target.settings.local)
     if reload and needs_reload:
         print(f"Reload supervisord. {activate.RELOAD_WARNING}")
     if dry_run:

@@ -6,6 +6,7 @@ last, so an interrupted run can be repeated. Neither command replaces or removes
 
 from __future__ import annotations
 
+import itertools
 import os
 import time
 from contextlib import suppress
@@ -72,6 +73,7 @@ def join_site(
             f"first run 'supvisors cluster remove {own.name}' on {invitation.director}"
         ) from error
     print(f"{own.name} has joined the cluster of {invitation.director}.", flush=True)
+    setup.warn_of_taken_ports(site.settings.event_port, AddressEntry(own.name, own.host, own.port))
     _warn_of_other_rules(site, welcome, invitation.director)
     _warn_of_autostart(setup, site.settings.rules_file or setup.rules_file)
     if reload:
@@ -214,8 +216,9 @@ def _with_backup(changes: list[FileChange], rules: FileChange | None) -> list[Fi
     """Add a step that keeps a copy of an unused rules file before it is overwritten."""
     if rules is None or rules.before in (None, rules.after):
         return changes
-    backup = f"{rules.file}.old"
-    return [FileChange(backup, content_of(backup), rules.before), *changes]
+    names = (f"{rules.file}.old{number or ''}" for number in itertools.count())
+    backup = next(name for name in names if not os.path.lexists(name))
+    return [FileChange(backup, None, rules.before, copy_of=rules.file), *changes]
 
 
 def _cluster_options(own: JoinRequest, welcome: Welcome) -> dict[str, str]:

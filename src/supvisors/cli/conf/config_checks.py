@@ -20,6 +20,7 @@ from supvisors.cli.conf.interpreter import Outcome, check_interpreter
 from supvisors.cli.conf.places import mistake_at, value_of
 from supvisors.cli.conf.ports import examine_ports
 from supvisors.cli.conf.section import examine_section
+from supvisors.cli.conf.start_faults import start_faults
 from supvisors.cli.conf.supervisor_conf import ConfReading
 from supvisors.cli.conf.supervisor_errors import FACTORY_OPTION, as_mistakes
 from supvisors.config import OPTIONS, Mistake, Settings
@@ -116,6 +117,8 @@ def examine(reading: ConfReading) -> ConfFindings:
     interpreter = check_interpreter(reading)
     if interpreter.mistake is not None:
         (warnings if interpreter.outcome is Outcome.UNKNOWN else faults).append(interpreter.mistake)
+    if reading.parser is not None:
+        faults += start_faults(reading, interpreter.interpreter)
     return ConfFindings(
         (
             *(Finding(Severity.FAULT, mistake) for mistake in faults),

@@ -39,11 +39,16 @@ def content_of(file: str) -> bytes | None:
 
 @dataclass(frozen=True)
 class FileChange:
-    """The content of one file before and after a change. None means that it does not exist."""
+    """The content of one file before and after a change. None means that it does not exist.
+
+    Attributes:
+        copy_of: the file whose owner and mode this one gets, if not its own.
+    """
 
     file: str
     before: bytes | None
     after: bytes | None
+    copy_of: str = ""
 
     def added_lines(self) -> list[str]:
         """Return the lines that the change adds."""
@@ -88,7 +93,7 @@ class FileChange:
             if self.after is None:
                 os.unlink(path)
             else:
-                _replace(path, self.after)
+                _replace(path, self.after, self.copy_of or path)
         except OSError as error:
             fix = "check its permissions and the free disk space, then run this command again"
             raise CommandError(f"cannot write {self.file} ({error.strerror})", fix) from error
@@ -101,7 +106,7 @@ class FileChange:
             FileChange(self.file, self.after, self.before).apply()
 
 
-def _replace(path: str, content: bytes) -> None:
+def _replace(path: str, content: bytes, model: str) -> None:
     directory, name = os.path.split(path)
     # The wildcards of [include] do not match a leading dot, so supervisord ignores a leftover.
     temporary = os.path.join(directory, f".{name}.new")
@@ -111,10 +116,10 @@ def _replace(path: str, content: bytes) -> None:
     try:
         with open(os.open(temporary, os.O_WRONLY | os.O_CREAT | os.O_EXCL, 0o600), "wb") as stream:
             descriptor = stream.fileno()
-            if os.path.exists(path):
-                old = os.stat(path)
+            if os.path.exists(model):
+                old = os.stat(model)
                 # By descriptor, because the owner of the directory could swap the name for a link.
-                shutil.copystat(path, f"/proc/self/fd/{descriptor}")
+                shutil.copystat(model, f"/proc/self/fd/{descriptor}")
                 os.fchown(descriptor, old.st_uid, old.st_gid)
             else:
                 os.fchmod(descriptor, NEW_FILE_MODE)

@@ -13,6 +13,7 @@ import hashlib
 import os
 import platform
 import shlex
+import socket
 import sys
 from collections.abc import Mapping, Sequence
 from contextlib import suppress
@@ -23,21 +24,26 @@ from typing import Final
 from supvisors.cli.conf import conf_file, supervisor_conf
 from supvisors.cli.conf.file_change import FileChange, content_of
 from supvisors.cli.conf.interpreter import check_interpreter
-from supvisors.cli.conf.interpreter_search import UnknownInterpreterError, find_interpreter
-from supvisors.cli.conf.key_target import KeyTarget
+from supvisors.cli.conf.interpreter_search import (
+    UnknownInterpreterError,
+    find_interpreter,
+    uses_file,
+)
+from supvisors.cli.conf.key_target import KeyTarget, tell
 from supvisors.cli.conf.marked_block import EXAMPLE, MarkedBlock
 from supvisors.cli.conf.places import value_of
 from supvisors.cli.conf.ports import examine_ports
 from supvisors.cli.conf.section import settings_of
+from supvisors.cli.conf.start_faults import start_faults
 from supvisors.cli.conf.supervisor_conf import ConfReading
 from supvisors.cli.conf.supervisor_errors import FACTORY_OPTION, as_mistakes
 from supvisors.cli.demo import example_app
 from supvisors.cli.errors import CommandError
-from supvisors.config import ConfigError, Mistake, locate_in_files
+from supvisors.config import AddressEntry, ConfigError, Mistake, locate_in_files
 from supvisors.config.addresslist import is_name
 from supvisors.config.settings import UNNAMED
 from supvisors.keys import KeyStore
-from supvisors.plugin.config_hook import FACTORY, SECTION
+from supvisors.plugin.config_hook import FACTORY, PROGRAM_SECTION, SECTION
 from supvisors.shared.expansion import expand
 from supvisors.shared.state_dir import SYSTEM_DIRECTORY, other_owner
 from supvisors.state import directory_check
@@ -85,6 +91,7 @@ class HostSetup:
             run_directory=self._run_directory,
         )
         self.reading = self._read(b"", f"Supervisor cannot load {self.file} as it is now")
+        self._planned = self.reading
 
     @property
     def rules_file(self) -> str:
@@ -107,13 +114,13 @@ class HostSetup:
         return bool(self.reading.parser.has_section(SECTION))
 
     def check_interpreter(self, *, reload: bool) -> int:
-        """Verify that supervisord can load the plugin; return its pid, or 0 if it is not running.
+        """Verify that supervisord can load the last `plan`; return its pid, or 0 if not running.
 
         Args:
             reload: the user asked for a reload, so supervisord must be running.
 
         Raises:
-            CommandError: it cannot load the plugin, or that is unknown.
+            CommandError: it would exit on a start or reload, or that is unknown.
         """
         found = check_interpreter(self.reading)
         if found.mistake is not None:
@@ -122,8 +129,11 @@ class HostSetup:
                 f"failed: {found.mistake.problem}. {found.mistake.cure}. After that, run this "
                 "command again"
             )
-        # A supervisord that runs without the file must be another one that has the same pid file.
-        pid = 0 if found.interpreter is None or self.is_new else found.interpreter.pid
+        faults = list(start_faults(self._planned, found.interpreter))
+        _reject(faults, "supervisord could not start with the new configuration")
+        pid = 0 if found.interpreter is None else found.interpreter.pid
+        if pid and not uses_file(pid, self.file):  # another supervisord with the same pid file
+            pid = 0
         if reload and not pid:
             raise CommandError(
                 f"--reload needs a running supervisord, but none uses {self.file}, so no file was "
@@ -131,6 +141,17 @@ class HostSetup:
                 "run this command without --reload, and start supervisord afterwards",
             )
         return pid
+
+    def warn_of_taken_ports(self, event_port: int, local: AddressEntry) -> None:
+        """Print a warning for each port of the new agent that is in use."""
+        if self.has_plugin:  # the running agent may be using them
+            return
+        for taken in examine_ports(self.reading, event_port, local)[1]:
+            if taken.section == SECTION:
+                tell(
+                    f"{taken.problem}, but Supvisors needs that port: free it, or set another "
+                    f"{taken.option} in [{SECTION}]"
+                )
 
     def has_block(self, block: MarkedBlock) -> bool:
         """Return whether any file of the configuration has this block."""
@@ -194,6 +215,7 @@ class HostSetup:
         Raises:
             CommandError: a file is not writable, or supervisord or the agent would not start.
         """
+        self._check_agent_name()
         additions: dict[str, bytes] = {}
         if example and not self.has_block(EXAMPLE):
             additions[self.example_file] = EXAMPLE.around(self._example_lines())
@@ -212,7 +234,8 @@ class HostSetup:
             raise CommandError(
                 problem, "use a narrower pattern in [include], such as conf.d/*.conf"
             )
-        self._validate(self._read(b"".join(additions.values())), options)
+        self._planned = self._read(b"".join(additions.values()))
+        self._validate(self._planned, options)
         return changes
 
     @property
@@ -240,12 +263,12 @@ class HostSetup:
             return []
         url = value_of(self.reading, "supervisorctl", "serverurl")
         here = _escape(os.path.dirname(self.file))
-        socket = f"{self._run_directory.replace('%(here)s', here)}/supervisor.sock"
+        path = f"{self._run_directory.replace('%(here)s', here)}/supervisor.sock"
         if url.startswith("unix://"):
             return ["[unix_http_server]", f"file = {url.removeprefix('unix://')}", ""]
         return [
-            *("[unix_http_server]", f"file = {socket}", ""),
-            *("[supervisorctl]", f"serverurl = unix://{socket}", ""),
+            *("[unix_http_server]", f"file = {path}", ""),
+            *("[supervisorctl]", f"serverurl = unix://{path}", ""),
         ]
 
     def _example_lines(self) -> list[str]:
@@ -307,7 +330,26 @@ class HostSetup:
         _reject(mistakes, problem or "Supervisor could not load the new configuration")
         return reading
 
+    def _check_agent_name(self) -> None:
+        """Reject an unrelated program or group that would take the place of the agent."""
+        is_agent = "supvisors.agent" in value_of(self.reading, PROGRAM_SECTION, "command")
+        for section in () if self.has_plugin or is_agent else (PROGRAM_SECTION, f"group:{SECTION}"):
+            if self.reading.parser.has_section(section):
+                file, line = locate_in_files(*self.reading.files, section=section)("")
+                raise CommandError(
+                    f"{file}:{line} has [{section}], but the Supvisors agent needs that name, so "
+                    "no file was changed",
+                    "rename that section, then run this command again",
+                )
+
     def _validate(self, reading: ConfReading, options: Mapping[str, str]) -> None:
+        for server in () if self.reading.server_count else reading.servers:
+            if _is_listening(server["file"]):
+                raise CommandError(
+                    f"supervisord needs a socket, but another process uses {server['file']}, so no "
+                    "file was changed",
+                    f"add [unix_http_server] with another file to {self.file}",
+                )
         for option, value in options.items():
             if reading.collected.options.get(option) != value:
                 problem = f"Supervisor would misread {option} = {value}"
@@ -349,6 +391,14 @@ def files_with(reading: ConfReading, block: MarkedBlock) -> list[str]:
 def _reject(mistakes: Sequence[Mistake], problem: str) -> None:
     if mistakes:
         raise CommandError(f"{problem}, so no file was changed", " ".join(map(str, mistakes)))
+
+
+def _is_listening(path: str) -> bool:
+    with suppress(OSError), socket.socket(socket.AF_UNIX) as probe:
+        probe.setblocking(False)
+        probe.connect(path)
+        return True
+    return False
 
 
 def _matches(file: str, pattern: str) -> bool:

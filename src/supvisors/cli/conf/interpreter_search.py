@@ -24,6 +24,7 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Final
 
+from supvisors.cli.conf.conf_file import search_paths
 from supvisors.cli.conf.owner import Owner
 from supvisors.cli.conf.supervisor_conf import ConfReading
 from supvisors.plugin.config_hook import INTERPRETER_VARIABLES, TAP_VARIABLE
@@ -81,7 +82,7 @@ def find_interpreter(reading: ConfReading) -> Interpreter:
     Raises:
         UnknownInterpreterError: there is no supervisord, or its interpreter is not evident.
     """
-    for pid in _candidate_pids(reading):
+    for pid in _own_first(_candidate_pids(reading), reading.file):
         with suppress(FileNotFoundError, ProcessLookupError):  # it has exited
             if _supervisord_arguments(pid) is not None and _shares_our_root(pid):
                 return _of_process(pid)
@@ -96,6 +97,61 @@ def find_interpreter(reading: ConfReading) -> Interpreter:
 
 
 # --- a running supervisord -----------------------------------------------------------------
+
+
+def uses_file(pid: int, file: str) -> bool:
+    """Return False if this supervisord would not read `file` on a reload.
+
+    Its pid file does not prove that it would, because a copy of a configuration names the same one.
+    """
+    given = _configuration_in(_supervisord_arguments(pid) or [])
+    for name in [given] if given else _default_files(pid):
+        try:
+            if os.path.samefile(Path(f"/proc/{pid}/cwd", name), file):
+                return True
+        except PermissionError:
+            if given:
+                return True  # unknown
+        except OSError:
+            continue
+    return False
+
+
+def lost_file(pid: int) -> str:
+    """Return supervisord's `-c` if it is relative and no longer leads to a file, or else ''."""
+    given = _configuration_in(_supervisord_arguments(pid) or [])
+    try:
+        os.stat(f"/proc/{pid}/cwd/{given}")
+    except OSError as error:
+        return given if isinstance(error, FileNotFoundError) and not os.path.isabs(given) else ""
+    return ""
+
+
+def user_of(pid: int) -> Owner | None:
+    """Return the user of a process, or None if it has exited."""
+    with suppress(OSError):
+        return Owner(*_ids(pid))
+    return None
+
+
+def _default_files(pid: int) -> list[str]:
+    """Return the places where a supervisord without `-c` looks for its configuration."""
+    files = search_paths()
+    with suppress(OSError, IndexError):
+        script = _split_flags(_read_words(pid, "cmdline")[1:])[1][0]
+        prefix = os.path.dirname(os.path.dirname(script))
+        files += [os.path.join(prefix, top, "supervisord.conf") for top in ("etc", "")]
+    return files
+
+
+def _own_first(pids: Iterator[int], file: str) -> Iterator[int]:
+    others = []
+    for pid in pids:
+        if uses_file(pid, file):
+            yield pid
+        else:
+            others.append(pid)
+    yield from others
 
 
 def _candidate_pids(reading: ConfReading) -> Iterator[int]:

@@ -32,7 +32,8 @@ class MarkedBlock:
         """Return `content` without this block.
 
         Raises:
-            CommandError: the closing marker is missing. The message names `file`.
+            CommandError: the closing marker is missing, or options follow that would lose their
+                section. The message names `file`.
         """
         before, begin, rest = content.partition(self.begin)
         _, end, after = rest.partition(self.end)
@@ -40,6 +41,14 @@ class MarkedBlock:
             problem = f"{file} lacks the comment that marks the end of the generated lines"
             raise CommandError(
                 problem, f"add this line after the generated lines: {self.end.decode().strip()}"
+            )
+        lines = (line.strip() for line in after.splitlines())
+        following = next((line for line in lines if line and line[:1] not in b";#"), b"[")
+        if not following.startswith(b"["):
+            raise CommandError(
+                f"{file} has the line {following.decode(errors='replace')!r} after the generated "
+                "lines, and it would lose its section when they are removed",
+                "delete it, or write a section header such as [supvisors] above it",
             )
         return before + b"\n" * bool(after and before and not before.endswith(b"\n")) + after
 

@@ -130,6 +130,17 @@ def port_taken(
     yield mistake_at(reading, section, option, problem, cure, value_of(reading, section, option))
 
 
+def is_held_by_another(pid: int, host: str, port: int) -> bool:
+    """Return True only if a port is certainly in use, and not by this process."""
+    error = _error_of(host, port)
+    if error is None or error.errno != errno.EADDRINUSE:
+        return False
+    with suppress(PermissionError):
+        listeners = set(_listening(port))
+        return bool(listeners) and listeners.isdisjoint(_open_files(str(pid)))
+    return False
+
+
 def _is_own(pidfile: str, port: int) -> bool | None:
     """Tell whether the supervisord of a pid file, or a child of it, listens on a port.
 

@@ -1,0 +1,89 @@
+"""Finds what would make supervisord exit on a start or reload, although it can parse its files."""
+
+from __future__ import annotations
+
+import os
+import pwd
+import re
+from collections.abc import Iterator
+from contextlib import suppress
+
+from supervisor.datatypes import name_to_uid
+
+from supvisors.cli.conf.interpreter_search import Interpreter, lost_file, user_of, uses_file
+from supvisors.cli.conf.owner import Owner, acting_as
+from supvisors.cli.conf.places import mistake_at, value_of
+from supvisors.cli.conf.ports import is_held_by_another
+from supvisors.cli.conf.supervisor_conf import ConfReading
+from supvisors.config import Mistake
+from supvisors.plugin.config_hook import INTERPRETER_VARIABLES
+
+
+def start_faults(reading: ConfReading, interpreter: Interpreter | None) -> Iterator[Mistake]:
+    """Yield the faults that depend on supervisord's user, directory, environment and ports."""
+    if interpreter is None:
+        return
+    if interpreter.pid and (given := lost_file(interpreter.pid)):
+        yield Mistake(
+            reading.file,
+            None,
+            "",
+            "",
+            f"{interpreter.description} would exit on a reload, because it was started with "
+            f"'-c {given}', and that relative path does not exist in its current directory",
+            "Stop it, and start it again with an absolute path after -c",
+            "",
+        )
+    pid = interpreter.pid if interpreter.pid and uses_file(interpreter.pid, reading.file) else 0
+    if pid:
+        yield from _missing_variables(reading, interpreter)
+    user = _configured_user(reading) or (user_of(pid) if pid else interpreter.user)
+    for server in reading.servers:
+        section = server["section"]
+        if "file" in server:
+            directory = os.path.dirname(server["file"])
+            if user is not None and os.path.isdir(directory) and _is_denied(user, directory):
+                problem = (
+                    f"supervisord would exit on a start or reload, because its user (uid "
+                    f"{user.uid}) cannot create a socket in {directory}"
+                )
+                cure = f"In [{section}], set file to a path in a directory that this user can write"
+                yield mistake_at(reading, section, "file", problem, cure, server["file"])
+        elif pid and is_held_by_another(pid, server["host"], server["port"]):
+            problem = "supervisord would exit on a reload, because another process uses this port"
+            value = value_of(reading, section, "port")
+            yield mistake_at(reading, section, "port", problem, "Choose another port", value)
+
+
+def _missing_variables(reading: ConfReading, interpreter: Interpreter) -> Iterator[Mistake]:
+    """Yield a fault for each use of a variable that this shell has, but supervisord has not."""
+    defined = re.findall(r"(\w+)\s*=", value_of(reading, "supervisord", "environment"))
+    # Where supervisord's environment cannot be read, ours stands in, without Python's variables.
+    missing = {name for name in os.environ if not name.startswith(INTERPRETER_VARIABLES)}
+    missing -= {*interpreter.environment, *defined}
+    for section in reading.parser.sections():
+        for option, value in reading.parser.items(section):
+            for name in missing.intersection(re.findall(r"%%|%\(ENV_(\w+)\)", value)):
+                problem = (
+                    f"{name} is set in your shell, but not for {interpreter.description}, so it "
+                    "cannot expand this value and a reload would fail"
+                )
+                cure = f"Restart supervisord with {name} set, or write the value itself"
+                yield mistake_at(reading, section, option, problem, cure, value)
+
+
+def _configured_user(reading: ConfReading) -> Owner | None:
+    """Return the user of `[supervisord]`, which it becomes before it opens any socket."""
+    with suppress(ValueError, KeyError):  # not set, or reported by Supervisor's parser
+        user = pwd.getpwuid(name_to_uid(reading.parser.saneget("supervisord", "user", "")))
+        return Owner(user.pw_uid, user.pw_gid, tuple(os.getgrouplist(user.pw_name, user.pw_gid)))
+    return None
+
+
+def _is_denied(user: Owner, directory: str) -> bool:
+    """Return True only if the user certainly cannot create a file in the directory."""
+    is_us = user.uid == os.geteuid()
+    if not is_us and os.geteuid() != 0:
+        return False
+    with acting_as(None if is_us else user):
+        return not os.access(directory, os.W_OK | os.X_OK, effective_ids=True)
