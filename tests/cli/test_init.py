@@ -161,7 +161,7 @@ def test_rejects_a_socket_that_supervisords_user_could_not_create(public_path: P
 
 def test_rejects_a_socket_that_another_process_uses(tmp_path: Path) -> None:
     conf = write(tmp_path, "[supervisord]\n")
-    with socket.create_server(str(tmp_path / "supervisor.sock"), family=socket.AF_UNIX):  # type: ignore[arg-type]
+    with socket.create_server(str(tmp_path / "supervisor.sock"), family=socket.AF_UNIX):
         check_one_line(init(conf), 1, "another process uses", "supervisor.sock")
 
 
