@@ -136,13 +136,13 @@ def test_a_network_that_comes_up_late_is_waited_for(tmp_path: Path) -> None:
     assert process.stdin is not None
     try:
         for name in ("alpha", "beta"):
-            _wait_for(tmp_path / name, b"bus not bound yet", count=2)
+            _wait_for(tmp_path / name, b"cannot listen for other hosts", count=2)
         process.stdin.write(b"on\n")
         process.stdin.flush()
         for name, other in (("alpha", b"beta"), ("beta", b"alpha")):
-            _wait_for(tmp_path / name, b"bus bound", count=2)
+            _wait_for(tmp_path / name, b"now listening", count=2)
             _wait_for(tmp_path / name, b"heard " + other)
-            assert (tmp_path / name).read_bytes().count(b"bus not bound yet") == 2
+            assert (tmp_path / name).read_bytes().count(b"cannot listen for other hosts") == 2
     finally:
         process.stdin.close()
         process.wait(TIMEOUT_S)
