@@ -253,7 +253,7 @@ def shrink(site: Growing, plain: bytes) -> None:
         roster.remove("gamma", conf=site.conf("alpha"))
     hosts.sites["alpha"].rpc().supvisors.drain("gamma", True)
     roster.leave(conf=site.conf("gamma"))
-    assert "gamma keeps the roster" in site.said()
+    assert "gamma keeps the host list" in site.said()
     site.wait_site("alpha", "beta")
     wait_for(lambda: list(site.store("beta").peers()) == ["alpha"], hosts.logs)
 
