@@ -70,6 +70,15 @@ def test_a_second_run_changes_nothing_but_can_add_the_example(tmp_path: Path) ->
     assert changed == {"supvisors-example.conf", "supvisors-rules.xml"}
 
 
+def test_json_lists_the_changed_files_and_none_on_a_second_run(tmp_path: Path) -> None:
+    conf = debian_like(tmp_path)
+    first, second = (json.loads(run("init", "--yes", "--json", "-c", conf).stdout) for _ in "12")
+    names = {Path(file).name for file in first["result"]["files"]}
+    assert names == {"supvisors.conf", "supvisors-rules.xml"}
+    assert first["result"]["new_key"]
+    assert second["result"] == {"files": [], "new_key": False, "reload": False}
+
+
 def test_changes_nothing_in_a_dry_run_or_without_confirmation(tmp_path: Path) -> None:
     conf = debian_like(tmp_path)
     before = snapshot(tmp_path)

@@ -78,7 +78,7 @@ def test_so_does_one_within_another(words: str) -> None:
 
 
 @pytest.mark.parametrize(
-    "name", sorted(set(COMMANDS) - {"demo", "record", "replay", "top", "version", *HOLDERS})
+    "name", sorted(set(COMMANDS) - {"demo", "record", "replay", "top", *HOLDERS})
 )
 def test_every_command_speaks_to_programs(name: str) -> None:
     assert "--json" in run(name, "--help").stdout

@@ -2,13 +2,14 @@
 
 from __future__ import annotations
 
+import json
 import os
 import shlex
 import shutil
 import signal
 import sys
 from collections.abc import Iterator, Sequence
-from contextlib import ExitStack, contextmanager, suppress
+from contextlib import ExitStack, contextmanager, redirect_stdout, suppress
 from typing import Annotated, Final
 
 import typer
@@ -29,6 +30,7 @@ from supvisors.cli.conf.section import examine_rules
 from supvisors.cli.conf.starter_rules import starter_rules, with_example
 from supvisors.cli.errors import CommandError
 from supvisors.cli.remote import activate
+from supvisors.cli.remote.names import JsonOption
 from supvisors.cli.show.question import YesOption
 from supvisors.config import AddressEntry, ConfigError, Settings, leaves_loopback, locate_in_files
 from supvisors.config.addresslist import is_name
@@ -57,6 +59,7 @@ def init(
         bool, typer.Option("--dry-run", help="Show the changes in full, but do not make them.")
     ] = False,
     yes: YesOption = False,
+    as_json: JsonOption = False,
     conf: ConfOption = None,
 ) -> None:
     """Set up Supvisors on the first host of a cluster.
@@ -68,7 +71,25 @@ def init(
     Your existing programs stay under supervisord's control until you name them in the rules file.
     Do not run this command on the other hosts: add them with 'supvisors cluster invite'.
     """
-    setup = HostSetup(conf)
+    with redirect_stdout(sys.stderr if as_json else sys.stdout):
+        result = _set_up(
+            HostSetup(conf), name, place, example=example, reload=reload, dry_run=dry_run, yes=yes
+        )
+    if as_json:
+        print(json.dumps({"command": "init", "result": result}))
+
+
+def _set_up(
+    setup: HostSetup,
+    name: str | None,
+    place: str | None,
+    *,
+    example: bool,
+    reload: bool,
+    dry_run: bool,
+    yes: bool,
+) -> dict[str, object]:
+    """Show and make the changes. Return them for `--json`, even in a dry run."""
     is_set_up = setup.has_block(INIT) or setup.has_block(JOIN)
     options, target = (_keep_host if is_set_up else _new_host)(setup, name, place)
     rules = _rules_change(setup, target.settings, example=example)
@@ -85,9 +106,15 @@ def init(
     setup.warn_of_taken_ports(target.settings.event_port, target.settings.local)
     if reload and needs_reload:
         print(f"Reload supervisord. {activate.RELOAD_WARNING}")
+    files = [change.file for change in changes]
+    result: dict[str, object] = {
+        "files": files,
+        "new_key": needs_key,
+        "reload": reload and needs_reload,
+    }
     if dry_run:
         print("Nothing was changed, because of --dry-run.")
-        return
+        return result
     if not yes and (has_work or (reload and needs_reload)):
         _confirm()
     if has_work:
@@ -97,6 +124,7 @@ def init(
         print(f"Supvisors is running on {target.settings.local.name}.")
     step = activate.activation_step(setup.file, pid) if needs_reload and not reload else ""
     _print_next_steps(setup, target, step, example=example)
+    return result
 
 
 def _new_host(

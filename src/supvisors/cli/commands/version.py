@@ -2,12 +2,15 @@
 
 from __future__ import annotations
 
+import json
+
 from supvisors import __version__
+from supvisors.cli.remote.names import JsonOption
 
 
-def version() -> None:
+def version(as_json: JsonOption = False) -> None:
     """Show the installed version of Supvisors.
 
     To see the versions that are running on all hosts, use 'supvisors cluster versions'.
     """
-    print(f"supvisors {__version__}")
+    print(json.dumps({"version": __version__}) if as_json else f"supvisors {__version__}")
