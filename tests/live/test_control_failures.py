@@ -203,7 +203,7 @@ def says_why(hosts: Cluster, witness: str, name: str) -> None:
     assert there["cause"] == last["why"]
     assert abs(there["event_time_ms"] - last["date_ms"]) < 1000  # beats say how clocks stand
     done = run("events", "--since", "1h", "--process", name, "-c", hosts.sites[witness].conf)
-    assert "gamma: is lost: " in done.stdout
+    assert "gamma: is lost; it was running " in done.stdout
 
 
 def returns(hosts: Cluster) -> None:

@@ -182,7 +182,7 @@ def a_member_gives_no_orders(hosts: Cluster) -> None:
     said = say(hosts, fleet.update, "beta", yes=True)
     assert said.startswith("beta:\n  no group to update\n")
     assert "nothing was updated due to errors on alpha, gamma" in said
-    assert "orders" in said
+    assert "beta is not allowed to send commands" in said
 
 
 def the_agent_is_spared(hosts: Cluster) -> None:
