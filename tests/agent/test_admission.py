@@ -184,7 +184,7 @@ def test_without_keys_nothing_leaves_loopback(tmp_path: Path) -> None:
         ({"cluster": "nats://n1", "directors": "alpha"}, "not used in NATS mode.*keys nats"),
         (
             {"directors": "beta"},
-            "alpha is not a director .*: create the invitation on one of beta",
+            "alpha is not a director .*. Hint: create the invitation on one of beta",
         ),
         ({"address_list": "alpha"}, "agents need keys"),
     ],

@@ -41,4 +41,4 @@ def test_an_older_plugin_is_named(verb: str) -> None:
 
     done = asyncio.run(HostUpkeep(OLDER).perform(verb, "", older))
     assert done.fault == "FAILED"
-    assert "older version of the plugin: restart supervisord" in done.text
+    assert "older version of the plugin. Hint: restart supervisord" in done.text

@@ -298,7 +298,9 @@ async def test_a_port_that_never_answered_may_refuse_as_a_firewall_does(
     assert GONE not in peer.told
     assert peer.attendant.warning() == "", "a host that is not heard is told of by the core"
     peer.attend(ask=False)
-    assert ("(liveness probe): open the port in that host's firewall") in peer.attendant.warning()
+    assert (
+        "(liveness probe). Hint: open the port in that host's firewall"
+    ) in peer.attendant.warning()
     peer.attendant.close()
 
 

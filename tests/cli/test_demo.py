@@ -47,7 +47,7 @@ def test_a_cluster_is_refused_without_its_server_or_its_extra(
 ) -> None:
     monkeypatch.setenv("PATH", str(tmp_path))
     monkeypatch.setattr(sys, "executable", str(tmp_path / "python"))
-    with pytest.raises(CommandError, match=r"needs the program nats-server: install 2\.11"):
+    with pytest.raises(CommandError, match=r"needs the program nats-server. Hint: install 2\.11"):
         demo.demo(cluster=True)
     monkeypatch.setitem(sys.modules, "nkeys", None)
     with pytest.raises(CommandError, match=r"-m pip install 'nats-py.*' 'nkeys"):

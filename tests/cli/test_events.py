@@ -312,7 +312,7 @@ def test_it_ends_badly_when_nobody_publishes(seconds: str) -> None:
         sock.bind(("127.0.0.1", 0))
         port = sock.getsockname()[1]
         done = run("events", "--port", str(port), "--seconds", seconds)
-    check_one_line(done, 1, f"nothing is listening on 127.0.0.1:{port}: check that the agent")
+    check_one_line(done, 1, f"nothing is listening on 127.0.0.1:{port}. Hint: check that the agent")
 
 
 def test_it_hints_otherwise_when_there_is_only_silence(publisher: Publisher) -> None:
@@ -390,7 +390,9 @@ def test_another_host_may_be_named(publisher: Publisher) -> None:
     there = ("--port", str(publisher.port), "--seconds", "0")
     done = run("events", "--host", "localhost", *there)
     assert (done.returncode, done.stdout, done.stderr) == (0, "", "")
-    check_one_line(run("events", "--host", "::1", *there), 1, f"[::1]:{publisher.port}: check")
+    check_one_line(
+        run("events", "--host", "::1", *there), 1, f"[::1]:{publisher.port}. Hint: check"
+    )
 
 
 def test_a_host_that_is_none_is_one_line() -> None:

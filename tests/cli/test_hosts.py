@@ -51,8 +51,8 @@ def test_a_host_is_undrained(tmp_path: Path, capsys: pytest.CaptureFixture[str])
 @pytest.mark.parametrize(
     ("command", "name", "said"),
     [
-        (restart, "restart", "all hosts are being restarted: see 'supvisors status'\n"),
-        (shutdown, "shutdown", "all hosts are being shut down: see 'supvisors status'\n"),
+        (restart, "restart", "all hosts are being restarted. Hint: see 'supvisors status'\n"),
+        (shutdown, "shutdown", "all hosts are being shut down. Hint: see 'supvisors status'\n"),
     ],
 )
 def test_everything_ends_when_the_user_says_yes(

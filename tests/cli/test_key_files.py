@@ -51,7 +51,7 @@ def test_who_is_still_missing_is_named(confs: dict[str, Path], tmp_path: Path) -
     file.write_text(f"beta {new_key()}\n")
     done = run("keys", "import", file, "-c", confs["alpha"])
     assert done.returncode == 0
-    assert "no key yet for gamma; run 'supvisors keys export'" in done.stderr
+    assert "no key yet for gamma. Hint: run 'supvisors keys export'" in done.stderr
 
 
 KEY, OTHER = new_key(), new_key()

@@ -53,9 +53,9 @@ def test_the_seed_belongs_to_the_user_of_the_agent(mode: int) -> None:
     [
         (
             f"{BASE}[supvisors]\n",
-            "lists no NATS servers: set the cluster option, for example: cluster =",
+            "lists no NATS servers. Hint: set the cluster option, for example: cluster =",
         ),
-        (HUB, "cluster_credentials is not set: set it"),
+        (HUB, "cluster_credentials is not set. Hint: set it"),
         (f"{HUB}cluster_credentials = %(here)s/no/nats.nk\n", "cannot create or read"),
         (f"{HUB}cluster_credentials = %(here)s/supervisord.conf\n", "never overwritten"),
     ],

@@ -64,7 +64,9 @@ def test_who_is_down_for_days_holds_it_up_until_the_user_goes_on(
 
 def test_who_is_no_address_is_not_left_out(tmp_path: Path) -> None:
     host = Host(tmp_path)
-    with pytest.raises(CommandError, match=r"delta is not in address_list: correct .* --without"):
+    with pytest.raises(
+        CommandError, match=r"delta is not in address_list. Hint: correct .* --without"
+    ):
         rotate(False, ["beta", "delta"], host.conf)
 
 

@@ -30,8 +30,8 @@ def shell(words: str, redirection: str) -> subprocess.CompletedProcess[str]:
     )
 
 
-FULL = "cannot write to standard output (No space left on device): free some disk space"
-CLOSED = "standard output is closed: to discard the output, use '> /dev/null'"
+FULL = "cannot write to standard output (No space left on device). Hint: free some disk space"
+CLOSED = "standard output is closed. Hint: to discard the output, use '> /dev/null'"
 
 
 @pytest.mark.parametrize(
@@ -85,7 +85,7 @@ def test_a_full_disk_keeps_nobody_from_looking(tmp_path: Path) -> None:
 
 def test_who_has_to_write_names_the_full_disk() -> None:
     done = on_a_full_disk("demo", "--seconds", "1")
-    check_one_line(done, 1, "(File too large): free some disk space")
+    check_one_line(done, 1, "(File too large). Hint: free some disk space")
 
 
 def on_terminal(*words: str) -> str:

@@ -71,7 +71,7 @@ def test_a_wrong_name() -> None:
 
 def test_a_closed_port() -> None:
     port = free_port()
-    assert f"nothing is listening on {HOST}:{port}: check that the agent" in why_unheard(
+    assert f"nothing is listening on {HOST}:{port}. Hint: check that the agent" in why_unheard(
         HOST, port, None
     )
     assert "check --port" in why_unheard("127.0.0.9", port, None)
@@ -85,7 +85,7 @@ def test_a_host_that_cannot_be_reached() -> None:
 def test_another_key_of_the_host(host: Host) -> None:
     port = host.publish(pair()[1])
     assert why_unheard(HOST, port, CLIENT).startswith(
-        f"{HOST}:{port} does not match --server-key: pass the key from 'supvisors keys show'"
+        f"{HOST}:{port} does not match --server-key. Hint: pass the key from 'supvisors keys show'"
     )
 
 

@@ -190,7 +190,7 @@ def test_a_disk_that_is_full_is_named(make_site: MakeSite, tmp_path: Path) -> No
         timeout=TIMEOUT_S,
         check=False,
     )
-    check_one_line(done, 1, f"{file} (File too large): free some disk space")
+    check_one_line(done, 1, f"{file} (File too large). Hint: free some disk space")
 
 
 def test_what_cannot_be_replayed(tmp_path: Path, recording: Path) -> None:

@@ -143,7 +143,7 @@ def test_a_socket_of_another_user() -> None:
     """It is made up here, since root may open everything."""
     error = PermissionError(errno.EACCES, "Permission denied")
     said = str(unreachable(error, Server("unix:///a.sock", None, None, "some.conf")))
-    assert said.startswith("cannot open unix:///a.sock (Permission denied): run as")
+    assert said.startswith("cannot open unix:///a.sock (Permission denied). Hint: run as")
 
 
 def test_one_that_hangs() -> None:
@@ -202,7 +202,7 @@ def test_a_broken_answer_of_a_supervisord_is_not_blamed_on_the_url(
 def test_a_name_that_cannot_be_sent(name: str) -> None:
     """Nobody is asked, and nobody is blamed."""
     server = Server("unix:///nobody.sock", None, None, "some.conf")
-    with pytest.raises(CommandError, match="control character or invalid Unicode: remove"):
+    with pytest.raises(CommandError, match=r"control character or invalid Unicode\. Hint: remove"):
         ask(server, "why", name)
 
 

@@ -38,12 +38,15 @@ def test_no_file_at_all_is_told_with_all_places(tmp_path: Path) -> None:
     with pytest.raises(CommandError) as caught:
         find(None, places)
     assert str(caught.value) == (
-        f"no supervisord.conf was found; searched {', '.join(places)}: give its path with -c CONF"
+        f"no supervisord.conf was found; searched {', '.join(places)}. "
+        "Hint: give its path with -c CONF"
     )
 
 
 def test_a_file_that_is_named_must_be_there(tmp_path: Path) -> None:
-    with pytest.raises(CommandError, match=r"nowhere is not a file: select a supervisord\.conf"):
+    with pytest.raises(
+        CommandError, match=r"nowhere is not a file. Hint: select a supervisord\.conf"
+    ):
         find(str(tmp_path / "nowhere"))
 
 

@@ -146,8 +146,8 @@ def test_a_tail_is_printed_as_it_is(server: Server, line: str, call: tuple[Any, 
         ("sstart_application eyes ears", "unexpected argument 'ears'"),
         ("sstate now", "unexpected argument 'now'"),
         ("sstop_process --strategy=STOP n", "unknown option --strategy"),
-        ("sstop_process --nowait=1 n", "invalid option --nowait=1; use --nowait"),
-        ("sstart_process --strategy n", "invalid option --strategy; use --strategy=STRATEGY"),
+        ("sstop_process --nowait=1 n", "invalid option --nowait=1. Hint: use --nowait"),
+        ("sstart_process --strategy n", "invalid option --strategy. Hint: use --strategy=STRATEGY"),
         ("srolling_restart --at-a-time=two n", "--at-a-time=two: invalid literal"),
     ],
 )
@@ -214,7 +214,7 @@ def test_a_fault_is_printed_with_its_reason(server: Server, fault: str, status: 
 def test_a_supervisord_without_the_plugin_is_named(server: Server) -> None:
     server.answers["get_plans"] = Fault(Faults.UNKNOWN_METHOD, "UNKNOWN_METHOD")
     printed, status = run(server, "splans")
-    assert "has no method supvisors.get_plans: add [rpcinterface:supvisors]" in printed
+    assert "has no method supvisors.get_plans. Hint: add [rpcinterface:supvisors]" in printed
     assert status == LSBInitExitStatuses.UNIMPLEMENTED_FEATURE
 
 

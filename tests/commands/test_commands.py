@@ -302,23 +302,23 @@ def test_an_order_is_one_input_and_then_answered(
             "fence",
             ["alpha"],
             "BAD_NAME",
-            "alpha is this host, and a host cannot fence itself: run 'supvisors fence alpha' on "
-            "another host",
+            "alpha is this host, and a host cannot fence itself. Hint: run 'supvisors fence alpha' "
+            "on another host",
         ),
         (
             FENCED,
             "unfence",
             ["alpha"],
             "BAD_NAME",
-            "alpha is this host, and a host cannot unfence itself: run 'supvisors unfence alpha' "
-            "on another host",
+            "alpha is this host, and a host cannot unfence itself. Hint: run 'supvisors unfence "
+            "alpha' on another host",
         ),
         (
             FENCED,
             "fence",
             ["gamma"],
             "FAILED",
-            "gamma is already fenced: run 'supvisors unfence gamma' to undo that",
+            "gamma is already fenced. Hint: run 'supvisors unfence gamma' to undo that",
         ),
         (
             FENCED,
@@ -332,8 +332,8 @@ def test_an_order_is_one_input_and_then_answered(
             "unfence",
             ["delta"],
             "FAILED",
-            "delta is not fenced by this host: it is ISOLATED because it has fenced alpha; run "
-            "'supvisors unfence alpha' on delta",
+            "delta is not fenced by this host: it is ISOLATED because it has fenced alpha. Hint: "
+            "run 'supvisors unfence alpha' on delta",
         ),
         (FENCED, "fence", [], "INCORRECT_PARAMETERS", "wrong parameters: fence takes string"),
         (

@@ -297,7 +297,7 @@ def test_what_a_master_does_needs_one(name: str, params: list[object]) -> None:
 def test_nothing_is_begun_while_everything_ends(name: str, params: list[object]) -> None:
     fault, text = refusal(of(ENDING, conflicts=("web:web_1",)), name, *params)
     assert fault == "SHUTDOWN_STATE"
-    assert text.startswith("Supvisors is SHUTTING_DOWN and accepts no new commands: ")
+    assert text.startswith("Supvisors is SHUTTING_DOWN and accepts no new commands. Hint: ")
 
 
 @pytest.mark.parametrize(("name", "params"), OF_MASTER)
@@ -344,7 +344,7 @@ UNRANKED = see(VIEW, FixedRules(applications={"web": ApplicationRule()}))
             "start_application",
             ["", "web", True],
             "FAILED",
-            "no process of web has a start_sequence above 0, so nothing would start: set "
+            "no process of web has a start_sequence above 0, so nothing would start. Hint: set "
             "start_sequence in the rules file, or start 'web:*'",
         ),
         (
@@ -352,7 +352,7 @@ UNRANKED = see(VIEW, FixedRules(applications={"web": ApplicationRule()}))
             "start_process",
             ["FASTEST", "web:web_1", "", True],
             "BAD_ARGUMENTS",
-            "unknown starting strategy 'FASTEST'; choose one of 0 CONFIG, 1 LESS_LOADED, 2 "
+            "unknown starting strategy 'FASTEST'. Hint: choose one of 0 CONFIG, 1 LESS_LOADED, 2 "
             "MOST_LOADED, or omit it to use the configured strategy",
         ),
         (
@@ -360,8 +360,8 @@ UNRANKED = see(VIEW, FixedRules(applications={"web": ApplicationRule()}))
             "start_application",
             [3, "web", True],
             "BAD_ARGUMENTS",
-            "unknown starting strategy '3'; choose one of 0 CONFIG, 1 LESS_LOADED, 2 MOST_LOADED, "
-            "or omit it to use the configured strategy",
+            "unknown starting strategy '3'. Hint: choose one of 0 CONFIG, 1 LESS_LOADED, 2 "
+            "MOST_LOADED, or omit it to use the configured strategy",
         ),
         (
             SIGHT,
@@ -389,29 +389,29 @@ UNRANKED = see(VIEW, FixedRules(applications={"web": ApplicationRule()}))
             "start_args",
             ["web:web_1", "", True],
             "BAD_NAME",
-            "web:web_1 is not configured on this host (alpha): run the command on a host that has "
-            "the program",
+            "web:web_1 is not configured on this host (alpha). Hint: run the command on a host "
+            "that has the program",
         ),
         (
             disabled("web:web_1"),
             "start_process",
             ["", "web:web_1", "", True],
             "FAILED",
-            "web:web_1 is disabled: run 'supvisors enable web:web_1' first",
+            "web:web_1 is disabled. Hint: run 'supvisors enable web:web_1' first",
         ),
         (
             disabled("web:web_1", "web:web_2"),
             "rolling_restart",
             ["web:*", 1, True],
             "FAILED",
-            "web:* is disabled: run 'supvisors enable web:*' first",
+            "web:* is disabled. Hint: run 'supvisors enable web:*' first",
         ),
         (
             disabled("web:web_1"),
             "start_args",
             ["web:web_1", "", True],
             "FAILED",
-            "web:web_1 is disabled: run 'supvisors enable web:web_1' first",
+            "web:web_1 is disabled. Hint: run 'supvisors enable web:web_1' first",
         ),
         (
             SIGHT,
@@ -425,7 +425,7 @@ UNRANKED = see(VIEW, FixedRules(applications={"web": ApplicationRule()}))
             "rolling_restart",
             ["web:web_2", 1, True],
             "NOT_RUNNING",
-            "web:web_2 is not running on any host: start it with 'supvisors start web:web_2'",
+            "web:web_2 is not running on any host. Hint: start it with 'supvisors start web:web_2'",
         ),
         (
             see(disabled("web:web_2", wanted="stopped").view, RULES, processes=(WEB_2,)),
@@ -446,16 +446,16 @@ UNRANKED = see(VIEW, FixedRules(applications={"web": ApplicationRule()}))
             "conciliate",
             [""],
             "BAD_ARGUMENTS",
-            "the USER strategy does not resolve conflicts: choose one of SENICIDE, INFANTICIDE, "
-            "STOP, RESTART, RUNNING_FAILURE",
+            "the USER strategy does not resolve conflicts. Hint: choose one of SENICIDE, "
+            "INFANTICIDE, STOP, RESTART, RUNNING_FAILURE",
         ),
         (
             CONFLICT,
             "conciliate",
             ["x"],
             "BAD_ARGUMENTS",
-            "unknown conciliation strategy 'x'; choose one of 0 SENICIDE, 1 INFANTICIDE, 2 STOP, "
-            "3 RESTART, 4 RUNNING_FAILURE, 5 USER, or omit it to use the configured strategy",
+            "unknown conciliation strategy 'x'. Hint: choose one of 0 SENICIDE, 1 INFANTICIDE, 2 "
+            "STOP, 3 RESTART, 4 RUNNING_FAILURE, 5 USER, or omit it to use the configured strategy",
         ),
         (
             SIGHT,
@@ -469,7 +469,7 @@ UNRANKED = see(VIEW, FixedRules(applications={"web": ApplicationRule()}))
             "drain",
             ["beta", True],
             "FAILED",
-            "beta is already drained: run 'supvisors undrain beta' to undo that",
+            "beta is already drained. Hint: run 'supvisors undrain beta' to undo that",
         ),
         (
             SIGHT,
@@ -497,14 +497,14 @@ UNRANKED = see(VIEW, FixedRules(applications={"web": ApplicationRule()}))
             "disable",
             ["web:web_1"],
             "FAILED",
-            "web:web_1 is already disabled: run 'supvisors enable web:web_1' to undo that",
+            "web:web_1 is already disabled. Hint: run 'supvisors enable web:web_1' to undo that",
         ),
         (
             SIGHT,
             "tail_process",
             ["web:*", "", "stdout", 100],
             "BAD_NAME",
-            "'web:*' is a group, but this command needs a single process: choose one of "
+            "'web:*' is a group, but this command needs a single process. Hint: choose one of "
             "web:web_1, web:web_2",
         ),
         (
@@ -519,7 +519,7 @@ UNRANKED = see(VIEW, FixedRules(applications={"web": ApplicationRule()}))
             "tail_process",
             ["web:web_1", "", "stdin", 100],
             "BAD_ARGUMENTS",
-            "unknown channel 'stdin': use stdout or stderr",
+            "unknown channel 'stdin'. Hint: use stdout or stderr",
         ),
         (
             SIGHT,
@@ -533,7 +533,7 @@ UNRANKED = see(VIEW, FixedRules(applications={"web": ApplicationRule()}))
             "tail_process",
             ["cron", "", "stdout", 100],
             "BAD_NAME",
-            "no host has reported a state for cron:cron: specify the host",
+            "no host has reported a state for cron:cron. Hint: specify the host",
         ),
     ],
 )

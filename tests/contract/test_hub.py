@@ -54,7 +54,7 @@ def test_hosts_start_without_a_server_and_find_it_again_and_again(
     hosts: HubHosts, hub: NatsServers
 ) -> None:
     alpha, member = (hosts.start(name, hub.urls) for name in ("alpha", "m"))
-    hosts.told(alpha, "refused: start the server", "this host keeps running on its own")
+    hosts.told(alpha, "refused. Hint: start the server", "this host keeps running on its own")
     assert hosts.lease(alpha).outcome == "failed"
     member.tick(leads=True)
     for count in (1, 2):
@@ -326,7 +326,7 @@ def test_a_bucket_in_memory_is_no_lease_until_it_is_deleted(hosts: HubHosts, hub
     config = {"name": stream, "subjects": [hosts.subjects.key(">")], "storage": "memory"}
     operator.request(api("CREATE", stream), config)
     alpha = hosts.up("alpha", [hub_url])
-    hosts.told(alpha, "is stored in memory", "no master: delete the bucket")
+    hosts.told(alpha, "is stored in memory", "no master. Hint: delete the bucket")
     assert hosts.lease(alpha, 0).outcome == "failed"
     operator.request(api("DELETE", stream), None)
     assert hosts.read(alpha).value is None
@@ -377,7 +377,7 @@ def test_an_old_server_carries_beats_and_gives_no_lease(hosts: HubHosts, tmp_pat
     hub.start()
     try:
         alpha, member = hosts.up("alpha", hub.urls), hosts.up("m", hub.urls)
-        hosts.told(alpha, "the server runs NATS 2.", "no master: upgrade that server to 2.11")
+        hosts.told(alpha, "the server runs NATS 2.", "no master. Hint: upgrade that server to 2.11")
         assert hosts.lease(alpha, 0).outcome == "failed"
         hears(hosts, alpha, member)
     finally:

@@ -41,7 +41,7 @@ def test_what_has_failed_with_its_reason_until_it_runs() -> None:
     it = shop()
     it.tell(WEB, LOCAL, S.EXITED, expected=False)
     (warning,) = warnings(it)
-    assert warning.startswith("shop:web is EXITED for 0 s: it ended, on alpha; ")
+    assert warning.startswith("shop:web is EXITED for 0 s: it ended, on alpha. Hint: ")
     assert "run 'supvisors start shop:web' to start it" in warning
     it.ask_master("start_process", WEB)
     it.obey()
@@ -52,7 +52,9 @@ def test_what_is_fatal_whether_a_rule_names_it_or_not() -> None:
     it = shop()
     it.tell("tool:tool", LOCAL, S.STARTING, S.BACKOFF, S.FATAL)
     (warning,) = warnings(it)
-    assert warning.startswith("tool:tool is FATAL for 0 s: Supervisor gave up: it ended, on alpha;")
+    assert warning.startswith(
+        "tool:tool is FATAL for 0 s: Supervisor gave up: it ended, on alpha. Hint: "
+    )
 
 
 def test_what_no_rule_names_may_end_as_it_likes() -> None:
@@ -66,7 +68,9 @@ def test_a_program_of_many_hosts_that_is_fatal_on_one() -> None:
     it.tell("tool:tool", LOCAL, S.STARTING, S.RUNNING)
     it.tell("tool:tool", "beta", S.STARTING, S.BACKOFF, S.FATAL)
     (warning,) = warnings(it)
-    assert warning.startswith("tool:tool is FATAL on beta for 0 s: Supervisor gave up: it ended;")
+    assert warning.startswith(
+        "tool:tool is FATAL on beta for 0 s: Supervisor gave up: it ended. Hint: "
+    )
 
 
 def test_what_was_fatal_on_one_host_and_runs_on_another_is_well() -> None:
@@ -81,7 +85,7 @@ def test_what_was_lost_with_its_host() -> None:
     (warning,) = warnings(it, WEB)
     assert "shop:web is FATAL" in warning
     assert (
-        "its host beta was lost; run 'supvisors why shop:web' to see where it may run"
+        "its host beta was lost. Hint: run 'supvisors why shop:web' to see where it may run"
     ) in warning
 
 
@@ -101,7 +105,7 @@ def test_what_an_operator_stopped_is_no_matter_unless_what_runs_needs_it() -> No
     it.wish("stopped", WEB)
     it.tell(WEB, LOCAL, S.STOPPING, S.STOPPED, cause=BY_COMMAND)
     (warning,) = warnings(it)
-    assert ("stopped by an operator on alpha; run 'supvisors start shop:web'") in warning
+    assert ("stopped by an operator on alpha. Hint: run 'supvisors start shop:web'") in warning
     it.wish("disabled", WEB)
     assert "'supvisors enable shop:web'" in warnings(it)[0]
     it.wish("stopped", DB)
@@ -113,7 +117,9 @@ def test_a_stop_that_is_no_wish() -> None:
     it = shop(required=False)
     it.tell(WEB, LOCAL, S.STOPPING, S.STOPPED, cause=BY_LOCAL_COMMAND)
     (warning,) = warnings(it, WEB)
-    assert f"{BY_LOCAL_COMMAND}, on alpha; run 'supvisors start shop:web' to start it" in warning
+    assert (
+        f"{BY_LOCAL_COMMAND}, on alpha. Hint: run 'supvisors start shop:web' to start it" in warning
+    )
 
 
 def test_an_optional_program_that_an_operator_stopped() -> None:
@@ -170,8 +176,8 @@ def test_a_copy_that_lacks() -> None:
     assert warnings(it) == []
     it.tell(WEB, "beta", S.STOPPING, S.STOPPED, cause="drain of beta")
     assert warnings(it) == [
-        "shop:web is not running on beta, although its rule requires a copy there: to start it, "
-        "run 'supvisors start shop:web --here' on that host"
+        "shop:web is not running on beta, although its rule requires a copy there. Hint: to start "
+        "it, run 'supvisors start shop:web --here' on that host"
     ]
     it.wish("drained", "beta")
     assert warnings(it) == []

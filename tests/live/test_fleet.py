@@ -189,7 +189,9 @@ def the_agent_is_spared(hosts: Cluster) -> None:
     alpha = hosts.sites["alpha"]
     pid, usual = alpha.agent_pid(), shop("stopwaitsecs = 9")
     write(hosts, usual, "alpha", options=f"{hosts.options}\nloglevel = debug")
-    assert "another loglevel: run 'supervisorctl restart supvisors'" in say(hosts, fleet.reread)
+    assert "another loglevel. Hint: run 'supervisorctl restart supvisors'" in say(
+        hosts, fleet.reread
+    )
     write(hosts, f"{usual}[program:supvisors]\ncommand = false\n", "alpha")
     assert "run 'supervisorctl update supvisors' on that host" in say(hosts, fleet.update, yes=True)
     assert begin(hosts, "alpha") == alpha.rpc().supvisors.get_update("alpha")["digest"]
@@ -276,8 +278,8 @@ def a_host_does_not_answer(hosts: Cluster) -> None:
         said = say(hosts, fleet.update, yes=True)
         assert "gamma:\n  failed: it " in said
         assert (
-            "nothing was updated due to errors on gamma: fix them, or skip a host with --without"
-            in said
+            "nothing was updated due to errors on gamma. "
+            "Hint: fix them, or skip a host with --without" in said
         )
         assert "bad:bad" in hosts.sites["alpha"].states()
         said = say(hosts, fleet.update, without=["gamma"], yes=True)

@@ -67,7 +67,7 @@ def test_a_wrong_credential_and_a_missing_permission_are_mended_at_the_server(
         hub.configure(hub.users(SITE, ["other"], ["other"]))
         hub.start()
         with host_on(hub, tmp_path, as_user(hub, NAME)) as hosts:
-            wait_told(hosts, f"this host's NATS credential is wrong or revoked: {CURE}")
+            wait_told(hosts, f"this host's NATS credential is wrong or revoked. Hint: {CURE}")
             assert logged(hosts, "is wrong or revoked") == 1
             hub.configure(hub.users(SITE, [NAME, "other"], ["other"]))
             hub.reload()

@@ -175,8 +175,8 @@ def test_programs_that_outlive_supervisord_are_not_doubled_without_a_server(tmp_
             wait_for(lambda: observer.lines("result=alive", master), observer.story)
             site.kill()
             wait_spared(
-                f"the supervisord on {name} died without stopping its programs, and its agent is "
-                "unreachable"
+                f"the supervisord on {name} died without stopping its programs, and the agent "
+                "on that host is unreachable"
             )
             site.launch()
             wait_spared(f"the agent on {name} is down (running but unreachable)")

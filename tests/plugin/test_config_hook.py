@@ -274,7 +274,7 @@ def test_without_an_http_server_the_plugin_is_not_loaded_and_says_so(tmp_path: P
     assert program(found) is None
     assert found.supvisors == ExpandedOptions()
     [warning] = found.parse_warnings
-    assert "no HTTP server: add a [unix_http_server] section" in warning
+    assert "no HTTP server. Hint: add a [unix_http_server] section" in warning
 
 
 def test_options_come_from_an_included_file_with_its_own_directory(tmp_path: Path) -> None:

@@ -357,8 +357,8 @@ class Agent:
                 LocalResult(
                     order.call_id,
                     "FAILED",
-                    "this host cannot apply the new rules, because it has not read them: reload "
-                    "the rules again",
+                    "this host cannot apply the new rules, because it has not read them. Hint: "
+                    "reload the rules again",
                 )
             )
             return

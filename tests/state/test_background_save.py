@@ -71,8 +71,8 @@ def test_a_disk_that_hangs_is_said_and_gets_the_last_in_the_end(
     monkeypatch.setattr(module, "PATIENCE_S", 3600.0)
     kept.save(THIRD)  # does not wait again
     assert kept.warnings() == [
-        f"{tmp_path}: its disk does not respond. Check the disk; until the disk recovers, changes "
-        "to fences are lost if the agent restarts."
+        f"The disk of {tmp_path} does not respond. Hint: check the disk; until the disk recovers, "
+        "changes to fences are lost if the agent restarts."
     ]
     assert on_disk(tmp_path) == FIRST
     disk.set()

@@ -53,9 +53,9 @@ def test_one_address_off_loopback_needs_them(far: str, tmp_path: Path) -> None:
     found = look(f"<alpha>127.0.0.1, <beta>{far}", None)
     (fault,) = map(str, found.faults)
     assert fault == (
-        f"{FILE}:7: [supvisors] state_dir: it is not set, but agents need keys to communicate "
-        f"over the network (with <beta>{far}:65001). Set an absolute path, for example: state_dir "
-        "= %(here)s/state; then run 'supvisors keys init'."
+        f"{FILE}:7: [supvisors] state_dir: it is not set, but keys are stored in state_dir, and "
+        f"agents need keys to communicate over the network (with <beta>{far}:65001). Set an "
+        "absolute path, for example: state_dir = %(here)s/state; then run 'supvisors keys init'."
     )
     found = look(f"<alpha>127.0.0.1, <beta>{far}", tmp_path)
     (fault,) = map(str, found.faults)
@@ -192,7 +192,7 @@ def hello() -> HelloFrame:
 def test_the_agent_refuses_with_these_words() -> None:
     log = Heard()
     with pytest.raises(
-        StartupError, match=f"^{FILE}: .supvisors. state_dir: it is not set, but agents"
+        StartupError, match=f"^{FILE}: .supvisors. state_dir: it is not set, but keys"
     ):
         keys_in(security_of(settings(FAR, None), hello()), log)
     assert log.lines == []

@@ -114,7 +114,7 @@ def test_statistics_come_from_any_host_unless_they_are_off(doors: Doors) -> None
     assert (web["pid"], web["children"]) == (doors.hosts["beta"].pid("shop:web"), 1)
     done = run("stats", "-c", gamma.site.conf)
     assert done.returncode == 1
-    assert "no statistics are available for gamma: set statistics = true" in done.stderr
+    assert "no statistics are available for gamma. Hint: set statistics = true" in done.stderr
     assert ["shop:web", "beta", str(web["pid"])] in [
         row.split()[:3] for row in done.stdout.splitlines()
     ]

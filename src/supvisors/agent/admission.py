@@ -109,7 +109,7 @@ class Admission:
         settings = self._services.settings()
         if len(self._tickets) >= INVITATIONS_MAX:
             text = (
-                f"too many open invitations ({INVITATIONS_MAX}): wait until one expires, or "
+                f"too many open invitations ({INVITATIONS_MAX}). Hint: wait until one expires, or "
                 "create the invitation on another host"
             )
             raise CommandRejectedError("FAILED", text)
@@ -119,7 +119,8 @@ class Admission:
             self._port = self._port or ReceptionPort(own.bind_host, port, self._asked, self._log)
         except BusPortInUseError as error:
             raise CommandRejectedError(
-                "FAILED", f"{error}: stop that process, or create the invitation on another host"
+                "FAILED",
+                f"{error}. Hint: stop that process, or create the invitation on another host",
             ) from error
         expires_s = int(self._services.clock_s()) + 60 * minutes
         secret = secrets.token_bytes(SECRET_BYTES)
@@ -161,7 +162,7 @@ class Admission:
             if asked is None:
                 raise CommandRejectedError(
                     "FAILED",
-                    "the join request cannot be decoded: check that both hosts run the same "
+                    "the join request cannot be decoded. Hint: check that both hosts run the same "
                     "Supvisors version",
                 )
             self._take(self._ticket(asked.secret), asked, answer)
@@ -178,7 +179,7 @@ class Admission:
     def _ticket(self, secret: bytes) -> _Ticket:
         found = [ticket for ticket in self._tickets if hmac.compare_digest(ticket.secret, secret)]
         if not found or self._services.clock_s() >= found[0].expires_s:
-            raise CommandRejectedError("FAILED", f"the invitation has expired: {_AGAIN}")
+            raise CommandRejectedError("FAILED", f"the invitation has expired. Hint: {_AGAIN}")
         return found[0]
 
     def _take(self, ticket: _Ticket, asked: JoinRequest, answer: Answered) -> None:
@@ -187,7 +188,7 @@ class Admission:
             is_same = (used.name, used.port, used.key) == (asked.name, asked.port, asked.key)
             if not is_same or used.name in self._services.settings().removed:
                 raise CommandRejectedError(
-                    "FAILED", f"the invitation was already used by {used.name}: {_AGAIN}"
+                    "FAILED", f"the invitation was already used by {used.name}. Hint: {_AGAIN}"
                 )
             ticket.answer = answer
             self._welcome_if_listed(ticket)
@@ -196,7 +197,7 @@ class Admission:
             cure = "set a different identifier in [supervisord]"
             raise CommandRejectedError(
                 "FAILED",
-                f"the identifier {asked.identifier} is already another host's name: {cure}",
+                f"the identifier {asked.identifier} is already another host's name. Hint: {cure}",
             )
         entry = self._services.entry(asked.name, asked.host, asked.port, asked.key)
         self._check_name_is_free(entry)
@@ -226,8 +227,8 @@ class Admission:
             return
         raise CommandRejectedError(
             "FAILED",
-            f"the name {name} is reserved, because {reason}: choose another name with --name, or "
-            f"approve this host with 'supvisors keys add {name} KEY --replace' on "
+            f"the name {name} is reserved, because {reason}. Hint: choose another name with "
+            f"--name, or approve this host with 'supvisors keys add {name} KEY --replace' on "
             f"{settings.local.name} and join again",
         )
 
@@ -278,7 +279,7 @@ def _rules(file: str | None) -> bytes | None:
         return read_whole(file, WELCOME_BYTES_MAX // 2) if file is not None else None
     except OSError as error:
         text = (
-            f"the inviting host cannot read {file} ({error.strerror}): make the file readable, "
-            "then join again"
+            f"the inviting host cannot read {file} ({error.strerror}). Hint: make the file "
+            "readable, then join again"
         )
         raise CommandRejectedError("FAILED", text) from error

@@ -145,7 +145,7 @@ class CommandRunner:
         else:
             causes = " ".join(line for saver in unsaved for line in saver.warnings())
             text = f"the command was applied, but not saved on {self._context().view.local}"
-            reply(fault=NOT_SAVED, text=f"{text}: {causes} The agent keeps retrying.")
+            reply(fault=NOT_SAVED, text=f"{text}. {causes} The agent keeps retrying.")
 
     async def _compute(self, command: commands.Computation, reply: Reply, by: str) -> None:
         try:

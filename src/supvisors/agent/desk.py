@@ -42,8 +42,9 @@ UNREAD_BYTES_MAX: Final = 32 * 1024 * 1024
 REPAIR_PERIOD_S: Final = 1.0
 
 NO_DOOR: Final = (
-    "the HTTP server of this host is not responding: check 'supervisorctl status supvisors_http'; "
-    "if that program does not exist, set http_port in [supvisors] and run 'supervisorctl update'"
+    "the HTTP server of this host is not responding. Hint: check 'supervisorctl status "
+    "supvisors_http'; if that program does not exist, set http_port in [supvisors] and run "
+    "'supervisorctl update'"
 )
 _CREDENTIALS: Final = struct.Struct("3i")
 
@@ -104,8 +105,8 @@ class Desk:
         except OSError as error:
             warning = (
                 f"cannot create the control socket {path} ({error.strerror or error}), so the HTTP "
-                "server cannot connect to the agent: make the socket's directory writable for the "
-                "agent, which keeps retrying"
+                "server cannot connect to the agent. Hint: make the socket's directory writable "
+                "for the agent, which keeps retrying"
             )
             if not self._socket_warnings:
                 self._services.note(
@@ -192,8 +193,8 @@ class Desk:
             case DeskCall():
                 if not self._lane_of(line.method).add(partial(self._perform, door, line)):
                     text = (
-                        f"the agent is busy ({WAITING_MAX} calls are already waiting): try again "
-                        "later"
+                        f"the agent is busy ({WAITING_MAX} calls are already waiting). Hint: try "
+                        "again later"
                     )
                     _reply(door, line.id, "", fault=desk.UNAVAILABLE, text=text)
             case DeskAnswer() if line.id in self._asked:
@@ -216,14 +217,14 @@ class Desk:
         if call.until_s is not None and time.monotonic() > call.until_s:
             reply(
                 fault=desk.UNAVAILABLE,
-                text="the request timed out before the agent could execute it: try again",
+                text="the request timed out before the agent could execute it. Hint: try again",
             )
         elif call.method == desk.GET_METRICS:
             reply(result=self._services.metrics())
         elif (spec := ROUTED.get(call.method)) is None:
             reply(
                 fault="UNKNOWN_METHOD",
-                text=f"the agent does not know the command '{call.method}': if Supvisors was "
+                text=f"the agent does not know the command '{call.method}'. Hint: if Supvisors was "
                 "upgraded, restart the agent",
             )
         else:

@@ -51,7 +51,10 @@ class ForkedWorker:
             CommandRejectedError: by the function; or it failed, took too long, or could not begin.
         """
         if self._waiting_counts[caller] >= WAITING_MAX:
-            text = f"{WAITING_MAX} dry runs from this caller are already waiting: try again later"
+            text = (
+                f"{WAITING_MAX} dry runs from this caller are already waiting. "
+                "Hint: try again later"
+            )
             raise CommandRejectedError(UNAVAILABLE, text)
         self._waiting_counts[caller] += 1
         caller_turn = self._caller_turns.setdefault(caller, asyncio.Lock())
@@ -59,10 +62,13 @@ class ForkedWorker:
             async with asyncio.timeout(self._timeout_s), caller_turn, self._turn:
                 refusal, result = json.loads(await _in_fork(work))
         except TimeoutError:
-            text = f"the dry run timed out after {self._timeout_s:g} s: try it with fewer processes"
+            text = (
+                f"the dry run timed out after {self._timeout_s:g} s. "
+                "Hint: try it with fewer processes"
+            )
             raise CommandRejectedError("FAILED", text) from None
         except (OSError, ValueError) as error:
-            text = f"the dry run failed ({error}): see 'supervisorctl tail supvisors'"
+            text = f"the dry run failed ({error}). Hint: see 'supervisorctl tail supvisors'"
             raise CommandRejectedError("FAILED", text) from error
         finally:
             self._waiting_counts[caller] -= 1

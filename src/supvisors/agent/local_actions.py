@@ -117,8 +117,8 @@ class LocalActions:
                 return LocalResult(
                     action.call_id,
                     "FAILED",
-                    "this host cannot apply the new rules, because it has not read them: reload "
-                    "the rules again",
+                    "this host cannot apply the new rules, because it has not read them. Hint: "
+                    "reload the rules again",
                 )
             (number, self.rules), self._staged = self._staged, None
             self._turn(RulesRead(self.rules, self.rules.digest, number))

@@ -33,8 +33,8 @@ def main() -> int:
     if not tap:
         log.write(
             "critical",
-            "the agent must be started by supervisord, not by hand: see the README for how to "
-            "configure it",
+            "the agent must be started by supervisord, not by hand. Hint: see the README for how "
+            "to configure it",
         )
         return EXIT_GONE
     for number in (signal.SIGHUP, signal.SIGUSR1, signal.SIGUSR2):

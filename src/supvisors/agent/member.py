@@ -94,7 +94,9 @@ class MemberCommands:
                 f"{self._services.address} cannot reach any director (a host that can become "
                 "master), and only a director can execute this command"
             )
-            call.reply(fault="FAILED", text=f"{text}: check 'supvisors status', then try again")
+            call.reply(
+                fault="FAILED", text=f"{text}. Hint: check 'supvisors status', then try again"
+            )
         elif director is None:
             self._services.run(call)
         else:
@@ -121,7 +123,7 @@ class MemberCommands:
             if acts:
                 each.call.reply(fault="FAILED", text=f"{text}: {UNKNOWN_OUTCOME}")
             elif is_late:
-                each.call.reply(fault=UNAVAILABLE, text=f"{text}: try again")
+                each.call.reply(fault=UNAVAILABLE, text=f"{text}. Hint: try again")
             else:
                 self.run(each.call)
 
@@ -151,7 +153,7 @@ class MemberCommands:
         if len(request) > ASK_BYTES_MAX // 2:
             call.reply(
                 fault="BAD_ARGUMENTS",
-                text="the request is too large to send between hosts: run the command on a "
+                text="the request is too large to send between hosts. Hint: run the command on a "
                 "director host (one that is listed in the 'directors' option)",
             )
             return

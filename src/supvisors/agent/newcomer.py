@@ -94,16 +94,17 @@ class NewcomerDesk:
         if settings.servers:
             return (
                 "invitations are not used in NATS mode, where every host with a NATS credential "
-                "can join: see 'supvisors keys nats'"
+                "can join. Hint: see 'supvisors keys nats'"
             )
         if settings.directors and local.name not in settings.directors:
             return (
-                f"{local.name} is not a director (a host that can become master): create the "
+                f"{local.name} is not a director (a host that can become master). Hint: create the "
                 f"invitation on one of {', '.join(settings.directors)}"
             )
         if local.name in settings.removed:
             return (
-                f"{local.name} was removed from the cluster: create the invitation on another host"
+                f"{local.name} was removed from the cluster. "
+                "Hint: create the invitation on another host"
             )
         if not self._has_keys and leaves_loopback(local):
             return (
@@ -133,9 +134,11 @@ def checked_entry(settings: Settings, keys: Keys | None, asked: RosterEntry) -> 
     name, port = asked.name, asked.port or settings.internal_port
     if not (is_name(name) and ADDRESS_NAME.fullmatch(name)):
         cure = "use up to 253 letters, digits, '.', '_' and '-'"
-        raise _wrong(f"{name[:40]!r} is not a valid name for a host: {cure}")
+        raise _wrong(f"{name[:40]!r} is not a valid name for a host. Hint: {cure}")
     if not 0 < port <= PORT_MAX:
-        raise _wrong(f"{port} is not a valid internal_port: use a number from 1 to {PORT_MAX}")
+        raise _wrong(
+            f"{port} is not a valid internal_port. Hint: use a number from 1 to {PORT_MAX}"
+        )
     host = _host(asked.host)
     if keys is not None and not settings.servers:
         return RosterEntry(name, 0, host, port, _key(name, asked.key, settings.local.name, keys))
@@ -145,7 +148,7 @@ def checked_entry(settings: Settings, keys: Keys | None, asked: RosterEntry) -> 
             if settings.servers
             else "the agents of this cluster do not use keys"
         )
-        raise _wrong(f"{why}: add {name} without a key")
+        raise _wrong(f"{why}. Hint: add {name} without a key")
     far = [e.host for e in (AddressEntry(name, host), settings.local) if leaves_loopback(e)]
     if far and not settings.servers:
         raise _wrong(
@@ -173,21 +176,22 @@ def _key(name: str, text: str, local: str, keys: Keys) -> str:
     )
     if not text and name not in held:
         raise _wrong(
-            f"this cluster authenticates hosts by key, and no key was given for {name}: {cure}"
+            f"this cluster authenticates hosts by key, and no key was given for {name}. "
+            f"Hint: {cure}"
         )
     try:
         key = read_key(text or held[name])
     except ValueError as error:
-        raise _wrong(f"{error}: {cure}") from None
+        raise _wrong(f"{error}. Hint: {cure}") from None
     owners = [other for other, its in (*held.items(), *keys.coming.items()) if its == key]
     others = [other for other in owners if other != name]
     others += [f"the client {client}" for client, its in keys.clients.items() if its == key]
     if others or key == keys.secret:
-        raise _wrong(f"this key already belongs to {others[0] if others else local}: {cure}")
+        raise _wrong(f"this key already belongs to {others[0] if others else local}. Hint: {cure}")
     if name == local and key != keys.public:
         raise _wrong(
-            f"{name} is this host, and its key differs from the given one: to change the key, see "
-            "'supvisors keys rotate'"
+            f"{name} is this host, and its key differs from the given one. Hint: to change the "
+            "key, see 'supvisors keys rotate'"
         )
     return key
 

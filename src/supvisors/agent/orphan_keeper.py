@@ -181,7 +181,8 @@ class OrphanKeeper:
         """Perform a verb as supervisord would, as far as that can be done without it."""
         if verb != "stop":
             text = (
-                f"the supervisord on {self._address} is dead: start it again, then repeat '{verb}'"
+                f"the supervisord on {self._address} is dead. "
+                f"Hint: start it again, then repeat '{verb}'"
             )
             return DoneFrame(0, "FAILED", text)
         name = str(arguments["namespec"])
@@ -195,7 +196,7 @@ class OrphanKeeper:
         except OSError as error:
             text = (
                 f"{name} on {self._address} outlived its supervisord, and the agent cannot stop it "
-                f"({error.strerror}): run 'kill {entry.pid}' on that host"
+                f"({error.strerror}). Hint: run 'kill {entry.pid}' on that host"
             )
             return DoneFrame(0, "FAILED", text)
         self._tell(name, ProcessState.STOPPING, entry.pid, cause=str(arguments.get("cause", "")))

@@ -143,8 +143,8 @@ class RelayOutlet(Outlet):
         found = [*behind, *self._saver.warnings()]
         if self._mark is not None and self._mark.error is not None:
             found.append(
-                f"{self._mark.path} cannot be written ({self._mark.error.strerror}): free some "
-                "disk space, or make the file writable; the agent keeps retrying"
+                f"{self._mark.path} cannot be written ({self._mark.error.strerror}). Hint: free "
+                "some disk space, or make the file writable; the agent keeps retrying"
             )
         return found
 
@@ -155,7 +155,7 @@ class RelayOutlet(Outlet):
         return (
             f"this host cannot reach any director ({', '.join(self._settings.directors)}), so the "
             f"status shows only {self._address} itself, whose programs keep running. Directors "
-            "are the hosts that can become master: check the directors and the network",
+            "are the hosts that can become master. Hint: check the directors and the network",
         )
 
     def look(self) -> None:

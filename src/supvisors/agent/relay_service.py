@@ -68,7 +68,9 @@ ORDER_TICKS: Final = 2
 ORDER_MS: Final = 5000
 #: Of the name of a caller, which a member claims and nobody proves.
 CALLER_LENGTH_MAX: Final = 100
-UNKNOWN_OUTCOME: Final = "the command may or may not have been executed; check 'supvisors status'"
+UNKNOWN_OUTCOME: Final = (
+    "the command may or may not have been executed. Hint: check 'supvisors status'"
+)
 _ENVELOPE_BYTES: Final = 1024
 
 
@@ -144,7 +146,11 @@ class RelayService:
         if self._waiting[member] < WAITING_MAX and lane.add(job):
             self._waiting[member] += 1
         elif isinstance(asked, RunCommand):
-            _reply(answer, fault=UNAVAILABLE, text=f"{self._address} is too busy: try again later")
+            _reply(
+                answer,
+                fault=UNAVAILABLE,
+                text=f"{self._address} is too busy. Hint: try again later",
+            )
 
     def close(self) -> None:
         """Answer no more."""
@@ -176,20 +182,23 @@ class RelayService:
         if spec is None or spec.name in OWN_COMMANDS:
             text = (
                 f"{self._address} does not accept '{asked.method}' from hosts that cannot become "
-                "master: check that both hosts run the same Supvisors version"
+                "master. Hint: check that both hosts run the same Supvisors version"
             )
             reply(fault="UNKNOWN_METHOD", text=text)
         elif (spec.acts or spec.role is not Role.WATCH) and member not in self._consoles:
             text = (
-                f"{member} is not allowed to send commands to other hosts or read their logs: run "
-                f"the command on {self._address}, or add {member} to the 'consoles' option on the "
-                "directors (the hosts that can become master)"
+                f"{member} is not allowed to send commands to other hosts or read their logs. "
+                f"Hint: run the command on {self._address}, or add {member} to the 'consoles' "
+                "option on the directors (the hosts that can become master)"
             )
             reply(fault="FAILED", text=text)
         elif spec.acts and wall_clock_ms() > asked.heard_ms + self._order_ms:
             reply(
                 fault=UNAVAILABLE,
-                text=f"the request timed out before {self._address} could execute it: try again",
+                text=(
+                    f"the request timed out before {self._address} could execute it. "
+                    "Hint: try again"
+                ),
             )
         else:
             by = f"{printable(asked.by[:CALLER_LENGTH_MAX])} at {member}".lstrip()
@@ -226,8 +235,8 @@ def _reply(answer: Answered, *, result: object = None, fault: str = "", text: st
             b"null",
             "FAILED",
             (
-                "the response is too large to send between hosts: run the command on a director "
-                "host (one that is listed in the 'directors' option)"
+                "the response is too large to send between hosts. Hint: run the command on a "
+                "director host (one that is listed in the 'directors' option)"
             ),
         )
     answer(as_json(DeskAnswer(0, msgspec.Raw(data), fault, text)))

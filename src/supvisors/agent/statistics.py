@@ -51,7 +51,7 @@ class LocalStatistics:
         """
         where = f"no statistics are available for {self._address}"
         if not self._is_on:
-            raise StartupError(f"{where}: set statistics = true in its [supvisors] section")
+            raise StartupError(f"{where}. Hint: set statistics = true in its [supvisors] section")
         of_host = subject == "host"
         if of_host not in self._under_way or self._under_way[of_host].done():
             self._under_way[of_host] = self._begin(of_host)
@@ -59,11 +59,11 @@ class LocalStatistics:
         outcome = done.pop().result() if done else TimeoutError("the measurement timed out")
         if isinstance(outcome, ImportError):
             raise StartupError(
-                f"{where} because psutil is not installed: on that host, {extra_hint('http')}"
+                f"{where} because psutil is not installed. Hint: on that host, {extra_hint('http')}"
             )
         if isinstance(outcome, Exception):
             raise StartupError(
-                f"{where} ({outcome}): check that its /proc is mounted and its disks respond"
+                f"{where} ({outcome}). Hint: check that its /proc is mounted and its disks respond"
             )
         return outcome
 

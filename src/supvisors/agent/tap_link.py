@@ -150,7 +150,7 @@ class TapLink:
             self._drop()
             raise TapError(
                 f"the plugin in supervisord uses protocol version {hello.v}, but this agent uses "
-                f"{TAP_VERSION}: restart supervisord to complete the upgrade"
+                f"{TAP_VERSION}. Hint: restart supervisord to complete the upgrade"
             )
         self._boot, self._is_open = hello.boot, True
         return hello

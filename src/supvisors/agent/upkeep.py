@@ -29,8 +29,8 @@ from supvisors.core.cluster.peer_rpc import CHECK_TIMEOUT_S
 #: Below the time that the caller waits.
 _CHECK_S: Final = CHECK_TIMEOUT_S - 3
 _OLD_PLUGIN: Final = (
-    "its supervisord still runs an older version of the plugin: restart supervisord (a reload is "
-    "not enough)"
+    "its supervisord still runs an older version of the plugin. Hint: restart supervisord (a "
+    "reload is not enough)"
 )
 _VERSION: Final = re.compile(r'^__version__ = "(.+)"$', re.M)
 _LAST_WORDS_MAX: Final = 300
@@ -70,13 +70,15 @@ class HostUpkeep:
         old, new = self._hello.options, read["options"]
         options = sorted(name for name in {*old, *new} if old.get(name) != new.get(name))
         notes = [
-            f"the group {name} is skipped because it contains the Supvisors agent: run "
+            f"the group {name} is skipped because it contains the Supvisors agent. Hint: run "
             f"'supervisorctl update {name}' on that host"
             for name in read["spared"]
         ]
         if not notes and (ours := [name for name in options if not name.startswith("http_")]):
             cure = "run 'supervisorctl restart supvisors' on that host"
-            notes.append(f"the agent still uses the previous value of {', '.join(ours)}: {cure}")
+            notes.append(
+                f"the agent still uses the previous value of {', '.join(ours)}. Hint: {cure}"
+            )
         return RereadBody(
             added=read["added"],
             changed=read["changed"],
@@ -125,9 +127,9 @@ async def _check(conf: str) -> DoneFrame:
     try:
         out, errors = await _run(sys.executable, "-Pm", "supvisors.cli", "check", "--json", conf)
     except TimeoutError:
-        return _failed(f"the configuration check timed out after {_CHECK_S} s: {cure}")
+        return _failed(f"the configuration check timed out after {_CHECK_S} s. Hint: {cure}")
     except OSError as error:
-        return _failed(f"the configuration check could not be started ({error}): {cure}")
+        return _failed(f"the configuration check could not be started ({error}). Hint: {cure}")
     try:
         said = json.loads(out)
         findings = [
@@ -137,7 +139,7 @@ async def _check(conf: str) -> DoneFrame:
         return _result(CheckBody(file=conf, ok=said["ok"], findings=findings))
     except (ValueError, LookupError, TypeError, msgspec.ValidationError):
         words = " ".join(errors.decode(errors="replace").split())[-_LAST_WORDS_MAX:]
-        return _failed(f"the configuration check failed ({words}): {cure}")
+        return _failed(f"the configuration check failed ({words}). Hint: {cure}")
 
 
 async def _run(*command: str) -> tuple[bytes, bytes]:

@@ -230,13 +230,13 @@ class WitnessAttendant:
         if self._lookup_error:
             return (
                 f"cannot probe whether {self._address} is alive (retrying automatically): its host "
-                f"name {self._host} does not resolve ({self._lookup_error}); add the name to DNS "
-                "or /etc/hosts"
+                f"name {self._host} does not resolve ({self._lookup_error}). Hint: add the name to "
+                "DNS or /etc/hosts"
             )
         return (
-            f"cannot reach port {self._port} of {self._address} (liveness probe): open the port in "
-            "that host's firewall. Otherwise, if only its agent stops, the whole host is mistaken "
-            "for a lost host"
+            f"cannot reach port {self._port} of {self._address} (liveness probe). Hint: open the "
+            "port in that host's firewall. Otherwise, if only its agent stops, the whole host is "
+            "mistaken for a lost host"
         )
 
     # --- the connection --------------------------------------------------------------------

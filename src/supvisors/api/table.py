@@ -250,7 +250,7 @@ _ROWS: Final = (
                 (_PROCESS, _WHERE, _CHANNEL, _OFFSET, replace(_LENGTH, default=OUTPUT_BYTES_MAX),
                  _FILE), results.OutputBody),
     CommandSpec("start_process", _OPERATE, "POST /processes/{namespec}/start",
-                "Start processes on the hosts chosen by their rules and the strategy.",
+                "Start processes on hosts that their rules allow, using the starting strategy.",
                 (_STRATEGY, _PROCESSES, _ARGS, _WAIT)),
     CommandSpec("start_args", _OPERATE, "POST /processes/{namespec}/start-here",
                 "Start processes on the host that receives the call.", (_PROCESSES, _ARGS, _WAIT)),

@@ -65,7 +65,7 @@ def read_invitation(line: str) -> Invitation:
             return msgspec.msgpack.decode(data, type=Invitation)
     except (ValueError, msgspec.MsgspecError):
         pass
-    raise ValueError("the invitation is damaged or incomplete: copy it again")
+    raise ValueError("the invitation is damaged or incomplete. Hint: copy it again")
 
 
 def _check(data: bytes) -> bytes:
@@ -127,5 +127,5 @@ def decode_welcome(data: bytes) -> Welcome:
         return msgspec.json.decode(data, type=Welcome)
     except (ValueError, msgspec.MsgspecError, RecursionError):
         return Welcome(
-            "the response cannot be decoded: install the same Supvisors version on both hosts"
+            "the response cannot be decoded. Hint: install the same Supvisors version on both hosts"
         )

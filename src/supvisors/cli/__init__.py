@@ -181,12 +181,12 @@ def _with_advice(error: typer.TyperException) -> str:
 
 def _no_room(error: Exception) -> str:
     file = getattr(error, "filename", None) or "a file"
-    return f"cannot write {file} ({getattr(error, 'strerror', error)}): free some disk space"
+    return f"cannot write {file} ({getattr(error, 'strerror', error)}). Hint: free some disk space"
 
 
 def _own_fault(error: Exception) -> str:
     frame = traceback.extract_tb(error.__traceback__)[-1]
     return (
-        f"internal error, {type(error).__name__} at {frame.filename}:{frame.lineno}: {error}: "
-        "please report this as a bug"
+        f"internal error, {type(error).__name__} at {frame.filename}:{frame.lineno}: {error}. "
+        "Hint: please report this as a bug"
     )

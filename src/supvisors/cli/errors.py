@@ -22,14 +22,19 @@ USAGE: Final = 2
 class CommandError(Exception):
     """A command cannot do what it was asked for; it ends with `FAILURE`.
 
-    Its text, a line of problem and cure, is shown to the user as it is.
+    Its text is one line, `problem. Hint: cure`, and is shown to the user as it is.
 
     Attributes:
         fault: the name of the XML-RPC fault that caused it, such as `BAD_NAME`, or ''.
     """
 
     def __init__(self, problem: str, cure: str = "", *, fault: str = "") -> None:
-        super().__init__(": ".join(filter(None, (problem, cure))))
+        text = problem or cure
+        if problem and cure:
+            # A problem that quotes another error may already end with a hint.
+            separator = "; " if ". Hint: " in problem else ". Hint: "
+            text = f"{problem.removesuffix('.')}{separator}{cure}"
+        super().__init__(text)
         self.fault = fault
 
 

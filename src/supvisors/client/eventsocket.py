@@ -71,7 +71,7 @@ class Curve:
                 raise ValueError(f"{name} must have {KEY_CHARACTERS} characters")
         if self.secret_key == self.server_key:
             raise ValueError(
-                "server_key must be the host's public key, not the client's own key; "
+                "server_key must be the host's public key, not the client's own key. Hint: "
                 "run 'supvisors keys show' on that host to get it"
             )
 

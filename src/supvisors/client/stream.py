@@ -234,7 +234,9 @@ def connect(
     """
     unknown = sorted(set(headers) - set(HEADERS))
     if unknown:
-        raise ValueError(f"{unknown[0]!r} is not a valid header; choose from {', '.join(HEADERS)}")
+        raise ValueError(
+            f"{unknown[0]!r} is not a valid header. Hint: choose from {', '.join(HEADERS)}"
+        )
     chosen = [header for header in HEADERS if header in headers]
     event_filter = EventFilter(
         frozenset(chosen), as_set(application), as_set(process), as_set(address)

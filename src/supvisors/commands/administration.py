@@ -36,7 +36,8 @@ def disable(context: CommandContext, named: str) -> Deferred:
     enabled = tuple(n for n in names if lookup.wanted(context.view, "process", n) != "disabled")
     if not enabled:
         raise CommandRejectedError(
-            "FAILED", f"{named} is already disabled: run 'supvisors enable {named}' to undo that"
+            "FAILED",
+            f"{named} is already disabled. Hint: run 'supvisors enable {named}' to undo that",
         )
     return Deferred(lambda request: SetIntent(request, "process", enabled, "disabled"))
 
@@ -63,7 +64,8 @@ def drain(context: CommandContext, name: str, wait: bool) -> Deferred:
     lookup.check_address(view.addresses, name)
     if lookup.wanted(view, "address", name) == "drained":
         raise CommandRejectedError(
-            "FAILED", f"{name} is already drained: run 'supvisors undrain {name}' to undo that"
+            "FAILED",
+            f"{name} is already drained. Hint: run 'supvisors undrain {name}' to undo that",
         )
     lookup.check_master(view)
     lookup.check_quorum(view)
@@ -84,7 +86,7 @@ def fence(context: CommandContext, name: str) -> Immediate:
     _check_other("fence", view, name)
     if _is_fenced(view, name):
         raise CommandRejectedError(
-            "FAILED", f"{name} is already fenced: run 'supvisors unfence {name}' to undo that"
+            "FAILED", f"{name} is already fenced. Hint: run 'supvisors unfence {name}' to undo that"
         )
     return Immediate(SetFence(name, fenced=True), _done)
 
@@ -133,7 +135,7 @@ def _check_other(order: str, view: ClusterView, name: str) -> AddressState:
     if name == view.local:
         raise CommandRejectedError(
             "BAD_NAME",
-            f"{name} is this host, and a host cannot {order} itself: run 'supvisors {order} "
+            f"{name} is this host, and a host cannot {order} itself. Hint: run 'supvisors {order} "
             f"{name}' on another host",
         )
     lookup.check_address(view.addresses, name)
@@ -144,6 +146,6 @@ def _why_not_fenced(view: ClusterView, name: str, state: AddressState) -> str:
     if state is not AddressState.ISOLATED:
         return f"{name} is not fenced (it is {state.name}): there is nothing to undo"
     return (
-        f"{name} is not fenced by this host: it is ISOLATED because it has fenced {view.local}; "
-        f"run 'supvisors unfence {view.local}' on {name}"
+        f"{name} is not fenced by this host: it is ISOLATED because it has fenced {view.local}. "
+        f"Hint: run 'supvisors unfence {view.local}' on {name}"
     )

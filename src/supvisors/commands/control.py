@@ -38,8 +38,8 @@ def start_args(context: CommandContext, named: str, extra_args: str, wait: bool)
     if missing:
         raise CommandRejectedError(
             "BAD_NAME",
-            f"{missing[0]} is not configured on this host ({view.local}): run the command on a "
-            "host that has the program",
+            f"{missing[0]} is not configured on this host ({view.local}). Hint: run the command on "
+            "a host that has the program",
         )
     _check_args(context, meant, extra_args, is_here=True)
     return Deferred(lambda request: DirectCommand(request, "start", meant, extra_args, wait))
@@ -93,7 +93,7 @@ def rolling_restart(context: CommandContext, named: str, at_a_time: int, wait: b
     if not running:
         raise CommandRejectedError(
             "NOT_RUNNING",
-            f"{named} is not running on any host: start it with 'supvisors start {named}'",
+            f"{named} is not running on any host. Hint: start it with 'supvisors start {named}'",
         )
     _check_start(context)
     return _request("rolling_restart", wait, names=tuple(running), at_a_time=at_a_time)
@@ -239,7 +239,7 @@ def check_no_door(meant: Sequence[str]) -> None:
         )
         raise CommandRejectedError(
             "FAILED",
-            f"this would stop the HTTP server and notification hooks on every host: {cure}",
+            f"this would stop the HTTP server and notification hooks on every host. Hint: {cure}",
         )
 
 
@@ -249,9 +249,9 @@ def _check_others(meant: Sequence[str]) -> None:
     if AGENT in meant:
         raise CommandRejectedError(
             "FAILED",
-            "the agent cannot be stopped or restarted through the cluster: run 'supvisors stop "
-            f"{AGENT}' or 'supvisors restart {AGENT}' on the host itself, or use supervisorctl on "
-            "that host",
+            "the agent cannot be stopped or restarted through the cluster. Hint: run 'supvisors "
+            f"stop {AGENT}' or 'supvisors restart {AGENT}' on the host itself, or use "
+            "supervisorctl on that host",
         )
 
 
@@ -286,6 +286,6 @@ def _check_sequence(context: CommandContext, application: str) -> None:
     if all(context.rules.process(application, name).start_sequence <= 0 for name in names):
         raise CommandRejectedError(
             "FAILED",
-            f"no process of {application} has a start_sequence above 0, so nothing would start: "
-            f"set start_sequence in the rules file, or start '{application}:*'",
+            f"no process of {application} has a start_sequence above 0, so nothing would start. "
+            f"Hint: set start_sequence in the rules file, or start '{application}:*'",
         )

@@ -15,11 +15,12 @@ def open_session(_context: CommandContext, role: str, user: str) -> ForDoor:
     """Return a link that signs a browser in, once."""
     if role not in list(Role):
         raise CommandRejectedError(
-            "BAD_ARGUMENTS", f"unknown role '{role}'; choose one of: {', '.join(Role)}"
+            "BAD_ARGUMENTS", f"unknown role '{role}'. Hint: choose one of: {', '.join(Role)}"
         )
     if not CALLER_NAME.fullmatch(user):
         raise CommandRejectedError(
-            "BAD_ARGUMENTS", f"'{user}' is not a valid user name: use letters, digits and _.@-"
+            "BAD_ARGUMENTS",
+            f"'{user}' is not a valid user name. Hint: use letters, digits and _.@-",
         )
     return ForDoor((role, user))
 

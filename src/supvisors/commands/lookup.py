@@ -89,7 +89,8 @@ def one_process(context: CommandContext, named: str) -> ProcessStatus:
         names = ", ".join(map(name_of, found[:KNOWN_MAX]))
         raise CommandRejectedError(
             "BAD_NAME",
-            f"'{named}' is a group, but this command needs a single process: choose one of {names}",
+            f"'{named}' is a group, but this command needs a single process. "
+            f"Hint: choose one of {names}",
         )
     return found[0]
 
@@ -132,7 +133,7 @@ def strategy(kinds: type[_Strategy], what: str, wanted: str | int) -> _Strategy 
     known = ", ".join(f"{number} {member.name}" for number, member in enumerate(members))
     raise CommandRejectedError(
         "BAD_ARGUMENTS",
-        f"unknown {what} strategy '{text}'; choose one of {known}, or omit it to use the "
+        f"unknown {what} strategy '{text}'. Hint: choose one of {known}, or omit it to use the "
         "configured strategy",
     )
 
@@ -153,15 +154,17 @@ def check_master(view: ClusterView) -> None:
     if view.supvisors.state in (*ENDING, SupvisorsState.SHUTDOWN):
         raise CommandRejectedError(
             "SHUTDOWN_STATE",
-            f"Supvisors is {view.supvisors.state.name} and accepts no new commands: try again "
-            "when it is back in operation",
+            f"Supvisors is {view.supvisors.state.name} and accepts no new commands. Hint: try "
+            "again when it is back in operation",
         )
     if view.master is None:
         if any(warning.startswith("no quorum") for warning in view.warnings):
             check_quorum(view)
         raise CommandRejectedError(
             "FAILED",
-            _why(view, "no master", "run 'supvisors status' to see which hosts are missing"),
+            _why(
+                view, "no master", ". Hint: run 'supvisors status' to see which hosts are missing"
+            ),
         )
 
 
@@ -170,13 +173,13 @@ def check_quorum(view: ClusterView) -> None:
     if not view.has_quorum:
         raise CommandRejectedError(
             "FAILED",
-            _why(view, "no quorum", "too few hosts are RUNNING (see 'supvisors status')")
-            + ": bring the missing hosts back, or lower the 'quorum' option; 'supvisors start "
-            "--here' (start_args) can still start a process on this host",
+            _why(view, "no quorum", ": too few hosts are RUNNING (see 'supvisors status')")
+            + ". Hint: bring the missing hosts back, or lower the 'quorum' option; 'supvisors "
+            "start --here' (start_args) can still start a process on this host",
         )
 
 
 def _why(view: ClusterView, problem: str, otherwise: str) -> str:
-    """Return what the view says of a problem."""
+    """Return what the view says of a problem, or else `problem` followed by `otherwise`."""
     said = (warning for warning in view.warnings if warning.startswith(problem))
-    return next(said, f"{problem}: {otherwise}")
+    return next(said, problem + otherwise)

@@ -55,7 +55,7 @@ def read_output(
             "pass the offset and file from the previous response, or a byte offset without a file"
         )
         raise CommandRejectedError(
-            "BAD_ARGUMENTS", f"invalid offset '{offset}' or file '{file}': {cure}"
+            "BAD_ARGUMENTS", f"invalid offset '{offset}' or file '{file}'. Hint: {cure}"
         )
     has_moved = before[2] not in (None, address)
     place = "run" if has_moved else f"{offset} {before[1] or 0}"
@@ -99,8 +99,8 @@ def checked(address: str, shape: Any, result: str) -> Any:
         return msgspec.json.decode(result, type=shape)
     except (msgspec.DecodeError, ValueError, RecursionError) as error:
         text = (
-            f"the response from {address} cannot be decoded ({error}): check that both hosts run "
-            "the same Supvisors version"
+            f"the response from {address} cannot be decoded ({error}). Hint: check that both hosts "
+            "run the same Supvisors version"
         )
         raise CommandRejectedError("FAILED", text) from error
 
@@ -119,7 +119,7 @@ def _log_of(context: CommandContext, named: str, address: str, channel: str) -> 
     name = lookup.name_of(status)
     if channel not in CHANNELS:
         raise CommandRejectedError(
-            "BAD_ARGUMENTS", f"unknown channel '{channel}': use {' or '.join(CHANNELS)}"
+            "BAD_ARGUMENTS", f"unknown channel '{channel}'. Hint: use {' or '.join(CHANNELS)}"
         )
     if address:
         lookup.check_address(context.addresses, address)
@@ -137,6 +137,6 @@ def _where(context: CommandContext, name: str, addresses: tuple[str, ...]) -> st
     )
     if last is None:
         raise CommandRejectedError(
-            "BAD_NAME", f"no host has reported a state for {name}: specify the host"
+            "BAD_NAME", f"no host has reported a state for {name}. Hint: specify the host"
         )
     return last.address

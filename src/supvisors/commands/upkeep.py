@@ -30,8 +30,8 @@ def update(context: CommandContext, name: str, digest: str) -> Deferred:
     """Begin the update that a reading has shown."""
     if not _DIGEST.fullmatch(digest):
         text = (
-            f"'{digest[:80]}' is not a valid digest: pass the digest that reread_configuration "
-            "returned"
+            f"'{digest[:80]}' is not a valid digest. Hint: pass the digest that "
+            "reread_configuration returned"
         )
         raise CommandRejectedError("BAD_ARGUMENTS", text)
     return _ask(context, name, "update", UpdateBody, digest)

@@ -62,8 +62,8 @@ def plan_loss(context: CommandContext, name: str) -> Computation:
     if state is not AddressState.RUNNING:
         raise CommandRejectedError(
             "FAILED",
-            f"{name} is already {state.name}, so its loss cannot be simulated: see 'supvisors "
-            "status'",
+            f"{name} is already {state.name}, so its loss cannot be simulated. Hint: see "
+            "'supvisors status'",
         )
     notes = (
         [f"{name} is the master: failover would begin only after a new master is elected"]

@@ -267,11 +267,11 @@ HOOK_OPTIONS: Final = (
         "rate",
         _RATE,
         (60, 60),
-        "Maximum rate of messages from each host.",
+        "Maximum number of messages that each host sends through this hook per unit of time.",
         default_text="60/min",
         details=(
-            "Notifications above the limit are combined into one message, with `on` set to "
-            "`summary`."
+            "Notifications above the limit are combined into one summary message. In that "
+            "message, the template variable `on` has the value `summary`."
         ),
     ),
     Option(

@@ -146,9 +146,9 @@ HTTP_OPTIONS: Final = (
         "http_path",
         _PATH,
         "",
-        "Sub-path of the server at the reverse proxy.",
+        "URL prefix under which a reverse proxy serves the HTTP server, such as `/supvisors`.",
         details=(
-            "The path is used in [sign-in links](http-server.md#serve-under-a-sub-path), and "
+            "The prefix is used in [sign-in links](http-server.md#serve-under-a-sub-path), and "
             "requires `http_proxy` and `http_names`."
         ),
     ),

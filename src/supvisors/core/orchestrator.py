@@ -337,11 +337,13 @@ class Orchestrator:
             )
         if request.verb == "restart" or request.verb == "shutdown":
             if self._state is SupvisorsState.INITIALIZATION:
-                return CallResult(plan_id, "FAILED", "the cluster is still initialising: try again")
+                return CallResult(
+                    plan_id, "FAILED", "the cluster is still initialising. Hint: try again"
+                )
             self.ending = Ending(request.verb, plan_id, request.by)
             return CallResult(plan_id)
         if self._membership.is_cut_off:
-            return CallResult(plan_id, "FAILED", "no NATS server responds: try again")
+            return CallResult(plan_id, "FAILED", "no NATS server responds. Hint: try again")
         if request.verb == "add_address" or request.verb == "remove_address":
             why_not = self._enrolment.take(request)
             return CallResult(plan_id, "FAILED" if why_not else "", why_not)

@@ -68,8 +68,8 @@ class ProcessDiagnosis:
             ):
                 yield (
                     f"{name} is in a crash loop on {address.name}: "
-                    f"{history.describe_exit(info.exit)}; run 'supvisors tail {name} --stderr "
-                    f"--address {address.name}' to see its errors"
+                    f"{history.describe_exit(info.exit)}. Hint: run 'supvisors tail {name} "
+                    f"--stderr --address {address.name}' to see its errors"
                 )
 
     # --- what is wrong ---------------------------------------------------------------------
@@ -133,7 +133,7 @@ class ProcessDiagnosis:
             if info.state is ProcessState.FATAL or (process.managed and _has_crashed(info)):
                 since = lasting(self._age_s(address, info.event_ns))
                 state = f"{info.state.name} on {where} for {since}"
-                yield f"{name} is {state}: {history.why(info)}; {cure}"
+                yield f"{name} is {state}: {history.why(info)}. Hint: {cure}"
             elif address in wanted and not self._orchestrator.plans.covers(name):
                 yield from self._lacking(process, where, cure)
 
@@ -144,9 +144,10 @@ class ProcessDiagnosis:
             return
         why = self._orchestrator.why(name)
         refused = dict(why.places)[where] if why is not None else ""
-        reason = f"{where} {refused}; {cure}" if refused else cure
+        reason = f", because {where} {refused}" if refused else ""
         yield (
-            f"{name} is not running on {where}, although its rule requires a copy there: {reason}"
+            f"{name} is not running on {where}, although its rule requires a copy there{reason}. "
+            f"Hint: {cure}"
         )
 
     def _missing(self, process: Process) -> str:
@@ -170,7 +171,7 @@ class ProcessDiagnosis:
             if why.awaited.state == "disabled":
                 enable = f"'supvisors enable {why.awaited.namespec}'"
                 cure = f"run {enable}, then 'supvisors start {process.group}'"
-        return f"{process.namespec} is {why.status.state.name}{since}: {reason}; {cure}"
+        return f"{process.namespec} is {why.status.state.name}{since}: {reason}. Hint: {cure}"
 
     def _reason(self, process: Process, address: Address, why: Why) -> str:
         info, where = process.infos[address], address.name

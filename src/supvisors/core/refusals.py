@@ -13,14 +13,14 @@ from supvisors.model import ConciliationStrategy, ExtraArgs
 NO_CONFLICT: Final = (
     "there is no conflict to resolve: no process runs on more hosts than its rule allows"
 )
-USER_STRATEGY: Final = ("the USER strategy does not resolve conflicts: choose one of ") + ", ".join(
-    each.name for each in ConciliationStrategy if each is not ConciliationStrategy.USER
-)
+USER_STRATEGY: Final = (
+    "the USER strategy does not resolve conflicts. Hint: choose one of "
+) + ", ".join(each.name for each in ConciliationStrategy if each is not ConciliationStrategy.USER)
 
 
 def disabled(named: str) -> str:
     """Return why a disabled process or group is not started, and the cure."""
-    return f"{named} is disabled: run 'supvisors enable {named}' first"
+    return f"{named} is disabled. Hint: run 'supvisors enable {named}' first"
 
 
 def extra_arguments(namespec: str, allowed: ExtraArgs, *, is_here: bool = False) -> str:
@@ -37,7 +37,7 @@ def extra_arguments(namespec: str, allowed: ExtraArgs, *, is_here: bool = False)
     if allowed is ExtraArgs.ALL or is_here:
         return ""
     return (
-        f"{namespec} accepts extra arguments only on the host where it starts: run 'supvisors "
-        f"start {namespec} --here --args …' on that host. To allow extra arguments from other "
-        "hosts, set extra_args to all in its rule, or set the 'directors' option"
+        f"{namespec} accepts extra arguments only on the host where it starts. Hint: run "
+        f"'supvisors start {namespec} --here --args …' on that host. To allow extra arguments from "
+        "other hosts, set extra_args to all in its rule, or set the 'directors' option"
     )

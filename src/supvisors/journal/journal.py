@@ -203,8 +203,8 @@ class Journal:
         found = self._pages.warnings()
         if self._trouble:
             found.append(
-                f"the event journal in {self.directory} cannot be written ({self._trouble}): free "
-                "some disk space, or make the directory writable; the agent keeps retrying"
+                f"the event journal in {self.directory} cannot be written ({self._trouble}). Hint: "
+                "free some disk space, or make the directory writable; the agent keeps retrying"
             )
         if self.lost_count:
             found.append(

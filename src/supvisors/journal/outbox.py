@@ -104,8 +104,8 @@ class EventOutbox:
             return ""
         return (
             f"the NATS event stream is missing {self._lacking} events of this host, which are no "
-            "longer in the host's event journal either: raise journal_max_mb or journal_max_days "
-            "to keep events for longer"
+            "longer in the host's event journal either. Hint: raise journal_max_mb or "
+            "journal_max_days to keep events for longer"
         )
 
     def close(self) -> None:

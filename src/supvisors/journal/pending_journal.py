@@ -92,8 +92,8 @@ class PendingJournal:
         """Return why the journal is not open, and how many events it will lack."""
         found = [
             f"the event journal in {self.directory} cannot be opened ({self._error}), so events "
-            "cannot be replayed: free some disk space, or make the directory writable; the agent "
-            "keeps retrying"
+            "cannot be replayed. Hint: free some disk space, or make the directory writable; the "
+            "agent keeps retrying"
         ]
         if self.lost_count:
             found.append(

@@ -51,8 +51,8 @@ TEXTS: Final[Mapping[str, _Words]] = {
     "supervisord has reloaded": _Words("address", "{address}", "its supervisord has reloaded"),
     "group added": _Words("address", "{address}", "group {group} was added"),
     "group removed": _Words("address", "{address}", "group {group} was removed"),
-    "host fenced": _Words("operator", "{address}", "was fenced", "on {by}"),
-    "host unfenced": _Words("operator", "{address}", "was unfenced", "on {by}"),
+    "host fenced": _Words("operator", "{address}", "was fenced", "requested on {by}"),
+    "host unfenced": _Words("operator", "{address}", "was unfenced", "requested on {by}"),
     "process events were lost; no host has a copy": _Words(
         "address",
         "{address}",
@@ -74,10 +74,10 @@ TEXTS: Final[Mapping[str, _Words]] = {
         "operator", "{by}", "requested {command}", "#{request}"
     ),
     "host added to the cluster": _Words(
-        "operator", "{address}", "was added to the cluster", "on {by}"
+        "operator", "{address}", "was added to the cluster", "requested on {by}"
     ),
     "host removed from the cluster": _Words(
-        "operator", "{address}", "was removed from the cluster", "on {by}"
+        "operator", "{address}", "was removed from the cluster", "requested on {by}"
     ),
     "master lease acquired": _Words(
         "master", "", "this host acquired the master lease", "token {token}"

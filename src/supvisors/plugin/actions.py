@@ -164,6 +164,7 @@ def failed(line: dict[str, Any]) -> dict[str, Any]:
     Without one, the agent would wait for ever.
     """
     text = (
-        f"internal error in supervisord during the action '{line.get('do')}'; see supervisord's log"
+        f"internal error in supervisord during the action '{line.get('do')}'. "
+        "Hint: see supervisord's log"
     )
     return {"type": "done", "id": line.get("id"), "fault": "FAILED", "text": text}

@@ -76,19 +76,19 @@ class AgentProgram(OwnProgram):
         process = self.process()
         if process is None:
             return (
-                "supervisord has no program named supvisors, which runs the agent: run "
+                "supervisord has no program named supvisors, which runs the agent. Hint: run "
                 "'supervisorctl update' to add it"
             )
         if process.state == ProcessStates.BACKOFF and self.deaths > 1:
             return (
                 f"the agent does not answer because it has exited {self.deaths} times in a row "
-                "(retrying automatically): run 'supervisorctl tail supvisors' to see why"
+                "(retrying automatically). Hint: run 'supervisorctl tail supvisors' to see why"
             )
         state = getProcessStateDescription(process.state)
         cure = "run 'supervisorctl start supvisors'"
         if process.state in COMING_BACK:
             cure = "try again in a few seconds"
-        return f"the agent does not answer, and its process is {state}: {cure}, " + (
+        return f"the agent does not answer, and its process is {state}. Hint: {cure}, " + (
             "or check its log with 'supervisorctl tail supvisors'"
         )
 

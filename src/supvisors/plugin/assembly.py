@@ -56,7 +56,7 @@ class Assembly:
         self._orphans = Takeover(guard, self._pid_table)
         self._tap = Tap(guard, self._admit_spawn, self._orphans.changed, self._send_newest)
         why_absent = guard.wrap(
-            self._why_absent, "internal error in the Supvisors plugin; see supervisord's log"
+            self._why_absent, "internal error in the Supvisors plugin. Hint: see supervisord's log"
         )
         self._listener: TapListener | None = None
         self._socket_map: dict[int, Any] = {}
@@ -81,7 +81,7 @@ class Assembly:
         for name in unknown_extras:
             self._guard.say(
                 "warn",
-                f"the option '{name}' in [rpcinterface:supvisors] is ignored: move it to "
+                f"the option '{name}' in [rpcinterface:supvisors] is ignored. Hint: move it to "
                 "[supvisors], or remove it",
             )
         events.subscribe(events.SupervisorRunningEvent, self._guard.wrap(self._on_running, None))

@@ -334,8 +334,8 @@ def install(guard: Guard) -> None:
             return
         if not has_http_server(parser):  # Supervisor makes its RPC interfaces for them alone
             options.parse_warnings.append(
-                "supvisors: the plugin is not loaded because supervisord has no HTTP server: add "
-                "a [unix_http_server] section"
+                "supvisors: the plugin is not loaded because supervisord has no HTTP server. Hint: "
+                "add a [unix_http_server] section"
             )
             return
         PATHS.choose(_final_uid(options))

@@ -109,7 +109,7 @@ class GroupUpdate:
             if digest != self._digest(steps):
                 text = "the configuration or the active groups changed after the preview"
                 raise RPCError(
-                    Faults.FAILED, f"nothing was updated because {text}: run the update again"
+                    Faults.FAILED, f"nothing was updated because {text}. Hint: run the update again"
                 )
             self._run = _Run(digest, deque(steps))
             self._hook()
@@ -139,13 +139,14 @@ class GroupUpdate:
         """Return what differs, in the order of `supervisorctl update`."""
         if self._run.is_under_way:
             text = (
-                f"another update is in progress (at the group {self._run.steps[0].name}): try "
-                "again when it has finished"
+                f"another update is in progress (at the group {self._run.steps[0].name}). Hint: "
+                "try again when it has finished"
             )
             raise RPCError(Faults.FAILED, text)
         if self._is_leaving():
             raise RPCError(
-                Faults.SHUTDOWN_STATE, "supervisord is shutting down or reloading: try again later"
+                Faults.SHUTDOWN_STATE,
+                "supervisord is shutting down or reloading. Hint: try again later",
             )
         try:
             with strict_expansion(supervisor.options):
@@ -154,7 +155,7 @@ class GroupUpdate:
             words = without_environment(error.text.removeprefix("CANT_REREAD: "))
             words = " ".join(words.split())[:PROBLEM_LENGTH_MAX]
             cure = "correct the configuration; run 'supvisors cluster check' for details"
-            raise RPCError(Faults.CANT_REREAD, f"{words}: {cure}") from error
+            raise RPCError(Faults.CANT_REREAD, f"{words}. Hint: {cure}") from error
         added, changed, removed = self._supervisord.diff_to_active()
         groups = self._supervisord.process_groups
         return [
@@ -180,7 +181,7 @@ class GroupUpdate:
 
         def tick_and_advance(*arguments: Any, **options: Any) -> Any:
             if self._run.is_under_way and not advance():
-                self._run.problem = "internal error in supervisord; see supervisord's log"
+                self._run.problem = "internal error in supervisord. Hint: see supervisord's log"
             return tick(*arguments, **options)
 
         self._supervisord.tick, self._is_hooked = tick_and_advance, True
@@ -194,7 +195,7 @@ class GroupUpdate:
         elif (group.config if group else None) is not step.old:
             run.problem = (
                 f"the group {step.name} was added or removed by another command during the "
-                "update: run the update again"
+                "update. Hint: run the update again"
             )
         elif group is None or self._remove(group):
             self._add(step)
@@ -217,8 +218,8 @@ class GroupUpdate:
                 return True
         if time.monotonic() > run.deadline_s:
             run.problem = (
-                f"timed out waiting for the group {name} to stop: check 'supervisorctl status' on "
-                "that host"
+                f"timed out waiting for the group {name} to stop. Hint: check 'supervisorctl "
+                "status' on that host"
             )
         return False
 
@@ -233,8 +234,8 @@ class GroupUpdate:
                 self._supervisord.add_process_group(step.new)
         except (OSError, ValueError) as error:  # a log file, the socket of a FastCGI program
             run.problem = (
-                f"cannot add the group {step.name} ({error}): fix the cause and run the update "
-                "again"
+                f"cannot add the group {step.name} ({error}). Hint: fix the cause and run the "
+                "update again"
             )
             return
         run.done.append(run.steps.popleft())

@@ -95,7 +95,7 @@ class PidTable:
                 "error",
                 f"cannot read the PID table {path} ({error}): if an earlier supervisord was "
                 "killed, its programs may still be running and autostart will start them a "
-                "second time; check for duplicate processes",
+                "second time. Hint: check for duplicate processes",
             )
             return ()
 

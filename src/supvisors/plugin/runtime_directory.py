@@ -75,8 +75,9 @@ class RuntimeDirectory:
             is_new = not self.problem
             self.problem = (
                 f"cannot create the agent's socket in {listener.directory} ({error.strerror}), so "
-                f"no new agent can connect: make {os.path.dirname(listener.directory)} writable "
-                "for supervisord, which keeps retrying, or restart supervisord with another TMPDIR"
+                f"no new agent can connect. Hint: make {os.path.dirname(listener.directory)} "
+                "writable for supervisord, which keeps retrying, or restart supervisord with "
+                "another TMPDIR"
             )
             if is_new:
                 self._guard.say("error", self.problem)

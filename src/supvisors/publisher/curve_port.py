@@ -204,7 +204,10 @@ class CurvePort:
             self._connections.cut(connection, Violation.SUBSCRIPTIONS)
         if is_subscription and self._is_shifted:
             self._connections.cut(
-                connection, "the client's subscription arrived after an invalid message"
+                connection,
+                "the client's subscription arrived after an invalid message, possibly from "
+                "another client, so it was not applied. Hint: the client must reconnect; if "
+                "this recurs, find the client that sends messages other than subscriptions",
             )
             return []
         if not self._is_shifted:

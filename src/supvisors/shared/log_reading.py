@@ -34,11 +34,12 @@ BACKUPS_MAX: Final = 100
 
 _UNTRUSTED: Final = (
     "refusing to read the log, because another user may have replaced it with a link or a "
-    "private file: remove any such link and restart the program, or let only supervisord's user "
-    "write to the directories that contain the log"
+    "private file. Hint: remove any such link and restart the program, or let only supervisord's "
+    "user write to the directories that contain the log"
 )
 _DELETED: Final = (
-    f"{os.strerror(errno.ENOENT)}: the log was deleted; send SIGUSR2 to supervisord to recreate it"
+    f"{os.strerror(errno.ENOENT)}: the log was deleted. "
+    "Hint: send SIGUSR2 to supervisord to recreate it"
 )
 
 

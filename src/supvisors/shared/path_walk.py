@@ -110,7 +110,7 @@ class _Walk:
         self.descriptors.append(os.open(name, _READ, dir_fd=directory))
         if not os.path.samestat(entry, os.fstat(self.descriptors[-1])):
             raise OSError(
-                errno.EAGAIN, "the file was replaced while it was being opened: try again"
+                errno.EAGAIN, "the file was replaced while it was being opened. Hint: try again"
             )
         return open(self.descriptors.pop(), "rb", buffering=0)
 

@@ -110,8 +110,9 @@ class RegisterSaver(Generic[Register]):
         with self._changed:
             if self._is_hanging and self._file is not None:
                 return [
-                    f"{self._file.directory}: its disk does not respond. Check the disk; until the "
-                    f"disk recovers, changes to {self._kind.name} are lost if the agent restarts."
+                    f"The disk of {self._file.directory} does not respond. Hint: check the disk; "
+                    f"until the disk recovers, changes to {self._kind.name} are lost if the agent "
+                    "restarts."
                 ]
             return [self._trouble] if self._trouble else []
 

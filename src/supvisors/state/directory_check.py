@@ -52,7 +52,15 @@ def examine(settings: Settings, where: Where, agent: int | None = None) -> State
     need = _need(settings)
     if not path:
         cure = f"{_SET}; then run 'supvisors keys init'"
-        faults = [mistake(OPTION, "", f"it is not set, but {need}", cure)] if need else []
+        faults = (
+            [
+                mistake(
+                    OPTION, "", f"it is not set, but keys are stored in state_dir, and {need}", cure
+                )
+            ]
+            if need
+            else []
+        )
         return StateDir(None, tuple(faults), ())
     exposure = exposed(path, {_agent(settings, path) if agent is None else agent})
     if exposure is not None:

@@ -86,8 +86,9 @@ class SupvisorsControllerPlugin(ControllerPluginBase):  # type: ignore[misc]  # 
         text = fault.faultString
         if text == "UNKNOWN_METHOD":
             text = (
-                f"this supervisord has no method supvisors.{method}: add [rpcinterface:supvisors] "
-                "to its configuration, or restart it if you have upgraded Supvisors"
+                f"this supervisord has no method supvisors.{method}. Hint: add "
+                "[rpcinterface:supvisors] to its configuration, or restart it if you have upgraded "
+                "Supvisors"
             )
         if fault.faultCode == Faults.SUCCESS:  # the command was applied, but not saved
             self._say(f"{about}: WARNING ({text.removeprefix('SUCCESS: ')})")
@@ -145,6 +146,7 @@ def make_supvisors_controller_plugin(controller: Any, **options: str) -> Supviso
             _tell_disabled(plugin)
     for name in sorted(options):
         controller.output(
-            f"supvisors: the unknown option '{name}' in [ctlplugin:supvisors] is ignored: remove it"
+            f"supvisors: the unknown option '{name}' in [ctlplugin:supvisors] is ignored. "
+            "Hint: remove it"
         )
     return SupvisorsControllerPlugin(controller)

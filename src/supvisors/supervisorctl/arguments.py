@@ -97,7 +97,7 @@ def _read_flags(names: list[str], line: str) -> tuple[dict[str, object], str]:
             raise UsageError(f"unknown option {key}")
         flag = FLAGS[by_key[key]]
         if bool(equals) != (flag.read is not None):
-            raise UsageError(f"invalid option {word}; use {flag.usage}")
+            raise UsageError(f"invalid option {word}. Hint: use {flag.usage}")
         try:
             values[by_key[key]] = flag.read(text) if flag.read is not None else not flag.value
         except ValueError as error:

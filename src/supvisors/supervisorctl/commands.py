@@ -153,7 +153,7 @@ COMMANDS = {
     ),
     "sstart_process": Command(
         "start_process",
-        "Start a process on a host chosen by its rules and the strategy.",
+        "Start a process on a host that its rules allow, chosen by the starting strategy.",
         "strategy namespec arguments wait",
         "started",
     ),

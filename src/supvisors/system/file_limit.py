@@ -81,7 +81,7 @@ def near_limits() -> list[str]:
         return []
     return [
         f"the agent has {count} of {most} allowed files open, and each additional host needs "
-        "about eight: raise minfds in [supervisord], and restart supervisord"
+        "about eight. Hint: raise minfds in [supervisord], and restart supervisord"
     ]
 
 

@@ -93,8 +93,8 @@ class Log:
         if self._file is None or (error := self._file.error) is None:
             return []
         return [
-            f"the log file {self._file.baseFilename} cannot be written ({error.strerror}): free "
-            "some disk space, or make the file writable; the agent keeps retrying"
+            f"the log file {self._file.baseFilename} cannot be written ({error.strerror}). Hint: "
+            "free some disk space, or make the file writable; the agent keeps retrying"
         ]
 
     def set_level(self, level: str) -> None:

@@ -197,7 +197,7 @@ class ReceiveGuard:
         since_s = time.monotonic() - WARNING_S
         return [
             f"{count} connections on {name} were closed because {why}; the latest sender was "
-            f"{sender}: stop that program ('ss -tnp' shows it), or remove its key"
+            f"{sender}. Hint: stop that program ('ss -tnp' shows it), or remove its key"
             for (name, why), (count, sender, last_s) in sorted(self._disconnections.copy().items())
             if last_s > since_s
         ]

@@ -27,7 +27,9 @@ TIME_SHARE: Final = 0.05
 HISTORY_S: Final = 8 * 3600
 #: Two questions for the history overlap by more than a call can take.
 OVERLAP_S: Final = 30
-OTHER_AGENT: Final = "-c and --port refer to different agents; use the values of the same host"
+OTHER_AGENT: Final = (
+    "-c and --port refer to different agents. Hint: use the values of the same host"
+)
 _NOT_YET: Final = "the agent has not responded yet"
 _NO_BOARD: Final = BoardBody(
     address="", stream="", rules="", master="", quorum=False,

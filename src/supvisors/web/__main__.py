@@ -36,7 +36,7 @@ def main() -> int:
     if not desk or not options:
         log.write(
             "critical",
-            "the HTTP server must be started by supervisord; set http_port in [supvisors]",
+            "the HTTP server must be started by supervisord. Hint: set http_port in [supvisors]",
         )
         return 1
     for number in (signal.SIGHUP, signal.SIGUSR1, signal.SIGUSR2):

@@ -32,7 +32,8 @@ LINE_BYTES_MAX: Final = 256 * 1024 * 1024
 UNREAD_BYTES_MAX: Final = 4 * 1024 * 1024
 
 NO_AGENT: Final = (
-    "the agent on this host is not responding; try again, or check 'supervisorctl status supvisors'"
+    "the agent on this host is not responding. "
+    "Hint: try again, or check 'supervisorctl status supvisors'"
 )
 
 
@@ -149,7 +150,7 @@ class AgentLink:
 
 def _unanswered(number: int) -> DeskAnswer:
     text = (
-        "the agent did not respond, so it is unknown whether the command ran; check "
+        "the agent did not respond, so it is unknown whether the command ran. Hint: check "
         "'supvisors status' before you retry"
     )
     return DeskAnswer(number, fault=NO_ANSWER, text=text)

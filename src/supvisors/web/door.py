@@ -171,7 +171,8 @@ class Door:
         cure = "run 'supervisorctl restart supvisors_http'"
         raise HttpError(
             "FAILED",
-            f"the HTTP server is older than the agent and does not support {call.method}; {cure}",
+            f"the HTTP server is older than the agent and does not support {call.method}. "
+            f"Hint: {cure}",
         )
 
     async def _tick(self, supervisord_pid: int) -> None:

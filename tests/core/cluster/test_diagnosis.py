@@ -45,7 +45,7 @@ def test_who_is_silent_until_he_is_back_or_said_to_be_off() -> None:
     it.peers["gamma"].beats = False
     it.seconds(8)
     assert warnings(it) == (
-        "gamma is SILENT: no heartbeat for 8 s; check that the host, its supervisord and its "
+        "gamma is SILENT: no heartbeat for 8 s. Hint: check that the host, its supervisord and its "
         "network are up"
     )
     it.turn(SetAbsence("gamma"))
@@ -77,7 +77,7 @@ def test_who_is_fenced() -> None:
     it = stage("beta", "gamma")
     it.turn(SetFence("beta", True))
     it.turn(LinkCut("beta"))
-    assert "beta is ISOLATED: fenced by alpha; run 'supvisors unfence beta'" in warnings(it)
+    assert "beta is ISOLATED: fenced by alpha. Hint: run 'supvisors unfence beta'" in warnings(it)
     it.turn(SetFence("beta", False))
     it.seconds(1)
     it.turn(it.peers["beta"].fetched())
@@ -97,8 +97,8 @@ def test_an_agent_that_has_just_been_stopped_is_no_matter_of_the_network() -> No
     it.peers["beta"].beats = False
     it.seconds(6)
     assert warnings(it) == (
-        "the agent on beta exited 6 s ago and has not come back yet: unless it is being restarted, "
-        "run 'supervisorctl start supvisors' on that host"
+        "the agent on beta exited 6 s ago and has not come back yet. Hint: unless it is being "
+        "restarted, run 'supervisorctl start supvisors' on that host"
     )
 
 
@@ -123,7 +123,7 @@ def test_an_agent_that_is_down_under_a_living_supervisord(
         it.seconds(1)
         it.turn(WitnessReport("gamma", "lives", "boot", agent, why))
     assert f"the agent on gamma is down ({words}" in warnings(it)
-    assert "its supervisord is alive: its process states were last reported 8 s ago" in warnings(it)
+    assert "is alive. The host's process states were last reported 8 s ago" in warnings(it)
 
 
 def test_a_master_tells_others_of_an_agent_that_is_down() -> None:
@@ -180,9 +180,12 @@ def test_which_options_and_versions_differ() -> None:
     theirs = Digests("a", "t", "r", ("auto_fence = false", "quorum = 3"), "1.1")
     it.peers["beta"].beat = replace(it.peers["beta"].beat, digests=theirs)
     it.seconds(1)
-    assert "options (quorum = 3 on beta; quorum = 2 here): make the [supvisors]" in warnings(it)
+    assert "options (quorum = 3 on beta; quorum = 2 here). Hint: make the [supvisors]" in warnings(
+        it
+    )
     assert (
-        "beta runs Supvisors 1.1, but this host runs 1.0: upgrade the host with the older version"
+        "beta runs Supvisors 1.1, but this host runs 1.0. "
+        "Hint: upgrade the host with the older version"
     ) in warnings(it)
 
 

@@ -117,7 +117,7 @@ def test_without_a_director_nobody_leads() -> None:
     found = [line for line in it.core.view().warnings if "directors" in line]
     assert found == [
         "no master: this host cannot reach any of the directors (beta), the hosts that can become "
-        "master; check those hosts and the "
+        "master. Hint: check those hosts and the "
         "network"
     ]
 
@@ -129,7 +129,7 @@ def test_an_operator_is_told_where_to_order() -> None:
     assert response is not None
     assert response.text == (
         "alpha is not a director (a host listed in the 'directors' option), so it cannot send "
-        "commands to other hosts: run the command on one "
+        "commands to other hosts. Hint: run the command on one "
         "of beta"
     )
     assert of(SendCall, it.outputs) == []

@@ -176,7 +176,7 @@ def test_nothing_changes_while_an_agent_of_the_version_before_runs() -> None:
     site = Linked(*THREE)
     site.nodes["gamma"].is_old = True
     site.seconds(1)
-    assert "on gamma cannot add or remove hosts at runtime: upgrade it" in site.add(
+    assert "on gamma cannot add or remove hosts at runtime. Hint: upgrade it" in site.add(
         "alpha", "delta"
     )
     site.agree(*THREE)

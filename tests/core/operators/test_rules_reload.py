@@ -203,7 +203,7 @@ def test_who_leads_no_more_changes_nothing() -> None:
     for ask in asks:
         it.turn(CallResultReceived(ask.address, CallResult(ask.call.call_id, result=NEW)))
     assert response(it) == CompleteRequest(
-        7, "FAILED", "the rules were not reloaded: alpha is no longer the master: try again"
+        7, "FAILED", "the rules were not reloaded: alpha is no longer the master. Hint: try again"
     )
     assert of(RunLocal, it.outputs) == []
 

@@ -183,8 +183,9 @@ def test_a_copy_for_which_there_is_no_room_lacks_with_the_reason() -> None:
     assert it.obey() == []
     assert failures(it) == (False, True)
     assert warnings(it) == [
-        "e:e is not running on beta, although its rule requires a copy there: beta is loaded with "
-        "60 %, and 60 % more is asked; to start it, run 'supvisors start e:e --here' on that host"
+        "e:e is not running on beta, although its rule requires a copy there, because beta is "
+        "loaded with 60 %, and 60 % more is asked. "
+        "Hint: to start it, run 'supvisors start e:e --here' on that host"
     ]
 
 

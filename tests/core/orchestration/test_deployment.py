@@ -112,7 +112,7 @@ def test_the_next_master_does_not_start_what_follows_a_failure(
     if not orders:
         warned = [each for each in it.core.view().warnings if each.startswith("shop:web")]
         assert warned == [
-            "shop:web is STOPPED: it waits for shop:db, which is FATAL; run 'supvisors start "
+            "shop:web is STOPPED: it waits for shop:db, which is FATAL. Hint: run 'supvisors start "
             "shop' to start the application"
         ]
     it.ask_master("start_process", "shop:db")

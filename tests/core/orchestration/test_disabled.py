@@ -46,7 +46,8 @@ def test_what_runs_is_left_and_named(verb: RequestVerb, name: str, orders: list[
     fault, text = told(it, request)
     assert fault == "ABNORMAL_TERMINATION"
     assert (
-        "shop:db was left running on alpha because it is disabled and could not be started again: "
+        "shop:db was left running on alpha because it is disabled and could not be started again. "
+        "Hint: "
         "run 'supvisors enable shop:db' first" in text
     )
     assert it.where("shop:db") == (LOCAL,)
@@ -110,7 +111,7 @@ def test_what_follows_a_required_one_is_not_started(
     assert it.obey() == orders
     fault, text = told(it, request)
     assert fault == "ABNORMAL_TERMINATION"
-    assert ("shop:db is disabled: run 'supvisors enable shop:db' first") in text
+    assert ("shop:db is disabled. Hint: run 'supvisors enable shop:db' first") in text
 
 
 def test_an_earlier_run_of_a_disabled_loader_does_not_count_for_a_new_start() -> None:
@@ -142,7 +143,7 @@ def test_an_automatic_start_stops_there_too_until_it_is_enabled() -> None:
     assert it.supvisors == "OPERATION"
     found = [each for each in it.core.view().warnings if each.startswith("shop:web")]
     assert found == [
-        "shop:web is STOPPED: it waits for shop:db, which is disabled; run 'supvisors enable "
+        "shop:web is STOPPED: it waits for shop:db, which is disabled. Hint: run 'supvisors enable "
         "shop:db', then 'supvisors start shop'"
     ]
     why = it.core.why("shop:web")
@@ -201,7 +202,8 @@ def test_a_restart_that_could_not_start_all_again_stops_nothing() -> None:
     assert it.obey() == []
     assert told(it, request) == (
         "FAILED",
-        "shop:db is disabled: run 'supvisors enable shop:db' first; nothing of shop was stopped",
+        "shop:db is disabled. Hint: run 'supvisors enable shop:db' first; nothing of shop was "
+        "stopped",
     )
     assert it.where("shop:web") == (LOCAL,)
 

@@ -174,8 +174,8 @@ class HubConnection:
         if self._rival:
             return (
                 f"an agent on {self._rival} already uses the name {self._identity.name}, so the "
-                f"agent on {socket.gethostname()} has been disconnected from NATS {since}: give "
-                "one of the two hosts a different identifier"
+                f"agent on {socket.gethostname()} has been disconnected from NATS {since}. Hint: "
+                "give one of the two hosts a different identifier"
             )
         whys = dict.fromkeys(self._failures.values())
         servers = ",".join(self._options.servers)
@@ -396,8 +396,8 @@ class HubConnection:
             self.troubles.say(
                 "rival",
                 f"an agent on {host} also tried to use the name {name} and was rejected; the agent "
-                f"on {socket.gethostname()} keeps running: give one of the two hosts a different "
-                "identifier",
+                f"on {socket.gethostname()} keeps running. Hint: give one of the two hosts a "
+                "different identifier",
             )
             if not self._owes_claim:  # a flood of claims is answered now and then
                 self._owes_claim = True

@@ -23,12 +23,13 @@ from supvisors.core.outputs import LeaseOutput
 from supvisors.system.log import Log
 
 _ANONYMOUS: Final = (
-    "this host connects to NATS without a credential, so the servers cannot authenticate it: set "
-    "cluster_credentials, and add the output of 'supvisors keys nats' to the servers' "
+    "this host connects to NATS without a credential, so the servers cannot authenticate it. Hint: "
+    "set cluster_credentials, and add the output of 'supvisors keys nats' to the servers' "
     "configuration"
 )
 _UNENCRYPTED: Final = (
-    "the connection to the NATS servers is not encrypted: use tls:// URLs in the 'cluster' option"
+    "the connection to the NATS servers is not encrypted. "
+    "Hint: use tls:// URLs in the 'cluster' option"
 )
 
 

@@ -57,7 +57,7 @@ _NO_MESSAGE: Final = 10037
 _NO_STREAM: Final = 10059
 _OTHER_REVISION: Final = (10071, 10164)
 _NO_JETSTREAM: Final = (
-    "JetStream is disabled or has no leader: add 'jetstream { store_dir: DIR }' to each NATS "
+    "JetStream is disabled or has no leader. Hint: add 'jetstream { store_dir: DIR }' to each NATS "
     "server's configuration, and keep a majority of the servers running"
 )
 
@@ -241,7 +241,8 @@ class LeaseStore:
                 "lease to several hosts at once"
             )
             troubles.say(
-                "version", f"{line}, so there is no master: upgrade that server to 2.11 or newer"
+                "version",
+                f"{line}, so there is no master. Hint: upgrade that server to 2.11 or newer",
             )
             return True
         troubles.end("version")
@@ -267,7 +268,8 @@ class LeaseStore:
             )
             cure = "start that server, or fix its network"
             self._connection.troubles.say(
-                "gone", f"{line}, so the cluster may not survive another server failure: {cure}"
+                "gone",
+                f"{line}, so the cluster may not survive another server failure. Hint: {cure}",
             )
         else:
             self._connection.troubles.end("gone")
@@ -278,7 +280,7 @@ class LeaseStore:
             troubles.say(
                 "events",
                 f"the NATS stream {name} is stored in memory and would not survive a server "
-                "restart: delete it, and Supvisors recreates it on disk",
+                "restart. Hint: delete it, and Supvisors recreates it on disk",
             )
         elif events.num_replicas < REPLICAS:
             troubles.say(
@@ -301,7 +303,9 @@ class LeaseStore:
                 "that cannot become master could corrupt the master lease (the entry that names "
                 "the master)"
             )
-            troubles.say("open", f"{line}: delete the bucket, and Supvisors recreates it correctly")
+            troubles.say(
+                "open", f"{line}. Hint: delete the bucket, and Supvisors recreates it correctly"
+            )
         else:
             troubles.end("open")
         self._key = key
@@ -315,8 +319,8 @@ class LeaseStore:
             )
             troubles.say(
                 "bucket",
-                f"{line}, so there is no master: delete the bucket, and Supvisors recreates it on "
-                "disk",
+                f"{line}, so there is no master. Hint: delete the bucket, and Supvisors recreates "
+                "it on disk",
             )
         elif bucket.num_replicas < REPLICAS:
             troubles.say(
@@ -366,7 +370,7 @@ def _too_few(what: str, stream: str, config: _Config, ended: str) -> str:
     """Return the line about a stream that lacks replicas, with its cure."""
     line = f"{what} has {config.num_replicas} of {REPLICAS} replicas"
     cure = f"run three NATS servers, then run 'nats stream edit {stream} --replicas 3'"
-    return f"{line}, so the loss of one server {ended}: {cure}"
+    return f"{line}, so the loss of one server {ended}. Hint: {cure}"
 
 
 def _value_of(data: bytes) -> LeaseValue | None:

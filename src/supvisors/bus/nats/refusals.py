@@ -30,13 +30,15 @@ TROUBLES_MAX: Final = 8
 #: The errors that only their words tell apart.
 _BY_WORDS: Final = {
     "authorization|authentication": (
-        f"this host's NATS credential is wrong or revoked: {_USERS_CURE}"
+        f"this host's NATS credential is wrong or revoked. Hint: {_USERS_CURE}"
     ),
-    "info message": "the program on that port is not a NATS server: check the port in the "
+    "info message": "the program on that port is not a NATS server. Hint: check the port in the "
     "'cluster' option",
-    "route port": "that is the port for connections between NATS servers: use the client port in "
+    "route port": "that is the port for connections between NATS servers. Hint: "
+    "use the client port in "
     "the 'cluster' option",
-    "^nkeys: ": "the cluster_credentials file contains no nkey seed (NATS secret key): delete the "
+    "^nkeys: ": "the cluster_credentials file contains no nkey seed (NATS secret key). Hint: "
+    "delete the "
     "file, and run 'supvisors keys nats --init'",
 }
 
@@ -47,32 +49,37 @@ def why_no_connection(error: Exception) -> str:
     match error:
         case errors.SecureConnWantedError():
             return (
-                "the server does not offer TLS: use nats:// in the 'cluster' option, or give the "
-                "server a certificate"
+                "the server does not offer TLS. Hint: use nats:// in the 'cluster' option, or give "
+                "the server a certificate"
             )
         case ssl.SSLCertVerificationError():
             why = error.verify_message
             return (
-                f"the server requires TLS, and its certificate is not trusted ({why}): set "
+                f"the server requires TLS, and its certificate is not trusted ({why}). Hint: set "
                 "cluster_ca"
             )
         case ssl.SSLError():
             why = error.reason or words
             return (
-                f"the TLS handshake failed ({why}): check cluster_cert, cluster_key and cluster_ca"
+                f"the TLS handshake failed ({why}). "
+                "Hint: check cluster_cert, cluster_key and cluster_ca"
             )
         case errors.UnexpectedEOF() | errors.ConnectionClosedError() | ConnectionResetError():
             return "the server closed the connection"
         case TimeoutError():
             return (
-                "timed out waiting for the NATS server: check the host, the port and the firewall"
+                "timed out waiting for the NATS server. "
+                "Hint: check the host, the port and the firewall"
             )
         case ConnectionRefusedError():
-            return "connection refused: start the server, or check the port in the 'cluster' option"
+            return (
+                "connection refused. Hint: start the server, or check the port in the 'cluster' "
+                "option"
+            )
         case socket.gaierror():
             return (
-                f"the host name does not resolve ({error.strerror}): add it to DNS or /etc/hosts, "
-                "or correct the 'cluster' option"
+                f"the host name does not resolve ({error.strerror}). Hint: add it to DNS or "
+                "/etc/hosts, or correct the 'cluster' option"
             )
         case OSError(filename=str(path)):
             return f"{path} cannot be read ({error.strerror})"
@@ -87,7 +94,7 @@ def _denial(error: Exception, verb: str) -> str:
         return ""
     words = "publish on" if verb == "publish" else "subscribe to"
     subject = _LEASE_KEY.sub(r"\1>", denied[2])[:200]
-    return f"the NATS server does not let this host {words} {subject}: {_USERS_CURE}"
+    return f"the NATS server does not let this host {words} {subject}. Hint: {_USERS_CURE}"
 
 
 def why_deaf(error: Exception) -> str:
@@ -116,14 +123,17 @@ class HubTroubles:
             self.say(
                 "slow",
                 "NATS messages are being dropped because they arrive faster than this agent can "
-                "process them: check this host's CPU load",
+                "process them. Hint: check this host's CPU load",
             )
 
     def say(self, kind: str, line: str) -> None:
         """Show a line in the place of the last one of its kind."""
         shown = len(self.lines()) - ("more" in self._said)
         if kind not in self._said and shown >= TROUBLES_MAX:
-            kind, line = "more", ("further NATS problems are not shown: fix the listed ones first")
+            kind, line = (
+                "more",
+                ("further NATS problems are not shown. Hint: fix the listed ones first"),
+            )
         if kind not in self._said:
             self._log.write("warn", "NATS problem", [("message", line)])
         self._said[kind] = line, time.monotonic() + RECENT_S

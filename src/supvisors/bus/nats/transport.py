@@ -142,7 +142,7 @@ class NatsTransport(NetworkTransport):
             self._session.drop(self._session.address, "larger than the NATS server's max_payload")
             line = f"a message of {len(data)} bytes exceeds the NATS server's max_payload of {most}"
             self.connection.troubles.say(
-                "payload", f"{line}: raise max_payload, and restart the servers"
+                "payload", f"{line}. Hint: raise max_payload, and restart the servers"
             )
         elif not self.connection.publish(subject, data, headers):
             self._session.drop(self._session.address, "the NATS server is too slow")

@@ -34,13 +34,13 @@ _REFUSED: Final = "rejected because of their key"
 _CUT: Final = "connections cut"
 _IN_THE_CLEAR: Final = (
     "agents communicate without encryption, and this operating system cannot identify the user of "
-    "a connection, so any local user can send commands: run 'supvisors keys init' and exchange the "
-    "public keys"
+    "a connection, so any local user can send commands. Hint: run 'supvisors keys init' and "
+    "exchange the public keys"
 )
 _WITHOUT_KEYS: Final = (
     "agents communicate without keys, which works only on this machine and only for root and the "
-    "agent's own user; to encrypt the connections, run 'supvisors keys init' and exchange the "
-    "public keys"
+    "agent's own user. Hint: to encrypt the connections, run 'supvisors keys init' and exchange "
+    "the public keys"
 )
 #: From a beat to the look at the keys: it has left by then, and until the next one those connect
 #: again whom other keys disconnect.
@@ -213,8 +213,8 @@ class ZmqEngine:
         except NotLoopbackError:
             self._fail(
                 peer.name,
-                "it is on another machine, and connections between machines require keys: create "
-                "keys on every host, and restart the agents",
+                "it is on another machine, and connections between machines require keys. Hint: "
+                "create keys on every host, and restart the agents",
             )
         except BusPortInUseError as error:
             if peer.name not in self._pending:
@@ -227,7 +227,7 @@ class ZmqEngine:
 
     def _fail(self, name: str, why: str) -> None:
         self._unlinked[name] = (
-            f"{name} was added to the cluster, but this host cannot connect to it: {why}"
+            f"{name} was added to the cluster, but this host cannot connect to it, because {why}"
         )
         self._log.write(
             "warn", "cannot connect to a newly added host", [("address", name), ("why", why)]
@@ -248,8 +248,8 @@ class ZmqEngine:
         """Return whose key is not known here, and what to do."""
         known = self._keys.peers if self._keys is not None else self._peers
         lacking = (
-            f"this host has no key for {name} and cannot connect to it: run 'supvisors keys show' "
-            f"on that host, then 'supvisors keys add {name} KEY' here"
+            f"this host has no key for {name} and cannot connect to it. Hint: run 'supvisors keys "
+            f"show' on that host, then 'supvisors keys add {name} KEY' here"
             for name in self._peers
             if name not in known
         )
@@ -275,7 +275,7 @@ class ZmqEngine:
             "and how to fix this"
             if what == _REFUSED
             else f"{count} connections from {whose} to the agent's internal ports were closed "
-            "because that user is not allowed: if the connections come from another agent, "
+            "because that user is not allowed. Hint: if the connections come from another agent, "
             "give all agents keys or run them as the same user"
             for whose, what, count in self._recent
         ]

@@ -132,8 +132,8 @@ class HandshakeLog:
         facts = [("key", key), ("from", ip), ("port", domain)]
         if whose:
             cure = (
-                "a host key cannot be used as a client key, or the reverse: give each host and "
-                "each client its own key"
+                "a host key cannot be used as a client key, or the reverse. Hint: give each host "
+                "and each client its own key"
             )
             reason = "rejected a key that is not authorised for this port"
             self._write(domain, key, reason, [*facts, ("belongs_to", whose), ("fix", cure)])

@@ -174,7 +174,7 @@ class PeerLink:
             if error.errno not in (errno.EMFILE, errno.ENFILE):
                 raise
             self._disconnect()
-            why = f"{error.strerror}: raise minfds in [supervisord], and restart supervisord"
+            why = f"{error.strerror}. Hint: raise minfds in [supervisord], and restart supervisord"
             self._fail("cannot create a socket to connect to another host", why)
             return
         self._retry_s, self._failure, self._is_silent = LOOKUP_RETRY_S, "", True

@@ -96,8 +96,8 @@ def find_way(invitation: Invitation) -> tuple[str, str]:
         why = getattr(error, "strerror", None) or error
         raise DirectorUnreachableError(
             f"cannot connect to the invitation port {invitation.port} of {invitation.host} "
-            f"({why}): open that port in the firewall; if the agent on {invitation.director} has "
-            "restarted, run 'supvisors cluster invite' again"
+            f"({why}). Hint: open that port in the firewall; if the agent on {invitation.director} "
+            "has restarted, run 'supvisors cluster invite' again"
         ) from error
 
 
@@ -123,12 +123,12 @@ def knock(invitation: Invitation, ip: str, request: bytes) -> bytes:
         if not is_greeted:
             raise DirectorUnreachableError(
                 f"{invitation.host} did not accept the invitation, which belongs to another "
-                f"cluster or was created before the agent on {invitation.director} restarted: run "
-                "'supvisors cluster invite' again"
+                f"cluster or was created before the agent on {invitation.director} restarted. "
+                "Hint: run 'supvisors cluster invite' again"
             )
         if not socket.poll(ANSWER_TIMEOUT_S * 1000):
             raise DirectorUnreachableError(
-                f"{invitation.director} did not respond within {ANSWER_TIMEOUT_S} s: check "
+                f"{invitation.director} did not respond within {ANSWER_TIMEOUT_S} s. Hint: check "
                 "'supvisors status' on that host, then run this command again"
             )
         return bytes(socket.recv())

@@ -117,8 +117,8 @@ class ZmqTransport(NetworkTransport):
         own = self._local.endpoint
         return [
             f"other hosts cannot connect to this agent (retrying automatically): it cannot listen "
-            f"on {own.host}:{port} ({listener.problem}); check the address with 'ip address' and "
-            f"the port with 'ss -ltnp sport = :{port}'"
+            f"on {own.host}:{port} ({listener.problem}). Hint: check the address with 'ip address' "
+            f"and the port with 'ss -ltnp sport = :{port}'"
             for listener, port in ((self._publisher, own.port), (self._requests, own.ask_port))
             if listener is not None and listener.problem
         ][:1]
@@ -127,8 +127,8 @@ class ZmqTransport(NetworkTransport):
         """Return, by address, a warning about each peer whose host name does not resolve."""
         return {
             name: f"cannot connect to {name} (retrying automatically): its host name "
-            f"{self._peers[name].host} does not resolve ({link.lookup_error}); add the name to DNS "
-            "or /etc/hosts, or correct address_list"
+            f"{self._peers[name].host} does not resolve ({link.lookup_error}). Hint: add the name "
+            "to DNS or /etc/hosts, or correct address_list"
             for name, link in self._links.items()
             if link.lookup_error
         }

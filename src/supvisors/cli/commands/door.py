@@ -72,10 +72,12 @@ def open_link(link: str) -> None:
         make_directory(str(file.parent))
         write_file(str(file), redirect.encode())
     except OSError as error:
-        complain(f"cannot write {file} ({error.strerror}): open the link in a browser yourself")
+        complain(
+            f"cannot write {file} ({error.strerror}). Hint: open the link in a browser yourself"
+        )
         return
     if not webbrowser.open(file.as_uri()):
-        complain("no browser was found: open the link yourself")
+        complain("no browser was found. Hint: open the link yourself")
 
 
 @hooks.callback()
@@ -97,7 +99,10 @@ def list_hooks(as_json: JsonOption = False, conf: ConfOption = None) -> None:
         elif found:
             print_table(open_console(), ("HOOK", "ON", *map(str.upper, keys)), rows, is_first=True)
         else:
-            print("no hooks: add a [supvisors_hook:NAME] section, then run 'supervisorctl update'")
+            print(
+                "no hooks. Hint: add a [supvisors_hook:NAME] section, then run 'supervisorctl "
+                "update'"
+            )
 
 
 @hooks.command("test")

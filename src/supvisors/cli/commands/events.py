@@ -354,7 +354,7 @@ def _with_events(chosen: frozenset[bytes], *, follow: bool) -> tuple[str, ...]:
     headers = tuple(header for header in HEADERS if header.encode() in chosen)
     if PROCESS_EVENT_HEADER not in headers:
         raise typer.BadParameter(
-            f"--since shows only '{PROCESS_EVENT_HEADER}' messages: add '{PROCESS_EVENT_HEADER}' "
-            "to the kinds of event to show"
+            f"--since shows only '{PROCESS_EVENT_HEADER}' messages. Hint: add "
+            f"'{PROCESS_EVENT_HEADER}' to the kinds of event to show"
         )
     return headers if follow else (PROCESS_EVENT_HEADER,)

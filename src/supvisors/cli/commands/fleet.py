@@ -107,7 +107,7 @@ def update(
             )
         if pending and not yes:
             if as_json:
-                raise typer.BadParameter("--json cannot ask for confirmation: pass --yes")
+                raise typer.BadParameter("--json cannot ask for confirmation. Hint: pass --yes")
             ask_user(f"Removed and changed groups will be stopped on {_hosts(len(pending))}.")
         for name, failure in roll(
             where,

@@ -82,4 +82,6 @@ def _end(method: str, participle: str, yes: bool, as_json: bool, conf: str | Non
         hosts = ", ".join(names)
         ask_user(f"All programs will be stopped, and supervisord will be {participle} on {hosts}.")
     result = server.ask(where, method)
-    confirm(method, result, f"all hosts are being {participle}: see 'supvisors status'", as_json)
+    confirm(
+        method, result, f"all hosts are being {participle}. Hint: see 'supvisors status'", as_json
+    )

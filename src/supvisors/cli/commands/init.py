@@ -200,7 +200,7 @@ def _rules_change(setup: HostSetup, settings: Settings, *, example: bool) -> Fil
     found = examine_rules(file, None)
     if found.rules is None:
         problem = "the existing rules file has errors, so no file was changed"
-        raise CommandError(problem, " ".join(map(str, found.faults)))
+        raise CommandError(f"{problem}: {' '.join(map(str, found.faults))}")
     if not example or found.rules.is_managed(EXAMPLE_GROUP):
         return None
     after = with_example(before)

@@ -235,8 +235,8 @@ def _warn_of_other_rules(site: KeyTarget, welcome: Welcome, director: str) -> No
     file = site.settings.rules_file
     if file is not None and welcome.rules is not None and content_of(file) != welcome.rules:
         tell(
-            f"this host keeps its own rules file {file}, which differs from the one on {director}: "
-            "all hosts need the same rules, so copy that file here"
+            f"this host keeps its own rules file {file}, which differs from the one on {director}. "
+            "Hint: all hosts need the same rules, so copy that file here"
         )
 
 
@@ -246,7 +246,7 @@ def _warn_of_autostart(setup: HostSetup, rules_file: str) -> None:
         if rules is not None and rules.is_managed(group):
             tell(
                 f"the cluster manages {group}, but this supervisord also starts it, so it can run "
-                f"twice: set autostart = false in [{section}]"
+                f"twice. Hint: set autostart = false in [{section}]"
             )
 
 
@@ -274,13 +274,15 @@ def leave_site(conf: str | None, *, force: bool) -> None:
     name = site.settings.local.name
     changes = _undo_join(reading)
     if not changes and site.names == [name] and not site.settings.removed:
-        raise CommandError(f"{name} is not in a cluster with other hosts", "there is nothing to do")
+        raise CommandError(
+            f"{name} is not in a cluster with other hosts, so there is nothing to do"
+        )
     for change in changes:
         change.check_writable()
     if name not in site.settings.removed and not _is_removed(reading, conf, name, force=force):
         tell(
-            f"the other hosts still list {name}: run 'supvisors cluster remove {name}' on one of "
-            "them (if the 'directors' option is set, on a host that it lists)"
+            f"the other hosts still list {name}. Hint: run 'supvisors cluster remove {name}' on "
+            "one of them (if the 'directors' option is set, on a host that it lists)"
         )
     written = reading.collected.options
     if not changes and ("," in written.get("address_list", "") or site.settings.servers):

@@ -88,13 +88,13 @@ def take(
         news = [name for name, line in allowed.items() if _take(store, name, line, held.get(name))]
     tell(f"imported {len(news)} new keys out of {len(keys)}: {', '.join(news) or 'none'}")
     if news and not collected.is_bound:
-        tell(f"warning: {UNBOUND_WARNING}; {_AGAIN}")
+        tell(f"warning: {UNBOUND_WARNING}. Hint: {_AGAIN}")
     known = {site.settings.local.name, *held, *keys}
     lacking = [name for name in site.names if name not in known]
     if lacking:
         tell(
-            f"no key yet for {', '.join(lacking)}; run 'supvisors keys export' on those hosts and "
-            "import the output"
+            f"no key yet for {', '.join(lacking)}. Hint: run 'supvisors keys export' on those "
+            "hosts and import the output"
         )
 
 

@@ -85,12 +85,12 @@ def nats(
     collected = read_key_file(file or "-", known_names, _AGAIN)
     users = _users(collected)
     if len(users) > 1 and not collected.is_bound:
-        tell(f"warning: {UNBOUND_WARNING}; {_AGAIN}")
+        tell(f"warning: {UNBOUND_WARNING}. Hint: {_AGAIN}")
     print(account(settings.cluster_name, users, settings.directors), end="")
     if lacking := [name for name in settings.directors if name not in users]:
         tell(
             "the collected lines contain no key for these hosts of the 'directors' option, so "
-            f"the NATS servers will reject them: {', '.join(lacking)}; {_AGAIN}"
+            f"the NATS servers will reject them: {', '.join(lacking)}. Hint: {_AGAIN}"
         )
 
 

@@ -34,8 +34,8 @@ tokens = typer.Typer(add_completion=False, rich_markup_mode=None, invoke_without
 def _tokens(ctx: typer.Context) -> None:
     """Manage the access tokens for the HTTP API and the web UI.
 
-    Changes take effect within a second. Each token has a role, and each role includes the ones
-    above it:
+    Changes take effect within a second. Each token has one of these roles, listed from least to
+    most privileged. A role also has all permissions of the less privileged roles.
 
     \b
       watch    read states, events and metrics
@@ -104,7 +104,7 @@ def list_tokens(as_json: JsonOption = False, conf: ConfOption = None) -> None:
     elif rows:
         print_table(open_console(), ("NAME", "ROLE", "EXPIRES", "PROBLEM"), rows, is_first=True)
     else:
-        print("no tokens: create one with 'supvisors tokens add NAME'")
+        print("no tokens. Hint: create one with 'supvisors tokens add NAME'")
 
 
 @tokens.command()
@@ -127,7 +127,12 @@ def _entry(store: TokenStore, name: str) -> dict[str, Any]:
     try:
         record = store.read(name)
     except (OSError, ValueError) as error:
-        return {"name": name, "role": "", "expires_ms": 0, "problem": f"{error}: remove this token"}
+        return {
+            "name": name,
+            "role": "",
+            "expires_ms": 0,
+            "problem": f"{error}. Hint: remove this token",
+        }
     problem = "expired" if record.is_expired else ""
     return {
         "name": name,
@@ -159,4 +164,4 @@ def _store(conf: str | None, name: str, *, makes: bool = False) -> Iterator[Toke
                 f"cannot access the token directory {store.directory} ({error.strerror})", cure
             ) from error
         except ValueError as error:
-            raise CommandError(f"the token '{name}' is invalid", str(error)) from error
+            raise CommandError(f"the token '{name}' is invalid: {error}") from error

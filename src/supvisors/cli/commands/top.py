@@ -81,4 +81,4 @@ def _server(conf: str | None) -> Server | str:
     try:
         return replace(find_server(conf), caller=user_name())
     except CommandError as error:
-        return str(error) if conf else "no supervisord.conf was found: pass -c CONF"
+        return str(error) if conf else "no supervisord.conf was found. Hint: pass -c CONF"

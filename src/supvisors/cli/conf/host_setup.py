@@ -149,8 +149,8 @@ class HostSetup:
         for taken in examine_ports(self.reading, event_port, local)[1]:
             if taken.section == SECTION:
                 tell(
-                    f"{taken.problem}, but Supvisors needs that port: free it, or set another "
-                    f"{taken.option} in [{SECTION}]"
+                    f"{taken.problem}, but Supvisors needs that port. Hint: free it, or set "
+                    f"another {taken.option} in [{SECTION}]"
                 )
 
     def has_block(self, block: MarkedBlock) -> bool:
@@ -254,7 +254,7 @@ class HostSetup:
         for line in lines:
             if not line.isprintable():
                 problem = f"cannot write {line!r} to the configuration"
-                raise CommandError(problem, "it contains a control character")
+                raise CommandError(f"{problem}, because it contains a control character")
         return lines
 
     def _server_lines(self) -> list[str]:
@@ -390,7 +390,7 @@ def files_with(reading: ConfReading, block: MarkedBlock) -> list[str]:
 
 def _reject(mistakes: Sequence[Mistake], problem: str) -> None:
     if mistakes:
-        raise CommandError(f"{problem}, so no file was changed", " ".join(map(str, mistakes)))
+        raise CommandError(f"{problem}, so no file was changed: {' '.join(map(str, mistakes))}")
 
 
 def _is_listening(path: str) -> bool:

@@ -99,7 +99,7 @@ def demo(
     if not no_page and not all(map(importlib.util.find_spec, LIBRARIES)):
         complain(
             "the demo runs without the web UI because the packages of the HTTP server are not "
-            f"installed: {extra_hint('http')}"
+            f"installed. Hint: {extra_hint('http')}"
         )
         no_page = True
     console = EventConsole()
@@ -264,13 +264,11 @@ def _check(running: Sequence[SupervisordHost], is_heard: bool) -> None:
     if ended is not None:
         raise CommandError(
             f"the supervisord of the demo host {ended.name} exited unexpectedly; its last log "
-            "line was",
-            ended.last_words(),
+            f"line was: {ended.last_words()}"
         )
     first = running[0]
     raise CommandError(
         f"the agent of {first.name} did not respond within {START_TIMEOUT_S:.0f} s, because this "
         "machine is overloaded or the agent cannot start. Try again with '--addresses 1'. The "
-        "last log line of its supervisord was",
-        first.last_words(),
+        f"last log line of its supervisord was: {first.last_words()}"
     )

@@ -65,7 +65,7 @@ def reload_and_wait(file: str, pid: int, is_ready: Callable[[Any], bool]) -> Any
         except CommandError as error:
             if agent_state == ProcessStates.FATAL:
                 problem = "supervisord was reloaded, but the agent cannot start"
-                raise CommandError(problem, str(error)) from error
+                raise CommandError(f"{problem}: {error}") from error
             reason = str(error)
         else:
             state = status["supvisors"]["statename"]

@@ -58,8 +58,8 @@ def carry_out(
                 if console is not None:
                     show(_look(server, concerns))
     except KeyboardInterrupt:
-        cure = "the operation continues, and 'supvisors plans' shows the progress"
-        raise CommandError("stopped waiting", cure) from None
+        cure = "'supvisors plans' shows the progress"
+        raise CommandError("stopped waiting, but the operation continues", cure) from None
     return answer.result()
 
 

@@ -42,8 +42,8 @@ _FIRST_WORDS: Final = b"\xff" + b"\0" * 7 + b"\x01\x7f\x03"
 _GREETING_BYTES: Final = 64
 _CUT: Final = (
     "keeps closing the connection, because it already has too many connections from your user, "
-    "host or key: close some of them. 'supvisors status' on that host shows which client has the "
-    "most"
+    "host or key. Hint: close some of them. 'supvisors status' on that host shows which client has "
+    "the most"
 )
 
 
@@ -101,12 +101,12 @@ def why_unheard(host: str, port: int, curve: Curve | None) -> str:
     try:
         there = socket.create_connection((host, port), CONNECT_S)
     except (socket.gaierror, UnicodeError) as error:
-        return f"cannot resolve the host name {host!r} ({_words(error)}): correct --host"
+        return f"cannot resolve the host name {host!r} ({_words(error)}). Hint: correct --host"
     except ConnectionRefusedError:
-        return f"nothing is listening on {where}: {_cure_of_silence(host)}"
+        return f"nothing is listening on {where}. Hint: {_cure_of_silence(host)}"
     except OSError as error:
         cure = "check that the host is up, and check the network and the firewall"
-        return f"{where} cannot be reached ({_words(error)}): {cure}"
+        return f"{where} cannot be reached ({_words(error)}). Hint: {cure}"
     with there:
         heard = _overhear(there, curve)
     if _READY in heard:
@@ -125,17 +125,20 @@ def _what_it_says(heard: bytes, curve: Curve | None) -> str:
     """Return what is wrong, and what to do, by what a publisher said before it broke off."""
     greeting = _GREETING.match(heard)
     if greeting is None:
-        return "is not a Supvisors event port, or its agent hangs: check --port"
+        return "is not a Supvisors event port, or its agent hangs. Hint: check --port"
     if greeting["mechanism"] is None:
         return _CUT
     if curve is None:
         if greeting["mechanism"] == b"NULL":
-            return "closed the connection: check the log of the agent on that host"
-        return "requires authentication: pass --server-key and --key"
+            return "closed the connection. Hint: check the log of the agent on that host"
+        return "requires authentication. Hint: pass --server-key and --key"
     if greeting["mechanism"] != b"CURVE":
-        return "does not use encryption: omit --server-key and --key"
+        return "does not use encryption. Hint: omit --server-key and --key"
     if _WELCOME not in heard:
-        return "does not match --server-key: pass the key from 'supvisors keys show' on that host"
+        return (
+            "does not match --server-key. "
+            "Hint: pass the key from 'supvisors keys show' on that host"
+        )
     public_key = zmq.curve_public(curve.secret_key.encode()).decode()
     return (
         "has not authorized the key of this client. "

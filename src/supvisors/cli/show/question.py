@@ -24,6 +24,6 @@ def ask_user(what: str) -> None:
         typer.BadParameter: there is nobody to ask.
     """
     if not sys.stdin.isatty():
-        raise typer.BadParameter("cannot ask for confirmation without a terminal: pass --yes")
+        raise typer.BadParameter("cannot ask for confirmation without a terminal. Hint: pass --yes")
     if not typer.confirm(f"{what} Continue?"):
         raise CommandError("cancelled; nothing was changed")

@@ -49,7 +49,9 @@ class Commands(CommandMethods):
         if isinstance(target, str) and target.startswith(("http://", "https://")):
             self._send = over_http(target, token, tls)
         elif token is not None:
-            raise ValueError("token requires the URL of the HTTP server; pass a URL or omit token")
+            raise ValueError(
+                "token requires the URL of the HTTP server. Hint: pass a URL or omit token"
+            )
         else:
             self._send = over_xmlrpc(None if target is None else os.fspath(target))
         self._threads = ThreadPoolExecutor(CALLS_AT_A_TIME, "supvisors-commands")

@@ -223,7 +223,7 @@ class CommandMethods:
     async def start_process(
         self, namespec: str, *, strategy: str = "", args: str = "", wait: bool = True
     ) -> None:
-        """Start processes on the hosts chosen by their rules and the strategy."""
+        """Start processes on hosts that their rules allow, using the starting strategy."""
         await self._call("start_process", strategy, namespec, args, wait)
 
     async def start_args(self, namespec: str, *, args: str = "", wait: bool = True) -> None:

@@ -62,7 +62,9 @@ def over_http(url: str, token: str | None, tls: ssl.SSLContext | None) -> Send:
                 with connection.getresponse() as response:
                     status, answer = response.status, json.load(response)
         except (OSError, HTTPException, ValueError) as error:
-            text = f"no valid response from {url} ({error}); check the URL and the HTTP server"
+            text = (
+                f"no valid response from {url} ({error}). Hint: check the URL and the HTTP server"
+            )
             raise CommandFailed(fault, text) from error
         return _result(spec, status, answer)
 
@@ -112,7 +114,10 @@ def _timeout_s(spec: CommandSpec) -> float:
 def _request(spec: CommandSpec, params: Sequence[Any]) -> tuple[str, bytes | None]:
     """Return the path with its query, and the body."""
     if not spec.route:
-        text = f"{spec.name} is not available over HTTP; pass a supervisord.conf instead of a URL"
+        text = (
+            f"{spec.name} is not available over HTTP. "
+            "Hint: pass a supervisord.conf instead of a URL"
+        )
         raise CommandFailed("FAILED", text)
     pairs = list(zip(spec.parameters, params, strict=True))
     path = spec.path.format(**{p.name: quote(v, "") for p, v in pairs if spec.is_in_path(p)})
@@ -129,6 +134,8 @@ def _result(spec: CommandSpec, status: int, answer: Any) -> Any:
         case {"saved": False, "detail": str(detail)}:
             _warn(detail)
     if status not in (200, 202):
-        text = f"the response (HTTP status {status}) did not come from Supvisors; check the URL"
+        text = (
+            f"the response (HTTP status {status}) did not come from Supvisors. Hint: check the URL"
+        )
         raise CommandFailed("NO_ANSWER", text)
     return answer.get("result", answer.get("detail")) if spec.acts else answer

@@ -52,7 +52,7 @@ def diagnose(
     if coordinator.roster.has_left:
         yield (
             f"{local.name} was removed from the cluster and no longer starts processes "
-            "automatically: run 'supvisors cluster leave' on this host, or add it again with "
+            "automatically. Hint: run 'supvisors cluster leave' on this host, or add it again with "
             "'supvisors cluster add' on a director"
         )
         return
@@ -80,7 +80,7 @@ def _about_peers(
         yield (
             f"the supervisord on {', '.join(without)} does not support liveness probes, which tell "
             "a stopped agent from a dead host. If only its agent stops, the host is treated as "
-            "lost: upgrade Supvisors on that host"
+            "lost. Hint: upgrade Supvisors on that host"
         )
     for name, count in sorted(membership.dropped.items()):
         entry = coordinator.roster.get(name)
@@ -98,24 +98,24 @@ def _why_no_master(coordinator: Coordinator) -> str:
     count, quorum = 1 + membership.usable.bit_count(), coordinator.absences.quorum
     if membership.is_cut_off:
         return (
-            "no master: no NATS server responds, so automatic starts and failover are suspended; "
-            "check the NATS servers and the network"
+            "no master: no NATS server responds, so automatic starts and failover are suspended. "
+            "Hint: check the NATS servers and the network"
         )
     if directors.is_member and membership.usable:
         return (
             "no master: none of the reachable directors (hosts that can become master) is the "
-            "master; run 'supvisors status' on one of them to see why"
+            "master. Hint: run 'supvisors status' on one of them to see why"
         )
     if directors.is_member:
         return (
             f"no master: this host cannot reach any of the directors ({directors.words}), the "
-            "hosts that can become master; check those hosts and the network"
+            "hosts that can become master. Hint: check those hosts and the network"
         )
     if not coordinator.has_directors and membership.assembled:
         return (
             f"no master: only {membership.director_count} of the directors ({directors.words}) "
             "can be reached; the directors are the hosts that can become master, and an election "
-            "needs more than half of them: check the other directors and the network"
+            "needs more than half of them. Hint: check the other directors and the network"
         )
     if lease is None or count < quorum or not membership.assembled:
         return coordinator.leadership.why_no_master(count, quorum)
@@ -126,8 +126,8 @@ def _why_no_master(coordinator: Coordinator) -> str:
             "majority of the NATS servers respond"
         )
     return (
-        "no master: no host holds the master lease; check that a majority of the NATS servers "
-        "are running with JetStream enabled"
+        "no master: no host holds the master lease. Hint: check that a majority of the NATS "
+        "servers are running with JetStream enabled"
     )
 
 
@@ -160,25 +160,25 @@ def _about(
         )
         yield (
             f"{peer.name} has been unreachable from this host for {unheard_s:.0f} s, but {relay} "
-            f"can reach it and forwards its state{end}: check the network from {peer.name} to "
-            "this host"
+            f"can reach it and forwards its state{end}. Hint: check the network from {peer.name} "
+            "to this host"
         )
     elif peer.beat is not None and peer.beat.leaving == "agent":
         yield (
-            f"the agent on {peer.name} exited {lasting(unheard_s)} ago and has not come back yet: "
-            "unless it is being restarted, run 'supervisorctl start supvisors' on that host"
+            f"the agent on {peer.name} exited {lasting(unheard_s)} ago and has not come back yet. "
+            "Hint: unless it is being restarted, run 'supervisorctl start supvisors' on that host"
         )
     elif not membership.is_usable(peer):
         yield (
             f"{peer.name} does not receive this host's heartbeats, although its own heartbeats "
-            f"arrive here: check the network from this host to {peer.name}"
+            f"arrive here. Hint: check the network from this host to {peer.name}"
         )
     ahead_ms = peer.ahead_ms
     if ahead_ms > AHEAD_MS or ahead_ms < -BEHIND_MS:
         side = "ahead of" if ahead_ms > 0 else "behind"
         yield (
-            f"the clock of {peer.name} is {abs(ahead_ms) / 1000:.0f} s {side} this host's clock: "
-            "synchronise both clocks with the same time server"
+            f"the clock of {peer.name} is {abs(ahead_ms) / 1000:.0f} s {side} this host's clock. "
+            "Hint: synchronise both clocks with the same time server"
         )
     if peer.beat is not None:
         yield from _differences(peer.name, peer.beat.digests, digests)
@@ -187,8 +187,8 @@ def _about(
         for fence in peer.beat.fences:
             if fence.fenced and fence.address in running:
                 yield (
-                    f"{peer.name} has fenced {fence.address}, which this host sees as RUNNING: "
-                    f"run 'supvisors unfence {fence.address}' on {peer.name}"
+                    f"{peer.name} has fenced {fence.address}, which this host sees as RUNNING. "
+                    f"Hint: run 'supvisors unfence {fence.address}' on {peer.name}"
                 )
 
 
@@ -206,7 +206,7 @@ def _about_missing(
     match peer.state:
         case AddressState.ISOLATED if peer.liveness.is_isolated_mutually:
             yield (
-                f"{name} has fenced this host, so the two are isolated from each other: run "
+                f"{name} has fenced this host, so the two are isolated from each other. Hint: run "
                 f"'supvisors unfence' with this host's name on {name}"
             )
         case AddressState.ISOLATING | AddressState.ISOLATED:
@@ -214,25 +214,25 @@ def _about_missing(
             who = f"fenced by {by.by or 'an operator'}" if by is not None else "fenced"
             how = f"{who} because it stopped responding" if by is not None and by.auto else who
             yield (
-                f"{name} is {peer.state.name}: {how}; run 'supvisors unfence {name}' to let it "
-                "rejoin"
+                f"{name} is {peer.state.name}: {how}. Hint: run 'supvisors unfence {name}' to let "
+                "it rejoin"
             )
         case AddressState.CHECKING:
             since = lasting(now - peer.liveness.checking_s)
             yield (
-                f"{name} is CHECKING for {since}: waiting for its process list; if this persists, "
-                "run 'supervisorctl tail supvisors' on both hosts to see why"
+                f"{name} is CHECKING for {since}: waiting for its process list. Hint: if this "
+                "persists, run 'supervisorctl tail supvisors' on both hosts to see why"
             )
         case _ if absences.has_left(name):
             yield (
-                f"{name} is {peer.state.name}: its supervisord was shut down ({unheard}); start "
-                f"supervisord on that host, or run 'supvisors absent {name}' if the host is meant "
-                "to stay off"
+                f"{name} is {peer.state.name}: its supervisord was shut down ({unheard}). Hint: "
+                f"start supervisord on that host, or run 'supvisors absent {name}' if the host is "
+                "meant to stay off"
             )
         case _ if not absences.is_absent(name):
             yield (
-                f"{name} is {peer.state.name}: {unheard}; check that the host, its supervisord "
-                "and its network are up"
+                f"{name} is {peer.state.name}: {unheard}. Hint: check that the host, its "
+                "supervisord and its network are up"
             )
 
 
@@ -242,9 +242,9 @@ def _about_agent(away: Away, heard_s: float, now: float) -> str:
     match away.agent:
         case "orphaned":
             return (
-                f"the supervisord on {away.address} died without stopping its programs, and its "
-                f"agent is unreachable: its process states {heard}; start supervisord on that "
-                "host, and check the network to that host"
+                f"the supervisord on {away.address} died without stopping its programs, and the "
+                f"agent on that host is unreachable. The process states of {away.address} {heard}. "
+                "Hint: start supervisord on that host, and check the network to that host"
             )
         case "stopped":
             how, cure = "stopped by an operator", "run 'supervisorctl start supvisors' on that host"
@@ -257,16 +257,16 @@ def _about_agent(away: Away, heard_s: float, now: float) -> str:
         case _:
             how, cure = "running but unreachable", "check the network to that host"
     return (
-        f"the agent on {away.address} is down ({how}), but its supervisord is alive: its process "
-        f"states {heard}; {cure}"
+        f"the agent on {away.address} is down ({how}), but its supervisord is alive. The host's "
+        f"process states {heard}. Hint: {cure}"
     )
 
 
 def _differences(name: str, theirs: Digests, ours: Digests) -> Iterator[str]:
     if theirs.version and ours.version and theirs.version != ours.version:
         yield (
-            f"{name} runs Supvisors {theirs.version}, but this host runs {ours.version}: upgrade "
-            "the host with the older version, then restart its supervisord"
+            f"{name} runs Supvisors {theirs.version}, but this host runs {ours.version}. Hint: "
+            "upgrade the host with the older version, then restart its supervisord"
         )
     for field, what in (
         ("addresses", "address_list"),
@@ -275,13 +275,13 @@ def _differences(name: str, theirs: Digests, ours: Digests) -> Iterator[str]:
         if getattr(theirs, field) != getattr(ours, field):
             which = _which(name, theirs, ours) if field == "settings" else ""
             yield (
-                f"{name} and this host differ in their {what}{which}: make the [supvisors] section "
-                "the same on both hosts"
+                f"{name} and this host differ in their {what}{which}. Hint: make the [supvisors] "
+                "section the same on both hosts"
             )
     if theirs.rules != ours.rules:
         yield (
             f"{name} uses different rules from this host (checksum {theirs.rules or 'none'} "
-            f"there, {ours.rules or 'none'} here): make the rules files the same, then run "
+            f"there, {ours.rules or 'none'} here). Hint: make the rules files the same, then run "
             "'supvisors rules reload'"
         )
 

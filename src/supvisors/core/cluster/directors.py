@@ -87,7 +87,7 @@ class Directors:
             ):
                 text = (
                     f"{self._local} is not a director (a host listed in the 'directors' option), "
-                    "so it cannot send commands to other hosts: "
+                    "so it cannot send commands to other hosts. Hint: "
                     f"run the command on one of {self.words}"
                 )
                 self._outbox.emit(CompleteRequest(request, "FAILED", text))

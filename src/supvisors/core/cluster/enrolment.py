@@ -95,7 +95,7 @@ class Enrolment:
         (name,) = request.names
         entry, peer = request.entry, self._addresses.get(name)
         if peer is not None and request.argument == ONLY_NEW:
-            return f"the name {name} is already in use: choose another name with --name"
+            return f"the name {name} is already in use. Hint: choose another name with --name"
         why_not = self._why_not_now() or (
             self._why_not_add(peer, entry) if entry is not None else self._why_not_remove(name)
         )
@@ -116,7 +116,7 @@ class Enrolment:
         if old:
             return (
                 f"the Supvisors version on {', '.join(old)} cannot add or remove hosts at "
-                "runtime: upgrade it first"
+                "runtime. Hint: upgrade it first"
             )
         return ""
 
@@ -128,15 +128,16 @@ class Enrolment:
             is_same = (before.host, before.port) == (entry.host, entry.port)
             if not is_same and peer.state in (AddressState.CHECKING, AddressState.RUNNING):
                 return (
-                    f"the name {entry.name} is already in use by the running host {before.host}: "
-                    f"choose another name, or run 'supvisors cluster remove {entry.name}' first"
+                    f"the name {entry.name} is already in use by the running host {before.host}. "
+                    f"Hint: choose another name, or run 'supvisors cluster remove {entry.name}' "
+                    "first"
                 )
         for other in self._roster.all():
             is_there = other.host == entry.host and abs(other.port - entry.port) <= PORT_SPAN
             if is_there and not other.removed and other.name != entry.name:
                 return (
                     f"{other.name} already uses ports {other.port} to {other.port + PORT_SPAN} on "
-                    f"{entry.host}: choose a port that differs by at least 10"
+                    f"{entry.host}. Hint: choose a port that differs by at least 10"
                 )
         return ""
 
@@ -146,7 +147,7 @@ class Enrolment:
             return f"{name} is not a host of this cluster: 'supvisors status' lists the hosts"
         if name in self._directors.names:
             return (
-                f"{name} is a director and cannot be removed: first delete it from the "
+                f"{name} is a director and cannot be removed. Hint: first delete it from the "
                 "'directors' option on all hosts"
             )
         if len(self._addresses) == 1:
@@ -156,8 +157,8 @@ class Enrolment:
         if alive:
             return (
                 f"{', '.join(alive)} may still be running on {name}, and removing the host could "
-                f"cause a second copy to start elsewhere: run 'supvisors drain {name}' first, then "
-                "stop any "
+                f"cause a second copy to start elsewhere. Hint: run 'supvisors drain {name}' "
+                "first, then stop any "
                 "processes that remain there"
             )
         return ""

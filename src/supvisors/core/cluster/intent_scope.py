@@ -109,7 +109,7 @@ def left_running(processes: Iterable[Process], intents: Intents) -> list[str]:
         f"{process.namespec} was left running on "
         f"{', '.join(a.name for a in process.alive)} "
         "because it is disabled and could not be started "
-        "again: run 'supvisors enable "
+        "again. Hint: run 'supvisors enable "
         f"{process.namespec}' first"
         for process in processes
         if process.alive and intents.is_disabled(process.namespec)

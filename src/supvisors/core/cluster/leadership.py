@@ -247,8 +247,8 @@ class Leadership:
         if self.vote is None and self._directors.words and not waited:
             return (
                 "no master: this host cannot reach any of the directors "
-                f"({self._directors.words}), the hosts that can become master; check those hosts "
-                "and the network"
+                f"({self._directors.words}), the hosts that can become master. Hint: check those "
+                "hosts and the network"
             )
         if self.vote is None:
             return f"no master: waiting for {', '.join(waited) or 'heartbeats'}"
@@ -257,13 +257,13 @@ class Leadership:
             others = [a.name for a in self._addresses if self._votes_otherwise(a)]
             return (
                 f"no master: this host is a candidate for master, but {', '.join(others)} voted "
-                "for another candidate, and the two candidates have no working connection; check "
-                "the network"
+                "for another candidate, and the two candidates have no working connection. Hint: "
+                "check the network"
             )
         if any(peer.beat is not None and peer.beat.follows for peer in self._addresses):
             return (
                 f"no master: the other hosts follow {voted} as their master, but this host cannot "
-                "reach it; check "
+                "reach it. Hint: check "
                 f"the network to {voted}"
             )
         return f"no master: the election is in progress, and this host has voted for {voted}"

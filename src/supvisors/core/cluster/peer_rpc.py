@@ -304,7 +304,7 @@ class PeerCalls:
         """Send the last part first: an agent of the version before takes it for the whole tail."""
         if len(answer.result) > RESULT_LENGTH_MAX:
             text = (
-                "the response is too large to send between hosts: run the command on "
+                "the response is too large to send between hosts. Hint: run the command on "
                 f"{self._local.name}"
             )
             answer = CallResult(answer.call_id, "FAILED", text)

@@ -202,7 +202,7 @@ class DirectCommands:
             response = pending.outcome()
             if response is None and self._clock.now >= pending.deadline_s:
                 names = ", ".join(pending.order.namespecs)
-                text = f"{names}: timed out after {LIMIT_S:.0f} s; check the process log"
+                text = f"{names}: timed out after {LIMIT_S:.0f} s. Hint: check the process log"
                 response = CompleteRequest(pending.order.request, "FAILED", text)
             if response is not None:
                 self._pending.remove(pending)

@@ -106,7 +106,7 @@ class RequestForwarder:
         """Pass a request on to the master."""
         master = self._master()
         if master is None:
-            text = "no master: run 'supvisors status' to see why, then try again"
+            text = "no master. Hint: run 'supvisors status' to see why, then try again"
             self._respond(asked.request, CallResult("", "FAILED", text))
             return
         wanted = replace(asked.wanted, by=author(self._local, asked))
@@ -147,7 +147,7 @@ class RequestForwarder:
         elif self._clock.now >= waiting.unled_s:
             text = (
                 f"{waiting.master} stopped being the master while executing the command, and no "
-                "other host took the command over: check 'supvisors status', and repeat the "
+                "other host took the command over. Hint: check 'supvisors status', and repeat the "
                 "command if necessary"
             )
             return CallResult(plan_id, "FAILED", text)
@@ -202,7 +202,7 @@ class RequestForwarder:
                 "restart its supervisord"
             )
             answer = CallResult(
-                "", "FAILED", f"{query.address} did not respond to this request: {cure}"
+                "", "FAILED", f"{query.address} did not respond to this request. Hint: {cure}"
             )
         self._respond(query.request, answer)
 
@@ -227,7 +227,7 @@ class RequestForwarder:
     def _take_request(self, call: Call) -> None:
         assert call.request is not None, "the bus checks it"
         if self._master() is not self._local:
-            text = f"{self._local.name} is not the master: try again"
+            text = f"{self._local.name} is not the master. Hint: try again"
             self._calls.done(CallResult(call.call_id, "FAILED", text, not_yet=True))
         elif call.request.verb == "reload_rules":
             self._reload.lead(call.call_id, call.request)

@@ -129,7 +129,7 @@ class RulesReload:
 
     def _begin(self, number: str, by: str, outcome: Outcome) -> None:
         if self._round is not None:
-            text = "another rules reload is in progress: try again"
+            text = "another rules reload is in progress. Hint: try again"
             outcome(CallResult(number, "FAILED", text))
             return
         awake = [a for a in self._addresses if self._is_awake(a)]
@@ -178,7 +178,7 @@ class RulesReload:
     def _why_not(self, this: _Round) -> str:
         """Return why the new rules cannot be in force, '' when they can."""
         if self._leadership.obeys != this.leader or not self._leadership.leads:
-            return f"{self._local.name} is no longer the master: try again"
+            return f"{self._local.name} is no longer the master. Hint: try again"
         for name in this.missing:
             this.faults[name] = f"no response within {READ_S} s"
         this.missing.clear()
@@ -194,7 +194,7 @@ class RulesReload:
         found = ", ".join(f"{name}: {self._about(this, name)}" for name in names)
         return (
             f"{', '.join(others)} {verb} a different rules file from {asker} (checksums: "
-            f"{found}): make the files the same, then try again"
+            f"{found}). Hint: make the files the same, then try again"
         )
 
     def _about(self, this: _Round, name: str) -> str:
@@ -227,7 +227,8 @@ class RulesReload:
                 )
             elif address.name in behind:
                 said = (
-                    f"has not yet confirmed the new rules ({digest}); check with 'supvisors status'"
+                    f"has not yet confirmed the new rules ({digest}). "
+                    "Hint: check with 'supvisors status'"
                 )
             else:
                 said = f"applied ({digest or NO_FILE})"
@@ -244,8 +245,8 @@ def _told(outcome: Outcome, master: str, answer: CallResult) -> None:
     """Tell an operator what the master has answered, or that it has not."""
     if answer.unheard:
         text = (
-            f"the master {master} did not respond within {PATIENCE_S} s: run 'supvisors status' "
-            "to see whether the hosts use different rules, and try again if they do"
+            f"the master {master} did not respond within {PATIENCE_S} s. Hint: run 'supvisors "
+            "status' to see whether the hosts use different rules, and try again if they do"
         )
         answer = replace(answer, text=text)
     outcome(answer)
@@ -264,5 +265,5 @@ def _about_version(address: Address) -> str:
     version = address.beat.digests.version if address.beat is not None else ""
     return (
         f"{address.name} runs a Supvisors version{f' ({version})' if version else ''} that cannot "
-        "validate rules before applying them: upgrade it first"
+        "validate rules before applying them. Hint: upgrade it first"
     )

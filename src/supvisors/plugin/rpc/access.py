@@ -22,7 +22,7 @@ UNIX, INET = "unix", "inet"
 FAMILIES = (UNIX, INET)
 
 NO_PASSWORD = (
-    "this HTTP server has no password: set username and password in [inet_http_server], "
+    "this HTTP server has no password. Hint: set username and password in [inet_http_server], "
     "or call through the unix socket"
 )
 
@@ -65,7 +65,7 @@ CURE = (
 )
 
 #: Of a server that could not be looked at.
-SHUT = RpcAccess(OFF, "internal error in the Supvisors plugin; see supervisord's log")
+SHUT = RpcAccess(OFF, "internal error in the Supvisors plugin. Hint: see supervisord's log")
 
 
 def read_access(text: str, family: str, has_password: bool) -> RpcAccess:
@@ -77,15 +77,15 @@ def read_access(text: str, family: str, has_password: bool) -> RpcAccess:
         has_password: callers need one.
     """
     if problem := mistake_in(text):
-        why = f"{WHERE} is '{text}', but {problem}: {CURE}, then restart supervisord"
+        why = f"{WHERE} is '{text}', but {problem}. Hint: {CURE}, then restart supervisord"
         return RpcAccess(OFF, why, is_mistake=True)
     allows = _read(text).get(family)
     if allows is None:
         open_to_strangers = family == INET and not has_password
         return RpcAccess(LOCAL, NO_PASSWORD) if open_to_strangers else RpcAccess()
     why = (
-        f"{WHERE} is '{allows}' for this HTTP server: use another of supervisord's HTTP servers, "
-        "or change the option"
+        f"{WHERE} is '{allows}' for this HTTP server. Hint: use another of supervisord's HTTP "
+        "servers, or change the option"
     )
     return RpcAccess() if allows == CLUSTER else RpcAccess(allows, why)
 

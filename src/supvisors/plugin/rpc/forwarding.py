@@ -94,7 +94,8 @@ class PendingCalls:
         self._forget_abandoned()
         if len(self._calls) >= CALLS_MAX:
             raise fault(
-                Faults.FAILED, f"too many pending calls (the limit is {CALLS_MAX}): try again later"
+                Faults.FAILED,
+                f"too many pending calls (the limit is {CALLS_MAX}). Hint: try again later",
             )
         self._last_id += 1
         number = self._last_id

@@ -346,7 +346,7 @@ class SupvisorsRPCInterface:
     def start_process(
         self, strategy: Any, namespec: Any, extra_args: Any = "", wait: Any = True
     ) -> Any:
-        """Start a process on a host chosen by its rules and the strategy.
+        """Start a process on a host that its rules allow, chosen by the starting strategy.
 
         @param string strategy  A starting strategy, by name or number; empty for the default.
         @param string namespec  The name of the process, or `group:*` for a whole group.
@@ -368,7 +368,7 @@ class SupvisorsRPCInterface:
     def restart_process(
         self, strategy: Any, namespec: Any, extra_args: Any = "", wait: Any = True
     ) -> Any:
-        """Stop a process everywhere, then start it on a host chosen by its rules and the strategy.
+        """Stop a process everywhere, then start it on a host chosen by the starting strategy.
 
         @param string strategy  A starting strategy, by name or number; empty for the default.
         @param string namespec  The name of the process, or `group:*` for a whole group.

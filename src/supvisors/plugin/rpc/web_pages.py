@@ -33,19 +33,19 @@ def why_foreign(header: Iterable[str], names: Collection[str]) -> str:
     for host in hosts:
         if not _is_ours(host, names):
             return (
-                f"the request was sent to '{host}', which is not a known name of this host: use "
-                "the host's IP address in the URL"
+                f"the request was sent to '{host}', which is not a known name of this host. Hint: "
+                "use the host's IP address in the URL"
             )
     for origin in origins:
         if origin.partition("://")[2] not in hosts:
             return (
-                f"the request came from a web page at '{origin}': call this method from a "
+                f"the request came from a web page at '{origin}'. Hint: call this method from a "
                 "program, not from a browser"
             )
     if not set(sites).issubset(OWN_SITES):
         return (
-            "the request came from a web page on another site: call this method from a program, "
-            "not from a browser"
+            "the request came from a web page on another site. Hint: call this method from a "
+            "program, not from a browser"
         )
     return ""
 

@@ -63,7 +63,8 @@ class AutostartHold:
             self._guard.say(
                 "error",
                 f"cannot read {path} ({error}), so autostart may start programs that an operator "
-                "had stopped: stop those programs again, which makes the agent rewrite the file",
+                "had stopped. Hint: stop those programs again, which makes the agent rewrite the "
+                "file",
             )
 
     def why_held_back(self, namespec: str, was_removed: bool = False) -> str:

@@ -128,7 +128,7 @@ class Feed:
         except TimeoutError:
             text = (
                 f"{owner} already has {limits.REPLAYS_MAX} requests reading the event journal, "
-                "which is the limit; try again later"
+                "which is the limit. Hint: try again later"
             )
             raise HttpError(UNAVAILABLE, text) from None
         try:

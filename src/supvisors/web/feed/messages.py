@@ -52,7 +52,8 @@ def parse_id(text: str) -> StreamId:
     if match is None:
         form = "STREAM-NUMBER~JOURNAL-RECORD"
         raise HttpError(
-            "BAD_REQUEST", f"invalid message id '{text}'; use the id of a received message ({form})"
+            "BAD_REQUEST",
+            f"invalid message id '{text}'. Hint: use the id of a received message ({form})",
         )
     return StreamId(match[1], int(match[2]), match[3], int(match[4]))
 

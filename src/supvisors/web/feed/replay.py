@@ -59,7 +59,7 @@ class JournalReplay:
                             self._feed.check_joined()
                 except TimeoutError:
                     text = (
-                        "timed out waiting for the agent to read the event journal; check "
+                        "timed out waiting for the agent to read the event journal. Hint: check "
                         "'supvisors status'"
                     )
                     raise HttpError(UNAVAILABLE, text) from None

@@ -124,7 +124,7 @@ def check_known(what: str, given: Collection[str], known: Collection[str]) -> No
     for word in given:
         if word not in known:
             raise HttpError(
-                "BAD_REQUEST", f"unknown {what} '{word}'; use one of: {', '.join(known)}"
+                "BAD_REQUEST", f"unknown {what} '{word}'. Hint: use one of: {', '.join(known)}"
             )
 
 
@@ -133,7 +133,7 @@ def single(query: Query, key: str) -> str:
     values = query.get(key) or [""]
     if len(values) > 1:
         raise HttpError(
-            "BAD_REQUEST", f"parameter '{key}' appears {len(values)} times; specify it once"
+            "BAD_REQUEST", f"parameter '{key}' appears {len(values)} times. Hint: specify it once"
         )
     return values[0]
 
@@ -159,4 +159,4 @@ def time_ms(query: Query, key: str) -> int | None:
         return max(0, int(datetime.fromisoformat(text).timestamp() * 1000)) if text else None
     except (ValueError, OverflowError):
         cure = "use an age (90s, 30m, 2h, 7d), a date (2026-01-31T12:00Z) or Unix time in ms"
-        raise HttpError("BAD_REQUEST", f"invalid time '{text}' for '{key}'; {cure}") from None
+        raise HttpError("BAD_REQUEST", f"invalid time '{text}' for '{key}'. Hint: {cure}") from None

@@ -128,14 +128,15 @@ class HookDispatcher:
         """Yield what an operator should look at."""
         yield from self._store.warnings
         yield from (
-            f"hook {name} is disabled by a configuration error; run 'supvisors check' for details"
+            f"hook {name} is disabled by a configuration error. "
+            "Hint: run 'supvisors check' for details"
             for name in self._broken
         )
         for name, queue in self._queues.items():
             if queue.problem and (queue.backlog.waiting or queue.backlog.dropped):
                 yield (
-                    f"hook {name} cannot deliver its messages; run 'supvisors hooks list' for "
-                    "details"
+                    f"hook {name} cannot deliver its messages. Hint: run 'supvisors hooks list' "
+                    "for details"
                 )
 
     async def test(self, name: str) -> None:

@@ -107,8 +107,8 @@ class HookStore:
                     "messages"
                 )
                 self.warnings = (
-                    f"{self._path} cannot be written ({error.strerror}): free some disk space, or "
-                    f"make the file writable; {cost}",
+                    f"{self._path} cannot be written ({error.strerror}). Hint: free some disk "
+                    f"space, or make the file writable; {cost}",
                 )
             else:
                 self._saved, self.warnings = data, ()

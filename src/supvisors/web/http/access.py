@@ -34,10 +34,10 @@ REFUSAL_S: Final = 0.02
 ENTRIES_MAX: Final = 4096
 #: The web UI recognises a rejected token by the words "valid token" in a WebSocket close reason.
 NO_TOKEN: Final = (
-    "a valid token is required; create one on this host with 'supvisors tokens add' and send "
+    "a valid token is required. Hint: create one on this host with 'supvisors tokens add' and send "
     "'Authorization: Bearer TOKEN', or sign in with 'supvisors page'"
 )
-NO_TICKET: Final = "this link has expired or was already used; run 'supvisors page' again"
+NO_TICKET: Final = "this link has expired or was already used. Hint: run 'supvisors page' again"
 #: A proxy that nobody declared makes all the world look like loopback.
 _PROXY_HEADERS: Final = ("forwarded", "x-forwarded-for", "x-real-ip", "via")
 
@@ -84,7 +84,7 @@ class HttpCaller:
             cure = f"create a token with 'supvisors tokens add NAME --role {role}'"
             text = (
                 f"this request requires the role {role}, but {self.name} has the role "
-                f"{self.role}; {cure}"
+                f"{self.role}. Hint: {cure}"
             )
             raise HttpError("FORBIDDEN", text)
 
@@ -137,7 +137,7 @@ class AccessControl:
         if self._anonymous_count + weight > limits.ANONYMOUS_MAX:
             text = (
                 f"the limit of {limits.ANONYMOUS_MAX} concurrent requests without a token is "
-                "reached; use a token"
+                "reached. Hint: use a token"
             )
             raise HttpError("TOO_MANY_REQUESTS", text)
         self._anonymous_count += weight

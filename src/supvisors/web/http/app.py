@@ -80,7 +80,7 @@ class _Path:
         route = self._routes.get("GET" if request.method in like_get else request.method)
         if route is None:
             allowed = ", ".join([*self._routes, *(like_get if "GET" in self._routes else ())])
-            text = f"{scope['path']} does not support {request.method}; use {allowed}"
+            text = f"{scope['path']} does not support {request.method}. Hint: use {allowed}"
             raise HttpError("METHOD_NOT_ALLOWED", text, {"Allow": allowed})
         if route.role is None:
             await (await route.handle(request))(scope, receive, send)
@@ -161,4 +161,4 @@ async def _not_found(scope: Scope, _receive: Receive, _send: Send) -> None:
         f"{PREFIX}/openapi.json lists the routes, and a reverse proxy must remove its sub-path "
         "from requests"
     )
-    raise HttpError("NOT_FOUND", f"unknown path {scope['path']}; {fix}")
+    raise HttpError("NOT_FOUND", f"unknown path {scope['path']}. Hint: {fix}")

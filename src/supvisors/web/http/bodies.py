@@ -58,7 +58,9 @@ def parse_object(text: str) -> dict[str, Any]:
     except (ValueError, RecursionError) as error:
         raise incorrect(f"the request is not valid JSON ({error})") from None
     if not isinstance(found, dict):
-        raise incorrect("the request must be a JSON object; send {} if there are no parameters")
+        raise incorrect(
+            "the request must be a JSON object. Hint: send {} if there are no parameters"
+        )
     return found
 
 
@@ -107,6 +109,6 @@ def _without_doubles(pairs: Iterable[tuple[str, Any]]) -> dict[str, Any]:
     found: dict[str, Any] = {}
     for key, value in pairs:
         if key in found:
-            raise incorrect(f"parameter '{key}' appears twice; specify it once")
+            raise incorrect(f"parameter '{key}' appears twice. Hint: specify it once")
         found[key] = value
     return found

@@ -36,7 +36,7 @@ def check_host(request: HTTPConnection, settings: HttpSettings) -> None:
     if _name_in(host) not in names:
         problem = f"the Host header '{host}' is not a name of this server ({', '.join(names)})"
         raise HttpError(
-            "MISDIRECTED_REQUEST", f"{problem}; to allow this name, add it to http_names"
+            "MISDIRECTED_REQUEST", f"{problem}. Hint: to allow this name, add it to http_names"
         )
 
 
@@ -56,7 +56,7 @@ def check_origin(request: HTTPConnection, settings: HttpSettings) -> None:
             "use this server's own web UI or, behind a reverse proxy, set http_proxy and http_names"
         )
         raise HttpError(
-            "FORBIDDEN", f"cross-origin request from '{origin}' to {ours} rejected; {cure}"
+            "FORBIDDEN", f"cross-origin request from '{origin}' to {ours} rejected. Hint: {cure}"
         )
     opens_page = (scope.get("method"), scope["path"]) == ("GET", "/")
     opens_page &= headers.get("sec-fetch-mode", "navigate") == "navigate"
@@ -66,7 +66,7 @@ def check_origin(request: HTTPConnection, settings: HttpSettings) -> None:
         problem = f"cross-site request from '{page}' to {ours} rejected (Sec-Fetch-Site: {site})"
         raise HttpError(
             "FORBIDDEN",
-            f"{problem}; type the URL in the address bar, or use this server's own web UI",
+            f"{problem}. Hint: type the URL in the address bar, or use this server's own web UI",
         )
 
 

@@ -45,12 +45,12 @@ def check_header(received: bytes) -> None:
     if _SMUGGLING.search(header):
         raise HttpError(
             "BAD_REQUEST",
-            "invalid header line; end each line with CRLF and do not use line folding",
+            "invalid header line. Hint: end each line with CRLF and do not use line folding",
         )
     line, is_whole, _ = received.partition(b"\r\n")
     match = _REQUEST_LINE.fullmatch(line)
     if is_whole and match is None:
-        raise HttpError("BAD_REQUEST", "invalid request line; use HTTP/1.1 or HTTP/1.0")
+        raise HttpError("BAD_REQUEST", "invalid request line. Hint: use HTTP/1.1 or HTTP/1.0")
     if match is not None and len(match[1]) > limits.URL_BYTES_MAX:
         raise HttpError(
             "URI_TOO_LONG", f"the URL exceeds the limit of {limits.URL_BYTES_MAX} bytes"
@@ -58,7 +58,8 @@ def check_header(received: bytes) -> None:
     if b"\ncontent-length:" in header.lower() and b"\ntransfer-encoding:" in header.lower():
         raise HttpError(
             "BAD_REQUEST",
-            "the request has both Content-Length and Transfer-Encoding; send only one of them",
+            "the request has both Content-Length and Transfer-Encoding. "
+            "Hint: send only one of them",
         )
 
 
@@ -146,7 +147,7 @@ class StrictHttp(H11Protocol):
             head = (
                 f"HTTP/1.1 {problem.status} {HTTPStatus(problem.status).phrase}\r\n"
                 f"content-type: {MEDIA_TYPE}\r\ncontent-length: {len(body)}\r\n"
-                "connection: close\r\n\r\n"
+                "connection. Hint: close\r\n\r\n"
             )
             self.transport.write(head.encode() + body)
         if self.transport.can_write_eof():

@@ -132,5 +132,7 @@ def _names(happening: dict[str, Any], wanted: StreamFilter) -> bool:
 def _limit(query: selection.Query) -> int:
     text = selection.single(query, "limit") or "1000"
     if not re.fullmatch(r"[1-9][0-9]{0,3}|10000", text):
-        raise HttpError("BAD_REQUEST", f"invalid limit '{text}'; use a number from 1 to 10000")
+        raise HttpError(
+            "BAD_REQUEST", f"invalid limit '{text}'. Hint: use a number from 1 to 10000"
+        )
     return int(text)

@@ -52,7 +52,7 @@ class CommandGateway:
         first_content, task = self._by_key.get(own_key) or (content, None)
         if first_content != content:
             raise incorrect(
-                "this Idempotency-Key was already used for a different request; use a new key"
+                "this Idempotency-Key was already used for a different request. Hint: use a new key"
             )
         if task is None or (task.done() and task.result().fault == UNAVAILABLE):
             task = asyncio.create_task(self._send(caller, spec, values))

@@ -71,7 +71,7 @@ class LiveRoute:
                 await _close(
                     socket,
                     UNSUPPORTED_DATA,
-                    "binary frames are not supported; send JSON in text frames",
+                    "binary frames are not supported. Hint: send JSON in text frames",
                 )
             except HttpError as problem:
                 await _close(socket, OWN_CODES + problem.status, problem.detail)
@@ -87,7 +87,7 @@ class LiveRoute:
             case {"anonymous": True}:
                 return await self.access.identify(socket, None)
         choices = '{"auth":"TOKEN"} or {"anonymous":true}'
-        text = f"authentication required; send {choices} within {limits.HEADER_TIMEOUT_S} s"
+        text = f"authentication required. Hint: send {choices} within {limits.HEADER_TIMEOUT_S} s"
         raise HttpError("UNAUTHORIZED", text)
 
 
@@ -128,7 +128,7 @@ class _Connection:
         verb = next((verb for verb in _VERBS if verb in request), None)
         if verb is None:
             raise bodies.incorrect(
-                f"the request has no action; include one of these keys: {', '.join(_VERBS)}"
+                f"the request has no action. Hint: include one of these keys: {', '.join(_VERBS)}"
             )
         selection.check_known("key", request, ["id", verb, *_VERBS[verb]])
         self._requests = {n: task for n, task in self._requests.items() if not task.done()}
@@ -137,16 +137,20 @@ class _Connection:
         elif verb == "end":
             if (task := self._requests.get(number)) is not None:
                 if not _is_stream(task):
-                    raise bodies.incorrect("a command cannot be cancelled; wait for its result")
+                    raise bodies.incorrect(
+                        "a command cannot be cancelled. Hint: wait for its result"
+                    )
                 task.cancel()
                 await asyncio.wait([task])
             await self._send(number, [StreamClosedError("asked").message])
         elif number in self._requests:
-            raise bodies.incorrect(f"request id {number} is already in use; choose another id")
+            raise bodies.incorrect(
+                f"request id {number} is already in use. Hint: choose another id"
+            )
         elif len(self._requests) >= limits.SOCKET_REQUESTS_MAX:
             text = (
                 f"this connection has reached the limit of {limits.SOCKET_REQUESTS_MAX} "
-                "concurrent requests; end a stream or wait for a command to finish"
+                "concurrent requests. Hint: end a stream or wait for a command to finish"
             )
             raise HttpError("TOO_MANY_REQUESTS", text)
         else:

@@ -59,7 +59,9 @@ async def _asset(path: str, media_type: str, request: Request) -> ASGIApp:
     try:
         return compressed(request, read_whole(path, ASSET_BYTES_MAX), media_type, _packed)
     except OSError as error:
-        text = f"{os.path.basename(path)} cannot be read ({error.strerror}); reinstall Supvisors"
+        text = (
+            f"{os.path.basename(path)} cannot be read ({error.strerror}). Hint: reinstall Supvisors"
+        )
         raise HttpError("NOT_FOUND", text) from None
 
 
@@ -95,12 +97,12 @@ class ServiceRoutes:
         self._feed.check_joined()
         if not self._feed.board.agent:
             text = (
-                f"the agent has sent nothing for at least {SILENCE_S:g} s; check 'supervisorctl "
-                "status supvisors'"
+                f"the agent has sent nothing for at least {SILENCE_S:g} s. Hint: check "
+                "'supervisorctl status supvisors'"
             )
             raise HttpError(UNAVAILABLE, text)
         if not self._feed.board.master:
             raise HttpError(
-                UNAVAILABLE, "this host has no master; run 'supvisors status' to see why"
+                UNAVAILABLE, "this host has no master. Hint: run 'supvisors status' to see why"
             )
         return PlainTextResponse("ok\n")

@@ -309,13 +309,13 @@ def _check(headers: Sequence[str], *beginnings: Cursor | int | None) -> None:
     given = [beginning for beginning in beginnings if beginning is not None]
     if len(given) > 1:
         raise ValueError(
-            "a cursor (a saved position in the event stream) and a start time cannot be combined: "
-            "give only one of them"
+            "a cursor (a saved position in the event stream) and a start time cannot be combined. "
+            "Hint: give only one of them"
         )
     if given and PROCESS_EVENT_HEADER not in headers:
         raise ValueError(
             "replaying past events requires a subscription to the header "
-            f"'{PROCESS_EVENT_HEADER}': add it to the headers"
+            f"'{PROCESS_EVENT_HEADER}'. Hint: add it to the headers"
         )
 
 
