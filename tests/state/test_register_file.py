@@ -172,7 +172,7 @@ def test_a_full_disk_is_told_and_the_last_save_holds(full_disk: Path) -> None:
     state.save(FENCES)
     fill(full_disk)
     with pytest.raises(
-        StateError, match=r"cannot be written .No space left on device.. Free space"
+        StateError, match=r"cannot be written .No space left on device.. Make sure that the disk"
     ):
         state.save(OTHERS)
     assert state.load() == FENCES

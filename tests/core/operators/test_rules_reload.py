@@ -130,7 +130,7 @@ def test_who_has_another_file_is_named_and_nothing_is_changed(
     reads(it, *digests)
     cure = "make the files the same, then try again"
     assert response(it) == CompleteRequest(
-        7, "FAILED", f"the rules were not reloaded: {said}: {cure}"
+        7, "FAILED", f"the rules were not reloaded: {said}. Hint: {cure}"
     )
     assert of(RunLocal, it.outputs) == []
 
