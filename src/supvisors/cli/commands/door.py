@@ -33,7 +33,8 @@ def page(
     role: Annotated[
         Role,
         typer.Option(
-            help="What the browser session is allowed to do. The role watch is read-only."
+            help="What the browser session may do: watch shows states, view also shows logs, "
+            "operate also starts and stops programs, and admin allows everything."
         ),
     ] = Role.OPERATE,
     no_browser: Annotated[

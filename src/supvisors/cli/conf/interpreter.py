@@ -151,8 +151,8 @@ def check_interpreter(reading: ConfReading) -> InterpreterCheck:
     except UnknownInterpreterError as error:
         return result(
             Outcome.UNKNOWN,
-            f"cannot verify that supervisord can import Supvisors: {error}. If it cannot, it exits "
-            "on a start or reload",
+            f"cannot verify that supervisord can import Supvisors: {error}. If the import fails, "
+            "supervisord exits on its next start or reload",
             "Run this command as root while supervisord is running, or with the directory of "
             "supervisord's own script first on the PATH",
         )
