@@ -35,8 +35,9 @@ BUFFERS: Final = 100
 #: Far less than a flood, in bytes.
 JOURNAL_BYTES: Final = 600_000
 FLOOD: Final = 6_000
-#: About twice the number of changes that fit in the default socket buffers of Linux.
-OVERFLOW: Final = 12_000
+#: Numbers of changes, tried in turn until the socket buffers overflow. The first is usually enough,
+#: but Linux can grow the receive buffer of a client that has read quickly to 32 MB.
+OVERFLOWS: Final = (12_000, 48_000, 192_000)
 #: So many a second can be heard while they come.
 FLOW_PER_S: Final = 1_000
 
@@ -277,13 +278,17 @@ def pause_in_a_flood(source: Source, directory: Path, followers: Followers) -> N
 
 def overflow_in_a_pause(source: Source, directory: Path, followers: Followers) -> None:
     """Publish more than the socket buffers hold, so that statuses are dropped as well."""
-    followers.send(signal.SIGSTOP)
-    source.change(OVERFLOW)
-    wait_settled(source, directory)
-    followers.send(signal.SIGCONT)
-    check_all(source, followers)
-    headers = [{header for header, *_ in told.gaps} for told in followers.told()]
-    assert headers == [{PROCESS_EVENT_HEADER, PROCESS_STATUS_HEADER}] * 3
+    expected = [{PROCESS_EVENT_HEADER, PROCESS_STATUS_HEADER}] * 3
+    for count in OVERFLOWS:
+        followers.send(signal.SIGSTOP)
+        source.change(count)
+        wait_settled(source, directory)
+        followers.send(signal.SIGCONT)
+        check_all(source, followers)
+        headers = [{header for header, *_ in told.gaps} for told in followers.told()]
+        if headers == expected:
+            break
+    assert headers == expected
 
 
 def wait_saved(source: Source, followers: Followers) -> None:

@@ -290,8 +290,8 @@ def test_a_member_without_clients_asks_nothing(
         ("m", "tail_process", 0, "add m to the 'consoles' option"),
         ("desk", "stop_application", 0, ""),
         ("desk", "stop_application", 60_000, "timed out before"),
-        ("desk", "start_args", 0, "does not accept 'start_args' from members"),
-        ("desk", "open_session", 0, "does not accept 'open_session' from members"),
+        ("desk", "start_args", 0, "does not accept 'start_args' from hosts that cannot"),
+        ("desk", "open_session", 0, "does not accept 'open_session' from hosts that cannot"),
     ],
 )
 def test_a_member_asks_and_only_a_console_orders(

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import itertools
 import json
+import ssl
 from collections.abc import Iterator
 from contextlib import contextmanager
 from typing import Any
@@ -20,6 +21,10 @@ from tests.web.harness import Caller, Host, until
 @contextmanager
 def opened(caller: Caller, base: str = "", **options: Any) -> Iterator[ClientConnection]:
     url = f"{base or caller.url.replace('http', 'ws')}/api/v1/live"
+    if caller.tls is not None:
+        # This client reads and writes in two threads. With TLS 1.3, a session ticket can arrive
+        # while it writes its request, and OpenSSL may then lose that request.
+        caller.tls.maximum_version = ssl.TLSVersion.TLSv1_2
     options |= {"subprotocols": ["supvisors.v1"], "ssl": caller.tls, "max_queue": None}
     with connect(url, proxy=None, open_timeout=TIMEOUT_S, **options) as socket:
         assert socket.subprotocol == "supvisors.v1"
