@@ -108,5 +108,5 @@ def test_ctrl_c_ends_the_wait_and_not_the_order(tmp_path: Path) -> None:
             stub.seen.set()
             process.wait()
     assert process.returncode == 1
-    assert said.startswith("supvisors: stopped waiting: the operation continues, ")
+    assert said.startswith("supvisors: stopped waiting, but the operation continues. ")
     assert said.count("\n") == 1

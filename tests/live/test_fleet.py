@@ -189,7 +189,7 @@ def the_agent_is_spared(hosts: Cluster) -> None:
     alpha = hosts.sites["alpha"]
     pid, usual = alpha.agent_pid(), shop("stopwaitsecs = 9")
     write(hosts, usual, "alpha", options=f"{hosts.options}\nloglevel = debug")
-    assert "another loglevel. Hint: run 'supervisorctl restart supvisors'" in say(
+    assert "previous value of loglevel. Hint: run 'supervisorctl restart supvisors'" in say(
         hosts, fleet.reread
     )
     write(hosts, f"{usual}[program:supvisors]\ncommand = false\n", "alpha")

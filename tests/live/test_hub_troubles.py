@@ -71,7 +71,7 @@ def test_a_wrong_credential_and_a_missing_permission_are_mended_at_the_server(
             assert logged(hosts, "is wrong or revoked") == 1
             hub.configure(hub.users(SITE, [NAME, "other"], ["other"]))
             hub.reload()
-            wait_told(hosts, rf"does not let this host subscribe to sv\.{SITE}\.\S+: {CURE}")
+            wait_told(hosts, rf"does not let this host subscribe to sv\.{SITE}\.\S+\. Hint: {CURE}")
             hub.configure(as_director)
             hub.reload()
             hosts.wait_operation()
