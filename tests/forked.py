@@ -16,7 +16,7 @@ from collections.abc import Callable, Mapping, Sequence
 from multiprocessing.connection import wait
 from pathlib import Path
 
-from supvisors.cli import COMMANDS
+from supvisors.cli.command_table import COMMANDS
 
 _FORK_SERVER = multiprocessing.get_context("forkserver")
 _FORK_SERVER.set_forkserver_preload(
@@ -24,6 +24,7 @@ _FORK_SERVER.set_forkserver_preload(
         __name__,
         "pytest",  # multiprocessing loads the parent's main script in every child
         "supervisor.supervisorctl",
+        "supvisors.cli.application",
         *(f"supvisors.cli.{row.module}" for row in COMMANDS.values()),
     ]
 )

@@ -15,7 +15,7 @@ from typing import Any
 
 import typer
 
-from supvisors.cli import app, load_command
+from supvisors.cli.application import app, load_command
 from supvisors.cli.command_table import ALIASES, GROUPS
 
 TARGET = Path(__file__).parents[1] / "docs" / "commands.md"

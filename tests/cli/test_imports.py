@@ -50,3 +50,14 @@ def test_a_program_loads_only_what_it_needs(
     modules = imported(*arguments)
     assert sorted(modules & {*banned, *NEVER}) == []
     assert 0 < sum(module.startswith("supvisors.") for module in modules) <= ours_max
+
+
+def test_importing_the_package_neither_loads_typer_nor_changes_the_gc_threshold() -> None:
+    """`main()` must raise the threshold before Typer is imported, and only for the command."""
+    program = (
+        "import gc, sys; before = gc.get_threshold(); import supvisors.cli; "
+        "print('typer' in sys.modules, gc.get_threshold() != before)"
+    )
+    command = [sys.executable, "-c", program]
+    done = subprocess.run(command, capture_output=True, text=True, timeout=120, check=True)
+    assert done.stdout.split() == ["False", "False"]

@@ -11,8 +11,7 @@ import pytest
 import typer
 
 from supvisors import __version__
-from supvisors.cli import COMMANDS
-from supvisors.cli.command_table import command_of
+from supvisors.cli.command_table import COMMANDS, command_of
 from supvisors.config import OPTIONS
 from tests.cli.harness import TIMEOUT_S, check_one_line, run, run_in_new_interpreter
 

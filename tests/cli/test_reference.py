@@ -7,7 +7,7 @@ from pathlib import Path
 import pytest
 
 from supvisors import __version__
-from supvisors.cli import app
+from supvisors.cli.application import app
 from supvisors.cli.command_table import GROUPS
 from tests.cli.stub import Stub, serving
 from tools import command_reference

@@ -6,7 +6,7 @@ from pathlib import Path
 
 import pytest
 
-from supvisors.cli import app
+from supvisors.cli.application import app
 from supvisors.cli.command_table import command_of
 from supvisors.cli.errors import CommandError
 from tests.cli.stub import Stub, refused, serving

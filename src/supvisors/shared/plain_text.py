@@ -19,7 +19,8 @@ FIRST_PRINTABLE = 0x20
 DELETE = 0x7F
 #: Characters that XML does not have; a caller could not read an answer that holds one. With them
 #: the control characters that it has, but that steer a terminal: supervisorctl shows all of it.
-UNFIT = re.compile(r"[\x00-\x08\x0b\x0c\x0e-\x1f\x7f-\x9f\ud800-\udfff\ufffe\uffff]")
+#: The pattern is compiled on first use, because that takes 1 ms and few commands need it.
+UNFIT = r"[\x00-\x08\x0b\x0c\x0e-\x1f\x7f-\x9f\ud800-\udfff\ufffe\uffff]"
 
 
 def printable(text: str) -> str:
@@ -40,7 +41,7 @@ def in_xml(text: str) -> str:
     Those are control characters, such as the ESC that colours the output of a program, and
     halves of characters. Line ends stay.
     """
-    return text if text.isprintable() else UNFIT.sub(lambda match: printable(match[0]), text)
+    return text if text.isprintable() else re.sub(UNFIT, lambda match: printable(match[0]), text)
 
 
 def json_text(value: object, indent: int | None = None) -> str:

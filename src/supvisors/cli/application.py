@@ -1,0 +1,184 @@
+"""The Typer application: selects a subcommand, runs it and reports its errors in one line."""
+
+from __future__ import annotations
+
+import errno
+import gc
+import os
+import sys
+import traceback
+from typing import Annotated, Any, Final
+
+import typer
+from typer.core import TyperCommand, TyperGroup, TyperOption
+
+import supvisors as package
+from supvisors.cli.command_table import ALIASES, COMMANDS, GROUPS, command_of
+from supvisors.cli.errors import FAILURE, SUCCESS, CommandError, complain, until_reader_leaves
+from supvisors.cli.remote.names import rejoin_colons
+from supvisors.cli.show.output import prepare
+
+__all__ = ["app", "load_command", "run"]
+
+#: What the system says where a disk takes no more.
+FULL: Final = frozenset({errno.ENOSPC, errno.EDQUOT, errno.EFBIG})
+#: Set by the shell that asks for completions.
+_COMPLETE_VARIABLE = "_SUPVISORS_COMPLETE"
+_CONF_HELP: Final = "Path of supervisord.conf."
+
+
+class _Group(TyperGroup):
+    """Loads a command when it is run; a stub stands for it in the help and in completions."""
+
+    def __init__(self, **arguments: Any) -> None:
+        stubs = {name: TyperCommand(name, help=row.help) for name, row in COMMANDS.items()}
+        stubs |= {alias: TyperCommand(alias, hidden=True) for alias in ALIASES}
+        super().__init__(**{**arguments, "commands": stubs})
+
+    def resolve_command(self, ctx: Any, args: list[str]) -> tuple[Any, Any, list[str]]:
+        name, _, rest = super().resolve_command(ctx, [ALIASES.get(args[0], args[0]), *args[1:]])
+        if name is None:  # completion of a word that is no command yet
+            return name, None, rest
+        command = load_command(name)
+        _set_default_conf(command, ctx.params.get("_conf"))
+        return name, command, rest
+
+    def format_commands(self, ctx: Any, formatter: Any) -> None:
+        width = max(map(len, COMMANDS))
+        for title, rows in GROUPS.items():
+            with formatter.section(title):
+                formatter.write_dl([(name.ljust(width), row.help) for name, row in rows.items()])
+
+
+def load_command(name: str) -> Any:
+    """Import a command, and return Typer's parser for it, including any subcommands."""
+    command = command_of(name)
+    if not isinstance(command, typer.Typer):
+        function = command
+        command = typer.Typer(add_completion=False, rich_markup_mode=None)
+        command.command()(function)
+    parser = typer.main.get_command(command)
+    _accept_conf_before_subcommands(parser)
+    return parser
+
+
+def _accept_conf_before_subcommands(command: Any) -> None:
+    if not isinstance(command, TyperGroup):
+        return
+    option = TyperOption(
+        param_decls=["-c", "--conf"],
+        metavar="CONF",
+        help=_CONF_HELP,
+        expose_value=False,
+        callback=lambda _ctx, _option, conf: _set_default_conf(command, conf),
+    )
+    command.params.append(option)
+    for subcommand in command.commands.values():
+        _accept_conf_before_subcommands(subcommand)
+
+
+def _set_default_conf(command: Any, conf: str | None) -> None:
+    """Make `conf` the default of `-c` for a command, or for all its subcommands."""
+    if conf is None:
+        return
+    if isinstance(command, TyperGroup):
+        for subcommand in command.commands.values():
+            _set_default_conf(subcommand, conf)
+        return
+    for parameter in command.params:
+        if "--conf" in parameter.opts:
+            parameter.default = conf
+
+
+def _show_version(wanted: bool) -> None:
+    if wanted:
+        command_of("version")()
+        raise typer.Exit
+
+
+app = typer.Typer(
+    cls=_Group,
+    rich_markup_mode=None,
+    invoke_without_command=True,
+    context_settings={"help_option_names": ["-h", "--help"]},
+    epilog="Run 'supvisors COMMAND -h' for help on a command. The exit status is 0 on success, "
+    "1 on failure and 2 on incorrect usage.",
+)
+
+
+@app.callback()
+def supvisors(
+    ctx: typer.Context,
+    _conf: Annotated[
+        str | None, typer.Option("-c", "--conf", metavar="CONF", help=_CONF_HELP)
+    ] = None,
+    _version: Annotated[
+        bool,
+        typer.Option("--version", is_eager=True, callback=_show_version, help="Show the version."),
+    ] = False,
+) -> None:
+    """Monitor and control the programs of many Supervisor instances as one cluster.
+
+    To get started:
+
+    \b
+      supvisors demo     try a temporary cluster on this machine
+      supvisors init     add Supvisors to the Supervisor of this host
+      supvisors status   show all hosts and programs
+
+    Most commands connect to the local supervisord. Without -c CONF, they search for its
+    configuration file in the same places as supervisorctl.
+    """
+    if ctx.invoked_subcommand is None:
+        print(ctx.get_help())
+
+
+def run() -> None:
+    """Run the command that the arguments name, and end with its exit status."""
+    if not hasattr(package, "__version__"):  # classic Supvisors has replaced or removed the file
+        from supvisors.shared.installation import explain_overwritten_files
+
+        sys.exit(_fail(explain_overwritten_files()))
+    if os.environ.get(_COMPLETE_VARIABLE) == "complete_bash":
+        rejoin_colons(os.environ)
+    status: int | None = SUCCESS
+    try:
+        prepare()
+        with until_reader_leaves():
+            status = app(prog_name="supvisors", standalone_mode=False)
+    except typer.TyperException as error:
+        status = _fail(_with_advice(error), error.exit_code)
+    except CommandError as error:
+        status = _fail(str(error))
+    except typer.Abort:
+        status = _fail("interrupted")
+    except Exception as error:  # noqa: BLE001 - the last door: the user gets one line
+        is_full = isinstance(error, OSError) and error.errno in FULL
+        status = _fail(_no_room(error) if is_full else _own_fault(error))
+    gc.freeze()  # else the end of the interpreter looks through every module for garbage
+    sys.exit(status or SUCCESS)
+
+
+def _fail(text: str, status: int = FAILURE) -> int:
+    complain(text)
+    return status
+
+
+def _with_advice(error: typer.TyperException) -> str:
+    context = getattr(error, "ctx", None)
+    command = context.command_path if context else "supvisors"
+    message = error.format_message().strip()
+    return f"{message}{'' if message.endswith(('.', '?')) else '.'} See '{command} --help'"
+
+
+def _no_room(error: Exception) -> str:
+    file = getattr(error, "filename", None) or "a file"
+    return f"cannot write {file} ({getattr(error, 'strerror', error)}). Hint: free some disk space"
+
+
+def _own_fault(error: Exception) -> str:
+    frame = traceback.extract_tb(error.__traceback__)[-1]
+    return (
+        f"internal error, {type(error).__name__} at {frame.filename}:{frame.lineno}: {error}. "
+        "Hint: please report this as a bug"
+    )
