@@ -40,13 +40,13 @@ def _allow(
 
 
 def _core(internal: str) -> Allowed:
-    return _allow(internal, standard=PURE - {"contextlib", "ipaddress", "json", "re"})
+    return _allow(f"{internal} runs", standard=PURE - {"contextlib", "ipaddress", "json", "re"})
 
 
 #: The modules that all decision-making packages of the core may import.
 _CORE_BASE = (
     "model core.messages core.inputs core.outputs core.clock core.outbox core.state core.shared "
-    "core.refusals"
+    "core.refusals core.records"
 )
 
 #: One row per package, plus the layers inside `core`. The longest name that matches a module
@@ -54,10 +54,12 @@ _CORE_BASE = (
 ALLOWED = {
     "utils": _allow(standard=frozenset({"typing"})),
     "model": _allow(standard=frozenset({"__future__", "dataclasses", "enum", "typing"})),
-    "shared": _allow(),
+    "runs": _allow(standard=PURE),
+    "shared": _allow("runs"),
     "config": _allow("model shared", standard=PURE | {"hashlib", "shlex", "urllib"}),
     "rules": _allow("model config", "lxml", PURE | {"hashlib", "importlib"}),
-    "core.messages": _core("model"),
+    "core.records": _core(""),
+    "core.messages": _core("model core.records"),
     "core.rulebook": _core("model"),
     "core.inputs": _core("model core.messages core.rulebook"),
     "core.outputs": _core("model core.messages core.inputs"),
@@ -71,7 +73,8 @@ ALLOWED = {
         "model core.messages core.rulebook core.outputs core.outbox core.state"
     ),
     "core.shared": _core("core.clock core.outbox core.state core.publication"),
-    "core.cluster": _core(_CORE_BASE),
+    "core.storage": _core(_CORE_BASE),
+    "core.cluster": _core(f"{_CORE_BASE} core.storage"),
     "core.orchestration": _core(f"{_CORE_BASE} core.view core.cluster"),
     "core.operators": _core(f"{_CORE_BASE} core.cluster core.orchestration"),
     "core.ingest": _core(f"{_CORE_BASE} core.cluster core.orchestration.plan_log"),

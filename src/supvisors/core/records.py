@@ -1,0 +1,270 @@
+"""The records that the cluster stores: what should run, and where it was placed.
+
+Operators write `DesiredState`. The master writes all other records, and copies the desired state
+into its table so that one commit makes both durable. See docs/internals/reconciler.md.
+
+Timestamps are hybrid: the writer's clock in POSIX ns, raised above every timestamp that the writer
+knows. They are compared only with each other, never with the current time.
+"""
+
+from __future__ import annotations
+
+from dataclasses import dataclass
+from enum import StrEnum
+from typing import Final
+
+from supvisors.runs import ACTIVE_PHASES, Phase
+
+
+class CauseKind(StrEnum):
+    """Why something is started or stopped."""
+
+    NONE = ""
+
+    # Commands of operators. The values are the names of the requests.
+    START_APPLICATION = "start_application"
+    STOP_APPLICATION = "stop_application"
+    RESTART_APPLICATION = "restart_application"
+    START = "start_process"
+    STOP = "stop_process"
+    RESTART = "restart_process"
+    ROLLING_RESTART = "rolling_restart"
+    MOVE = "move"
+    ENABLE = "enable"
+    DISABLE = "disable"
+    DRAIN = "drain"
+    UNDRAIN = "undrain"
+    CLUSTER_END = "cluster_end"
+
+    # Actions on one host.
+    MANUAL_START = "manual_start"
+    MANUAL_STOP = "manual_stop"
+    AUTOSTART = "autostart"
+    UPDATE = "update"
+
+    # Decisions of the master.
+    RULES = "rules"
+    COLD_START = "cold_start"
+    CRASH = "crash"
+    HOST_LOST = "host_lost"
+    HOST_RETURNED = "host_returned"
+    SUPERVISORD_DIED = "supervisord_died"
+    FAILURE_RESTARTS_APPLICATION = "failure_restarts_application"
+    FAILURE_STOPS_APPLICATION = "failure_stops_application"
+    START_FAILURE_STOPS_APPLICATION = "start_failure_stops_application"
+    UPDATE_RESTARTS_APPLICATION = "update_restarts_application"
+    CONFLICT = "conflict"
+
+
+@dataclass(frozen=True, slots=True, order=True)
+class Cause:
+    """A command or an event that starts or stops something. Later causes compare higher.
+
+    Attributes:
+        timestamp: of a command, or 0 for an event that the master derives from the records.
+        request: the ID of the operator's request, as `HOST#NUMBER`.
+        operator: the name that the operator gave, if any.
+        subject: the application or processes that a command named, or the process that failed.
+        address: the host that was named, drained or lost, or on which the event happened.
+        strategy: the name of the starting or conciliation strategy, if one was chosen.
+        at_a_time: for a rolling restart, how many slots may be down at once, otherwise 0.
+        arguments: the extra arguments; used only in `DesiredState.arguments`.
+    """
+
+    timestamp: int = 0
+    kind: CauseKind = CauseKind.NONE
+    request: str = ""
+    operator: str = ""
+    subject: str = ""
+    address: str = ""
+    strategy: str = ""
+    at_a_time: int = 0
+    arguments: str = ""
+
+
+NO_CAUSE: Final = Cause()
+#: A start sequence above 0 counts as a start that precedes every command.
+RULES: Final = Cause(1, CauseKind.RULES)
+
+
+@dataclass(frozen=True, slots=True)
+class DesiredState:
+    """The latest command of each kind for one scope. Copies merge field by field, by maximum.
+
+    The scope is an application (`name` is its name), a program (`name` is a namespec), a replica
+    (a namespec and `address`) or a host (`address` alone). For a host, `stop` means drain and
+    `start` means undrain.
+
+    Attributes:
+        restart: supersedes the runs of lower generations.
+        move: `move.address` is the host on which a single-instance program should run.
+        arguments: `arguments.arguments` is added to the command line until the next stop.
+    """
+
+    name: str
+    address: str = ""
+    start: Cause = NO_CAUSE
+    stop: Cause = NO_CAUSE
+    restart: Cause = NO_CAUSE
+    enable: Cause = NO_CAUSE
+    disable: Cause = NO_CAUSE
+    move: Cause = NO_CAUSE
+    arguments: Cause = NO_CAUSE
+
+    @property
+    def key(self) -> Key:
+        return "desired", self.name, self.address
+
+    @property
+    def causes(self) -> tuple[Cause, ...]:
+        """All fields except the scope, in their order."""
+        return (
+            self.start,
+            self.stop,
+            self.restart,
+            self.enable,
+            self.disable,
+            self.move,
+            self.arguments,
+        )
+
+    @property
+    def timestamp(self) -> int:
+        """The highest timestamp of any field."""
+        return max(cause.timestamp for cause in self.causes)
+
+    @property
+    def generation(self) -> int:
+        """The timestamp of the latest command that asks for a run."""
+        return max(self.start.timestamp, self.restart.timestamp, self.move.timestamp)
+
+    @property
+    def is_stopped(self) -> bool:
+        """Whether a stop, or for a host a drain, is in force."""
+        return self.stop.timestamp > self.start.timestamp
+
+    @property
+    def is_disabled(self) -> bool:
+        return self.disable.timestamp > self.enable.timestamp
+
+    def merge(self, other: DesiredState) -> DesiredState:
+        """Return this record with the later value of each field."""
+        return DesiredState(self.name, self.address, *map(max, self.causes, other.causes))
+
+
+@dataclass(frozen=True, slots=True)
+class RunRecord:
+    """A run as the master knows it; see `supvisors.runs.Run` for the shared fields.
+
+    Attributes:
+        generation: the latest generation that this run satisfies.
+        cause: why it was started.
+        ended_at: the timestamp at which it began to end, otherwise 0. The end is *final* until a
+            later start.
+        is_presumed: its host was lost, and has not confirmed the end.
+        stop_requested: why the master stops it, or None.
+    """
+
+    address: str
+    incarnation: str
+    run_id: int
+    generation: int = 0
+    round: int = 0
+    cause: Cause = NO_CAUSE
+    phase: Phase = Phase.PENDING
+    is_alive: bool = True
+    has_started: bool = False
+    ended_at: int = 0
+    is_presumed: bool = False
+    stop_requested: Cause | None = None
+
+    @property
+    def is_active(self) -> bool:
+        """Whether the run neither ends nor has been asked to."""
+        return self.phase in ACTIVE_PHASES and self.stop_requested is None
+
+
+@dataclass(frozen=True, slots=True)
+class Assignment:
+    """The current run of a slot: a single-instance program, or one replica.
+
+    Attributes:
+        replica: the host of a replica, or '' for a single-instance program.
+        others: live duplicates, and replaced runs whose hosts have not reported since their loss.
+        failed_hosts: the hosts that could not start it for the cause of `run`.
+        restart_attempts: how often it was restarted after a crash.
+        halted_at: the timestamp at which its failure stopped the application, otherwise 0.
+    """
+
+    namespec: str
+    replica: str
+    run: RunRecord
+    others: tuple[RunRecord, ...] = ()
+    failed_hosts: tuple[str, ...] = ()
+    restart_attempts: int = 0
+    halted_at: int = 0
+
+    @property
+    def key(self) -> Key:
+        return "slot", self.namespec, self.replica
+
+
+@dataclass(frozen=True, slots=True)
+class ApplicationRecord:
+    """How often the master has restarted a whole application by itself.
+
+    Attributes:
+        round, cause: the current round, which supersedes the runs of earlier ones, and its cause.
+        retry_round, retry_cause: the last round that also starts the programs that had failed.
+            An ordered failover does not.
+        cold_starts: the value of `ClusterRecord.cold_starts` that has been handled.
+    """
+
+    name: str
+    round: int = 0
+    cause: Cause = NO_CAUSE
+    retry_round: int = 0
+    retry_cause: Cause = NO_CAUSE
+    cold_starts: int = 0
+
+    @property
+    def key(self) -> Key:
+        return "application", self.name, ""
+
+
+@dataclass(frozen=True, slots=True)
+class HostRecord:
+    """What a new master needs to know about a host from which it has received no heartbeat.
+
+    Attributes:
+        incarnation: of its supervisord.
+        probe_secret: with which that supervisord answers liveness probes, or '' if it has none.
+    """
+
+    address: str
+    incarnation: str
+    probe_secret: str = ""
+
+    @property
+    def key(self) -> Key:
+        return "host", "", self.address
+
+
+@dataclass(frozen=True, slots=True)
+class ClusterRecord:
+    """The facts that concern all applications.
+
+    Attributes:
+        cold_starts: how often the supervisords of all directors were down together.
+    """
+
+    cold_starts: int = 0
+
+    @property
+    def key(self) -> Key:
+        return "cluster", "", ""
+
+
+#: The kind of a record, a name and a host. Either of the last two may be ''.
+Key = tuple[str, str, str]
+TableRecord = DesiredState | Assignment | ApplicationRecord | HostRecord | ClusterRecord

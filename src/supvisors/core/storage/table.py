@@ -1,0 +1,98 @@
+"""This agent's copy of the assignment table, and the master's uncommitted changes to it.
+
+The orchestration reads and writes a `Table` and does not know how it is stored. A store moves the
+writes to durable storage in batches, and applies the batches of other masters.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Iterator
+
+from supvisors.core.records import Key, TableRecord
+
+
+class Table:
+    """Records by key. Records are replaced, but never deleted.
+
+    Attributes:
+        stored: on the master, the committed records. Elsewhere, the latest received ones.
+        is_writable: this agent is the master, has loaded the latest table, and has committed it in
+            its own epoch.
+        is_current: the table is writable, or has every batch that the master is known to have
+            committed.
+        problem: why a batch or a new master has been waiting for unusually long, and how to fix
+            it; otherwise ''.
+    """
+
+    def __init__(self) -> None:
+        self.stored: dict[Key, TableRecord] = {}
+        self.is_writable = False
+        self.is_current = False
+        self.problem = ""
+        self._in_flight: dict[Key, TableRecord] = {}
+        self._queued: dict[Key, TableRecord] = {}
+        self._changed: dict[Key, None] = {}
+
+    def __iter__(self) -> Iterator[TableRecord]:
+        """Yield every record, including the uncommitted ones."""
+        yield from (self.stored | self._in_flight | self._queued).values()
+
+    def get(self, key: Key) -> TableRecord | None:
+        """Return the latest value of a record, even if it is not committed yet."""
+        return self._queued.get(key) or self._in_flight.get(key) or self.stored.get(key)
+
+    def is_committed(self, key: Key) -> bool:
+        """Return whether no write to a record is waiting to be committed."""
+        return key not in self._queued and key not in self._in_flight
+
+    def write(self, record: TableRecord) -> None:
+        """Add a record to the next batch. The table must be writable."""
+        assert self.is_writable, f"only the master may write {record.key}"
+        self._queued[record.key] = record
+
+    @property
+    def has_changes(self) -> bool:
+        """Whether `take_changes` would return anything."""
+        return bool(self._changed)
+
+    def take_changes(self) -> list[Key]:
+        """Return the keys that were committed, received or discarded since the last call."""
+        changed = list(self._changed)
+        self._changed.clear()
+        return changed
+
+    # --- for stores ------------------------------------------------------------------------
+
+    def begin_batch(self) -> tuple[TableRecord, ...]:
+        """Return all queued writes as one batch, or nothing while a batch is in flight."""
+        if self._in_flight:
+            return ()
+        self._in_flight = self._queued
+        self._queued = {}
+        return tuple(self._in_flight.values())
+
+    def commit_batch(self) -> None:
+        """Record that the batch in flight is durable."""
+        self.apply(self._in_flight.values())
+        self._in_flight = {}
+
+    def apply(self, records: Iterable[TableRecord]) -> None:
+        """Take the records of a batch."""
+        for record in records:
+            self.stored[record.key] = record
+            self._changed[record.key] = None
+
+    def load(self, records: Iterable[TableRecord]) -> None:
+        """Replace all stored records."""
+        previous = self.stored
+        self.stored = {record.key: record for record in records}
+        for key in previous | self.stored:
+            if previous.get(key) != self.stored.get(key):
+                self._changed[key] = None
+
+    def step_down(self) -> None:
+        """Discard the uncommitted writes, because this agent's epoch as master is over."""
+        self._changed.update(dict.fromkeys(self._in_flight | self._queued))
+        self._in_flight = {}
+        self._queued = {}
+        self.is_writable = False

@@ -1,0 +1,169 @@
+"""The values that the plugin and the cluster exchange about the runs of a program.
+
+A *run* is one execution of a program on one host. Supervisor's `autorestart` and its retries
+continue the same run. An *incarnation* is one lifetime of a supervisord. A run is identified by
+its host, the incarnation in which it began, and its ID.
+
+The plugin imports this module, so it may depend on the standard library only.
+"""
+
+from __future__ import annotations
+
+from dataclasses import dataclass
+from enum import StrEnum
+from typing import Final
+
+
+class Origin(StrEnum):
+    """Who began a run."""
+
+    MASTER = "master"
+    #: `supervisorctl start`, Supervisor's web page or `supvisors start --here`.
+    MANUAL = "manual"
+    AUTOSTART = "autostart"
+
+
+class Phase(StrEnum):
+    """How far a run has come, or why it ends.
+
+    A run keeps the reason from the moment at which it begins to end; `Run.is_alive` tells whether
+    the end is complete. Hosts never report the last three phases, which the master concludes.
+    """
+
+    STARTING = "starting"
+    RUNNING = "running"
+    #: It exited with an expected code, and Supervisor does not restart it.
+    COMPLETED = "completed"
+    #: It had been RUNNING, and Supervisor does not restart it or has given up.
+    CRASHED = "crashed"
+    #: It never became RUNNING, or could not be spawned at all.
+    START_FAILED = "start_failed"
+    #: By Supervisor's own stop command.
+    STOPPED_LOCALLY = "stopped_locally"
+    #: By a command of an agent.
+    STOPPED_BY_COMMAND = "stopped_by_command"
+    #: An update or a reload replaced the program. This also replaces CRASHED and START_FAILED.
+    STOPPED_BY_UPDATE = "stopped_by_update"
+    #: By an orderly shutdown of supervisord.
+    SUPERVISORD_EXITED = "supervisord_exited"
+    #: The plugin stopped it because the host's lease had expired (`self_fence`).
+    FENCED = "fenced"
+
+    #: The run is assigned, but its host has not reported it yet.
+    PENDING = "pending"
+    #: The host never began the run, as far as is known.
+    CANCELLED = "cancelled"
+    #: The run disappeared with its host or its supervisord.
+    LOST = "lost"
+
+
+#: The phases of a run that has not begun to end.
+ACTIVE_PHASES: Final = frozenset({Phase.PENDING, Phase.STARTING, Phase.RUNNING})
+
+
+@dataclass(frozen=True, slots=True)
+class Run:
+    """One run, as its host reports it.
+
+    Attributes:
+        incarnation: of the supervisord that began it. Adoption by the next one does not change it.
+        generation: that of the start command. For a manual start it is a new hybrid timestamp, or
+            0 if the caller may not change the desired state. For `autostart` it is 0.
+        round: that of the start command, otherwise 0.
+        is_alive: a process of the run exists, or Supervisor is about to spawn one. With
+            `stopasgroup` or `killasgroup`, every member of the process group counts.
+        has_started: it has been RUNNING.
+        stopped_at: for STOPPED_LOCALLY, the hybrid timestamp of the stop, otherwise 0.
+        error: for START_FAILED, Supervisor's explanation. It is only displayed.
+    """
+
+    incarnation: str
+    run_id: int
+    origin: Origin
+    generation: int = 0
+    round: int = 0
+    phase: Phase = Phase.STARTING
+    is_alive: bool = True
+    has_started: bool = False
+    stopped_at: int = 0
+    error: str = ""
+
+
+@dataclass(frozen=True, slots=True)
+class ProgramReport:
+    """What a host reports about one program, even after the program's group was removed.
+
+    Attributes:
+        highest_run_id: the highest ID that this incarnation has received or used for the program.
+            It never begins a run with this ID or a lower one. The master's next run has the next
+            ID. A local run skips that one, so that it invalidates a command that is on its way.
+        run: the last one, or None if there has been none.
+    """
+
+    namespec: str
+    highest_run_id: int = 0
+    run: Run | None = None
+
+
+@dataclass(frozen=True, slots=True)
+class RunCommand:
+    """The run that a `start`, `cancel` or `stop` command refers to.
+
+    All three raise `highest_run_id` if they name the current incarnation, whether they have any
+    other effect or not. `cancel` has no other effect. `stop` stops the run if it is still active.
+    `start` begins it only if all of the following hold:
+
+    - It names the current incarnation, and `run_id` exceeds `highest_run_id`.
+    - No run of the program is alive, and supervisord is not shutting down or reloading.
+    - The program is not disabled, and `generation` exceeds `Instruction.stopped_at`.
+
+    Commands may therefore be late, lost or repeated.
+    """
+
+    incarnation: str
+    run_id: int
+    generation: int = 0
+    round: int = 0
+
+
+@dataclass(frozen=True, slots=True)
+class Instruction:
+    """What the plugin must know about the desired state of one program.
+
+    Attributes:
+        namespec: of the program. `GROUP:*` applies to the programs of a group that have no
+            instruction of their own.
+        stopped_at: the timestamp of a stop that is in force, otherwise 0. It prevents `autostart`.
+        is_disabled: nothing may start or restart the program.
+        assigned_to: another host on which this single-instance program is assigned, otherwise ''.
+            `supervisorctl start all` and `restart all` skip such a program.
+        is_stopped_elsewhere: `supervisorctl stop` has stopped this single-instance program on
+            another host. It prevents `autostart`.
+        arguments: the extra arguments that `autostart` adds.
+        reports_crashes: while the agent is connected, an unexpected exit ends the run whatever
+            `autorestart` says, because a failure strategy for the application must act on it.
+    """
+
+    namespec: str
+    stopped_at: int = 0
+    is_disabled: bool = False
+    assigned_to: str = ""
+    is_stopped_elsewhere: bool = False
+    arguments: str = ""
+    reports_crashes: bool = False
+
+
+@dataclass(frozen=True, slots=True)
+class Instructions:
+    """Everything that an agent passes to its plugin. Each value replaces the previous one.
+
+    Attributes:
+        timestamp: the highest one that the agent knows. The plugin's own timestamps exceed it.
+        may_override_stops: a manual start on this host ends a stop. Where it does not, the plugin
+            rejects the start.
+        programs: those whose instruction differs from the default.
+    """
+
+    timestamp: int = 0
+    may_override_stops: bool = True
+    programs: tuple[Instruction, ...] = ()
