@@ -60,6 +60,7 @@ ALLOWED = {
     "rules": _allow("model config", "lxml", PURE | {"hashlib", "importlib"}),
     "core.records": _core(""),
     "core.messages": _core("model core.records"),
+    "core.reconciler": _core("model core.records"),
     "core.rulebook": _core("model"),
     "core.inputs": _core("model core.messages core.rulebook"),
     "core.outputs": _core("model core.messages core.inputs"),

@@ -1,0 +1,263 @@
+"""The input and the result of `reconcile()`. Times in s are on the caller's monotonic clock."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from dataclasses import dataclass, field
+from enum import StrEnum
+from typing import Final, Literal
+
+from supvisors.core.records import (
+    NO_CAUSE,
+    ApplicationRecord,
+    Assignment,
+    Cause,
+    DesiredState,
+    Key,
+    RunRecord,
+)
+from supvisors.model import ApplicationRule, ConciliationStrategy, ProcessRule, StartingStrategy
+from supvisors.runs import Phase, ProgramReport
+
+#: At most this many runs are pending in the cluster, and this many on one host.
+PENDING_MAX: Final = 64
+PENDING_PER_HOST_MAX: Final = 16
+
+
+class HostState(StrEnum):
+    """What the failure detector knows about a host."""
+
+    #: Its reports are up to date.
+    REPORTING = "reporting"
+    #: It will report, or be declared lost, within seconds.
+    LATE = "late"
+    #: It may be running, but it does not report; for example, its agent is down.
+    UNREACHABLE = "unreachable"
+    LOST = "lost"
+    SHUT_DOWN = "shut_down"
+
+
+@dataclass(frozen=True, slots=True)
+class Host:
+    """One host.
+
+    Attributes:
+        incarnation: of its supervisord.
+        accepts_starts: it reports, follows the master, and has a supervisord that is not ending.
+        drain: the command that drained it, or None.
+        is_abandoned: its supervisord has died, and none has come back to adopt its programs.
+        loading: the expected loading of its live and pending runs, in percent.
+        pending: the number of its pending runs.
+    """
+
+    state: HostState = HostState.LOST
+    incarnation: str = ""
+    accepts_starts: bool = False
+    drain: Cause | None = None
+    is_abandoned: bool = False
+    loading: int = 0
+    pending: int = 0
+
+
+_REMOVED_HOST: Final = Host()
+
+
+@dataclass(frozen=True, slots=True)
+class Cluster:
+    """The input that all applications share.
+
+    Attributes:
+        timestamp: the highest known one, which dates the ends of runs.
+        may_act: the caller is the master. Otherwise the result only describes the slots.
+        pending: the number of pending runs on reporting hosts.
+        cold_starts: see `ClusterRecord`.
+        ending: the command that restarts or shuts down the cluster, or None.
+    """
+
+    hosts: Mapping[str, Host]
+    now_s: float = 0.0
+    timestamp: int = 1
+    may_act: bool = True
+    pending: int = 0
+    cold_starts: int = 0
+    ending: Cause | None = None
+    starting_strategy: StartingStrategy = StartingStrategy.CONFIG
+    conciliation_strategy: ConciliationStrategy = ConciliationStrategy.USER
+
+    def host(self, name: str) -> Host:
+        """Return a host. One that was removed from the cluster counts as lost."""
+        return self.hosts.get(name, _REMOVED_HOST)
+
+
+@dataclass(frozen=True, slots=True)
+class Slot:
+    """A single-instance program, or one replica.
+
+    Attributes:
+        replica: the host of a replica, otherwise ''.
+        desired: merged over the application, the program and the replica.
+        candidates: the hosts that have the program and that its rule allows, the preferred first.
+        reports: by host. Only those of reporting hosts are used.
+        changed_s: when the assignment last changed. Forgetting it only delays a deadline.
+        stop_wait_s: Supervisor's `stopwaitsecs`.
+        started_ms: during a conflict, when each host's copy started, on a common clock.
+    """
+
+    namespec: str
+    replica: str
+    rule: ProcessRule
+    desired: DesiredState
+    candidates: tuple[str, ...] = ()
+    reports: Mapping[str, ProgramReport] = field(default_factory=dict)
+    assignment: Assignment | None = None
+    changed_s: float = 0.0
+    stop_wait_s: int = 10
+    started_ms: Mapping[str, int] = field(default_factory=dict)
+
+    @property
+    def key(self) -> Key:
+        return "slot", self.namespec, self.replica
+
+    @property
+    def run(self) -> RunRecord | None:
+        """The assigned run, which may have ended."""
+        return self.assignment.run if self.assignment is not None else None
+
+    @property
+    def live_runs(self) -> list[RunRecord]:
+        """The assigned run and its duplicates, as far as they are alive or pending."""
+        if self.assignment is None:
+            return []
+        return [run for run in (self.assignment.run, *self.assignment.others) if run.is_alive]
+
+    def is_ready(self, run: RunRecord) -> bool:
+        """Return whether the start of a run has succeeded. An init job must complete for that."""
+        return run.phase is Phase.COMPLETED or (run.has_started and not self.rule.wait_exit)
+
+
+@dataclass(frozen=True, slots=True)
+class Application:
+    """One Supervisor group.
+
+    Attributes:
+        is_managed: the rules name it. Otherwise it has slots only for requested starts.
+        earlier_application: one whose automatic start must finish first; or, while the cluster
+            ends, one that must stop first. Otherwise ''.
+        moving_application: another one that a drain is moving right now, otherwise ''.
+    """
+
+    record: ApplicationRecord
+    rule: ApplicationRule
+    slots: tuple[Slot, ...]
+    is_managed: bool = True
+    earlier_application: str = ""
+    moving_application: str = ""
+
+
+class State(StrEnum):
+    """What is happening to a slot."""
+
+    STOPPED = "stopped"
+    STOPPED_BY_OPERATOR = "stopped_by_operator"
+    DISABLED = "disabled"
+    #: A replica that its host is not expected to run, or a program that no host has any more.
+    ABSENT = "absent"
+    READY = "ready"
+    #: It runs, and a rolling restart, a drain or a move will stop it when its turn comes.
+    OUTDATED = "outdated"
+    FAILED = "failed"
+    UNSCHEDULABLE = "unschedulable"
+    BLOCKED = "blocked_by_failure"
+
+    STOPPING = "stopping"
+    #: Its run is ending, without regard to the stop sequence.
+    RELOCATING = "relocating"
+    WAITING = "waiting_for_dependency"
+    STARTABLE = "startable"
+    STARTING = "starting"
+
+
+IN_PROGRESS: Final = frozenset(
+    {State.STOPPING, State.RELOCATING, State.WAITING, State.STARTABLE, State.STARTING}
+)
+
+
+class Reason(StrEnum):
+    """The fact that decides the state of a slot."""
+
+    NONE = ""
+    NOT_REQUESTED = "not_requested"
+    COMPLETED = "completed"
+    #: `subject` is the program whose failure has stopped the application.
+    HALTED = "halted"
+    #: `subject` is the slot's host in the following ones.
+    CRASHED = "crashed"
+    HOST_LOST = "host_lost"
+    HOST_SHUT_DOWN = "host_shut_down"
+    HOST_UNREACHABLE = "host_unreachable"
+    HOST_DRAINED = "host_drained"
+    HOST_JOINED_LATE = "host_joined_late"
+    PROGRAM_REMOVED = "program_removed"
+    UPDATE_IN_PROGRESS = "update_in_progress"
+    START_OVERDUE = "start_overdue"
+    STOP_OVERDUE = "stop_overdue"
+
+    START_FAILED = "start_failed"
+    RESTART_LIMIT = "restart_limit"
+    BACK_OFF = "back_off"
+    APPLICATION_RESTARTS = "application_restarts"
+    NO_HOST_FITS = "no_host_fits"
+    #: `subject` is the host that has too many pending runs, or '' for the cluster.
+    THROTTLED = "throttled"
+    #: `subject` is the other program or application in the following ones.
+    EARLIER_PROGRAM = "earlier_program"
+    EARLIER_APPLICATION = "earlier_application"
+    PROGRAM_STOPPING = "program_stopping"
+    ROLLING_RESTART_FAILED = "rolling_restart_failed"
+
+
+@dataclass(frozen=True, slots=True)
+class Status:
+    """The state of a slot, with everything that explains it.
+
+    Attributes:
+        cause: why the slot is to start or to stop, or why it did.
+        deadline_s: when the status changes even if nothing else does, or None.
+    """
+
+    state: State
+    reason: Reason = Reason.NONE
+    subject: str = ""
+    cause: Cause = NO_CAUSE
+    deadline_s: float | None = None
+
+
+@dataclass(frozen=True, slots=True)
+class Command:
+    """A command for the host of a run. It may be sent once the assignment is committed."""
+
+    verb: Literal["start", "cancel", "stop"]
+    run: RunRecord
+
+
+@dataclass(frozen=True, slots=True)
+class Outcome:
+    """The result for one slot.
+
+    Attributes:
+        slot: the input with its new assignment, which must be written if it differs.
+        own_status: the status that the slot would have without the other slots.
+    """
+
+    slot: Slot
+    own_status: Status
+    status: Status
+    commands: tuple[Command, ...] = ()
+
+
+@dataclass(frozen=True, slots=True)
+class Result:
+    """The new record of an application, and an outcome for each slot of the input, in order."""
+
+    record: ApplicationRecord
+    outcomes: tuple[Outcome, ...]

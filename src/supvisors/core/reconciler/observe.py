@@ -1,0 +1,240 @@
+"""Steps 1 and 2 of `reconcile()`: brings the assignment of a slot up to date with the reports."""
+
+from __future__ import annotations
+
+from dataclasses import replace
+from typing import Final
+
+from supvisors.core.reconciler.model import Application, Cluster, HostState, Slot
+from supvisors.core.records import Assignment, Cause, CauseKind, RunRecord
+from supvisors.model import ConciliationStrategy
+from supvisors.runs import ACTIVE_PHASES, Origin, Phase, Run
+
+#: After running for this long, a program has all its restart attempts again.
+STABLE_S: Final = 600.0
+
+_PROGRESS: Final = {
+    Phase.PENDING: 0,
+    Phase.STARTING: 1,
+    Phase.RUNNING: 2,
+    Phase.STOPPED_BY_UPDATE: 4,
+}
+_ENDING: Final = 3
+
+
+def observe(cluster: Cluster, application: Application, slot: Slot) -> Slot:
+    """Return a slot with the assignment that follows from the reports."""
+    previous = slot.assignment
+    records = [previous.run, *previous.others] if previous is not None else []
+    updated = [_update(cluster, slot, record) for record in records]
+    found = _unassigned_runs(cluster, application, slot, updated)
+    if previous is None:
+        if not found:
+            return slot
+        run = max(found, key=lambda each: (each.is_active, each.is_alive, each.generation))
+        assignment = Assignment(slot.namespec, slot.replica, run)
+    else:
+        assignment = _adopt(application, slot, previous, updated, found)
+    others = tuple(
+        each
+        for each in (*updated, *found)
+        if not _is_same_run(each, assignment.run)
+        and (each.is_alive or (each.is_presumed and each.address in cluster.hosts))
+    )
+    if previous is not None and _is_replaced_by_local_stop(slot, previous, assignment.run):
+        cause = Cause(kind=CauseKind.MANUAL_STOP, address=assignment.run.address)
+        others = tuple(replace(each, stop_requested=cause) for each in others)
+    run = _satisfy_commands(application, slot, assignment.run)
+    if run is not assignment.run or others != assignment.others:
+        assignment = replace(assignment, run=run, others=others)
+    if assignment == previous:
+        return slot
+    was_running = previous is not None and previous.run.phase is Phase.RUNNING
+    if was_running and cluster.now_s >= slot.changed_s + STABLE_S:
+        assignment = replace(assignment, restart_attempts=0)
+    return replace(slot, assignment=assignment, changed_s=cluster.now_s)
+
+
+def is_superseded(application: Application, slot: Slot, run: RunRecord) -> bool:
+    """Return whether a restart of the slot, or a new round, came after the start of a run."""
+    return run.generation < slot.desired.restart.timestamp or run.round < application.record.round
+
+
+def is_final(slot: Slot, run: RunRecord) -> bool:
+    """Return whether a run has begun to end, and no start has been requested since."""
+    return run.phase not in ACTIVE_PHASES and run.ended_at >= slot.desired.start.timestamp
+
+
+def is_stopped_by_operator(slot: Slot, run: RunRecord) -> bool:
+    """Return whether a run's end keeps its slot down until the next start."""
+    cause = run.stop_requested
+    is_conciliated = cause is not None and cause.strategy == ConciliationStrategy.STOP
+    return (run.phase is Phase.STOPPED_LOCALLY or is_conciliated) and is_final(slot, run)
+
+
+def is_moved_away(slot: Slot, run: RunRecord) -> bool:
+    """Return whether an operator has asked for another host since a run started."""
+    move = slot.desired.move
+    return run.generation < move.timestamp and run.address != move.address
+
+
+# --- step 1: the known runs ----------------------------------------------------------------
+
+
+def _update(cluster: Cluster, slot: Slot, record: RunRecord) -> RunRecord:
+    host = cluster.host(record.address)
+    if host.state in (HostState.LOST, HostState.SHUT_DOWN) and record.is_alive:
+        phase = Phase.LOST if host.state is HostState.LOST else Phase.SUPERVISORD_EXITED
+        return replace(_end(cluster, record, phase), is_presumed=True)
+    if host.state is not HostState.REPORTING:
+        return record
+    report = slot.reports.get(record.address)
+    run = report.run if report is not None else None
+    if run is not None and (run.incarnation, run.run_id) == (record.incarnation, record.run_id):
+        return _with_status(cluster, record, run)
+    if not record.is_alive:
+        return replace(record, is_presumed=False) if record.is_presumed else record
+    highest_run_id = report.highest_run_id if report is not None else 0
+    if host.incarnation == record.incarnation and highest_run_id < record.run_id:
+        return record  # the host has not received the command yet
+    return _end(cluster, record, Phase.LOST)
+
+
+def _end(cluster: Cluster, record: RunRecord, phase: Phase) -> RunRecord:
+    """Return a run that is over, although its host has not reported that."""
+    if record.phase not in ACTIVE_PHASES:
+        return replace(record, is_alive=False)
+    phase = Phase.CANCELLED if record.phase is Phase.PENDING else phase
+    return replace(record, phase=phase, is_alive=False, ended_at=cluster.timestamp)
+
+
+def _with_status(cluster: Cluster, record: RunRecord, run: Run) -> RunRecord:
+    """Copy the reported status of a run, unless the table already has a later one."""
+    reported = _PROGRESS.get(run.phase, _ENDING), not run.is_alive
+    known = _PROGRESS.get(record.phase, _ENDING), not record.is_alive
+    if reported <= known and not record.is_presumed:
+        return record
+    if run.phase in ACTIVE_PHASES:
+        ended_at = 0
+    elif run.phase is record.phase:
+        ended_at = record.ended_at
+    elif run.phase is Phase.STOPPED_LOCALLY:
+        # The limit keeps a clock that is ahead from overriding starts that come later.
+        ended_at = min(run.stopped_at, cluster.timestamp)
+    else:
+        ended_at = cluster.timestamp
+    return replace(
+        record,
+        phase=run.phase,
+        is_alive=run.is_alive,
+        has_started=run.has_started,
+        ended_at=ended_at,
+        is_presumed=False,
+    )
+
+
+# --- step 2: the other runs ----------------------------------------------------------------
+
+
+def _unassigned_runs(
+    cluster: Cluster, application: Application, slot: Slot, known: list[RunRecord]
+) -> list[RunRecord]:
+    """Return the reported runs that the table lacks, if they are alive or newer than its own."""
+    found = []
+    for name, report in slot.reports.items():
+        host = cluster.host(name)
+        run = report.run
+        if run is None or host.state is not HostState.REPORTING:
+            continue
+        on_host = [record for record in known if record.address == name]
+        if any(r.incarnation == run.incarnation and r.run_id >= run.run_id for r in on_host):
+            continue
+        if run.is_alive or not known:
+            is_newer = True
+        elif known[0].address == name:
+            is_newer = run.incarnation in (known[0].incarnation, host.incarnation)
+        else:
+            is_newer = False
+        if is_newer or min(run.generation, slot.desired.generation) > known[0].generation:
+            found.append(_new_record(cluster, application, slot, name, run))
+    return found
+
+
+def _new_record(
+    cluster: Cluster, application: Application, slot: Slot, host: str, run: Run
+) -> RunRecord:
+    generation = min(run.generation, slot.desired.generation)
+    round_ = application.record.round
+    if run.origin is Origin.MASTER:
+        cause = slot.desired.start
+        round_ = min(run.round, round_) if slot.assignment is not None else round_
+    else:
+        kind = CauseKind.MANUAL_START if run.origin is Origin.MANUAL else CauseKind.AUTOSTART
+        cause = Cause(cluster.timestamp, kind, address=host)
+        # An unmanaged program has no slot until a request, so its first run precedes that request.
+        is_new = application.is_managed or slot.assignment is not None
+        generation = (generation or slot.desired.generation) if is_new else 0
+    record = RunRecord(host, run.incarnation, run.run_id, generation, round_, cause)
+    return _with_status(cluster, record, run)
+
+
+def _adopt(
+    application: Application,
+    slot: Slot,
+    assignment: Assignment,
+    updated: list[RunRecord],
+    found: list[RunRecord],
+) -> Assignment:
+    """Return an assignment with the run that represents the slot from now on."""
+    assigned, *others = updated
+    candidates = [run for run in (*others, *found) if run.is_active]
+    if is_stopped_by_operator(slot, assignment.run):
+        candidates = [run for run in candidates if run.cause.kind is CauseKind.MANUAL_START]
+    elif assigned.is_active:
+        move = slot.desired.move
+        is_moved = is_moved_away(slot, assigned)
+        candidates = [run for run in candidates if is_moved and run.address == move.address]
+    elif assigned.phase is Phase.COMPLETED and not is_superseded(application, slot, assigned):
+        # An old copy of a job that has completed elsewhere does not make the job unfinished.
+        candidates = [run for run in candidates if run in found or not slot.rule.wait_exit]
+    if not candidates and not assigned.is_alive:
+        candidates = [run for run in found if not run.is_active]
+    candidates = [
+        run for run in others if _is_replaced_by_local_stop(slot, assignment, run)
+    ] or candidates
+    if candidates:
+        run = max(candidates, key=lambda each: each.generation)
+        attempts = assignment.restart_attempts if run.generation <= assigned.generation else 0
+        return Assignment(slot.namespec, slot.replica, run, restart_attempts=attempts)
+    return assignment if assigned is assignment.run else replace(assignment, run=assigned)
+
+
+def _is_replaced_by_local_stop(slot: Slot, previous: Assignment, run: RunRecord) -> bool:
+    """Return whether an operator stopped a run while the master was replacing it as lost."""
+    was_replaced = any(each.is_presumed and _is_same_run(each, run) for each in previous.others)
+    return was_replaced and not run.is_presumed and is_stopped_by_operator(slot, run)
+
+
+def _satisfy_commands(application: Application, slot: Slot, run: RunRecord) -> RunRecord:
+    """Raise the generation of a run that has to change nothing for the latest commands.
+
+    A disabled program satisfies even a restart, because it could not be started again.
+    """
+    desired = slot.desired
+    if not run.is_active or desired.is_stopped:
+        return run
+    is_outdated = is_superseded(application, slot, run) or is_moved_away(slot, run)
+    if is_outdated and not desired.is_disabled:
+        return run
+    current = max(run.generation, desired.generation), application.record.round
+    if current == (run.generation, run.round):
+        return run
+    return replace(run, generation=current[0], round=current[1])
+
+
+def _is_same_run(one: RunRecord, other: RunRecord) -> bool:
+    return (
+        one.run_id == other.run_id
+        and one.address == other.address
+        and one.incarnation == other.incarnation
+    )

@@ -1,0 +1,111 @@
+"""Chooses the host on which a slot starts."""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Sequence
+from enum import StrEnum
+from typing import Final
+
+from supvisors.core.reconciler.model import Application, Cluster, HostState, Slot
+from supvisors.core.records import Cause, CauseKind
+from supvisors.model import AddressMarker, ProcessRule, StartingStrategy, own_index
+
+LOADING_MAX: Final = 100
+
+
+class Obstacle(StrEnum):
+    """Why a slot cannot start on a host that has the program and that its rule allows."""
+
+    FAILED = "failed"
+    DRAINED = "drained"
+    UNAVAILABLE = "unavailable"
+    OVERLOADED = "overloaded"
+    #: The host would fit, and will probably be available in a moment.
+    LATE = "late"
+
+
+def allowed(rule: ProcessRule, process_name: str, hosts: Sequence[str]) -> tuple[str, ...]:
+    """Return those of the cluster's hosts that a rule allows, in its order of preference."""
+    if rule.addresses is AddressMarker.ALL:
+        return tuple(hosts)
+    if rule.addresses is AddressMarker.OWN_INDEX:
+        index = own_index(process_name)
+        return (hosts[index],) if index is not None and index < len(hosts) else ()
+    return tuple(name for name in rule.addresses if name in hosts)
+
+
+def obstacle(
+    cluster: Cluster, slot: Slot, name: str, failed_hosts: Collection[str] = ()
+) -> Obstacle | None:
+    """Return why a new run cannot start on one of the slot's candidates, or None if it can."""
+    host = cluster.host(name)
+    if not host.accepts_starts and host.state is not HostState.LATE:
+        return Obstacle.UNAVAILABLE
+    if name in failed_hosts:
+        return Obstacle.FAILED
+    if host.drain is not None and not _stays_when_drained(cluster, slot):
+        return Obstacle.DRAINED
+    is_counted = any(run.address == name for run in slot.live_runs)
+    if host.loading + (0 if is_counted else slot.rule.expected_loading) > LOADING_MAX:
+        return Obstacle.OVERLOADED
+    return None if host.accepts_starts else Obstacle.LATE
+
+
+def _stays_when_drained(cluster: Cluster, slot: Slot) -> bool:
+    """Return whether a slot is a replica that the drain left running, so that it may restart."""
+    run = slot.run
+    return (
+        slot.replica != ""
+        and run is not None
+        and run.incarnation == cluster.host(run.address).incarnation
+        and run.generation >= slot.desired.stop.timestamp
+    )
+
+
+def place(
+    cluster: Cluster,
+    application: Application,
+    slot: Slot,
+    cause: Cause,
+    failed_hosts: Collection[str] = (),
+) -> str | None:
+    """Return the host for a new run, or None if none fits.
+
+    The target of a move comes first. Next comes the previous host, unless the operator has chosen
+    a strategy. Otherwise the starting strategy decides, and ties go to the first candidate.
+    """
+    run = slot.run
+    move = slot.desired.move
+    preferred = []
+    if move.timestamp > (run.generation if run is not None else 0):
+        preferred.append(move.address)
+    strategy = application.rule.starting_strategy or cluster.starting_strategy
+    if cause.strategy in StartingStrategy.__members__:
+        strategy = StartingStrategy(cause.strategy)
+    elif run is not None:
+        preferred.append(run.address)
+
+    def fits(name: str) -> bool:
+        return obstacle(cluster, slot, name, failed_hosts) is None
+
+    for name in preferred:
+        if name in slot.candidates and fits(name):
+            return name
+    fitting = filter(fits, slot.candidates)
+    if strategy is StartingStrategy.CONFIG:
+        chosen = next(fitting, None)
+    else:
+        sign = 1 if strategy is StartingStrategy.LESS_LOADED else -1
+        chosen = min(fitting, key=lambda name: sign * cluster.host(name).loading, default=None)
+    return chosen or _drained_origin(cluster, slot, cause, failed_hosts)
+
+
+def _drained_origin(
+    cluster: Cluster, slot: Slot, cause: Cause, failed_hosts: Collection[str]
+) -> str | None:
+    """Return the drained host to which a program returns after failing everywhere else."""
+    is_return = cause.kind is CauseKind.DRAIN and failed_hosts and not slot.live_runs
+    if is_return and cause.address in slot.candidates:
+        found = obstacle(cluster, slot, cause.address, failed_hosts)
+        return cause.address if found is Obstacle.DRAINED else None
+    return None

@@ -1,0 +1,426 @@
+"""Compares the desired state of one application with what its hosts report.
+
+The result depends on the input alone. A new master therefore continues whatever the previous one
+had begun, and any director can explain it. Commands are derived from the assignments on every
+call, so the response to a command decides nothing.
+"""
+
+from __future__ import annotations
+
+import math
+from collections import ChainMap
+from collections.abc import Iterator, Sequence
+from dataclasses import dataclass, replace
+from typing import Final
+
+from supvisors.core.reconciler import rounds
+from supvisors.core.reconciler.model import (
+    IN_PROGRESS,
+    PENDING_MAX,
+    PENDING_PER_HOST_MAX,
+    Application,
+    Cluster,
+    Command,
+    Host,
+    HostState,
+    Outcome,
+    Reason,
+    Result,
+    Slot,
+    State,
+    Status,
+)
+from supvisors.core.reconciler.observe import is_moved_away, is_superseded, observe
+from supvisors.core.reconciler.status import next_attempt, own_status, while_stopping
+from supvisors.core.records import Assignment, Cause, CauseKind, RunRecord
+from supvisors.model import ConciliationStrategy, StartingFailureStrategy
+from supvisors.runs import ACTIVE_PHASES, Phase
+
+#: The starts that follow the start sequence of the applications.
+AUTOMATIC_STARTS: Final = frozenset(
+    {
+        CauseKind.RULES,
+        CauseKind.COLD_START,
+        CauseKind.CLUSTER_END,
+        CauseKind.UPDATE_RESTARTS_APPLICATION,
+    }
+)
+_DOWN_FOR_NOW: Final = frozenset({State.FAILED, State.UNSCHEDULABLE, State.DISABLED, State.BLOCKED})
+
+
+def reconcile(cluster: Cluster, application: Application) -> Result:
+    """Return the new records, the commands and the statuses of an application's slots."""
+    # Steps 1 and 2: observe the assigned runs, and adopt others.
+    slots = [observe(cluster, application, slot) for slot in application.slots]
+    outcomes = _own_statuses(cluster, application, slots)
+
+    # Step 3: stop or restart the application as a whole.
+    if cluster.may_act and application.is_managed:
+        application, outcomes = _next_round(cluster, application, outcomes)
+
+    # Step 4: give each slot its status.
+    outcomes = _apply_halt(cluster, outcomes)
+    outcomes = _apply_start_order(application, outcomes)
+    outcomes = _apply_rolling_failure(outcomes)
+    if not cluster.may_act:
+        return Result(application.record, tuple(outcomes))
+
+    # Steps 5 and 6: request stops, and assign new runs.
+    outcomes = [_resolve_conflict(cluster, application, outcome) for outcome in outcomes]
+    outcomes = _stop_in_order(cluster, application, outcomes)
+    outcomes = _stop_outdated(cluster, application, outcomes)
+    outcomes = _start(cluster, application, outcomes)
+
+    # Step 7: send what the reports do not reflect yet.
+    outcomes = [_with_commands(cluster, outcome) for outcome in outcomes]
+    return Result(application.record, tuple(outcomes))
+
+
+def _own_statuses(
+    cluster: Cluster, application: Application, slots: Sequence[Slot]
+) -> list[Outcome]:
+    statuses = (own_status(cluster, application, slot) for slot in slots)
+    return [Outcome(slot, status, status) for slot, status in zip(slots, statuses, strict=True)]
+
+
+# --- step 3 --------------------------------------------------------------------------------
+
+
+def _next_round(
+    cluster: Cluster, application: Application, outcomes: list[Outcome]
+) -> tuple[Application, list[Outcome]]:
+    for index, outcome in enumerate(outcomes):
+        slot = rounds.update_halt(cluster, application, outcome)
+        if slot is not outcome.slot:
+            outcomes[index] = replace(outcome, slot=slot)
+    record = rounds.next_record(cluster, application, outcomes)
+    if record == application.record:
+        return application, outcomes
+    next_application = replace(application, record=record)
+    slots = []
+    for before, outcome in zip(application.slots, outcomes, strict=True):
+        slot = outcome.slot
+        if slot.assignment is not None and rounds.is_autostarted(before, slot):
+            run = replace(slot.assignment.run, round=record.round)
+            slot = replace(slot, assignment=replace(slot.assignment, run=run))
+        slots.append(observe(cluster, next_application, slot))
+    return next_application, _own_statuses(cluster, next_application, slots)
+
+
+# --- step 4 --------------------------------------------------------------------------------
+
+
+def _apply_halt(cluster: Cluster, outcomes: list[Outcome]) -> list[Outcome]:
+    """Stop the slots that have not been started since a failure stopped their application."""
+    cause = max(filter(None, (rounds.halt_cause(each.slot) for each in outcomes)), default=None)
+    if cause is None:
+        return outcomes
+    halted = Status(State.STOPPED, Reason.HALTED, cause.subject, cause)
+    return [
+        replace(outcome, status=while_stopping(cluster, outcome.slot, halted))
+        if outcome.slot.desired.generation <= cause.timestamp
+        and rounds.halt_cause(outcome.slot) is None
+        and outcome.status.state not in (State.STOPPED, State.STOPPED_BY_OPERATOR)
+        else outcome
+        for outcome in outcomes
+    ]
+
+
+def _start_order(outcome: Outcome) -> float:
+    """Return the start sequence of a slot. Programs without one come last."""
+    sequence = outcome.slot.rule.start_sequence
+    return sequence if sequence > 0 else math.inf
+
+
+@dataclass(slots=True)
+class _Others:
+    """The slots that hold up later ones. Each is the first of its kind in start order.
+
+    Attributes:
+        failed: a required one that is down.
+        failed_job: the same among the init jobs. Only this one blocks an ordered failover.
+        last_in_service: the highest start sequence of a program that is running.
+    """
+
+    stopping: Outcome | None
+    last_in_service: float
+    in_progress: Outcome | None = None
+    failed: Outcome | None = None
+    failed_job: Outcome | None = None
+
+
+def _apply_start_order(application: Application, outcomes: list[Outcome]) -> list[Outcome]:
+    """Hold back the slots whose turn to start has not come."""
+    result = list(outcomes)
+    others = _Others(
+        stopping=next((each for each in outcomes if each.status.state is State.STOPPING), None),
+        last_in_service=max(map(_start_order, filter(_is_in_service, outcomes)), default=0),
+    )
+    for index in sorted(range(len(outcomes)), key=lambda each: _start_order(outcomes[each])):
+        outcome = outcomes[index]
+        if (status := _held_back(application, outcome, others)) is not None:
+            outcome = replace(outcome, status=status)
+            result[index] = outcome
+        if outcome.status.state in IN_PROGRESS:
+            others.in_progress = others.in_progress or outcome
+        elif _blocks_later_programs(outcome):
+            others.failed = others.failed or outcome
+            if outcome.slot.rule.wait_exit and not _is_switched_off_job(outcome):
+                others.failed_job = others.failed_job or outcome
+    return result
+
+
+def _held_back(application: Application, outcome: Outcome, others: _Others) -> Status | None:
+    """Return the status of a slot that is due to start but must wait, otherwise None."""
+    status = outcome.status
+    is_first = status.cause.kind in rounds.APPLICATION_STARTS
+    if status.state is not State.STARTABLE and not (
+        status.state is State.UNSCHEDULABLE and is_first
+    ):
+        return None
+    order = _start_order(outcome)
+    if _is_late_replica(outcome) and order < others.last_in_service:
+        return Status(State.ABSENT, Reason.HOST_JOINED_LATE, outcome.slot.replica)
+    is_failover = status.cause == application.record.cause
+    blocker = others.failed if is_first else others.failed_job if is_failover else None
+    if blocker is not None and _start_order(blocker) < order < math.inf:
+        return _behind(status, State.BLOCKED, Reason.EARLIER_PROGRAM, blocker)
+    if others.stopping is not None:
+        return _behind(status, State.WAITING, Reason.PROGRAM_STOPPING, others.stopping)
+    if others.in_progress is not None and _start_order(others.in_progress) < order:
+        return _behind(status, State.WAITING, Reason.EARLIER_PROGRAM, others.in_progress)
+    if application.earlier_application and status.cause.kind in AUTOMATIC_STARTS:
+        earlier = application.earlier_application
+        return Status(State.WAITING, Reason.EARLIER_APPLICATION, earlier, status.cause)
+    return None
+
+
+def _behind(status: Status, state: State, reason: Reason, other: Outcome) -> Status:
+    return Status(state, reason, other.slot.namespec, status.cause)
+
+
+def _is_in_service(outcome: Outcome) -> bool:
+    run = outcome.slot.run
+    if run is None or not run.is_active or run.cause.kind is CauseKind.AUTOSTART:
+        return False
+    return outcome.status.state is State.READY and outcome.slot.rule.start_sequence > 0
+
+
+def _is_late_replica(outcome: Outcome) -> bool:
+    """Return whether a slot is an init job's replica that is due only as part of an old start."""
+    slot = outcome.slot
+    is_named = outcome.status.cause.kind in (CauseKind.START, CauseKind.RESTART)
+    return slot.replica != "" and slot.rule.wait_exit and not is_named
+
+
+def _blocks_later_programs(outcome: Outcome) -> bool:
+    rule = outcome.slot.rule
+    if not rule.required or rule.starting_failure_strategy is StartingFailureStrategy.CONTINUE:
+        return False
+    status = outcome.status
+    if status.state in (State.STOPPED, State.STOPPED_BY_OPERATOR):
+        is_stopped = status.reason is Reason.NONE
+        return rule.wait_exit and is_stopped and not _is_switched_off_job(outcome)
+    return status.state in _DOWN_FOR_NOW
+
+
+def _is_switched_off_job(outcome: Outcome) -> bool:
+    """Return whether an operator has stopped or disabled a job that had completed."""
+    run = outcome.slot.run
+    is_complete = run is not None and run.phase is Phase.COMPLETED
+    return is_complete and outcome.status.state in (State.STOPPED, State.DISABLED)
+
+
+def _apply_rolling_failure(outcomes: list[Outcome]) -> list[Outcome]:
+    """Let a rolling restart stop no further slot while one that it has stopped cannot start."""
+    failed = {
+        outcome.status.cause: outcome
+        for outcome in outcomes
+        if outcome.status.cause.at_a_time and outcome.status.state in _DOWN_FOR_NOW
+    }
+    return [
+        replace(
+            outcome,
+            status=_behind(
+                outcome.status,
+                State.READY,
+                Reason.ROLLING_RESTART_FAILED,
+                failed[outcome.status.cause],
+            ),
+        )
+        if outcome.status.state is State.OUTDATED and outcome.status.cause in failed
+        else outcome
+        for outcome in outcomes
+    ]
+
+
+# --- step 5 --------------------------------------------------------------------------------
+
+
+def _request_stop(
+    cluster: Cluster, outcome: Outcome, runs: Sequence[RunRecord], cause: Cause
+) -> Outcome:
+    """Return an outcome in which the active ones of some runs are to stop."""
+    assignment = outcome.slot.assignment
+    if assignment is None or not any(run.is_active for run in runs):
+        return outcome
+    assigned, *others = (
+        replace(run, stop_requested=cause) if run.is_active and run in runs else run
+        for run in (assignment.run, *assignment.others)
+    )
+    assignment = replace(assignment, run=assigned, others=tuple(others))
+    slot = replace(outcome.slot, assignment=assignment, changed_s=cluster.now_s)
+    return replace(outcome, slot=slot)
+
+
+def _resolve_conflict(cluster: Cluster, application: Application, outcome: Outcome) -> Outcome:
+    """Stop the duplicates of a slot, as far as a command or the conciliation strategy says."""
+    slot = outcome.slot
+    if slot.assignment is None or not slot.assignment.others:
+        return outcome
+    if outcome.status.state is State.STOPPING:
+        return outcome
+    for run in slot.assignment.others:
+        if is_moved_away(slot, run):
+            outcome = _request_stop(cluster, outcome, [run], slot.desired.move)
+        elif is_superseded(application, slot, run):
+            is_earlier_round = run.round < application.record.round
+            cause = application.record.cause if is_earlier_round else slot.desired.restart
+            outcome = _request_stop(cluster, outcome, [run], cause)
+
+    copies = [
+        run
+        for run in outcome.slot.live_runs
+        if run.is_active
+        and run.phase is not Phase.PENDING
+        and cluster.host(run.address).state is HostState.REPORTING
+    ]
+    strategy = cluster.conciliation_strategy
+    if len(copies) < 2 or strategy is ConciliationStrategy.USER:
+        return outcome
+    if slot.desired.is_disabled and strategy is not ConciliationStrategy.STOP:
+        is_youngest_kept = strategy is ConciliationStrategy.SENICIDE
+        strategy = strategy if is_youngest_kept else ConciliationStrategy.INFANTICIDE
+    copies.sort(key=lambda run: (slot.started_ms.get(run.address, 0), run.address))
+    if strategy is ConciliationStrategy.SENICIDE:
+        copies = copies[:-1]
+    elif strategy is ConciliationStrategy.INFANTICIDE:
+        copies = copies[1:]
+    cause = Cause(kind=CauseKind.CONFLICT, subject=slot.namespec, strategy=strategy.value)
+    return _request_stop(cluster, outcome, copies, cause)
+
+
+def _stop_in_order(
+    cluster: Cluster, application: Application, outcomes: list[Outcome]
+) -> list[Outcome]:
+    """Stop the stopping slots that have the highest stop sequence."""
+    if cluster.ending is not None and application.earlier_application:
+        return outcomes
+    ranks = [each.slot.rule.stop_rank for each in outcomes if each.status.state is State.STOPPING]
+    highest = max(ranks, default=None)
+    return [
+        _request_stop(cluster, outcome, outcome.slot.live_runs, outcome.status.cause)
+        if outcome.status.state is State.STOPPING and outcome.slot.rule.stop_rank == highest
+        else outcome
+        for outcome in outcomes
+    ]
+
+
+def _stop_outdated(
+    cluster: Cluster, application: Application, outcomes: list[Outcome]
+) -> list[Outcome]:
+    """Stop outdated slots, as long as fewer slots are in progress than their cause allows."""
+    result = list(outcomes)
+    in_progress = sum(outcome.status.state in IN_PROGRESS for outcome in outcomes)
+    outdated = [i for i, outcome in enumerate(outcomes) if outcome.status.state is State.OUTDATED]
+    for index in sorted(outdated, key=lambda each: _start_order(outcomes[each])):
+        outcome = outcomes[index]
+        run = outcome.slot.run
+        cause = outcome.status.cause
+        if (
+            run is not None
+            and in_progress < max(1, cause.at_a_time)
+            and cluster.host(run.address).state is HostState.REPORTING
+            and not (cause.kind in rounds.EVACUATIONS and application.moving_application)
+        ):
+            outcome = _request_stop(cluster, outcome, [run], cause)
+            result[index] = replace(outcome, status=Status(State.RELOCATING, cause=cause))
+            in_progress += 1
+    return result
+
+
+# --- steps 6 and 7 -------------------------------------------------------------------------
+
+
+def _start(cluster: Cluster, application: Application, outcomes: list[Outcome]) -> list[Outcome]:
+    """Assign a new run to each startable slot."""
+    result = list(outcomes)
+    loaded: dict[str, Host] = {}
+    pending = cluster.pending
+    planned = replace(cluster, hosts=ChainMap(loaded, cluster.hosts))  # type: ignore[arg-type]
+    for index, outcome in enumerate(outcomes):
+        if outcome.status.state is not State.STARTABLE:
+            continue
+        slot = outcome.slot
+        attempt = next_attempt(planned, application, slot)
+        if attempt.host is None:
+            continue  # another slot has just taken its place, which the next call will show
+        host = planned.host(attempt.host)
+        if pending >= PENDING_MAX or host.pending >= PENDING_PER_HOST_MAX:
+            busy = "" if pending >= PENDING_MAX else attempt.host
+            status = Status(State.STARTABLE, Reason.THROTTLED, busy, attempt.cause)
+            result[index] = replace(outcome, status=status)
+            continue
+        pending += 1
+        loading = host.loading + slot.rule.expected_loading
+        loaded[attempt.host] = replace(host, loading=loading, pending=host.pending + 1)
+
+        report = slot.reports.get(attempt.host)
+        run = RunRecord(
+            address=attempt.host,
+            incarnation=host.incarnation,
+            run_id=(report.highest_run_id if report is not None else 0) + 1,
+            generation=slot.desired.generation,
+            round=application.record.round,
+            cause=attempt.cause,
+        )
+        previous = slot.assignment
+        earlier = (previous.run, *previous.others) if previous is not None else ()
+        assignment = Assignment(
+            slot.namespec,
+            slot.replica,
+            run,
+            others=tuple(each for each in earlier if each.is_presumed),
+            failed_hosts=attempt.failed_hosts,
+            restart_attempts=attempt.restart_attempts,
+            halted_at=previous.halted_at if previous is not None else 0,
+        )
+        slot = replace(slot, assignment=assignment, changed_s=cluster.now_s)
+        status = own_status(cluster, application, slot)
+        result[index] = Outcome(slot, status, status)
+    return result
+
+
+def _with_commands(cluster: Cluster, outcome: Outcome) -> Outcome:
+    commands = tuple(_commands(cluster, outcome))
+    return replace(outcome, commands=commands) if commands else outcome
+
+
+def _commands(cluster: Cluster, outcome: Outcome) -> Iterator[Command]:
+    slot = outcome.slot
+    runs = slot.live_runs
+    for run in runs:
+        host = cluster.host(run.address)
+        if host.state is not HostState.REPORTING or run.phase not in ACTIVE_PHASES:
+            continue
+        if run.stop_requested is not None:
+            yield Command("stop", run)
+        elif run.phase is Phase.PENDING:
+            status = outcome.status
+            is_wanted = (
+                (status.state is State.STARTING or status.reason is Reason.START_OVERDUE)
+                and runs == [slot.run]
+                and not slot.desired.is_disabled
+                and (host.drain is None or bool(slot.replica) or run.cause == host.drain)
+            )
+            yield Command("start" if is_wanted else "cancel", run)

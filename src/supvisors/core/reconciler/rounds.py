@@ -1,0 +1,217 @@
+"""Step 3 of `reconcile()`: decides when the master stops or restarts a whole application."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Sequence
+from dataclasses import replace
+from typing import Final
+
+from supvisors.core.reconciler.model import (
+    IN_PROGRESS,
+    Application,
+    Cluster,
+    Outcome,
+    Reason,
+    Slot,
+    State,
+)
+from supvisors.core.reconciler.observe import is_final, is_superseded
+from supvisors.core.reconciler.placement import place
+from supvisors.core.reconciler.status import HOST_ENDS, failure
+from supvisors.core.records import ApplicationRecord, Cause, CauseKind, RunRecord
+from supvisors.model import RunningFailureStrategy, StartingFailureStrategy
+from supvisors.runs import Phase
+
+#: The causes that start an application from the beginning. A required program that has failed
+#: blocks such a start of the later ones.
+APPLICATION_STARTS: Final = frozenset(
+    {
+        CauseKind.RULES,
+        CauseKind.START_APPLICATION,
+        CauseKind.RESTART_APPLICATION,
+        CauseKind.CLUSTER_END,
+        CauseKind.COLD_START,
+        CauseKind.FAILURE_RESTARTS_APPLICATION,
+        CauseKind.START_FAILURE_STOPS_APPLICATION,
+        CauseKind.UPDATE_RESTARTS_APPLICATION,
+    }
+)
+#: The causes for which all programs leave a host.
+EVACUATIONS: Final = frozenset({CauseKind.DRAIN, CauseKind.SUPERVISORD_DIED})
+
+_UNWANTED: Final = frozenset(
+    {State.STOPPED, State.STOPPED_BY_OPERATOR, State.DISABLED, State.ABSENT}
+)
+
+
+def update_halt(cluster: Cluster, application: Application, outcome: Outcome) -> Slot:
+    """Return a slot whose `halted_at` says whether its failure keeps the application stopped."""
+    slot = outcome.slot
+    assignment = slot.assignment
+    if assignment is None:
+        return slot
+    run = assignment.run
+    if assignment.halted_at:
+        is_over = (
+            assignment.halted_at < slot.desired.generation
+            or run.round < application.record.retry_round
+            or run.phase is Phase.STOPPED_BY_UPDATE
+            or (slot.is_ready(run) and failure(cluster, application, slot) is None)
+        )
+        halted_at = 0 if is_over else assignment.halted_at
+    else:
+        halted_at = cluster.timestamp if _stops_application(application, outcome, run) else 0
+    if halted_at == assignment.halted_at:
+        return slot
+    return replace(slot, assignment=replace(assignment, halted_at=halted_at))
+
+
+def _stops_application(application: Application, outcome: Outcome, run: RunRecord) -> bool:
+    slot = outcome.slot
+    rule = slot.rule
+    status = outcome.own_status
+    if status.state is not State.FAILED or is_superseded(application, slot, run):
+        return False
+    if slot.is_ready(run):
+        return (
+            status.reason in (Reason.CRASHED, Reason.HOST_LOST)
+            and rule.running_failure_strategy is RunningFailureStrategy.STOP_APPLICATION
+        )
+    return (
+        status.reason in (Reason.CRASHED, Reason.START_FAILED)
+        and status.cause == run.cause
+        and run.cause.kind in APPLICATION_STARTS
+        and rule.required
+        and rule.starting_failure_strategy is StartingFailureStrategy.STOP
+    )
+
+
+def halt_cause(slot: Slot) -> Cause | None:
+    """Return the cause with which the failure of a slot stops its application, if it does."""
+    assignment = slot.assignment
+    if assignment is None or not assignment.halted_at:
+        return None
+    kind = CauseKind.START_FAILURE_STOPS_APPLICATION
+    if slot.is_ready(assignment.run):
+        kind = CauseKind.FAILURE_STOPS_APPLICATION
+    return Cause(assignment.halted_at, kind, subject=slot.namespec, address=assignment.run.address)
+
+
+def next_record(
+    cluster: Cluster, application: Application, outcomes: Sequence[Outcome]
+) -> ApplicationRecord:
+    """Return the record of an application, with a new round if one of the conditions holds.
+
+    Args:
+        application: with the slots as they were before this call of `reconcile()` observed them.
+        outcomes: the observed slots with their own statuses.
+    """
+    record = application.record
+    if record.cold_starts != cluster.cold_starts:
+        record = replace(record, cold_starts=cluster.cold_starts)
+    for cause, is_retry in _rounds(cluster, application, outcomes):
+        record = replace(record, round=record.round + 1, cause=cause)
+        return replace(record, retry_round=record.round, retry_cause=cause) if is_retry else record
+    return record
+
+
+def _rounds(
+    cluster: Cluster, application: Application, outcomes: Sequence[Outcome]
+) -> Iterator[tuple[Cause, bool]]:
+    """Yield the causes for a new round, the strongest first, and whether it retries failures."""
+    record = application.record
+    runs = [(outcome, run) for outcome in outcomes if (run := outcome.slot.run) is not None]
+    if cluster.ending is not None:
+        if record.cause != cluster.ending and _may_repeat(application, runs):
+            yield cluster.ending, True
+        return
+    is_down = not any(
+        outcome.slot.live_runs and not is_autostarted(before, outcome.slot)
+        for before, outcome in zip(application.slots, outcomes, strict=True)
+    )
+    has_run = any(slot.assignment is not None for slot in application.slots)
+    is_cold_start = record.cold_starts != cluster.cold_starts
+    if is_cold_start and is_down and has_run and _may_repeat(application, runs):
+        yield Cause(kind=CauseKind.COLD_START), True
+
+    current = [(o, run) for o, run in runs if not is_superseded(application, o.slot, run)]
+    if any(halt_cause(outcome.slot) for outcome in outcomes):
+        halts = filter(None, (halt_cause(outcome.slot) for outcome, _ in current))
+        yield from ((c, False) for c in halts if c.kind is CauseKind.FAILURE_STOPS_APPLICATION)
+        return
+    for outcome, _ in current:
+        if outcome.own_status.reason is Reason.APPLICATION_RESTARTS:
+            kind = CauseKind.FAILURE_RESTARTS_APPLICATION
+            yield replace(outcome.own_status.cause, kind=kind), True
+    if is_down:
+        yield from _interruptions(cluster, current)
+    elif (cause := _evacuation(cluster, application, outcomes)) is not None:
+        yield cause, False
+
+
+def _interruptions(
+    cluster: Cluster, runs: Sequence[tuple[Outcome, RunRecord]]
+) -> Iterator[tuple[Cause, bool]]:
+    """Yield the rounds for an application whose last process an update or a host has ended."""
+    for outcome, run in runs:
+        if run.phase is Phase.STOPPED_BY_UPDATE and outcome.own_status.state not in _UNWANTED:
+            yield Cause(kind=CauseKind.UPDATE_RESTARTS_APPLICATION, address=run.address), True
+    for outcome, run in runs:
+        is_ended_by_host = run.phase in HOST_ENDS and run.stop_requested is None
+        is_restarted = outcome.own_status.state is State.STARTABLE and is_final(outcome.slot, run)
+        if is_ended_by_host and is_restarted:
+            is_back = cluster.host(run.address).accepts_starts
+            kind = CauseKind.HOST_RETURNED if is_back else CauseKind.HOST_LOST
+            yield Cause(kind=kind, subject=outcome.slot.namespec, address=run.address), False
+
+
+def is_autostarted(before: Slot, observed: Slot) -> bool:
+    """Return whether the only run of a slot is an `autostart` that has just been adopted.
+
+    Such a run belongs to the start that follows a reboot, so it neither prevents a new round nor
+    is superseded by it.
+    """
+    run = observed.run
+    if run is None or run.cause.kind is not CauseKind.AUTOSTART or observed.live_runs != [run]:
+        return False
+    return before.run is None or before.run.incarnation != run.incarnation
+
+
+def _may_repeat(application: Application, runs: Sequence[tuple[Outcome, RunRecord]]) -> bool:
+    """Return whether a round would do more than repeat jobs that were only started on request."""
+    if application.rule.start_sequence > 0:
+        return bool(runs)
+    return any(
+        run.phase is not Phase.COMPLETED
+        and not outcome.slot.desired.is_stopped
+        and (run.is_active or outcome.own_status.state not in _UNWANTED)
+        for outcome, run in runs
+    )
+
+
+def _evacuation(
+    cluster: Cluster, application: Application, outcomes: Sequence[Outcome]
+) -> Cause | None:
+    """Return why an application moves as a whole: all of it leaves its host, and all of it fits."""
+    live = [outcome.own_status for outcome in outcomes if outcome.slot.live_runs]
+    if (
+        application.moving_application
+        or not all(each.state is State.OUTDATED and each.cause.kind in EVACUATIONS for each in live)
+        or any(outcome.own_status.state in IN_PROGRESS for outcome in outcomes)
+    ):
+        return None
+    cause = live[0].cause
+    hosts = dict(cluster.hosts)
+    planned = replace(cluster, hosts=hosts)
+    for outcome in outcomes:
+        slot = outcome.slot
+        is_repeated = outcome.own_status.reason is Reason.COMPLETED and slot.rule.start_sequence > 0
+        if not (slot.live_runs or is_repeated):
+            continue
+        name = place(planned, application, slot, cause)
+        if name is None or slot.desired.is_disabled:
+            return None
+        if slot.live_runs:
+            loading = hosts[name].loading + slot.rule.expected_loading
+            hosts[name] = replace(hosts[name], loading=loading)
+    return cause

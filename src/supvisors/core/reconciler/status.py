@@ -1,0 +1,340 @@
+"""Step 4 of `reconcile()`, first half: the status of a slot without regard to the other slots."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass, replace
+from typing import Final
+
+from supvisors.core.reconciler.model import (
+    Application,
+    Cluster,
+    HostState,
+    Reason,
+    Slot,
+    State,
+    Status,
+)
+from supvisors.core.reconciler.observe import (
+    is_final,
+    is_moved_away,
+    is_stopped_by_operator,
+    is_superseded,
+)
+from supvisors.core.reconciler.placement import Obstacle, obstacle, place
+from supvisors.core.records import NO_CAUSE, Cause, CauseKind, RunRecord
+from supvisors.model import ConciliationStrategy, RunningFailureStrategy
+from supvisors.runs import Phase
+
+#: A crashed program is restarted this often: at once, and then after 1, 2, 4 and 8 s.
+RESTARTS_MAX: Final = 5
+#: How long later programs wait for a start that its host has not confirmed.
+START_TIMEOUT_S: Final = 60.0
+#: How much longer than `stopwaitsecs` other programs wait for a stop.
+STOP_MARGIN_S: Final = 10.0
+#: How long an update may take to add a group again before its programs start elsewhere.
+UPDATE_WAIT_S: Final = 3.0
+#: The pause after a host has rejected a start, for a reason that the master has yet to receive.
+REJECTION_PAUSE_S: Final = 0.5
+
+RESTARTING_STRATEGIES: Final = (
+    RunningFailureStrategy.RESTART_PROCESS,
+    RunningFailureStrategy.RESTART_APPLICATION,
+)
+#: The ends of a run that were caused by its host.
+HOST_ENDS: Final = frozenset({Phase.LOST, Phase.FENCED, Phase.SUPERVISORD_EXITED})
+
+
+def own_status(cluster: Cluster, application: Application, slot: Slot) -> Status:
+    """Return the status of a slot. The first condition that matches decides."""
+    stopped = _stopped_status(cluster, slot)
+    if stopped is not None:
+        return while_stopping(cluster, slot, stopped) if application.is_managed else stopped
+    run = slot.run
+    if run is None and not slot.desired.generation:
+        return Status(State.STOPPED, Reason.NOT_REQUESTED)
+    if run is not None and run.is_active:
+        return _active_status(cluster, application, slot, run)
+    if run is not None and _is_complete(application, slot, run):
+        return Status(State.READY, Reason.COMPLETED, run.address, run.cause)
+    if run is not None and slot.live_runs:
+        restart = _restart_cause(application, slot, run)
+        is_ordered = restart is not None and not restart.at_a_time
+        state = State.STOPPING if is_ordered else State.RELOCATING
+        return _until_overdue(cluster, slot, state, run.stop_requested or restart or NO_CAUSE)
+    return _down_status(cluster, application, slot)
+
+
+def while_stopping(cluster: Cluster, slot: Slot, stopped: Status) -> Status:
+    """Return the status of a slot that must not run: `stopped`, once its runs have ended."""
+    if not slot.live_runs:
+        return stopped
+    return _until_overdue(cluster, slot, State.STOPPING, stopped.cause)
+
+
+def _stopped_status(cluster: Cluster, slot: Slot) -> Status | None:
+    if slot.desired.is_stopped:
+        return Status(State.STOPPED, cause=slot.desired.stop)
+    if cluster.ending is not None:
+        return Status(State.STOPPED, cause=cluster.ending)
+    run = slot.run
+    if run is not None and is_stopped_by_operator(slot, run):
+        cause = Cause(kind=CauseKind.MANUAL_STOP, address=run.address)
+        return Status(State.STOPPED_BY_OPERATOR, cause=run.stop_requested or cause)
+    return None
+
+
+def _until_overdue(cluster: Cluster, slot: Slot, state: State, cause: Cause) -> Status:
+    runs = slot.live_runs
+    if any(run.is_active for run in runs):
+        return Status(state, cause=cause)
+    deadline_s = slot.changed_s + slot.stop_wait_s + STOP_MARGIN_S
+    if cluster.now_s >= deadline_s:
+        return Status(State.FAILED, Reason.STOP_OVERDUE, runs[0].address, cause)
+    return Status(state, cause=cause, deadline_s=deadline_s)
+
+
+# --- a slot that runs ----------------------------------------------------------------------
+
+
+def _active_status(
+    cluster: Cluster, application: Application, slot: Slot, run: RunRecord
+) -> Status:
+    restart = _restart_cause(application, slot, run)
+    if restart is not None and not restart.at_a_time:
+        return Status(State.STOPPING, cause=restart)
+    if not slot.is_ready(run):
+        return _starting_status(cluster, slot, run)
+    cause = restart or _relocation_cause(cluster, application, slot, run)
+    if cause is None:
+        return Status(State.READY, cause=run.cause)
+    host = place(cluster, application, slot, cause, _failed_hosts(slot, cause))
+    if host is None or (cause.kind is CauseKind.MOVE and host != cause.address):
+        return Status(State.READY, Reason.NO_HOST_FITS, cause=cause)
+    return Status(State.OUTDATED, cause=cause)
+
+
+def _starting_status(cluster: Cluster, slot: Slot, run: RunRecord) -> Status:
+    # Supervisor concludes every start by itself, so only a host that is silent needs a timeout.
+    # An init job has none, because later programs must not overtake it.
+    is_reported = cluster.host(run.address).state is HostState.REPORTING
+    if slot.rule.wait_exit or (is_reported and run.phase is not Phase.PENDING):
+        return Status(State.STARTING, cause=run.cause)
+    deadline_s = slot.changed_s + START_TIMEOUT_S
+    if cluster.now_s >= deadline_s:
+        return Status(State.FAILED, Reason.START_OVERDUE, run.address, run.cause)
+    return Status(State.STARTING, cause=run.cause, deadline_s=deadline_s)
+
+
+def _restart_cause(application: Application, slot: Slot, run: RunRecord) -> Cause | None:
+    if run.round < application.record.round:
+        return application.record.cause
+    return slot.desired.restart if is_superseded(application, slot, run) else None
+
+
+def _relocation_cause(
+    cluster: Cluster, application: Application, slot: Slot, run: RunRecord
+) -> Cause | None:
+    if slot.replica or slot.desired.is_disabled or not application.is_managed:
+        return None
+    if is_moved_away(slot, run):
+        return slot.desired.move
+    host = cluster.host(run.address)
+    if host.drain is not None:
+        is_manual = run.cause.kind is CauseKind.MANUAL_START
+        if not (is_manual and run.cause.timestamp > host.drain.timestamp):
+            return host.drain
+    if host.is_abandoned and slot.rule.running_failure_strategy in RESTARTING_STRATEGIES:
+        return Cause(kind=CauseKind.SUPERVISORD_DIED, address=run.address)
+    return None
+
+
+# --- a slot that is down -------------------------------------------------------------------
+
+
+def _is_complete(application: Application, slot: Slot, run: RunRecord) -> bool:
+    """Return whether a run has completed, and nothing has asked for another one since."""
+    if run.phase is not Phase.COMPLETED:
+        return False
+    if slot.rule.start_sequence <= 0:
+        return is_final(slot, run)
+    is_requested = not slot.rule.wait_exit and not is_final(slot, run)
+    return not is_requested and not is_superseded(application, slot, run)
+
+
+def failure(cluster: Cluster, application: Application, slot: Slot) -> Reason | None:
+    """Return how the run of a slot has failed, unless a start or a restart has followed.
+
+    The loss of a host is a failure only until that host is back, and only if the run was ready.
+    """
+    run = slot.run
+    if run is None or not is_final(slot, run):
+        return None
+    if run.generation < slot.desired.restart.timestamp:
+        return None
+    if run.round < application.record.retry_round:
+        return None
+    if _has_crashed(run):
+        return Reason.CRASHED
+    is_ended_by_host = run.phase in HOST_ENDS and run.stop_requested is None
+    if not is_ended_by_host or not slot.is_ready(run) or slot.replica:
+        return None
+    if cluster.host(run.address).accepts_starts:
+        return None
+    return Reason.HOST_SHUT_DOWN if run.phase is Phase.SUPERVISORD_EXITED else Reason.HOST_LOST
+
+
+def _has_crashed(run: RunRecord) -> bool:
+    if run.stop_requested is None:
+        return run.phase is Phase.CRASHED
+    return run.stop_requested.strategy == ConciliationStrategy.RUNNING_FAILURE
+
+
+def _down_status(cluster: Cluster, application: Application, slot: Slot) -> Status:
+    run = slot.run
+    if run is not None and not application.is_managed:
+        is_served = run.generation >= slot.desired.generation and run.phase is not Phase.CANCELLED
+        if is_served and run.phase is not Phase.START_FAILED:
+            return Status(State.STOPPED, Reason.NOT_REQUESTED)
+    if slot.desired.is_disabled:
+        return Status(State.DISABLED, cause=slot.desired.disable)
+    failed = failure(cluster, application, slot)
+    if run is not None and failed is not None and not _is_repaired(slot, failed):
+        return Status(State.FAILED, failed, run.address, run.cause)
+    attempt = next_attempt(cluster, application, slot)
+    status = _previous_run_status(cluster, slot, attempt) if run is not None else None
+    if status is not None:
+        return replace(status, cause=attempt.cause)
+    strategy = slot.rule.running_failure_strategy
+    is_this_round = run is not None and run.round == application.record.round
+    if failed and is_this_round and strategy is RunningFailureStrategy.RESTART_APPLICATION:
+        return Status(State.WAITING, Reason.APPLICATION_RESTARTS, cause=attempt.cause)
+    if attempt.host is not None:
+        return Status(State.STARTABLE, cause=attempt.cause)
+    return replace(_unplaced_status(cluster, slot, attempt), cause=attempt.cause)
+
+
+def _is_repaired(slot: Slot, failed: Reason) -> bool:
+    """Return whether the running failure strategy starts a failed slot again."""
+    is_restarting = slot.rule.running_failure_strategy in RESTARTING_STRATEGIES
+    return is_restarting and not slot.rule.wait_exit and failed is not Reason.HOST_SHUT_DOWN
+
+
+def _previous_run_status(cluster: Cluster, slot: Slot, attempt: Attempt) -> Status | None:
+    """Return the status of a slot whose previous run delays or forbids the next one."""
+    assert slot.assignment is not None, "the caller has checked that there was a run"
+    run = slot.assignment.run
+    host = cluster.host(run.address)
+    is_updating = run.phase is Phase.STOPPED_BY_UPDATE
+    if host.state is HostState.LATE and (run.is_presumed or is_updating):
+        return Status(State.WAITING, Reason.HOST_UNREACHABLE, run.address)
+    if host.state is HostState.UNREACHABLE and (run.is_presumed or is_updating):
+        return Status(State.FAILED, Reason.HOST_UNREACHABLE, run.address)
+
+    pause_s = 0.0
+    reason = Reason.BACK_OFF
+    if is_updating and host.state is HostState.REPORTING:
+        if not host.accepts_starts and not host.is_abandoned:
+            return Status(State.WAITING, Reason.UPDATE_IN_PROGRESS, run.address)
+        pause_s = 0.0 if run.address in slot.candidates else UPDATE_WAIT_S
+        reason = Reason.UPDATE_IN_PROGRESS
+    elif run.phase is Phase.CANCELLED and run.stop_requested is None and not run.is_presumed:
+        pause_s = REJECTION_PAUSE_S
+    elif attempt.restart_attempts > slot.assignment.restart_attempts > 0:
+        if attempt.restart_attempts > RESTARTS_MAX:
+            return Status(State.FAILED, Reason.RESTART_LIMIT, run.address)
+        pause_s = 2.0 ** (attempt.restart_attempts - 2)
+    if cluster.now_s < slot.changed_s + pause_s:
+        return Status(State.WAITING, reason, run.address, deadline_s=slot.changed_s + pause_s)
+    return None
+
+
+def _unplaced_status(cluster: Cluster, slot: Slot, attempt: Attempt) -> Status:
+    obstacles = {
+        obstacle(cluster, slot, name, attempt.failed_hosts): name for name in slot.candidates
+    }
+    if Obstacle.LATE in obstacles and not attempt.is_given_up:
+        return Status(State.WAITING, Reason.HOST_UNREACHABLE, obstacles[Obstacle.LATE])
+    host = slot.replica or (slot.run.address if slot.run is not None else "")
+    if not obstacles and cluster.host(host).state is HostState.REPORTING:
+        return Status(State.ABSENT, Reason.PROGRAM_REMOVED, host)
+    if slot.replica and (not obstacles or Obstacle.UNAVAILABLE in obstacles):
+        return Status(State.ABSENT, Reason.HOST_UNREACHABLE, host)
+    if slot.replica and Obstacle.DRAINED in obstacles:
+        return Status(State.ABSENT, Reason.HOST_DRAINED, host)
+    if attempt.failed_hosts:
+        return Status(State.FAILED, Reason.START_FAILED, attempt.failed_hosts[-1])
+    return Status(State.UNSCHEDULABLE, Reason.NO_HOST_FITS)
+
+
+# --- the next run --------------------------------------------------------------------------
+
+
+@dataclass(frozen=True, slots=True)
+class Attempt:
+    """The next run of a slot that is down; see `Assignment` for the shared fields.
+
+    Attributes:
+        host: where it would start, or None if no host fits.
+        is_given_up: no other host is tried, because a rolling restart has failed.
+    """
+
+    cause: Cause
+    host: str | None
+    failed_hosts: tuple[str, ...]
+    restart_attempts: int
+    is_given_up: bool = False
+
+
+def next_attempt(cluster: Cluster, application: Application, slot: Slot) -> Attempt:
+    """Return why and where a slot that is down would start."""
+    cause = _start_cause(cluster, application, slot)
+    failed_hosts = _failed_hosts(slot, cause)
+    attempts = 0
+    assignment = slot.assignment
+    if assignment is not None:
+        run = assignment.run
+        is_requested = run.generation < slot.desired.generation
+        if not is_requested and run.phase is not Phase.STOPPED_BY_UPDATE:
+            attempts = assignment.restart_attempts + _has_crashed(run)
+    if failed_hosts and cause.at_a_time:
+        return Attempt(cause, None, failed_hosts, attempts, is_given_up=True)
+    host = place(cluster, application, slot, cause, failed_hosts)
+    if host is None and failed_hosts and cause.kind is CauseKind.CRASH:
+        # Whatever made it crash may also prevent its start for a while, so this is one more crash.
+        return Attempt(cause, place(cluster, application, slot, cause), (), attempts + 1)
+    return Attempt(cause, host, failed_hosts, attempts)
+
+
+def _start_cause(cluster: Cluster, application: Application, slot: Slot) -> Cause:
+    desired = slot.desired
+    record = application.record
+    run = slot.run
+    if run is None or run.generation < desired.generation:
+        return max(desired.start, desired.restart, desired.move)
+    if run.round < record.retry_round:
+        return record.retry_cause
+    if run.round < record.round and (run.has_started or run.stop_requested is not None):
+        return record.cause
+    if _has_crashed(run):
+        return Cause(kind=CauseKind.CRASH, subject=slot.namespec, address=run.address)
+    if run.stop_requested is not None:
+        return run.stop_requested
+    if run.phase is Phase.STOPPED_BY_UPDATE:
+        return Cause(kind=CauseKind.UPDATE, address=run.address)
+    if run.phase in HOST_ENDS and slot.is_ready(run):
+        is_back = cluster.host(run.address).accepts_starts
+        kind = CauseKind.HOST_RETURNED if is_back else CauseKind.HOST_LOST
+        return Cause(kind=kind, subject=slot.namespec, address=run.address)
+    return run.cause  # its start failed or was interrupted, and is tried again
+
+
+def _failed_hosts(slot: Slot, cause: Cause) -> tuple[str, ...]:
+    """Return the hosts that have failed to start a slot for a cause."""
+    assignment = slot.assignment
+    if assignment is None or assignment.run.cause != cause:
+        return ()
+    run = assignment.run
+    if run.phase is Phase.START_FAILED:
+        return (*assignment.failed_hosts, run.address)
+    # A program that has returned to its drained host must not try the same hosts again.
+    return assignment.failed_hosts if cause.kind is CauseKind.DRAIN or not run.has_started else ()
