@@ -181,12 +181,6 @@ def test_own_programs_are_hidden_while_all_copies_run(
     assert sum("supvisors_http" in line for line in shown(status, show_all)) == row_count
 
 
-def test_the_status_of_an_older_agent_has_hosts_but_no_counts() -> None:
-    status = changed()
-    del status["copies"]
-    assert shown(status)[12].split() == ["station:camera", "RUNNING", "alpha,", "beta", "disabled"]
-
-
 def test_a_copy_that_an_operator_stopped_is_marked() -> None:
     held = ("alpha", "stopped"), ("beta", "auto"), ("gamma", "stopped")
     intents = [

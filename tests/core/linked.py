@@ -55,7 +55,6 @@ class Node:
     Attributes:
         roster: as its disk has it.
         unlinked_s: for a removed address, from when on it is heard no more.
-        is_old: its beats are those of a version without a roster.
         asks: its requests for lists arrive.
     """
 
@@ -64,7 +63,6 @@ class Node:
     boot: str
     roster: tuple[RosterEntry, ...]
     is_up: bool = True
-    is_old: bool = False
     asks: bool = True
     unlinked_s: dict[str, float] = field(default_factory=dict)
     outputs: list[Output] = field(default_factory=list)
@@ -187,7 +185,6 @@ class Linked:
         node.outputs.append(output)
         match output:
             case SendHeartbeat(beat):
-                beat = replace(beat, roster=None, intents_sum=0) if node.is_old else beat
                 heard = HeartbeatReceived(name, self._ms, self._ms, node.boot, beat)
                 self._queue += ((peer, heard) for peer in peers)
             case AppendRecord(record):

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-from dataclasses import replace
 from typing import Literal
 
 import pytest
@@ -11,9 +10,7 @@ from supvisors.core import Core
 from supvisors.core.inputs import (
     AgentLeaving,
     Input,
-    PeerSnapshot,
     ProcessChanged,
-    SnapshotReceived,
     Started,
     Wake,
 )
@@ -33,7 +30,7 @@ from supvisors.model import (
     SupvisorsState,
     SupvisorsStatus,
 )
-from tests.core.taps import AGENT_BOOT, Tap, bodies, heard, notes, started, tap
+from tests.core.taps import Tap, bodies, heard, notes, started, tap
 
 S = ProcessState
 AT_NS = 1_700_000_000_999_999_999
@@ -207,17 +204,6 @@ def test_events_are_numbered_without_holes_whatever_becomes_of_groups() -> None:
             ids = [o.source for o in outputs if isinstance(o, Publish) and o.source]
             numbers[source.address] += [number for _, _, number in ids]
     assert numbers == {"alpha": [1, 2, 3, 4], "beta": [1, 2, 3, 4]}
-
-
-def test_events_of_an_agent_of_the_version_before_are_numbered_like_all_records() -> None:
-    peer = tap("beta")
-    core = started(tap("alpha"), peer)
-    before = PeerSnapshot(peer.boot, peer.seq, tuple(peer.known.values()))
-    core.handle(1.0, SnapshotReceived("beta", AGENT_BOOT, before))
-    core.handle(1.0, heard("alpha", peer.remove("office")))
-    old = replace(peer.change("shop", "web", S.STOPPED), number=0)
-    (event,) = [o for o in core.handle(1.0, heard("alpha", old)) if isinstance(o, Publish)][:1]
-    assert event.source == ("beta", "b1", 2)
 
 
 def test_an_event_that_changes_no_status_is_published_alone() -> None:

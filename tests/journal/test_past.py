@@ -138,7 +138,7 @@ def test_an_answer_ends_early_where_causes_are_long(tmp_path: Path) -> None:
     desk.close()
 
 
-def test_a_file_of_an_agent_of_the_version_before_is_searched_from_its_beginning(
+def test_a_file_without_marks_is_searched_from_its_beginning(
     tmp_path: Path, forget_marks: Callable[[Path], None]
 ) -> None:
     desk = Desk(tmp_path)

@@ -119,7 +119,7 @@ class Member:
             options,
             incarnation=incarnation,
             digests=Digests(
-                *digests(settings), options=shared_options(settings), version=__version__, reload=""
+                *digests(settings), options=shared_options(settings), version=__version__
             ),
             witness=secrets.token_hex(32) * has_witness,
         )

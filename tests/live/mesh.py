@@ -105,7 +105,7 @@ class Peer:
             name,
             CoreOptions(quorum=2, is_batched=True),
             incarnation=incarnation,
-            digests=Digests(*digests(settings), version=__version__, reload=""),
+            digests=Digests(*digests(settings), version=__version__),
         )
         ends = {e.name: Endpoint(e.name, e.host, e.port or 0) for e in settings.addresses}
         self._bus = ZmqTransport(

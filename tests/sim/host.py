@@ -255,9 +255,7 @@ class Agent:
                 consoles=[name for name in setting.addresses if name not in setting.directors],
             ),
             incarnation=boot,
-            digests=Digests(
-                addresses=" ".join(setting.addresses), rules=host.rules_file, reload=""
-            ),
+            digests=Digests(addresses=" ".join(setting.addresses), rules=host.rules_file),
             rules=setting.site.rules,
             witness=host.secret,
         )

@@ -10,12 +10,11 @@ import pytest
 
 from supvisors.core import ClusterView, Core, CoreOptions
 from supvisors.core.inputs import HeartbeatReceived, Input, SnapshotReceived
-from supvisors.core.messages import Heartbeat, Vote
+from supvisors.core.messages import Vote
 from supvisors.core.outputs import Output, Publish, SendHeartbeat
 from supvisors.model import AddressState, ProcessEvent, ProcessState, ProcessStatus, SupvisorsStatus
 from tests.sim.faults import storm
 from tests.sim.invariant import InvariantError
-from tests.sim.runs import run_world
 from tests.sim.site import PLAIN
 from tests.sim.world import World
 
@@ -165,37 +164,3 @@ def broken_rules(make_core: type[Core]) -> Iterator[str]:
             rules.add(broken.rule)
             if len(rules) > 1:
                 break
-
-
-# --- a site in the middle of an upgrade ------------------------------------------------------
-
-
-class HalfUpgraded(Core):
-    """Every second address says and understands only what version 1 of the envelopes has."""
-
-    def __init__(self, names: Sequence[str], local: str, options: CoreOptions, **rest: Any) -> None:
-        super().__init__(names, local, options, **rest)
-        self._is_old = sorted(names).index(local) % 2 == 0
-        if self._is_old:
-            self._membership.unlike = self._addresses.others
-
-    def handle(self, now: float, input_: Input) -> list[Output]:
-        if not self._is_old:
-            return super().handle(now, input_)
-        if isinstance(input_, HeartbeatReceived):
-            input_ = replace(input_, beat=_of_version_1(input_.beat))
-        return [
-            SendHeartbeat(_of_version_1(o.beat)) if isinstance(o, SendHeartbeat) else o
-            for o in super().handle(now, input_)
-        ]
-
-
-def _of_version_1(beat: Heartbeat) -> Heartbeat:
-    return replace(beat, peers=None, absences_sum=0, intents_sum=0)
-
-
-@pytest.mark.slow
-@pytest.mark.parametrize("seed", range(1, 9))
-def test_cluster_with_two_protocol_versions_violates_no_property(seed: int) -> None:
-    outcome = run_world(World(seed, make_core=HalfUpgraded))
-    assert not outcome.failures, outcome

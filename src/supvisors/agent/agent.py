@@ -488,7 +488,7 @@ def _core_options(settings: Settings) -> CoreOptions:
 def _digests(settings: Settings, *, is_growing: bool = False) -> Digests:
     hashes = digests(settings, is_growing=is_growing)
     options = shared_options(settings, is_growing=is_growing)
-    return Digests(*hashes, options=options, version=__version__, reload="")
+    return Digests(*hashes, options=options, version=__version__)
 
 
 def _now_s() -> float:

@@ -74,7 +74,7 @@ class LocalActions:
         task.add_done_callback(self._end)
 
     async def _perform(self, action: RunLocal) -> None:
-        if action.verb in ("rules", "read_rules", "apply_rules"):
+        if action.verb in ("read_rules", "apply_rules"):
             self._turn(self._rule(action))
             return
         if action.verb == "statistics":
@@ -111,7 +111,7 @@ class LocalActions:
             return LocalResult(action.call_id, "FAILED", str(refusal))
 
     def _rule(self, action: RunLocal) -> LocalResult:
-        """Read the rules file, have in force what was read before for a reload, or both at once."""
+        """Read the rules file for a reload, or apply the rules that were read for it."""
         if action.verb == "apply_rules":
             if self._staged is None or self._staged[0] != action.argument:
                 return LocalResult(
@@ -127,12 +127,8 @@ class LocalActions:
             rules = self._read_rules()
         except StartupError as refusal:
             return LocalResult(action.call_id, "FAILED", f"invalid rules: {refusal}")
-        if action.verb == "read_rules":
-            self._staged = action.argument, rules
-            return LocalResult(action.call_id, result=rules.digest)
-        self.rules = rules
-        self._turn(RulesRead(rules, rules.digest))
-        return LocalResult(action.call_id, result="applied")
+        self._staged = action.argument, rules
+        return LocalResult(action.call_id, result=rules.digest)
 
     def _end(self, task: asyncio.Task[None]) -> None:
         self._tasks.discard(task)

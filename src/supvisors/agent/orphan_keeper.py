@@ -118,7 +118,7 @@ class OrphanKeeper:
         self._boot, self._seq, self._number = (
             snapshot.tap_boot,
             snapshot.tap_seq,
-            snapshot.tap_number or 0,
+            snapshot.tap_number,
         )
         self._infos = {info.namespec: info for info in snapshot.processes}
         self._take = take

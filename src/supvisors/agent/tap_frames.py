@@ -72,7 +72,7 @@ class HelloFrame(msgspec.Struct, tag="hello"):
     `roll` is the file in which supervisord keeps what it runs (`shared/process_roll.py`).
     `instance` identifies that supervisord, as JSON (`shared/instance.py`).
     `witness` is the secret that a predecessor of this agent handed over, '' when none did.
-    `conf` is supervisord's main file. It and the three versions are '' of an older plugin.
+    `conf` is supervisord's main file.
     """
 
     v: int

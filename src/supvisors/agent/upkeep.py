@@ -28,10 +28,6 @@ from supvisors.core.cluster.peer_rpc import CHECK_TIMEOUT_S
 
 #: Below the time that the caller waits.
 _CHECK_S: Final = CHECK_TIMEOUT_S - 3
-_OLD_PLUGIN: Final = (
-    "its supervisord still runs an older version of the plugin. Hint: restart supervisord (a "
-    "reload is not enough)"
-)
 _VERSION: Final = re.compile(r'^__version__ = "(.+)"$', re.M)
 _LAST_WORDS_MAX: Final = 300
 
@@ -59,8 +55,6 @@ class HostUpkeep:
                 self._check = asyncio.create_task(_check(self._hello.conf))
             return await self._check
         done = await (do(verb, digest=argument) if verb == "update" else do(verb))
-        if done.fault == "UNKNOWN_METHOD":
-            return _failed(_OLD_PLUGIN)
         if done.fault:
             return msgspec.structs.replace(done, text=done.text.removeprefix(f"{done.fault}: "))
         return _result(self._reading(json.loads(done.result))) if verb == "reread" else done
@@ -121,8 +115,6 @@ def _file_of(package: str, name: str) -> str:
 
 
 async def _check(conf: str) -> DoneFrame:
-    if not conf:
-        return _failed(_OLD_PLUGIN)
     cure = f"run 'supvisors check {conf}' on that host"
     try:
         out, errors = await _run(sys.executable, "-Pm", "supvisors.cli", "check", "--json", conf)

@@ -214,7 +214,7 @@ def check_hosts(hosts: HostSets | None) -> None:
 
 def check_list(peer_list: PeerSnapshot) -> None:
     """Refuse a list that no agent sends."""
-    count(peer_list.tap_seq, peer_list.tap_number or 0, most=PUBLISHED_MAX)
+    count(peer_list.tap_seq, peer_list.tap_number, most=PUBLISHED_MAX)
     check_hosts(peer_list.left_out)
     for entry in peer_list.roster:
         _check_entry(entry)

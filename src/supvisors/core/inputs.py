@@ -106,9 +106,7 @@ class ProcessChanged:
         exit: how the run ended, when this change is an end.
         cause, restarts, again: as in `ProcessInfo`, after the change.
         number: counts the process events of this boot alone, from 1 and without holes: what
-            clients know the event by. 0 from an agent of the version before, which knew it by
-            `seq`; so do we then, and its numbers have holes where groups came
-            or went.
+            clients know the event by.
     """
 
     address: str
@@ -220,8 +218,7 @@ class PeerSnapshot:
         recent: the last changes up to `tap_seq`, for who knew the list before them.
         intents: every register that the answering agent knows.
         plans, decided: its plans under way and its decisions; only the master's count.
-        tap_number: number of the last process event that the list includes; None from an agent
-            of the version before, whose events are numbered like all records.
+        tap_number: number of the last process event that the list includes.
         silent: the same as `lost` of hosts whose supervisord may live without its agent.
         left_plans: plans of others that the answering agent has heard of, and that are not over.
         left_out: the hosts that `lost` and `silent` lack, None when the asker wanted all at once.
@@ -236,7 +233,7 @@ class PeerSnapshot:
     intents: tuple[Intent, ...] = ()
     plans: tuple[PlanStatus, ...] = ()
     decided: tuple[StateOverride, ...] = ()
-    tap_number: int | None = None
+    tap_number: int = 0
     silent: tuple[HostLost, ...] = ()
     left_plans: tuple[PlanStatus, ...] = ()
     left_out: HostSets | None = None
@@ -470,8 +467,7 @@ class RulesRead:
     """The rules file was read anew: these are in force from now on.
 
     Attributes:
-        reload: identity of the reload by which they are, '' when an agent of the version before
-            wanted it.
+        reload: identity of the reload that put them in force.
     """
 
     rules: RuleBook

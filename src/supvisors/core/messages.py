@@ -130,7 +130,7 @@ class Digests:
             name; empty of an agent that does not tell.
         version: of Supvisors.
         reload: identity of the reload by which the rules came in force, '' when the agent began
-            with them; None of one of the version before, which takes no part in a reload.
+            with them.
     """
 
     addresses: str = ""
@@ -138,7 +138,7 @@ class Digests:
     rules: str = ""
     options: tuple[str, ...] = ()
     version: str = ""
-    reload: str | None = None
+    reload: str = ""
 
 
 @dataclass(frozen=True, slots=True)
@@ -182,8 +182,8 @@ class Heartbeat:
     """The report of an agent on itself, sent at every tick.
 
     The *long form* also has `heard`, `running`, `late`, `unknown`, every entry of `away`, and
-    `digests.options`. An agent writes it while it knows a peer of version 1, or one with another
-    address list or other options.
+    `digests.options`. An agent writes it while it knows a peer with another address list or other
+    options.
 
     Attributes:
         number: rises by one with every beat of this agent's life.
@@ -209,14 +209,14 @@ class Heartbeat:
         witness: the secret by which its supervisord proves that it lives, '' when it has none.
         troubles: what is wrong with disk, journal and keys of its host, in sentences.
         ending: as the master, the request by which everything ends; the next master goes on with
-            it. None of a master of the version before, whose end is called off when it is lost.
-        peers: what it knows of other addresses; None of an agent of version 1.
+            it.
+        peers: what it knows of other addresses; None between a member and a director.
         absences_sum: a checksum of all its registers of absence, 0 without any.
         roster: the highest stamp of its roster and a checksum; both 0 before the first change. None
-            of an agent that knows no roster.
+            in the short heartbeat that members receive.
         intents: as the master of members, a number that changes when they may lack an intent.
         endpoint: as a member on a hub, its host and its `internal_port`, for its witness.
-        intents_sum: as a director, a checksum of its intents; else 0, as of the version before.
+        intents_sum: as a director, a checksum of its intents; else 0.
     """
 
     number: int
@@ -555,15 +555,13 @@ class Past:
 UpkeepVerb = Literal["reread", "update", "progress", "versions", "check"]
 #: What a supervisord can be made to do by an agent: the processes, the whole, and the end of
 #: an output of a process. What an agent can be made to do: read its rules anew and hold them, take
-#: a request as the master, keep registers before it answers, measure its host. `rules`, to read
-#: them and have them in force at once, is what an agent of the version before asks for.
+#: a request as the master, keep registers before it answers, measure its host.
 Verb = Literal[
     "start",
     "stop",
     "restart",
     "shutdown",
     "tail",
-    "rules",
     "read_rules",
     "request",
     "intend",

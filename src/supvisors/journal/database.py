@@ -58,8 +58,8 @@ _SCHEMA: Final = (
     # the highest number of each life of a supervisord; the latest life has the highest rank
     "CREATE TABLE IF NOT EXISTS high (address TEXT NOT NULL, boot TEXT NOT NULL, "
     "number INTEGER NOT NULL, rank INTEGER NOT NULL, PRIMARY KEY (address, boot))",
-    # where to look for a number of a life: of each batch the first one and its row. What an agent
-    # of the version before has written has none, and is looked for from the oldest row on
+    # where to look for a number of a life: of each batch the first one and its row. Without a
+    # mark, the search starts at the oldest row
     "CREATE TABLE IF NOT EXISTS mark (address TEXT NOT NULL, boot TEXT NOT NULL, "
     "number INTEGER NOT NULL, seq INTEGER NOT NULL, PRIMARY KEY (address, boot, number)) "
     "WITHOUT ROWID",

@@ -37,7 +37,7 @@ class SpoolItem(msgspec.Struct, omit_defaults=True):
     """A record, or an event that was passed over.
 
     Attributes:
-        seq: 0 for one that was passed over, which the version before skips.
+        seq: 0 for one that was passed over.
         after: number of the event that was taken before it; None of a record.
     """
 

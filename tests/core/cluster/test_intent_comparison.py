@@ -76,16 +76,6 @@ def test_a_peer_that_stays_behind_is_asked_once() -> None:
     assert len(of(FetchStream, site.nodes["alpha"].outputs)) == 1
 
 
-def test_an_agent_of_the_version_before_is_not_asked() -> None:
-    site = Linked("alpha", "beta")
-    site.nodes["beta"].is_old, site.nodes["beta"].asks = True, False
-    site.seconds(2)
-    fetches(site)
-    site.turn("alpha", StreamRecordReceived("beta", site.nodes["beta"].boot, STOP))
-    site.seconds(20)
-    assert of(FetchStream, site.nodes["alpha"].outputs) == []
-
-
 def test_an_intent_causes_no_beat() -> None:
     site = Linked("alpha", "beta")
     fetches(site)

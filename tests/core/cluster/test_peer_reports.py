@@ -49,7 +49,6 @@ def test_a_host_that_is_not_heard_is_told_by_its_index() -> None:
 @pytest.mark.parametrize(
     "changes",
     [
-        {"peers": None},
         {"digests": replace(OURS, addresses="other")},
         {"digests": replace(OURS, settings="other")},
     ],

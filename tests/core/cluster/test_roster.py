@@ -172,16 +172,6 @@ def test_only_directors_change_the_roster_and_none_of_them_is_removed() -> None:
     assert list(site.states("alpha")) == list(THREE)
 
 
-def test_nothing_changes_while_an_agent_of_the_version_before_runs() -> None:
-    site = Linked(*THREE)
-    site.nodes["gamma"].is_old = True
-    site.seconds(1)
-    assert "on gamma cannot add or remove hosts at runtime. Hint: upgrade it" in site.add(
-        "alpha", "delta"
-    )
-    site.agree(*THREE)
-
-
 def test_a_lost_host_is_removed() -> None:
     site = Linked(*THREE)
     run_web(site, "gamma")

@@ -256,13 +256,5 @@ def test_waiting_events_are_bounded_and_those_beyond_are_asked_for() -> None:
     assert asked(outputs) == [("beta", "beta", "b1", HELD_MAX + 1)]
 
 
-def test_an_agent_of_the_version_before_is_not_asked() -> None:
-    it = stage("beta")
-    miss(it, 3)
-    outputs = it.turn(it.peers["beta"].fetched(tap_number=None))
-    assert (asked(outputs), of(EventGap, outputs)) == ([], [])
-    assert numbers(it.turn(changed(it.peers["beta"], "web", S.RUNNING))) == [4]
-
-
 def test_started_without_a_journal_nothing_is_known() -> None:
     assert Started().told == {}

@@ -1,4 +1,4 @@
-"""Reading from another host: long results, and a host that is older."""
+"""Reading from another host: long results, and a host that does not respond."""
 
 from __future__ import annotations
 
@@ -19,10 +19,12 @@ def test_parts_with_a_hole_are_no_result() -> None:
     assert site.response(1) == CompleteRequest(1, result="abc")
 
 
-def test_an_older_host_is_named_with_the_cure() -> None:
+def test_a_query_without_a_response_fails_and_names_the_host() -> None:
     site = Managed({})
-    site.refuses["a:b"], site.mute = "INCORRECT_PARAMETERS", {""}
-    site.turn(RemoteQuery(1, "tail", "beta", "a:b", "stdout 4 0 0"))
-    site.turn(RemoteQuery(2, "statistics", "beta", "", "host"))
+    site.mute = {""}
+    site.turn(RemoteQuery(1, "statistics", "beta", "", "host"))
     site.live(6)
-    assert all("upgrade the host" in str(site.response(number)) for number in (1, 2))
+    response = site.response(1)
+    assert response is not None
+    assert response.fault == "FAILED"
+    assert "beta" in response.text

@@ -33,7 +33,7 @@ RELOAD = MasterRequest(7, Request("reload_rules"), wait=False)
 
 def site(*names: str) -> Stage:
     """Return alpha, the master of all, where the old rules are in force everywhere."""
-    return stage(*names, digests=Digests(rules=OLD, reload="", version="2"))
+    return stage(*names, digests=Digests(rules=OLD, version="2"))
 
 
 def reads(it: Stage, *digests: str | CallResult) -> str:
@@ -148,19 +148,6 @@ def test_who_does_not_answer_is_named_and_nothing_is_changed() -> None:
     assert of(RunLocal, it.outputs) == []
 
 
-def test_who_is_of_the_version_before_is_named_and_nobody_is_asked() -> None:
-    it = site("beta", "gamma")
-    follow(it, "beta", reload=None, version="1")
-    it.forget()
-    it.turn(RELOAD)
-    told = response(it)
-    assert told is not None
-    assert told.text.startswith(
-        "the rules were not reloaded: beta runs a Supvisors version (1) that cannot validate"
-    )
-    assert of(SendCall, it.outputs) == []
-
-
 def test_who_is_silent_keeps_nobody_from_it_and_is_named() -> None:
     it = site("beta", "gamma")
     it.peers["gamma"].beats = False
@@ -270,18 +257,6 @@ def test_an_operator_learns_that_the_master_is_lost() -> None:
     told = response(it)
     assert told is not None
     assert told.text.startswith(f"the master beta did not respond within {PATIENCE_S} s")
-
-
-def test_a_master_of_the_version_before_is_not_asked() -> None:
-    it = follower()
-    follow(it, "beta", reload=None)
-    it.forget()
-    it.turn(RELOAD)
-    told = response(it)
-    assert told is not None
-    assert "the master beta runs a Supvisors version" in told.text
-    assert told.text.endswith("upgrade it first")
-    assert of(SendCall, it.outputs) == []
 
 
 @pytest.mark.parametrize("who", ["beta", "gamma"])

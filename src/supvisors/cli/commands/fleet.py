@@ -213,7 +213,7 @@ def _version_cells(said: Any) -> tuple[str, ...]:
     supervisord, installed = said["supervisord"] or "?", said["supervisor_package"]
     if installed not in ("", supervisord):
         supervisord += f" ({installed} installed)"
-    ours = (said["package"] or "?", said["agent"], said["plugin"] or "older")
+    ours = (said["package"] or "?", said["agent"], said["plugin"])
     return (*ours, supervisord, said["python"] or "?", said["restart"] or "-")
 
 

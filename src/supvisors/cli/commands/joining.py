@@ -39,8 +39,6 @@ from supvisors.state.register_file import ABSENCES, FENCES, ROSTER, StateError, 
 from supvisors.system.atomic_file import make_directory
 from supvisors.system.host_facts import host_facts
 
-#: Earlier versions stored the cluster's rules in `state_dir` under this name.
-OLD_RULES_NAME: Final = "site-rules.xml"
 #: How long `leave` waits for the agent to save the removal of its host.
 KEPT_TIMEOUT_S: Final = 10.0
 #: The cluster sets these options, and a later section cannot unset an option.
@@ -359,7 +357,7 @@ def _forget(site: KeyTarget) -> None:
     with site.open() as store:
         for name in store.peers():
             store.remove(name)
-        for file in (ROSTER.file_name, ABSENCES.file_name, FENCES.file_name, OLD_RULES_NAME):
+        for file in (ROSTER.file_name, ABSENCES.file_name, FENCES.file_name):
             path = os.path.join(site.settings.state_dir or "", file)
             try:
                 with suppress(FileNotFoundError):

@@ -166,7 +166,7 @@ def _exceptions(rule: Body) -> str:
     """Return what a rule of a process has other than by default."""
     words = []
     for element, default in _DEFAULTS.items():
-        value = rule.get(element, default)  # an older agent lacks some
+        value = rule[element]
         if value == default:
             continue
         if isinstance(value, bool):

@@ -9,7 +9,6 @@ Tests: tests/cli/test_status.py, tests/live/test_status.py.
 from __future__ import annotations
 
 import json
-import time
 from collections.abc import Collection, Iterator, Mapping
 from datetime import timedelta
 from typing import Annotated, Final
@@ -96,8 +95,8 @@ def status(
 
     def draw(console: Console) -> None:
         found = look()
-        # The agent's clock may differ from ours. An agent of an older version does not send it.
-        now_ms = found.get("now_ms") or time.time_ns() // 1_000_000
+        # The agent's clock may differ from ours.
+        now_ms = found["now_ms"]
         named = {name.partition(":")[0] for name in names or ()}
         show_status(console, found, now_ms, show_all=show_all, named=named)
 
@@ -193,8 +192,8 @@ def show_status(
 
 
 def _copies_of(found: Body, process: Body) -> Body:
-    """Return the entry of a process in `copies`, which an older agent does not send."""
-    copies: Body = found.get("copies", {}).get(namespec_of(process), {})
+    """Return the entry of a process in `copies`."""
+    copies: Body = found["copies"].get(namespec_of(process), {})
     return copies
 
 

@@ -126,7 +126,7 @@ def why_lines(found: Body) -> Iterator[tuple[str, str]]:
     by = f" (by {found['wanted_by']}: {found['wanted_why']})" if found["wanted_by"] else ""
     if found["managed"] or found["wanted"] != "auto":
         yield "wanted", f"{_WANTED.get(found['wanted'], found['wanted'])}{by}"
-    if found.get("arguments"):  # an agent of an older version does not tell
+    if found.get("arguments"):  # omitted for callers whose role may not see them
         yield "args", found["arguments"]
     if found["decided"]:
         yield "decided", found["decided"]
@@ -176,11 +176,11 @@ def show_facts(console: Console, found: Sequence[Body]) -> None:
 
 
 def _remarks(each: Body) -> Iterator[str]:
-    """Yield what holds for a process on all addresses; an agent of an older version tells none."""
+    """Yield what holds for a process on all addresses."""
     name = namespec(each["application_name"], each["process_name"])
-    if each.get("decided"):
+    if each["decided"]:
         yield f"{name} is marked as FATAL: {each['decided']}"
-    if each.get("wanted") in ("stopped", "disabled"):
+    if each["wanted"] in ("stopped", "disabled"):
         yield f"{name} is {_WANTED[each['wanted']]}"
 
 

@@ -55,9 +55,8 @@ def select(
         part["warnings"] = _warnings(found, {*names, *addresses})
     if failed:
         _keep_failed(part)
-    if "copies" in found:  # an agent of an older version does not send them
-        kept = set(map(namespec_of, part["processes"]))
-        part["copies"] = {name: each for name, each in found["copies"].items() if name in kept}
+    kept = set(map(namespec_of, part["processes"]))
+    part["copies"] = {name: each for name, each in found["copies"].items() if name in kept}
     return part
 
 

@@ -96,7 +96,7 @@ class Enrolment:
         entry, peer = request.entry, self._addresses.get(name)
         if peer is not None and request.argument == ONLY_NEW:
             return f"the name {name} is already in use. Hint: choose another name with --name"
-        why_not = self._why_not_now() or (
+        why_not = (
             self._why_not_add(peer, entry) if entry is not None else self._why_not_remove(name)
         )
         if why_not:
@@ -108,16 +108,6 @@ class Enrolment:
         self._write([entry])
         if peer is None:  # it may be days until it is started
             self._absences.write(name, True, self._clock.wall_ns)
-        return ""
-
-    def _why_not_now(self) -> str:
-        peers = self._addresses.running_peers()
-        old = [p.name for p in peers if p.beat is not None and p.beat.roster is None]
-        if old:
-            return (
-                f"the Supvisors version on {', '.join(old)} cannot add or remove hosts at "
-                "runtime. Hint: upgrade it first"
-            )
         return ""
 
     def _why_not_add(self, peer: Address | None, entry: RosterEntry) -> str:

@@ -2,7 +2,7 @@
 
 Must not touch: time; whether a peer is believed (`reachability.py`).
 Invariants: a set of indexes is read only from a peer with the same address list. Agents name
-addresses too while they know a peer of another list, or of version 1.
+addresses too while they know a peer of another list.
 Tests: tests/core/cluster/test_peer_reports.py, tests/sim/.
 """
 
@@ -17,7 +17,7 @@ from supvisors.core.state.mask import Mask, indexes, parse_mask
 
 
 def shares_indexes(beat: Heartbeat, ours: Digests) -> bool:
-    """Tell whether the sender of a beat knows sets of indexes, and has our address list."""
+    """Tell whether the sender of a beat has sent sets of indexes, and has our address list."""
     return beat.peers is not None and beat.digests.addresses == ours.addresses
 
 

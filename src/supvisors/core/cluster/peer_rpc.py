@@ -301,7 +301,7 @@ class PeerCalls:
         self._send_result(caller, answer)
 
     def _send_result(self, caller: str, answer: CallResult) -> None:
-        """Send the last part first: an agent of the version before takes it for the whole tail."""
+        """Send a result in parts that each fit in one message, the last part first."""
         if len(answer.result) > RESULT_LENGTH_MAX:
             text = (
                 "the response is too large to send between hosts. Hint: run the command on "

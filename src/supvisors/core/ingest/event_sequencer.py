@@ -157,7 +157,7 @@ class EventSequencer:
     ) -> None:
         """A list was loaded: it includes the events up to `number`, the last ones `recent`."""
         source = self._sources.get(address.name)
-        if source is None or not self._counts(address):
+        if source is None:
             # what was before we met it is nobody's loss, unless the master has met it first
             ordered = (each.number - 1 for each in recent if self._is_news(address, boot, each))
             begin = min([number, *ordered])
@@ -186,8 +186,7 @@ class EventSequencer:
         source = self._sources[address.name]
         life = source.lives[-1] if source.lives[-1].boot == boot else source.life(boot)
         assert life is not None, f"event {number} of {address.name} came before the list of {boot}"
-        is_next = number == life.told + 1 or (number > life.told and not self._counts(address))
-        if is_next and not source.is_behind:
+        if number == life.told + 1 and not source.is_behind:
             life.told = life.known = number
             self._outbox.emit(event)
         elif address is self._local and number <= life.told:
@@ -254,18 +253,11 @@ class EventSequencer:
 
     def _is_news(self, address: Address, boot: str, change: ProcessChanged) -> bool:
         """Tell whether somebody has ordered a change while this agent was there to tell it."""
-        if change.boot != boot or change.number < 1 or not self._counts(address):
+        if change.boot != boot or change.number < 1:
             return False
         ago_s = address.ago_s(change.wall_ns, self._clock.wall_ns)
         is_ordered = change.cause not in ("", BY_AUTOSTART, BY_AUTORESTART)
         return is_ordered and self._clock.now - ago_s >= self._began_s
-
-    def _counts(self, address: Address) -> bool:
-        """Tell whether the numbers of an address are contiguous.
-
-        Those of an agent of the version before are not: nothing can be looked for there.
-        """
-        return address is self._local or address.stream.keeps_past
 
     # --- what is missing -------------------------------------------------------------------
 
@@ -300,7 +292,7 @@ class EventSequencer:
         first += [self._local] if self._has_stream else []
         best = None
         for peer in chain(first, self._addresses.each(running & self._keepers)):
-            is_able = peer.bit & running and peer.stream.keeps_past and peer.liveness.relay is None
+            is_able = peer.bit & running and peer.liveness.relay is None
             is_able = is_able or peer is self._local
             tries = source.had[peer.name]
             if is_able and tries < (TRIES_MAX if best is None else source.had[best.name]):

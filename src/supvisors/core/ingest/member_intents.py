@@ -70,4 +70,4 @@ class MemberIntents:
         self._intents.obey(told.intents)
         self._intents.save()
         self._version, self._asked = self._intents.version, None
-        self._had = (answer.incarnation, told.tap_number or 0) if is_whole else ("", 0)
+        self._had = (answer.incarnation, told.tap_number) if is_whole else ("", 0)

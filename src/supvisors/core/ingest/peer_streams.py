@@ -191,8 +191,7 @@ class PeerStreams:
         self._catch_up(peer, told.recent)
         is_same_life = peer.stream.boot == told.tap_boot
         peer.stream.boot, peer.stream.seq, peer.stream.has_hole = told.tap_boot, told.tap_seq, False
-        peer.stream.keeps_past = told.tap_number is not None
-        peer.stream.number = told.tap_seq if told.tap_number is None else told.tap_number
+        peer.stream.number = told.tap_number
         self._plans.listed(peer, told.plans, told.decided, told.left_plans)
         has_news = self._take_hosts(peer, told, leads)
         is_whole = not self._paged & peer.bit

@@ -134,7 +134,7 @@ class ProcessChangeHandler:
         self._note_change(address, change, before)
         info = process.infos[address]
         state = info.state
-        address.stream.number = change.number or change.seq  # 0: see `ProcessChanged.number`
+        address.stream.number = change.number
         self.sequencer.tell(
             address,
             change.boot,

@@ -187,24 +187,11 @@ class RequestForwarder:
             text = f"{address.name} is {address.state.name} and cannot be queried"
             self._respond(query.request, CallResult("", "FAILED", text))
             return
-        taken = partial(self._queried, query)
+        taken = partial(self._respond, query.request)
         patience_s = CHECK_TIMEOUT_S if query.verb == "check" else TIMEOUT_S
         self._calls.ask(
             address, query.verb, query.namespec, query.argument, taken, patience_s=patience_s
         )
-
-    def _queried(self, query: RemoteQuery, answer: CallResult) -> None:
-        """An older plugin refuses an offset, and an older agent drops a verb that it lacks."""
-        is_dropped = answer.unheard and query.verb not in ("tail", "update")
-        if answer.fault == "INCORRECT_PARAMETERS" or is_dropped:
-            cure = (
-                "try again; if that host runs an older Supvisors version, upgrade the host and "
-                "restart its supervisord"
-            )
-            answer = CallResult(
-                "", "FAILED", f"{query.address} did not respond to this request. Hint: {cure}"
-            )
-        self._respond(query.request, answer)
 
     # --- what others ask of us -------------------------------------------------------------
 

@@ -87,9 +87,6 @@ class RulesReload:
         """Pass an operator's wish on to the master."""
         if master is self._local:
             self._begin(self._calls.new_id(), wanted.by, outcome)
-        elif _is_older(master):
-            text = f"the rules were not reloaded: the master {_about_version(master)}"
-            outcome(CallResult("", "FAILED", text))
         else:
             taken = partial(_told, outcome, master.name)
             self._calls.ask(master, "request", "", "", taken, request=wanted, patience_s=PATIENCE_S)
@@ -133,11 +130,6 @@ class RulesReload:
             outcome(CallResult(number, "FAILED", text))
             return
         awake = [a for a in self._addresses if self._is_awake(a)]
-        older = [each for each in awake if each is not self._local and _is_older(each)]
-        if older:
-            text = f"the rules were not reloaded: {'; '.join(map(_about_version, older))}"
-            outcome(CallResult(number, "FAILED", text))
-            return
         leader = self._leadership.obeys
         names = {address.name for address in awake}
         asker = by.partition("#")[0]
@@ -255,15 +247,3 @@ def _told(outcome: Outcome, master: str, answer: CallResult) -> None:
 def _outcome(lines: list[str], *, is_whole: bool) -> tuple[str, str]:
     """Return fault and text of a reload that was decided."""
     return ("", "\n".join(lines)) if is_whole else ("FAILED", "; ".join(lines))
-
-
-def _is_older(address: Address) -> bool:
-    return address.beat is None or address.beat.digests.reload is None
-
-
-def _about_version(address: Address) -> str:
-    version = address.beat.digests.version if address.beat is not None else ""
-    return (
-        f"{address.name} runs a Supvisors version{f' ({version})' if version else ''} that cannot "
-        "validate rules before applying them. Hint: upgrade it first"
-    )

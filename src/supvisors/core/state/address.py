@@ -151,7 +151,6 @@ class StreamPosition:
         number: number of its last process event that was seen, or that its list includes.
         loaded_incarnation: of the agent whose list is loaded, None when none is.
         has_hole: records of it are missing, and it was asked for them.
-        keeps_past: its agent can be asked for events of the past; one of the version before cannot.
     """
 
     boot: str | None = None
@@ -159,7 +158,6 @@ class StreamPosition:
     number: int = 0
     loaded_incarnation: str | None = None
     has_hole: bool = False
-    keeps_past: bool = False
 
     def invalidate(self) -> None:
         """Let no record count until the whole list is fetched again."""
