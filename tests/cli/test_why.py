@@ -31,7 +31,9 @@ WHY: dict[str, Any] = {
         "expected_loading": 40,
         "starting_failure_strategy": "ABORT",
         "running_failure_strategy": "RESTART_PROCESS",
+        "extra_args": "all",
     },
+    "arguments": "",
     "wanted": "auto",
     "wanted_by": "",
     "wanted_why": "",
@@ -73,6 +75,8 @@ FACTS: list[dict[str, Any]] = [
         "run_time_ms": 1200,
         "spawn_error": "",
         "restarts": 4,
+        "decided": "",
+        "wanted": "auto",
         "cause": "rule of web",
     },
     {
@@ -89,6 +93,8 @@ FACTS: list[dict[str, Any]] = [
         "run_time_ms": "",
         "spawn_error": "",
         "restarts": 0,
+        "decided": "",
+        "wanted": "auto",
         "cause": "",
     },
 ]

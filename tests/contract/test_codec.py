@@ -18,6 +18,7 @@ from hypothesis import strategies as st
 from supvisors.bus.codec import (
     ANSWER_BYTES_MAX,
     VERSION,
+    BusVersionError,
     CallEnvelope,
     CallResultEnvelope,
     Codec,
@@ -237,7 +238,7 @@ def reason(data: bytes) -> str:
         b"[]",
         b"[" * 100_000,
         b'{"x":' + b"[" * 100_000,
-        b'{"v":1,"since":1,"body":{"kind":"not yet","number":1,"address":"\xff"}}',
+        b'{"body":{"kind":"not yet","number":1,"address":"\xff"}}',
     ],
 )
 def test_no_json_of_ours(data: bytes) -> None:
@@ -253,36 +254,31 @@ def test_a_message_that_is_too_long() -> None:
 ALL = [TICK, RECORD, ASK, RECORDS, LISTED, NOT_YET, ORDER, READING, OUTCOME]
 
 
-@pytest.mark.parametrize(("writer", "reader"), [(1, 2), (2, 1), (2, 3), (3, 2)])
+@pytest.mark.parametrize("version", [VERSION - 1, VERSION + 1])
 @pytest.mark.parametrize("envelope", ALL, ids=lambda envelope: type(envelope).__name__)
-def test_neighbouring_versions_understand_each_other(
-    writer: int, reader: int, envelope: Envelope
-) -> None:
-    assert Codec(reader).decode(Codec(writer).encode(envelope)) == envelope
+def test_rejects_an_envelope_of_another_version(version: int, envelope: Envelope) -> None:
+    with pytest.raises(BusVersionError) as caught:
+        CODEC.decode(Codec(version).encode(envelope))
+    assert caught.value.version == version
 
 
-def test_what_a_newer_version_added_is_skipped() -> None:
-    content = json.loads(Codec(2).encode(TICK))
+def test_reads_a_newer_version_that_declares_itself_compatible() -> None:
+    content = json.loads(CODEC.encode(TICK)) | {"v": VERSION + 1}
     content["new"] = content["body"]["new"] = content["body"]["beat"]["new"] = {"x": [1]}
     assert CODEC.decode(msgspec.json.encode(content)) == TICK
 
 
-def test_what_an_older_version_lacked_has_its_default() -> None:
+def test_an_omitted_field_has_its_default() -> None:
     data = bent(TICK, "body.beat.grace_s", ...)
     assert CODEC.decode(data) == msgspec.structs.replace(TICK, beat=replace(TICK.beat, grace_s=0))
 
 
-def test_a_version_that_is_too_new() -> None:
-    assert reason(Codec(VERSION + 2).encode(TICK)) == "incompatible protocol version"
+@pytest.mark.parametrize("head", [b'"v":2,"since":1', b'"v":99,"since":98'])
+def test_an_unknown_message_of_another_version_is_a_version_error(head: bytes) -> None:
+    assert reason(b'{%s,"body":{"kind":"hologram"}}' % head) == "incompatible protocol version"
 
 
-def test_a_shape_of_a_version_that_is_too_new_is_told_as_one() -> None:
-    assert (
-        reason(b'{"v":9,"since":8,"body":{"kind":"hologram"}}') == "incompatible protocol version"
-    )
-
-
-@pytest.mark.parametrize("head", [(1, 0), (1, -1), (0, 1), (1, 2)])
-def test_a_version_that_contradicts_itself(head: tuple[int, int]) -> None:
+@pytest.mark.parametrize("head", [(1, 0), (1, -1), (0, 1), (1, 2), (2**63, 1)])
+def test_rejects_an_invalid_range_of_versions(head: tuple[int, int]) -> None:
     content = json.loads(CODEC.encode(TICK)) | {"v": head[0], "since": head[1]}
-    assert reason(msgspec.json.encode(content)) == "incompatible protocol version"
+    assert reason(msgspec.json.encode(content)) == "invalid value"

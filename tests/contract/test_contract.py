@@ -12,6 +12,7 @@ import pytest
 from supvisors.bus import Interest
 from supvisors.bus.codec import (
     STREAM_BYTES_MAX,
+    VERSION,
     CallEnvelope,
     CallResultEnvelope,
     Codec,
@@ -815,6 +816,24 @@ def test_a_stranger_gets_no_answer_and_is_counted_under_no_name(
     driver.stranger_asks(b"nonsense")
     driver.until(lambda: dropped(alpha, "unknown sender", peer="") == 2)
     assert list(alpha.bus.counts) == [("", "unknown sender")]
+
+
+@pytest.mark.parametrize(("version", "outdated"), [(VERSION - 1, "beta"), (VERSION + 1, "alpha")])
+def test_a_peer_with_another_bus_version_is_rejected_until_the_versions_match(
+    driver: Driver, alpha: Agent, beta: Puppet, version: int, outdated: str
+) -> None:
+    codec = Codec(version)
+    beta.tell(codec.encode(HeartbeatEnvelope("b1", 0, 0, Heartbeat(1, SupvisorsState.OPERATION))))
+    beta.ask("alpha", codec.encode(StreamRequest(1, "alpha", "b1")))
+    driver.until(lambda: sum(alpha.bus.counts.values()) == 2 or alpha.facts)
+    assert dict(alpha.bus.counts) == {("beta", "incompatible protocol version"): 2}
+    assert (alpha.facts, beta.answers) == ([], [])
+    error = alpha.bus.version_errors["beta"]
+    assert f"beta are rejected because it uses bus version {version} " in error
+    assert f"alpha uses bus version {VERSION}. Hint: " in error
+    assert f"{outdated} has the older one" in error
+    met(driver, alpha, beta)
+    assert not alpha.bus.version_errors
 
 
 def test_nonsense_is_dropped_and_counted(driver: Driver, alpha: Agent, beta: Puppet) -> None:

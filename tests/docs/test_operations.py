@@ -13,11 +13,12 @@ import pytest
 import typer
 from supervisor.supervisorctl import DefaultControllerPlugin
 
+from supvisors.bus import codec
 from supvisors.cli.command_table import command_of
 from supvisors.model import AddressState, SupvisorsState
 from tests.docs.test_many_hosts import run
 from tests.live.cluster import QUICK, Cluster
-from tests.live.harness import serving, wait_for
+from tests.live.harness import Site, serving, wait_for
 from tests.live.hub import on_hub, servers
 from tests.live.managed import copies, managed, pid_of, programs, wait_copies
 from tests.live.netkeys import make_keys
@@ -96,6 +97,64 @@ def test_a_site_is_upgraded_host_by_host_and_its_program_moves(tmp_path: Path, e
             assert hosts.status(name)["master"] == master
             upgrade(hosts, name)
             assert has_version_warning(hosts, name) == (name != master)
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("engine", ["mesh", "star", "hub"])
+@pytest.mark.long("live-long")
+def test_programs_keep_running_while_the_bus_version_changes(tmp_path: Path, engine: str) -> None:
+    old, new = codec.VERSION, codec.VERSION + 1
+    with ExitStack() as stack:
+        options = QUICK
+        if engine == "star":
+            options += "\ncluster = star\ndirectors = alpha"
+        elif engine == "hub":
+            options = on_hub(stack.enter_context(servers(tmp_path)), "alpha, beta, gamma")
+        rules, written = RULES.replace("alpha", "*"), programs({"shop": ("a_web",)})
+        hosts = stack.enter_context(managed(tmp_path, rules, options, written))
+        for site in hosts.sites.values():
+            site.install("98.0")
+        hosts.start()
+        hosts.wait_true()
+        (home,) = wait_for(lambda: copies(hosts, "shop:a_web"), hosts.logs)
+        pid = pid_of(hosts, "shop:a_web", home)
+        forgotten = hosts.others("alpha", home)[-1]
+
+        def wait_rejected(at: str, peer: str, theirs: int, ours: int) -> None:
+            error = (
+                f"messages from {peer} are rejected because it uses bus version {theirs} "
+                f"and {at} uses bus version {ours}. Hint: "
+            )
+            command = ("supvisors", "status", "--check", "-c", str(hosts.sites[at].conf))
+            wait_for(lambda: error in hosts.sites[at].agent_log(), hosts.logs)
+            wait_for(lambda: error in run(tmp_path, *command)[1], hosts.logs)
+
+        for site in hosts.sites.values():
+            site.ctl("stop", "supvisors")
+        for name in hosts.others(forgotten):
+            install_bus_version(hosts.sites[name], new)
+        for site in hosts.sites.values():
+            site.ctl("start", "supvisors")
+        wait_rejected("alpha", forgotten, old, new)
+        wait_rejected(forgotten, "alpha", new, old)
+
+        install_bus_version(hosts.sites[forgotten], new)
+        hosts.sites[forgotten].ctl("restart", "supvisors")
+        hosts.wait_operation()
+        wait_for(lambda: not hosts.status("alpha")["warnings"], hosts.logs)
+        assert (copies(hosts, "shop:a_web"), pid_of(hosts, "shop:a_web", home)) == ([home], pid)
+
+
+def install_bus_version(site: Site, version: int) -> None:
+    """Change the bus version in the package that `Site.install` has given to a host."""
+    bus, source = site.module_path("supvisors") / "bus", Path(codec.__file__)
+    bus.unlink()
+    shutil.copytree(source.parent, bus, ignore=shutil.ignore_patterns("codec.*"))
+    (bus / source.name).write_text(
+        source.read_text().replace(
+            f"VERSION: Final = {codec.VERSION}\n", f"VERSION: Final = {version}\n"
+        )
+    )
 
 
 def upgrade(hosts: Cluster, name: str) -> None:

@@ -11,6 +11,7 @@ from typing import Final
 
 from supvisors.agent.witness_monitor import WitnessMonitor
 from supvisors.bus import LocalAgent
+from supvisors.bus.codec import VERSION_MISMATCH
 from supvisors.bus.engine import Engine, EventStore
 from supvisors.bus.recent import RecentCounts
 from supvisors.core import ClusterView
@@ -137,14 +138,20 @@ class PeerBus:
         """Return what an operator should look at, beside the troubles of the engine."""
         # The name of a host that is switched off on purpose need not resolve.
         absent = {each.address for each in view.absences if each.absent}
+        version_errors = self._bus.version_errors
         return [
+            *(
+                version_errors[peer]
+                for peer, reason, _ in self._dropped
+                if reason == VERSION_MISMATCH and peer in version_errors
+            ),
             *(line for name, line in self.engine.peer_warnings().items() if name not in absent),
             *self.witnesses.warnings(),
             *self.engine.warnings(),
             *(
                 f"{count} messages from {peer or 'an unknown sender'} were dropped: {reason}"
                 for peer, reason, count in self._dropped
-                if reason not in _USUAL
+                if reason not in _USUAL and reason != VERSION_MISMATCH
             ),
         ]
 

@@ -110,6 +110,10 @@ class Bus(Protocol):
         """Counts of dropped messages, by peer ('' for a stranger) and reason."""
 
     @property
+    def version_errors(self) -> Mapping[str, str]:
+        """An error message for each peer whose latest message had an incompatible bus version."""
+
+    @property
     def bytes_max(self) -> int:
         """Length of the longest beat or record that leaves; a longer one is dropped and counted."""
 

@@ -3,9 +3,8 @@
 Must not touch: sockets; the sender's identity.
 Invariants: any bytes give an envelope or `PeerMessageError`, and nothing else; an envelope that was
 encoded is decoded to what it was. `v` is the version of its writer and `since` the oldest
-reader that understands it. Changes only add fields that have a default, so that versions `v`
-and `v - 1` understand each other; what a reader does not know it skips. A new kind, or a new
-record, is written with `since` at its version, and an older reader drops it.
+reader that understands it. A reader accepts an envelope if its own version is in that range. This
+version writes `since` equal to `v`, so only agents with the same version can communicate.
 Tests: tests/contract/test_codec.py, tests/fuzz/envelopes.py.
 """
 
@@ -53,8 +52,10 @@ from supvisors.core.messages import (
 )
 from supvisors.core.messages import CallResult as CallAnswer
 
-#: 2: beats have `PeerSets`, and lists come in pages.
-VERSION: Final = 2
+#: The bus version. Raise it for a change that agents of the previous release would misinterpret.
+VERSION: Final = 3
+#: The reason under which messages of another bus version are counted.
+VERSION_MISMATCH: Final = "incompatible protocol version"
 #: Longest tick or record. A longer record is not sent: peers miss it and fetch the list.
 STREAM_BYTES_MAX: Final = 1 << 20
 #: Longest request, call or outcome of a call: a few words, or a long command line.
@@ -78,6 +79,18 @@ class PeerMessageError(Exception):
 
     def __str__(self) -> str:
         return f"{self.reason}: {self.detail}"
+
+
+class BusVersionError(PeerMessageError):
+    """The sender of a message uses a bus version that this agent cannot read.
+
+    Attributes:
+        version: the sender's bus version.
+    """
+
+    def __init__(self, version: int) -> None:
+        super().__init__(VERSION_MISMATCH, f"the sender uses bus version {version}")
+        self.version = version
 
 
 class HeartbeatEnvelope(msgspec.Struct, frozen=True, tag_field="kind", tag="tick"):
@@ -321,7 +334,7 @@ class Codec:
                 form = _RecordForm(boot, seq, _named(record))
             case RecordsReply(number, address, boot, after, records):
                 form = _RecordsForm(number, address, boot, after, tuple(map(_named, records)))
-        return self._encode(_Outgoing(self.version, max(1, self.version - 1), form))
+        return self._encode(_Outgoing(self.version, self.version, form))
 
     def decode(self, data: bytes) -> Envelope:
         """Return the envelope that `data` is.
@@ -342,7 +355,7 @@ class Codec:
             raise PeerMessageError("invalid message format", str(error)) from None
 
     def _check_head(self, data: bytes) -> None:
-        """Say of what is no envelope to us that it is one to a newer version, if it is."""
+        """Raise `BusVersionError` if a message that failed to decode has another bus version."""
         try:
             head = self._head(data)
         except (msgspec.DecodeError, UnicodeDecodeError, RecursionError):
@@ -350,12 +363,10 @@ class Codec:
         self._check_version(head)
 
     def _check_version(self, head: _Head | _Incoming) -> None:
-        if not 1 <= head.since <= head.v or head.since > self.version:
-            raise PeerMessageError(
-                "incompatible protocol version",
-                f"the message has protocol version {head.v} and needs at least version "
-                f"{head.since}, but this agent has version {self.version}",
-            )
+        if not 1 <= head.since <= head.v <= PUBLISHED_MAX:
+            raise PeerMessageError("invalid value", "the range of bus versions is invalid")
+        if not head.since <= self.version <= head.v:
+            raise BusVersionError(head.v)
 
 
 def _without_defaults(value: Any) -> Any:

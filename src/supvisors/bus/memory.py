@@ -167,6 +167,11 @@ class MemoryTransport:
         """Counts of dropped messages, by peer ('' for a stranger) and reason."""
         return self._session.counts
 
+    @property
+    def version_errors(self) -> Mapping[str, str]:
+        """An error message for each peer whose latest message had an incompatible bus version."""
+        return self._session.version_errors
+
     # --- verbs -----------------------------------------------------------------------------
 
     def tick(self, beat: Heartbeat) -> None:
@@ -307,7 +312,7 @@ class MemoryTransport:
             return None
         result = message.read(self._session.codec)
         if isinstance(result, PeerMessageError):
-            self._session.drop(sender, result.reason)
+            self._session.reject(sender, result)
             return None
         return self._session.screen(sender, result, self._network.wall_ms(self._session.address))
 

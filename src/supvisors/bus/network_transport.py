@@ -16,6 +16,7 @@ from enum import Enum
 from supvisors.bus import Answered, Interest, LocalAgent
 from supvisors.bus.codec import (
     STREAM_BYTES_MAX,
+    VERSION_MISMATCH,
     CallEnvelope,
     CallResultEnvelope,
     Codec,
@@ -62,6 +63,11 @@ class NetworkTransport(ABC):
     def counts(self) -> Mapping[tuple[str, str], int]:
         """Counts of dropped messages, by peer ('' for a stranger) and reason."""
         return self._session.counts
+
+    @property
+    def version_errors(self) -> Mapping[str, str]:
+        """An error message for each peer whose latest message had an incompatible bus version."""
+        return self._session.version_errors
 
     @property
     def bytes_max(self) -> int:
@@ -177,6 +183,10 @@ class NetworkTransport(ABC):
         self._session.drop(peer, "they caused an internal error (see the agent's log)")
 
     def _dropped(self, peer: str, reason: str, total: int) -> None:
-        if total == 10 ** (len(str(total)) - 1):
+        if total != 10 ** (len(str(total)) - 1):
+            return
+        if reason == VERSION_MISMATCH:
+            self._log.write("warn", self.version_errors[peer], [("total", total)])
+        else:
             facts = [("peer", peer or "unknown"), ("why", reason), ("total", total)]
             self._log.write("info", "message from another host dropped", facts)

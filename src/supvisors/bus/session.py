@@ -22,6 +22,7 @@ from supvisors.bus.codec import (
     ANSWER_BYTES_MAX,
     STREAM_BYTES_MAX,
     Answer,
+    BusVersionError,
     CallEnvelope,
     CallResultEnvelope,
     Codec,
@@ -109,6 +110,7 @@ class BusSession:
         self._asks = 0
         self._requests: dict[int, tuple[str, Answered]] = {}
         self._counts: dict[tuple[str, str], int] = {}
+        self._version_errors: dict[str, str] = {}
 
     # --- what was dropped ------------------------------------------------------------------
 
@@ -116,6 +118,23 @@ class BusSession:
     def counts(self) -> Mapping[tuple[str, str], int]:
         """Counts of dropped messages, by peer ('' for a stranger) and reason."""
         return MappingProxyType(self._counts)
+
+    @property
+    def version_errors(self) -> Mapping[str, str]:
+        """An error message for each peer whose latest message had an incompatible bus version."""
+        return MappingProxyType(self._version_errors)
+
+    def reject(self, peer: str, error: PeerMessageError) -> None:
+        """Count a message from a known peer that could not be decoded."""
+        if isinstance(error, BusVersionError):
+            outdated = peer if error.version < self.codec.version else self.address
+            self._version_errors[peer] = (
+                f"messages from {peer} are rejected because it uses bus version {error.version} "
+                f"and {self.address} uses bus version {self.codec.version}. Hint: install the same "
+                f"Supvisors version on all hosts ({outdated} has the older one), then run "
+                "'supervisorctl restart supvisors' on each upgraded host"
+            )
+        self.drop(peer, error.reason)
 
     def drop(self, peer: str, reason: str) -> None:
         """Count a message of `peer` that changes nothing."""
@@ -138,7 +157,7 @@ class BusSession:
                 if is_allowed or isinstance(envelope, HeartbeatEnvelope):
                     return self.screen(peer, envelope, local_ms)
         except PeerMessageError as error:
-            self.drop(peer, error.reason)
+            self.reject(peer, error)
             return None
         self.drop(peer, "rate limit exceeded")
         return None
@@ -149,6 +168,7 @@ class BusSession:
         Args:
             local_ms: date of its arrival, in POSIX ms.
         """
+        self._version_errors.pop(peer, None)
         if not _is_plausible(envelope, local_ms * 1_000_000):
             self.drop(peer, "a counter or timestamp is too far in the future")
         elif not is_own(peer, envelope):

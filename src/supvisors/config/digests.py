@@ -40,7 +40,7 @@ def digests(settings: Settings, *, is_growing: bool = False) -> tuple[str, str]:
     """
     entries = [f"{entry.name} {entry.host} {entry.port}" for entry in settings.addresses]
     order = [entry.name for entry in settings.addresses]
-    shared = [f"{name} {_value(settings, name, is_growing)}" for name in SHARED]
+    shared = [f"{name} {_value(settings, name, is_growing)}" for name in _said(settings)]
     return f"{_hash(sorted(entries))}.{_hash(order)}", _hash(shared)
 
 
@@ -48,7 +48,7 @@ def shared_options(settings: Settings, *, is_growing: bool = False) -> tuple[str
     """Return the options that all agents must share, as `option = value`; see `digests`."""
     return tuple(
         f"{name.removesuffix('_s')} = {_word(_value(settings, name, is_growing))}"
-        for name in SHARED
+        for name in _said(settings)
     )
 
 
@@ -57,6 +57,11 @@ def _value(settings: Settings, name: str, is_growing: bool) -> object:
     if name == "quorum" and settings.quorum_follows and is_open:
         return "majority"
     return getattr(settings, name)
+
+
+def _said(settings: Settings) -> list[str]:
+    """Return the names of the shared options, without lists that are empty."""
+    return [name for name in SHARED if getattr(settings, name) != ()]
 
 
 def _word(value: object) -> str:

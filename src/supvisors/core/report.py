@@ -234,13 +234,7 @@ class SelfReport:
         now = self._clock.now
         master, vote = self._leadership.master, self._leadership.vote
         is_member = self._directors.is_member
-        warnings = diagnose(
-            self._coordinator,
-            self._local,
-            digests=self.digests,
-            has_witness=self._witness != "" and not is_member,
-            now=now,
-        )
+        warnings = diagnose(self._coordinator, self._local, digests=self.digests, now=now)
         return ClusterView(
             self._system_state.status,
             master.name if master is not None else None,

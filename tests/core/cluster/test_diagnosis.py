@@ -144,16 +144,6 @@ def test_a_master_tells_others_of_an_agent_that_is_down() -> None:
     assert "the agent on gamma is down (stopped by an operator)" in warnings(it)
 
 
-def test_peers_of_a_version_without_witnesses() -> None:
-    it = stage("beta", "gamma", witness="secret")
-    it.peers["gamma"].beat = replace(it.peers["gamma"].beat, witness="another")
-    it.seconds(2)
-    assert "the supervisord on beta does not support liveness probes" in warnings(it)
-    it.peers["beta"].beat = replace(it.peers["beta"].beat, witness="a third")
-    it.seconds(1)
-    assert warnings(it) == ""
-
-
 def test_a_peer_with_other_options_or_another_list() -> None:
     it = stage("beta")
     it.peers["beta"].beat = replace(it.peers["beta"].beat, digests=Digests("other", "other"))

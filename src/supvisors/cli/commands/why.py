@@ -126,7 +126,7 @@ def why_lines(found: Body) -> Iterator[tuple[str, str]]:
     by = f" (by {found['wanted_by']}: {found['wanted_why']})" if found["wanted_by"] else ""
     if found["managed"] or found["wanted"] != "auto":
         yield "wanted", f"{_WANTED.get(found['wanted'], found['wanted'])}{by}"
-    if found.get("arguments"):  # omitted for callers whose role may not see them
+    if found["arguments"]:
         yield "args", found["arguments"]
     if found["decided"]:
         yield "decided", found["decided"]

@@ -40,13 +40,12 @@ def lasting(seconds: float) -> str:
 
 
 def diagnose(
-    coordinator: Coordinator, local: Address, *, digests: Digests, has_witness: bool, now: float
+    coordinator: Coordinator, local: Address, *, digests: Digests, now: float
 ) -> Iterator[str]:
     """Yield what is not as it should be, the most serious first.
 
     Args:
         digests: ours.
-        has_witness: our supervisord proves to peers that it lives, as all should.
         now: time of the last input, in s.
     """
     if coordinator.roster.has_left:
@@ -59,12 +58,10 @@ def diagnose(
     if coordinator.leadership.master is None:
         yield _why_no_master(coordinator)
     if not coordinator.membership.is_cut_off:  # else the engine says why no peer is known
-        yield from _about_peers(coordinator, digests, has_witness, now)
+        yield from _about_peers(coordinator, digests, now)
 
 
-def _about_peers(
-    coordinator: Coordinator, digests: Digests, has_witness: bool, now: float
-) -> Iterator[str]:
+def _about_peers(coordinator: Coordinator, digests: Digests, now: float) -> Iterator[str]:
     membership, absences = coordinator.membership, coordinator.absences
     names = {p.name for p in membership.peers if p.state is AddressState.RUNNING}
     agents = {agent.address: agent for agent in coordinator.detector.known_away() if agent.agent}
@@ -75,13 +72,6 @@ def _about_peers(
             yield _about_agent(agents[peer.name], peer.liveness.heard_s, now)
         elif not (peer.is_orphaned or peer.liveness.is_forsaken):  # of those `Orphans` tells
             yield from _about_missing(peer, membership, absences, now)
-    without = [p.name for p in membership.peers if p.beat is not None and not p.beat.witness]
-    if has_witness and without:
-        yield (
-            f"the supervisord on {', '.join(without)} does not support liveness probes, which tell "
-            "a stopped agent from a dead host. If only its agent stops, the host is treated as "
-            "lost. Hint: upgrade Supvisors on that host"
-        )
     for name, count in sorted(membership.dropped.items()):
         entry = coordinator.roster.get(name)
         # its last words are expected; on a hub they go on until its credential is revoked
