@@ -33,6 +33,7 @@ DB: dict[str, Any] = {
     "stop_sequence": 2,
     "wait_exit": True,
     "expected_loading": 0,
+    "extra_args": "all",
     "starting_failure_strategy": "ABORT",
     "running_failure_strategy": "CONTINUE",
 }

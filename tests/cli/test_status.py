@@ -14,6 +14,7 @@ from supvisors.cli.commands.status import show_status
 NOW_MS = 1_769_860_800_000
 
 STATUS: dict[str, Any] = {
+    "now_ms": float(NOW_MS),
     "supvisors": {"statecode": 2, "statename": "OPERATION"},
     "master": "alpha",
     "addresses": [

@@ -258,7 +258,7 @@ def envelopes() -> st.SearchStrategy[Envelope]:
         _few(_intents),
         _few(_plans),
         _few(_decided),
-        st.none() | _published,
+        _published,
     )
     return st.one_of(
         st.builds(HeartbeatEnvelope, _words, _counts, _published, _beats),
