@@ -80,6 +80,7 @@ ALLOWED = {
     "core.operators": _core(f"{_CORE_BASE} core.cluster core.orchestration"),
     "core.ingest": _core(f"{_CORE_BASE} core.cluster core.orchestration.plan_log"),
     "core": _core("model"),
+    "dump": _allow("core.reconciler", "msgspec", PURE | {"tomllib"}),
     "wire": _allow("utils model", "msgspec", PURE),
     "api": _allow("wire", "msgspec", PURE),
     "system": _allow("api config shared", "psutil"),

@@ -21,7 +21,8 @@ from tests.runner.requirements import (
 #: The outcome of these tests depends on no clock and no other process, so they can run at the
 #: lowest priority. All other tests form the group "timed".
 CPU_FOLDERS = [
-    ROOT / "tests" / name for name in "architecture checker commands core sim stories wire".split()
+    ROOT / "tests" / name
+    for name in "architecture checker commands core golden sim stories wire".split()
 ]
 
 
@@ -30,6 +31,11 @@ def pytest_addoption(parser: pytest.Parser) -> None:
     options.addoption("--part", action="append", choices=PARTS, help="run only this part")
     options.addoption("--group", choices=("cpu", "timed"), help="run only this scheduling group")
     options.addoption("--results", type=Path, help="append the results to this JSON Lines file")
+    options.addoption(
+        "--rewrite",
+        action="store_true",
+        help="record the expected results in tests/stories or tests/golden again",
+    )
 
 
 def pytest_configure(config: pytest.Config) -> None:

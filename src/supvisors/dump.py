@@ -1,0 +1,124 @@
+"""Writes and reads the input of `reconcile()` as TOML, for bug reports and golden tests.
+
+The keys are the field names of the classes in `core/reconciler/model.py`. A dump omits default
+values, and the names that a slot's records would repeat. It also omits extra arguments, which may
+contain passwords and which decide nothing.
+"""
+
+from __future__ import annotations
+
+import dataclasses
+import json
+import re
+import tomllib
+from collections.abc import Collection, Iterator, Mapping
+from typing import Any, Final
+
+import msgspec
+
+from supvisors.core.reconciler.model import Application, Cluster, Slot
+
+#: These get one line for each of their entries.
+_EXPANDED: Final = frozenset({"hosts", "desired", "reports", "assignment"})
+
+
+class DumpError(ValueError):
+    """A text is not a valid dump."""
+
+
+@dataclasses.dataclass(frozen=True, slots=True)
+class Dump:
+    """The input of `reconcile()` for some applications."""
+
+    cluster: Cluster
+    applications: tuple[Application, ...] = ()
+
+
+def write_dump(dump: Dump) -> str:
+    """Return the text of a dump."""
+    lines = ["[cluster]", *_lines(_plain(dump.cluster))]
+    for application in dump.applications:
+        lines += ["", "[[applications]]", *_lines(_fields(application, omit={"slots"}))]
+        for slot in application.slots:
+            lines += ["", "[[applications.slots]]", *_lines(_plain_slot(slot))]
+    return "\n".join(lines) + "\n"
+
+
+def read_dump(text: str) -> Dump:
+    """Return the dump that a text describes.
+
+    Raises:
+        DumpError: the text is not TOML, or a value is missing or has the wrong type.
+    """
+    try:
+        document = tomllib.loads(text)
+        for application in document.get("applications", ()):
+            for slot in application.setdefault("slots", []):
+                _restore_names(slot)
+        return msgspec.convert(document, Dump)
+    except (tomllib.TOMLDecodeError, msgspec.ValidationError, AttributeError, TypeError) as error:
+        raise DumpError(
+            f"the dump is invalid: {error}. Hint: read it with the version that wrote it"
+        ) from error
+
+
+def _plain_slot(slot: Slot) -> dict[str, Any]:
+    plain = _fields(slot, omit=() if slot.replica else {"replica"})
+    plain["desired"] = _fields(slot.desired, omit={"name", "address"})
+    for report in plain.get("reports", {}).values():
+        del report["namespec"]
+    if slot.assignment is not None:
+        plain["assignment"] = _fields(slot.assignment, omit={"namespec", "replica"})
+    return plain
+
+
+def _restore_names(slot: dict[str, Any]) -> None:
+    namespec = slot.get("namespec")
+    replica = slot.setdefault("replica", "")
+    slot.setdefault("desired", {}).update(name=namespec, address=replica)
+    for report in slot.get("reports", {}).values():
+        report["namespec"] = namespec
+    if "assignment" in slot:
+        slot["assignment"].update(namespec=namespec, replica=replica)
+
+
+def _fields(record: Any, omit: Collection[str] = ()) -> dict[str, Any]:
+    return {
+        field.name: _plain(value)
+        for field in dataclasses.fields(record)
+        if field.name != "arguments"
+        and field.name not in omit
+        and (value := getattr(record, field.name)) != field.default
+        and (value or field.default_factory is dataclasses.MISSING)
+    }
+
+
+def _plain(value: Any) -> Any:
+    if dataclasses.is_dataclass(value):
+        return _fields(value)
+    if isinstance(value, Mapping):
+        return {key: _plain(each) for key, each in value.items()}
+    if isinstance(value, tuple):
+        return [_plain(each) for each in value]
+    return value
+
+
+def _lines(table: Mapping[str, Any]) -> Iterator[str]:
+    for key, value in table.items():
+        if key in _EXPANDED and value:
+            yield from (f"{key}.{_entry(name, each)}" for name, each in value.items())
+        else:
+            yield _entry(key, value)
+
+
+def _entry(key: str, value: Any) -> str:
+    return f"{key if re.fullmatch('[A-Za-z0-9_-]+', key) else _toml(key)} = {_toml(value)}"
+
+
+def _toml(value: Any) -> str:
+    if isinstance(value, dict):
+        return "{" + ", ".join(_entry(key, each) for key, each in value.items()) + "}"
+    if isinstance(value, list):
+        return "[" + ", ".join(map(_toml, value)) + "]"
+    # JSON's scalars are valid TOML, except that TOML also escapes DEL.
+    return json.dumps(value, ensure_ascii=False).replace("\x7f", "\\u007f")
