@@ -233,11 +233,7 @@ def _is_switched_off_job(outcome: Outcome) -> bool:
 
 def _apply_rolling_failure(outcomes: list[Outcome]) -> list[Outcome]:
     """Let a rolling restart stop no further slot while one that it has stopped cannot start."""
-    failed = {
-        outcome.status.cause: outcome
-        for outcome in outcomes
-        if outcome.status.cause.at_a_time and outcome.status.state in _DOWN_FOR_NOW
-    }
+    failed = {outcome.status.cause: outcome for outcome in filter(_fails_rolling_restart, outcomes)}
     return [
         replace(
             outcome,
@@ -252,6 +248,15 @@ def _apply_rolling_failure(outcomes: list[Outcome]) -> list[Outcome]:
         else outcome
         for outcome in outcomes
     ]
+
+
+def _fails_rolling_restart(outcome: Outcome) -> bool:
+    run = outcome.slot.run
+    status = outcome.status
+    if run is None or status.cause not in (run.stop_requested, run.cause):
+        return False
+    is_without_host = status.state is State.ABSENT and status.reason is Reason.HOST_UNREACHABLE
+    return status.cause.at_a_time > 0 and (status.state in _DOWN_FOR_NOW or is_without_host)
 
 
 # --- step 5 --------------------------------------------------------------------------------
