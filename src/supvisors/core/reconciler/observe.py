@@ -26,7 +26,7 @@ def observe(cluster: Cluster, application: Application, slot: Slot) -> Slot:
     """Return a slot with the assignment that follows from the reports."""
     previous = slot.assignment
     records = [previous.run, *previous.others] if previous is not None else []
-    updated = [_update(cluster, slot, record) for record in records]
+    updated = [_rejoin(application, each, _update(cluster, slot, each)) for each in records]
     found = _unassigned_runs(cluster, application, slot, updated)
     if previous is None:
         if not found:
@@ -98,6 +98,18 @@ def _update(cluster: Cluster, slot: Slot, record: RunRecord) -> RunRecord:
     if host.incarnation == record.incarnation and highest_run_id < record.run_id:
         return record  # the host has not received the command yet
     return _end(cluster, record, Phase.LOST)
+
+
+def _rejoin(application: Application, before: RunRecord, run: RunRecord) -> RunRecord:
+    """Count a run that has survived the loss of its host as part of the failover's round.
+
+    A failover asks for no restart. If it has replaced the run, the two copies are a conflict.
+    """
+    record = application.record
+    is_failover = record.cause.kind in (CauseKind.HOST_LOST, CauseKind.HOST_RETURNED)
+    if before.is_presumed and run.is_active and is_failover and run.round >= record.retry_round:
+        return replace(run, round=record.round)
+    return run
 
 
 def _end(cluster: Cluster, record: RunRecord, phase: Phase) -> RunRecord:
