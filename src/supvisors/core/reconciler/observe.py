@@ -124,7 +124,8 @@ def _with_status(cluster: Cluster, record: RunRecord, run: Run) -> RunRecord:
     """Copy the reported status of a run, unless the table already has a later one."""
     reported = _PROGRESS.get(run.phase, _ENDING), not run.is_alive
     known = _PROGRESS.get(record.phase, _ENDING), not record.is_alive
-    if reported <= known and not record.is_presumed:
+    # A command that was delayed may still begin a run that the master has given up.
+    if reported <= known and not record.is_presumed and record.phase is not Phase.CANCELLED:
         return record
     if run.phase in ACTIVE_PHASES:
         ended_at = 0
