@@ -32,6 +32,7 @@ APPLICATION_STARTS: Final = frozenset(
         CauseKind.CLUSTER_END,
         CauseKind.COLD_START,
         CauseKind.FAILURE_RESTARTS_APPLICATION,
+        CauseKind.FAILURE_STOPS_APPLICATION,
         CauseKind.START_FAILURE_STOPS_APPLICATION,
         CauseKind.UPDATE_RESTARTS_APPLICATION,
     }
