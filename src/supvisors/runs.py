@@ -59,6 +59,10 @@ class Phase(StrEnum):
 
 #: The phases of a run that has not begun to end.
 ACTIVE_PHASES: Final = frozenset({Phase.PENDING, Phase.STARTING, Phase.RUNNING})
+#: The phases that only the master concludes.
+CONCLUDED_PHASES: Final = frozenset({Phase.PENDING, Phase.CANCELLED, Phase.LOST})
+#: How many programs one host may report.
+REPORTS_MAX: Final = 100_000
 
 
 @dataclass(frozen=True, slots=True)
@@ -142,6 +146,8 @@ class Instruction:
         arguments: the extra arguments that `autostart` adds.
         reports_crashes: while the agent is connected, an unexpected exit ends the run whatever
             `autorestart` says, because a failure strategy for the application must act on it.
+        is_managed: the rules manage the program. Only then is its last run saved for the next
+            incarnation, and only then does a local stop prevent a later `autostart`.
     """
 
     namespec: str
@@ -151,6 +157,7 @@ class Instruction:
     is_stopped_elsewhere: bool = False
     arguments: str = ""
     reports_crashes: bool = False
+    is_managed: bool = False
 
 
 @dataclass(frozen=True, slots=True)

@@ -193,6 +193,7 @@ def test_a_snapshot_is_the_list_before_the_records_that_follow(
         (before,),
         told,  # type: ignore[arg-type]
         number=3,
+        reports_seq=7,
     )
 
 

@@ -86,11 +86,12 @@ ALLOWED = {
     "system": _allow("api config shared", "psutil"),
     "keys": _allow("shared system", "zmq"),
     "state": _allow(
-        "api config core.inputs core.messages core.outputs core.plausibility keys shared system",
+        "api config core.inputs core.messages core.outputs core.plausibility keys runs shared "
+        "system",
         "msgspec",
     ),
     "bus": _allow(
-        "core.inputs core.messages core.outputs core.plausibility keys model system",
+        "core.inputs core.messages core.outputs core.plausibility keys model runs system",
         "msgspec nats zmq",
     ),
     "journal": _allow("bus core.messages core.outputs model system wire", "msgspec"),
@@ -101,10 +102,10 @@ ALLOWED = {
         "api bus core.messages core.outputs core.view journal model system wire", "msgspec"
     ),
     "commands": _allow("api core journal model wire", "msgspec"),
-    "plugin": _allow("shared", "supervisor"),
+    "plugin": _allow("runs shared", "supervisor"),
     "supervisorctl": _allow("shared", "supervisor"),
     "agent": _allow(
-        "api bus commands config core journal keys model publisher relay rules shared state "
+        "api bus commands config core journal keys model publisher relay rules runs shared state "
         "system wire",
         "msgspec zmq",
     ),

@@ -27,6 +27,7 @@ from supvisors.core.inputs import (
     GroupsReset,
     PeerSnapshot,
     ProcessChanged,
+    ReportsChanged,
     StreamRecord,
     SupervisordLeaving,
 )
@@ -46,6 +47,7 @@ from supvisors.core.messages import (
     PlanStatus,
     Request,
     RequestVerb,
+    RosterEntry,
     StateOverride,
     Verb,
     Vote,
@@ -60,6 +62,7 @@ from supvisors.model import (
     SupvisorsState,
     Timing,
 )
+from supvisors.runs import CONCLUDED_PHASES, Origin, Phase, ProgramReport, Run, RunCommand
 
 T = TypeVar("T")
 Said = TypeVar("Said", ProcessInfo, ProcessChanged)
@@ -111,6 +114,22 @@ _processes = _few(
         _timings,
     ).map(_as_told)
 )
+_namespecs = st.builds("{}:{}".format, _names, _names)
+_commands = st.builds(RunCommand, _words, _counts, _counts, _counts)
+_runs = st.builds(
+    Run,
+    _words,
+    _counts,
+    st.sampled_from(Origin),
+    _counts,
+    _counts,
+    st.sampled_from([phase for phase in Phase if phase not in CONCLUDED_PHASES]),
+    st.just(True),
+    st.booleans(),
+    _counts,
+    _texts,
+)
+_reports = _few(st.builds(ProgramReport, _namespecs, _counts, st.none() | _runs))
 _lost = st.builds(HostLost, _words, _texts, _counts, _counts, _processes, st.booleans())
 _changes = st.builds(
     ProcessChanged,
@@ -174,7 +193,9 @@ _decided = st.builds(StateOverride, _words, st.none() | _states, _texts, _counts
 
 def _request(verb: RequestVerb) -> st.SearchStrategy[Request]:
     """Return requests of a verb: of one, of some or of no names."""
-    is_one = verb.endswith("application") or verb == "drain"
+    if verb == "add_address":
+        return st.just(Request(verb, ("beta",), entry=RosterEntry("beta", 1, "beta", 65001)))
+    is_one = verb.endswith("application") or verb in ("drain", "remove_address")
     most = 1 if is_one else 3 if "process" in verb or "rolling" in verb else 0
     names = st.lists(_words, min_size=min(1, most), max_size=most).map(tuple)
     is_conciliation = verb == "conciliate"
@@ -191,12 +212,13 @@ _requests = _request_verbs.flatmap(_request)
 def _call(verb: Verb) -> st.SearchStrategy[Call]:
     """Return calls of a verb: with a request where it is one, with a master where it needs one."""
     is_led = verb in ("read_rules", "restart", "shutdown")
+    has_run = verb in ("start", "stop")
     votes = st.builds(Vote, _counts, _words, _words)
     return st.builds(
         Call,
         _words,
         st.just(verb),
-        _words,
+        _namespecs,
         _words if is_led else _texts,
         votes if is_led else st.none() | votes,
         _words,
@@ -205,6 +227,7 @@ def _call(verb: Verb) -> st.SearchStrategy[Call]:
         _texts,
         _requests if verb == "request" else st.none(),
         _few(_intents),
+        _commands if verb == "cancel" else st.none() | _commands if has_run else st.none(),
     )
 
 
@@ -215,9 +238,10 @@ def records() -> st.SearchStrategy[StreamRecord]:
     """Every record of a stream."""
     return st.one_of(
         _changes,
+        st.builds(ReportsChanged, _words, _words, _published, _reports),
         st.builds(GroupAdded, _words, _words, _published, _names, _processes),
         st.builds(GroupRemoved, _words, _words, _published, _names, st.lists(_names).map(tuple)),
-        st.builds(GroupsReset, _words, _words, _published, _processes),
+        st.builds(GroupsReset, _words, _words, _published, _processes, _reports),
         st.builds(SupervisordLeaving, _words, _words, _published, _modes),
         _lost,
         st.builds(HostRecovered, _words),

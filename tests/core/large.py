@@ -22,7 +22,6 @@ from supvisors.core.inputs import (
     MasterRequest,
     PeerSnapshot,
     ProcessChanged,
-    ProcessListLoaded,
     SnapshotReceived,
     Started,
     StreamRecordReceived,
@@ -39,6 +38,8 @@ from supvisors.core.messages import (
 )
 from supvisors.core.outputs import AppendRecord, Output, RunLocal, SendCall, SendHeartbeat
 from supvisors.model import ApplicationRule, ProcessInfo, ProcessRule, ProcessState, SupvisorsState
+from supvisors.runs import RunCommand
+from tests.core.taps import Tap
 
 PROCESSES: Final = 30
 WALL_MS: Final = 1_800_000_000_000
@@ -95,7 +96,10 @@ class LargeSite:
             witness=SECRET,
         )
         self._now, self._number, self._seq = 0.0, 0, 0
-        self._seqs: dict[str, int] = {}
+        self._taps = {
+            name: Tap(name, BOOT, known={(i.group, i.name): i for i in self._infos(name)})
+            for name in self.names
+        }
         self.most_orders = 0
         self._beating = self.names[1:]
         self._beat = Heartbeat(
@@ -113,10 +117,12 @@ class LargeSite:
 
     def _start(self) -> None:
         self._handle(Started())
-        self._handle(ProcessListLoaded(self.names[0], BOOT, 0, self._infos(self.names[0])))
+        self._handle(self._taps[self.names[0]].loaded())
         self._second()
         for name in self._beating:
-            listed = PeerSnapshot(BOOT, 0, self._infos(name), tap_number=0)
+            listed = PeerSnapshot(
+                BOOT, 0, self._infos(name), tap_number=0, reports=self._taps[name].runs.reports()
+            )
             fact = SnapshotReceived(name, BOOT, listed)
             self._probe("list", partial(self._decide, fact))
         for _ in range(6):  # a master declares no loss before it had the quorum for so long
@@ -163,14 +169,21 @@ class LargeSite:
             orders += _orders(self._probe("order", partial(self._obey, *orders.popleft())))
         return count
 
-    def _obey(self, host: str, call_id: str, verb: str, namespec: str) -> list[Output]:
+    def _obey(
+        self, host: str, call_id: str, verb: str, namespec: str, run: RunCommand | None
+    ) -> list[Output]:
         is_here, (group, _, name) = host == "", namespec.partition(":")
         answer = CallResultReceived(host, CallResult(call_id))
         outputs = self._handle(LocalResult(call_id, "", "") if is_here else answer)
         state = ProcessState.RUNNING if verb == "start" else ProcessState.STOPPED
-        seq = self._seqs[host] = self._seqs.get(host, self._seq) + 1
-        source = host or self.names[0], BOOT, seq, WALL_MS * 1_000_000 + seq
-        change = ProcessChanged(*source, group, name, state, pid=1, number=seq)
+        tap = self._taps[host or self.names[0]]
+        change = (
+            tap.change(group, name, state, wall_ns=WALL_MS * 1_000_000 + tap.seq + 1, pid=1)
+            if tap.command(verb, namespec, run)
+            else tap.changed_reports()
+        )
+        if change is None:
+            return outputs
         return outputs + self._handle(
             change if is_here else StreamRecordReceived(host, BOOT, change)
         )
@@ -231,18 +244,17 @@ class LargeSite:
     def _change(self, host: str, state: ProcessState) -> ProcessChanged:
         wall_ns = WALL_MS * 1_000_000 + self._seq
         group, name = self._process(host, 0)
-        return ProcessChanged(
-            host, BOOT, self._seq, wall_ns, group, name, state, pid=1, number=self._seq
-        )
+        return self._taps[host].change(group, name, state, wall_ns=wall_ns, pid=1)
 
     def _process(self, host: str, number: int) -> tuple[str, str]:
         return f"app{number % 5}", f"p{number}" if self._is_same else f"{host}-{number}"
 
 
-def _orders(outputs: list[Output]) -> Iterator[tuple[str, str, str, str]]:
-    """Yield host, identity, verb and process of each order; the master's host is ''."""
+def _orders(outputs: list[Output]) -> Iterator[tuple[str, str, str, str, RunCommand | None]]:
+    """Yield host, identity, verb, process and run of each order; the master's host is ''."""
     for output in outputs:
         if isinstance(output, RunLocal):
-            yield "", output.call_id, output.verb, output.namespec
+            yield "", output.call_id, output.verb, output.namespec, output.run
         elif isinstance(output, SendCall):
-            yield output.address, output.call.call_id, output.call.verb, output.call.namespec
+            call = output.call
+            yield output.address, call.call_id, call.verb, call.namespec, call.run

@@ -18,7 +18,7 @@ from supvisors.core.inputs import (
     Started,
 )
 from supvisors.core.messages import CallResult, Heartbeat, Request, RequestVerb, Vote, Wanted
-from supvisors.core.outputs import CompleteRequest, Output, RunLocal, SendCall
+from supvisors.core.outputs import CompleteRequest, InstructPlugin, Output, RunLocal, SendCall
 from supvisors.core.view import Why
 from supvisors.model import (
     ApplicationRule,
@@ -30,6 +30,7 @@ from supvisors.model import (
     ProcessStatus,
     SupvisorsState,
 )
+from supvisors.runs import RunCommand
 from tests.core.fixed_rules import FixedRules
 from tests.core.stage import LOCAL, Peer, Stage
 from tests.core.taps import Tap
@@ -52,6 +53,7 @@ class Told:
     call_id: str
     cause: str = ""
     argument: str = ""
+    run: RunCommand | None = None
 
     @property
     def words(self) -> str:
@@ -132,12 +134,14 @@ class Managed(Stage):
         for output in outputs:
             if isinstance(output, RunLocal):
                 told = (output.verb, output.namespec, LOCAL, output.call_id)
-                self._direct_commands.append(Told(*told, output.cause, output.argument))
+                self._direct_commands.append(Told(*told, output.cause, output.argument, output.run))
+            elif isinstance(output, InstructPlugin):
+                self.taps[LOCAL].runs.instruct(output.instructions)
             elif isinstance(output, SendCall) and output.call.call_id not in self._asked:
                 call = output.call
                 self._asked.add(call.call_id)  # a peer does it once, however often it is asked
                 where = (call.verb, call.namespec, output.address, call.call_id)
-                self._direct_commands.append(Told(*where, call.cause, call.argument))
+                self._direct_commands.append(Told(*where, call.cause, call.argument, call.run))
         return outputs
 
     # --- what supervisords do --------------------------------------------------------------
@@ -184,8 +188,21 @@ class Managed(Stage):
             self.turn(LocalResult(answer.call_id, answer.fault, answer.text))
         else:
             self.turn(CallResultReceived(told.address, answer))
-        if fault or told.verb not in WELL:
+        if told.verb not in (*WELL, "cancel") or (fault and told.run is None):
             return
+        tap = self.taps[told.address]
+        if fault and told.verb != "start":
+            return
+        acts = tap.command(told.verb, told.namespec, told.run)
+        if acts and fault:
+            tap.runs.gave_up(told.namespec, answer.text)
+            tap.runs.gone(told.namespec)
+        elif acts:
+            self._change_states(told)
+        if (record := tap.changed_reports()) is not None:
+            self.turn(record if told.address == LOCAL else self.peers[told.address].got(record))
+
+    def _change_states(self, told: Told) -> None:
         states = WELL[told.verb]
         if told.verb == "start":
             states = self.answers.get(told.namespec, states)

@@ -7,7 +7,7 @@ hears it, over the bus; `started`, a core that runs.
 from __future__ import annotations
 
 import itertools
-from collections.abc import Iterable, Mapping
+from collections.abc import Callable, Hashable, Iterable, Mapping
 from dataclasses import dataclass, field, replace
 from typing import Literal
 
@@ -22,6 +22,7 @@ from supvisors.core.inputs import (
     PeerSnapshot,
     ProcessChanged,
     ProcessListLoaded,
+    ReportsChanged,
     SnapshotReceived,
     Started,
     StreamRecordReceived,
@@ -30,7 +31,17 @@ from supvisors.core.inputs import (
 )
 from supvisors.core.messages import Heartbeat
 from supvisors.core.outputs import LogEntry, Output, Publish
-from supvisors.model import Body, ExitFacts, ProcessInfo, ProcessRule, ProcessState, SupvisorsState
+from supvisors.model import (
+    BY_COMMAND,
+    Body,
+    ExitFacts,
+    ProcessInfo,
+    ProcessRule,
+    ProcessState,
+    SupvisorsState,
+)
+from supvisors.runs import RunCommand
+from supvisors.shared.run_tracker import RunTracker
 from tests.core.fixed_rules import FixedRules
 
 AGENT_BOOT = "agent of a peer"
@@ -39,17 +50,72 @@ _numbers = itertools.count(1)
 #: For tests in which time is of no account.
 PATIENT = PeerLimits(tick_period_s=1e6)
 SPAWNED = (ProcessState.STARTING, ProcessState.RUNNING, ProcessState.STOPPING)
+AWAKE = (ProcessState.STARTING, ProcessState.RUNNING, ProcessState.BACKOFF)
 
 
 @dataclass
 class Tap:
-    """One supervisord that keeps every promise of the link."""
+    """One supervisord that keeps every promise of the link.
+
+    Attributes:
+        runs: the product's tracker. `change` drives it as the plugin does, and begins a local run
+            for a process that starts without an admitted command.
+    """
 
     address: str
     boot: str = "b1"
     seq: int = 0
     number: int = 0
     known: dict[tuple[str, str], ProcessInfo] = field(default_factory=dict)
+    wall_ns: Callable[[], int] = field(default=lambda: 0, compare=False)
+    is_connected: Callable[[], bool] = field(default=lambda: True, compare=False)
+    runs: RunTracker = field(init=False, compare=False)
+
+    def __post_init__(self) -> None:
+        self.runs = RunTracker(self.boot, self.wall_ns, self.is_connected)
+        for info in self.known.values():
+            self.track(info)
+        self.runs.take_changes()
+
+    def command(self, verb: str, namespec: str, run: RunCommand | None) -> bool:
+        """Pass an agent's command to the tracker; return whether to start or stop the process."""
+        group, _, name = namespec.partition(":")
+        if verb == "cancel" or (group, name) not in self.known:
+            if run is not None:
+                self.runs.cancel(namespec, run)
+            return False
+        if verb == "stop":
+            return self.runs.stop_by_command(namespec, run)
+        if run is None:
+            return self.runs.start_manually(namespec) is None
+        return self.runs.start_by_command(namespec, run) is None
+
+    def changed_reports(self) -> ReportsChanged | None:
+        """Return a record for the reports that no other record has carried, if there are any."""
+        reports = self.runs.take_changes()
+        return ReportsChanged(self.address, self.boot, self.next(), reports) if reports else None
+
+    def track(self, info: ProcessInfo) -> None:
+        """Report the new state of a process to the tracker."""
+        runs = self.runs
+        name = info.namespec
+        if info.state in AWAKE and not runs.is_active(name):
+            runs.gone(name)
+            if info.cause != BY_COMMAND or runs.start_manually(name) is not None:
+                runs.adopt(name)
+        match info.state:
+            case ProcessState.STARTING:
+                runs.respawn(name)
+            case ProcessState.RUNNING:
+                runs.running(name)
+            case ProcessState.STOPPING | ProcessState.STOPPED:
+                runs.stop_locally(name)
+            case ProcessState.EXITED:
+                runs.exited(name, is_expected=info.expected, autorestarts=info.again)
+            case ProcessState.FATAL:
+                runs.gave_up(name, info.exit.spawn_error if info.exit else "")
+        if info.state not in SPAWNED:
+            runs.gone(name)
 
     def next(self) -> int:
         self.seq += 1
@@ -60,7 +126,14 @@ class Tap:
 
     def loaded(self, lost: tuple[int, int] | None = None) -> ProcessListLoaded:
         return ProcessListLoaded(
-            self.address, self.boot, self.seq, tuple(self.known.values()), lost, self.number
+            self.address,
+            self.boot,
+            self.seq,
+            tuple(self.known.values()),
+            lost,
+            self.number,
+            self.runs.reports(),
+            self.runs.leaving,
         )
 
     def change(
@@ -90,6 +163,7 @@ class Tap:
             restarts,
             again,
         )
+        self.track(self.known[group, name])
         self.number += 1
         return ProcessChanged(
             self.address,
@@ -106,6 +180,7 @@ class Tap:
             restarts,
             again,
             self.number,
+            self.runs.take_change(f"{group}:{name}"),
         )
 
     def add(self, group: str, infos: Iterable[ProcessInfo]) -> GroupAdded:
@@ -114,16 +189,27 @@ class Tap:
         self.known |= {(info.group, info.name): info for info in added}
         return GroupAdded(self.address, self.boot, self.next(), group, added)
 
-    def remove(self, group: str, *stopped: str) -> GroupRemoved:
+    def remove(self, group: str, *stopped: str, caller: Hashable = None) -> GroupRemoved:
+        names = [info.namespec for info in self.known.values() if info.group == group]
+        self.runs.remove(names, caller)
+        for name in names:
+            self.runs.gone(name)
         self._forget(group)
-        return GroupRemoved(self.address, self.boot, self.next(), group, stopped)
+        reports = self.runs.take_changes()
+        return GroupRemoved(self.address, self.boot, self.next(), group, stopped, reports)
 
     def reset(self, infos: Iterable[ProcessInfo]) -> GroupsReset:
         self.known = {(info.group, info.name): info for info in infos}
+        self.runs.reloaded()
+        for report in self.runs.reports():
+            self.runs.gone(report.namespec)
+        self.runs.take_changes()
         processes = tuple(self.known.values())
-        return GroupsReset(self.address, self.boot, self.next(), processes)
+        return GroupsReset(self.address, self.boot, self.next(), processes, self.runs.reports())
 
     def leaving(self, mode: Literal["shutdown", "reload"]) -> SupervisordLeaving:
+        for name in self.runs.leave(mode):
+            self.runs.gone(name)
         return SupervisordLeaving(self.address, self.boot, self.next(), mode)
 
     def _forget(self, group: str) -> None:
@@ -147,6 +233,9 @@ def heard(local: str, input_: Input) -> Input:
     if isinstance(input_, ProcessListLoaded):
         listed = PeerSnapshot(input_.boot, input_.seq, input_.processes)
         listed = replace(listed, tap_number=input_.number)
+        listed = replace(
+            listed, reports=input_.reports, leaving=input_.leaving, reports_seq=input_.reports_seq
+        )
         return SnapshotReceived(address, AGENT_BOOT, listed)
     assert isinstance(input_, TapRecord)
     return StreamRecordReceived(address, AGENT_BOOT, input_)

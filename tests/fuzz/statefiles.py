@@ -61,7 +61,7 @@ class StateFiles(Door):
 
     def _begin(self) -> str:
         """Let an agent begin with it, and live for a while."""
-        started = Registers(str(self.directory), Heard(), lambda _: None).load({})
+        started = Registers(str(self.directory), Heard()).load({})
         registers: tuple[Fence | Intent | Absence, ...]
         registers = (*started.fences, *started.intents, *started.absences)
         site = Managed(RULES, waits=True, started=started)

@@ -41,7 +41,7 @@ def guard(logger: Any) -> Guard:
 
 def test_the_copy_of_another_host_holds_nothing_back_here(tmp_path: Path, guard: Guard) -> None:
     stops = [Intent("process", name, "stopped", 5, "d1") for name in ("g:a at d1", "g:b at m1")]
-    Registers(str(tmp_path), Log(), lambda _names: None, "d1").keep(PersistIntents(tuple(stops)))
+    Registers(str(tmp_path), Log(), "d1").keep(PersistIntents(tuple(stops)))
     intents = AutostartHold(guard)
     intents.read({"state_dir": str(tmp_path)}, OWN)
     assert [intents.why_held_back(name) != "" for name in ("g:a", "g:b")] == [True, False]

@@ -18,7 +18,6 @@ from typing import Final, Literal, Protocol
 from supvisors.bus import Interest, LocalAgent
 from supvisors.bus.memory import MemoryTransport
 from supvisors.core import ClusterView, Core, CoreOptions
-from supvisors.core.cluster.intents import copy_name
 from supvisors.core.cluster.membership import PeerLimits
 from supvisors.core.inputs import (
     AgentLeaving,
@@ -52,6 +51,7 @@ from supvisors.core.outputs import (
     EventsBegin,
     FetchPast,
     FetchStream,
+    InstructPlugin,
     LeaseOutput,
     Output,
     PersistAbsences,
@@ -73,7 +73,7 @@ from tests.sim.invariant import InvariantError
 from tests.sim.recorder import HostRecorder
 from tests.sim.scheduler import Action, Scheduler
 from tests.sim.site import PLAIN, Site
-from tests.sim.supervisord import Hold, Supervisord
+from tests.sim.supervisord import PluginFiles, Supervisord
 
 WALL_BEGIN_S: Final = 1_700_000_000.0
 #: The plugin's watchdog replaces an agent that did not beat for three TICK_5.
@@ -326,7 +326,7 @@ class Agent:
                 self.attended = held
             case PersistFences() | PersistIntents() | PersistAbsences():
                 self.host.keep(output)
-            case RunLocal():
+            case RunLocal() | InstructPlugin():
                 self.host.perform(self, output)
             case Publish() | EventsBegin() | EventGap():
                 self._note(output)
@@ -487,6 +487,7 @@ class Host:
         supervisord, agent: None while there is none.
         truth: every record that any supervisord of this host made, in order.
         fences, intents, absences: what its agent saved.
+        plugin_files: the files in `state_dir` that its plugin reads.
         journal: the process events that its agents told.
         skew_s: how far its wall clock is ahead.
         known_keys: group and name of every process that it ever knew.
@@ -517,6 +518,8 @@ class Host:
         self.truth: list[TapRecord] = []
         self.fences: tuple[Fence, ...] = ()
         self.intents: tuple[Intent, ...] = ()
+        self.plugin_files = PluginFiles()
+        self._link_free_s = 0.0
         self.journal = EventRing(JOURNAL_EVENTS)
         self.absences: tuple[Absence, ...] = ()
         self.skew_s = rng.uniform(-2.0, 2.0)
@@ -558,7 +561,9 @@ class Host:
         Args:
             known: its processes; None lets the dice choose them.
         """
+        orphans = {}
         if self.supervisord is not None and self.supervisord.is_dead:
+            orphans = self.supervisord.orphans()
             known = tuple(self.supervisord.tap.known.values())  # it takes over what runs
             self.stop_agent()
             self.supervisord = None
@@ -582,7 +587,9 @@ class Host:
                 address=self.address,
                 boot=self._identity(),
                 site=self.setting.site,
-                hold=self._hold,
+                files=self.plugin_files,
+                is_connected=lambda: self.agent is not None and self.agent.connected,
+                orphans=orphans,
                 recorder=self.recorder,
                 rng=self.rng,
                 schedule=schedule,
@@ -659,6 +666,7 @@ class Host:
             agent.pause.arrival(agent.leave)
             self.agent = None
         if mode == "shutdown":
+            supervisord.save_ended_runs()
             self.supervisord = None
             self.recorder.exited(Ending.SHUT_DOWN)
             return
@@ -669,20 +677,17 @@ class Host:
         else:
             self.recorder.end(FaultKind.AGENT_DOWN)
 
-    def _hold(self, namespec: str) -> Hold:
-        """Return what the plugin finds in the saved intents (`plugin/tap/autostart_hold.py`)."""
-        names = (namespec, copy_name(namespec, self.address))
-        wanted = {intent.wanted for intent in self.intents if intent.name in names}
-        if "disabled" in wanted:
-            return "disabled"
-        return "stopped" if "stopped" in wanted else ""
-
     def when_awake(self, action: Callable[[Supervisord], None]) -> None:
         """Call a function with the supervisord, if there is one, as soon as it is not frozen."""
         self._pause.timer(lambda: action(self.supervisord) if self.supervisord else None)
 
-    def perform(self, agent: Agent, order: RunLocal) -> None:
+    def perform(self, agent: Agent, order: RunLocal | InstructPlugin) -> None:
         """Have supervisord do what the agent asks, as soon as it hears of it, or the agent."""
+        if isinstance(order, InstructPlugin):
+            self.plugin_files.instructions = order.instructions
+            if (supervisord := self.supervisord) is not None:
+                self._send(partial(supervisord.runs.instruct, order.instructions))
+            return
         if order.verb in ("read_rules", "apply_rules"):
             agent.later(self.rng.uniform(0.0, LINK_S), lambda: agent.rule(order))
             return
@@ -696,14 +701,19 @@ class Host:
             delay_s = self.rng.uniform(0.0, LINK_S)
             self.scheduler.schedule(delay_s, lambda: agent.pause.arrival(lambda: agent.turn(done)))
 
-        delay_s = self.rng.uniform(0.0, LINK_S)
-        self.scheduler.schedule(delay_s, lambda: self._pause.timer(act))
+        self._send(act)
+
+    def _send(self, action: Action) -> None:
+        """Deliver a line to the plugin. The connection keeps the lines in order."""
+        now_s = self.scheduler.now_s
+        self._link_free_s = max(self._link_free_s + 1e-6, now_s + self.rng.uniform(0.0, LINK_S))
+        self.scheduler.schedule(self._link_free_s - now_s, lambda: self._pause.timer(action))
 
     def _do(self, life: Supervisord, order: RunLocal) -> str:
         match order.verb:
-            case "start" | "stop":
+            case "start" | "stop" | "cancel":
                 group, _, name = order.namespec.partition(":")
-                return life.do(order.verb, (group, name), order.cause)
+                return life.do(order.verb, (group, name), order.cause, order.run)
             case "restart":
                 self.stop_supervisord("reload", spare_agent=False)
             case "shutdown":

@@ -12,7 +12,7 @@ from __future__ import annotations
 
 from collections import deque
 from collections.abc import Callable, Iterable
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from functools import partial
 from random import Random
 from typing import Final, Literal
@@ -28,6 +28,7 @@ from supvisors.model import (
     ProcessInfo,
     ProcessState,
 )
+from supvisors.runs import Instructions, ProgramReport, Run, RunCommand
 from tests.checker.history import Ending, Origin
 from tests.core.taps import Tap
 from tests.sim.recorder import HostRecorder
@@ -35,7 +36,6 @@ from tests.sim.scheduler import Action
 from tests.sim.site import Key, Site
 
 S = ProcessState
-Hold = Literal["", "stopped", "disabled"]
 
 #: Records that the ring keeps: few, so that an absent agent is outrun now and then.
 RING_LENGTH: Final = 40
@@ -61,6 +61,15 @@ class Running:
     stop: Ending = Ending.STOPPED_BY_SUPERVISORCTL
 
 
+@dataclass
+class PluginFiles:
+    """What the plugin finds in `state_dir` when supervisord starts."""
+
+    instructions: Instructions = Instructions()  # noqa: RUF009  # it is frozen
+    ended_runs: tuple[ProgramReport, ...] = ()
+    local_stops: frozenset[str] = frozenset()
+
+
 class Supervisord:
     """One life of a supervisord.
 
@@ -68,7 +77,9 @@ class Supervisord:
         address: whose it is.
         boot: identity of this life.
         site: what its programs are.
-        hold: returns by namespec whether the saved intents have a program stopped or disabled.
+        files: the host's disk.
+        is_connected: returns whether an agent is connected.
+        orphans: the runs in the PID table of a supervisord that died, by namespec.
         recorder: receives what really happens.
         rng: what decides how its programs fare.
         schedule: performs an action after a delay, unless this supervisord is gone by then.
@@ -83,7 +94,9 @@ class Supervisord:
         address: str,
         boot: str,
         site: Site,
-        hold: Callable[[str], Hold],
+        files: PluginFiles,
+        is_connected: Callable[[], bool],
+        orphans: dict[str, Run],
         recorder: HostRecorder,
         rng: Random,
         schedule: Callable[[float, Action], None],
@@ -91,12 +104,19 @@ class Supervisord:
         tell: Callable[[TapRecord], None],
         known: Iterable[ProcessInfo] | None = None,
     ) -> None:
-        self.tap = Tap(address, boot)
+        self.tap = Tap(address, boot, wall_ns=wall_ns, is_connected=is_connected)
+        self.runs = self.tap.runs
+        self.runs.instruct(files.instructions)
+        self.runs.restore(files.ended_runs, files.local_stops)
+        files.ended_runs = ()
+        for namespec, run in orphans.items():
+            self.runs.adopt(namespec, run)
+        self._updates = 0
         self.leaving: Literal["shutdown", "reload"] | None = None
         self.is_dead = False
         self._rng, self._schedule = rng, schedule
         self._site = site
-        self._hold = hold
+        self._files = files
         self._recorder = recorder
         self._wall_ns, self._tell = wall_ns, tell
         self._programs: dict[Key, Running] = {}
@@ -104,6 +124,9 @@ class Supervisord:
         self._next_pid = rng.randrange(100, 30_000)
         if known is not None:
             self._know(known)
+            for info in self.tap.known.values():
+                self.tap.track(info)
+            self.runs.take_changes()
             return
         for group in sorted(site.groups):
             if rng.random() < site.has_group:
@@ -129,12 +152,23 @@ class Supervisord:
         first = kept[0][0].seq
         lost = (after + 1, first - 1) if first > after + 1 else None
         number = tap.number - sum(isinstance(record, ProcessChanged) for record, _ in kept)
-        loaded = ProcessListLoaded(tap.address, tap.boot, first - 1, kept[0][1], lost, number)
+        loaded = replace(
+            tap.loaded(lost),
+            seq=first - 1,
+            processes=kept[0][1],
+            number=number,
+            reports_seq=tap.seq,
+        )
         return loaded, [record for record, _ in kept]
 
     def _append(self, record: TapRecord, before: tuple[ProcessInfo, ...]) -> None:
         self._ring.append((record, before))
+        self._files.local_stops = self.runs.local_stops()
         self._tell(record)
+
+    def _publish_reports(self) -> None:
+        if (record := self.tap.changed_reports()) is not None:
+            self._append(record, self._infos())
 
     def _infos(self) -> tuple[ProcessInfo, ...]:
         return tuple(self.tap.known.values())
@@ -173,9 +207,9 @@ class Supervisord:
             self.stop_manually(key)
 
     def start_manually(self, key: Key) -> None:
-        """Execute `supervisorctl start`, which the plugin rejects for a disabled program."""
-        is_down = key in self._programs and not self.tap.known[key].again
-        if is_down and self._hold(":".join(key)) != "disabled":
+        """Execute `supervisorctl start`, unless the plugin rejects it."""
+        is_possible = key in self._programs and not self.is_dead
+        if is_possible and self.runs.start_manually(":".join(key)) is None:
             self._start(key, BY_COMMAND, Origin.SUPERVISORCTL)
 
     def stop_manually(self, key: Key) -> None:
@@ -195,44 +229,49 @@ class Supervisord:
         elif runs and draw < self._site.manual_actions + self._site.crashes:
             self._end(key, expected=self._rng.random() < 0.1)
 
-    def do(self, verb: str, key: Key, cause: str) -> str:
-        """Perform what an agent asks; return the fault, '' for none."""
-        if self.leaving is not None:
-            return "SHUTDOWN_STATE"
-        if self.is_dead and verb == "start":
-            return "FAILED"
+    def do(self, verb: str, key: Key, cause: str, run: RunCommand | None = None) -> str:
+        """Perform an agent's `start`, `stop` or `cancel`; return the fault, '' for none."""
+        fault = self._do(verb, key, cause, run)
+        self._publish_reports()
+        return fault
+
+    def _do(self, verb: str, key: Key, cause: str, run: RunCommand | None) -> str:
+        name = ":".join(key)
+        is_repeated = run is not None and self.runs.is_last_run(name, run)
+        if verb == "cancel" or self.leaving is not None or (self.is_dead and verb == "start"):
+            self.tap.command("cancel", name, run)
+            return "" if verb == "cancel" else "SHUTDOWN_STATE" if self.leaving else "FAILED"
+        if self.tap.command(verb, name, run):
+            if verb == "start":
+                self._start(key, cause, Origin.AGENT)
+            else:
+                self._stop_process(key, cause, Ending.STOPPED_BY_AGENT)
+            return ""
         if key not in self._programs:
             return "BAD_NAME"
-        state = self.tap.known[key].state
-        awake = state in (S.STARTING, S.RUNNING, S.BACKOFF)
         if verb == "stop":
-            if not awake:
-                return "NOT_RUNNING"
-            self._stop(key, cause, Ending.STOPPED_BY_AGENT)
+            return "NOT_RUNNING" if run is None else ""
+        if is_repeated:
             return ""
-        if awake:
-            return "ALREADY_STARTED"
-        if state is S.STOPPING:
-            return "FAILED"
-        self._start(key, cause, Origin.AGENT)
-        return ""
+        return "ALREADY_STARTED" if self.runs.is_active(name) else "FAILED"
 
     def _autostart(self, key: Key) -> None:
-        stays = key in self._programs and self.tap.known[key].state is S.STOPPED
-        if stays and not self._hold(":".join(key)):
+        is_possible = key in self._programs and not self.is_dead
+        if is_possible and self.runs.autostart(":".join(key)) is None:
             self._start(key, BY_AUTOSTART, Origin.AUTOSTART)
 
+    def _autorestart(self, key: Key) -> None:
+        if self.runs.respawn(":".join(key)):
+            self._start(key, BY_AUTORESTART, self._programs[key].origin)
+        elif self.leaving is None:
+            info = self.tap.known[key]
+            self.change(key, S.EXITED, expected=info.expected, exit_facts=info.exit)
+
     def _start(self, key: Key, cause: str, origin: Origin) -> None:
-        """Spawn a program that is not running; what becomes of it comes later."""
-        program = self._programs.get(key)
-        stopped = (S.STOPPED, S.EXITED, S.FATAL)
-        if (
-            program is None
-            or self.leaving
-            or self.is_dead
-            or self.tap.known[key].state not in stopped
-        ):
-            return
+        """Spawn the process of a run that the tracker has admitted."""
+        program = self._programs[key]
+        state = self.tap.known[key].state
+        assert state in (S.STOPPED, S.EXITED, S.FATAL), f"{key} was admitted while {state.name}"
         restarts = program.restarts + 1 if cause == BY_AUTORESTART else 0
         program.cause, program.restarts, program.failures = cause, restarts, 0
         program.origin = origin
@@ -269,15 +308,15 @@ class Supervisord:
             self._later(key, float(program.failures), lambda: self._spawn(key))
 
     def _end(self, key: Key, expected: bool) -> None:
-        again = self._starts_again(key, expected)
+        autorestarts = self._starts_again(key, expected)
+        again = self.runs.exited(":".join(key), is_expected=expected, autorestarts=autorestarts)
         facts = ExitFacts(code=0 if expected else 3)
         self.change(key, S.EXITED, expected=expected, exit_facts=facts, again=again)
         if again:
-            restart = partial(self._start, key, BY_AUTORESTART, self._programs[key].origin)
-            self._later(key, self._rng.uniform(0.0, 0.3), restart)
+            self._later(key, self._rng.uniform(0.0, 0.3), partial(self._autorestart, key))
 
     def _starts_again(self, key: Key, expected: bool) -> bool:
-        if self.is_dead or self._hold(":".join(key)) == "disabled":
+        if self.is_dead:
             return False
         match self._site.program(key).autorestart:
             case "random":
@@ -287,14 +326,18 @@ class Supervisord:
             case autorestart:
                 return autorestart == "always"
 
-    def _stop(self, key: Key, cause: str, ending: Ending) -> None:
-        """Stop a program that is alive; it takes its time."""
+    def _stop(self, key: Key, cause: str, ending: Ending, caller: int | None = None) -> None:
+        """Execute Supervisor's own stop, which skips a process that waits for `autorestart`."""
+        if self.tap.known[key].state in (S.STARTING, S.RUNNING, S.BACKOFF):
+            self.runs.stop_locally(":".join(key), caller)
+            self._stop_process(key, cause, ending)
+
+    def _stop_process(self, key: Key, cause: str, ending: Ending) -> None:
+        """Stop the process of a run that has begun to end; it takes its time."""
         info = self.tap.known[key]
-        if info.state not in (S.STARTING, S.RUNNING, S.BACKOFF):
-            return
         self._programs[key].cause = cause
         self._programs[key].stop = ending
-        if info.state is S.BACKOFF:
+        if info.state in (S.BACKOFF, S.EXITED):
             self.change(key, S.STOPPED)
         else:
             self.change(key, S.STOPPING, pid=info.pid)
@@ -338,20 +381,21 @@ class Supervisord:
             return
         awake = (S.STARTING, S.RUNNING, S.BACKOFF)
         keys = [key for key, i in self.tap.known.items() if key[0] == group and i.state in awake]
+        self._updates += 1
         for key in sorted(keys):
-            self._stop(key, BY_COMMAND, Ending.UNFINISHED_UPDATE)
-        self._go_on_with_update(group, frozenset(keys))
+            self._stop(key, BY_COMMAND, Ending.UNFINISHED_UPDATE, self._updates)
+        self._go_on_with_update(group, frozenset(keys), self._updates)
 
-    def _go_on_with_update(self, group: str, stopped: frozenset[Key]) -> None:
+    def _go_on_with_update(self, group: str, stopped: frozenset[Key], caller: int) -> None:
         infos = [info for key, info in self.tap.known.items() if key[0] == group]
         if self.leaving is not None or self.is_dead or not infos:
             return
         if any(info.state is S.STOPPING for info in infos):
-            self._schedule(0.05, partial(self._go_on_with_update, group, stopped))
+            self._schedule(0.05, partial(self._go_on_with_update, group, stopped, caller))
         elif not any(info.state in (S.STARTING, S.RUNNING, S.BACKOFF) for info in infos):
             before, names = self._infos(), sorted(name for _, name in stopped)
             self._forget(group, stopped)
-            self._append(self.tap.remove(group, *names), before)
+            self._append(self.tap.remove(group, *names, caller=caller), before)
             before, added = self._infos(), self._new_infos(group)
             self._append(self.tap.add(group, added), before)
             self._know(added)
@@ -368,6 +412,16 @@ class Supervisord:
                 self._stop(key, BY_RELOAD, Ending.UPDATED)
             else:
                 self._stop(key, BY_SHUTDOWN, Ending.SHUT_DOWN)
+        self._publish_reports()
+
+    def save_ended_runs(self) -> None:
+        """Write the file that the plugin writes at the end of an orderly shutdown."""
+        self._files.ended_runs = self.runs.ended_runs()
+
+    def orphans(self) -> dict[str, Run]:
+        """Return the runs in the PID table, by namespec."""
+        reports = self.runs.reports()
+        return {each.namespec: each.run for each in reports if each.run and each.run.is_alive}
 
     def die(self) -> None:
         """Die alone: what runs goes on, and its agent tells what does not."""

@@ -20,5 +20,5 @@ def test_a_number_that_is_too_far_ahead_is_not_loaded(tmp_path: Path) -> None:
     StateFile(str(tmp_path), FENCES).save(fences)
     StateFile(str(tmp_path), INTENTS).save(intents)
     StateFile(str(tmp_path), ABSENCES).save(absences)
-    started = Registers(str(tmp_path), Log(), lambda _disabled: None).load({})
+    started = Registers(str(tmp_path), Log()).load({})
     assert started == Started(fences[:1], intents[:1], {}, absences[:1])

@@ -76,6 +76,7 @@ from supvisors.core.messages import Digests
 from supvisors.core.outputs import (
     CompleteRequest,
     EventOutput,
+    InstructPlugin,
     LogEntry,
     Output,
     Persist,
@@ -182,7 +183,7 @@ class Agent:
         open_log(settings, hello, self._log)
         self._hello = hello
         state_dir, name = settings.state_dir, settings.local.name
-        self._registers = Registers(state_dir, self._log, self._link.disabled, name)
+        self._registers = Registers(state_dir, self._log, name)
         written, found = settings, security_of(settings, hello)  # before `state_dir` is believed
         self._state_lock = lock_state_dir(settings, hello)
         settings, self._roster = read_roster(written, hello, self._registers, self._log)
@@ -297,6 +298,9 @@ class Agent:
                 self._registers.keep(output)
             case RosterChanged():
                 self._take_roster(output)
+            case InstructPlugin(instructions):
+                self._link.instruct(instructions)
+                self._registers.save_instructions(instructions)
             case RunLocal():
                 self._actions.perform(output)
             case CompleteRequest():

@@ -80,15 +80,7 @@ class LocalActions:
         if action.verb == "statistics":
             self._turn(await self._statistics(action))
             return
-        arguments: dict[str, object] = {"until_ns": _now_ns() + TIMEOUT_S * NS_PER_S}
-        if action.namespec:
-            arguments["namespec"] = action.namespec
-        if action.verb in ("start", "stop"):
-            arguments["cause"] = action.cause
-        if action.verb == "start":
-            arguments["extra_args"] = action.argument
-        elif action.verb == "tail":
-            arguments["argument"] = action.argument
+        arguments = _arguments(action)
 
         def do(verb: str, **more: object) -> Awaitable[DoneFrame]:
             return self._supervisord.do(verb, **arguments, **more)
@@ -134,6 +126,22 @@ class LocalActions:
         self._tasks.discard(task)
         if not task.cancelled():
             task.result()  # an error of ours ends this agent
+
+
+def _arguments(action: RunLocal) -> dict[str, object]:
+    """Return the arguments of the plugin's verb."""
+    arguments: dict[str, object] = {"until_ns": _now_ns() + TIMEOUT_S * NS_PER_S}
+    if action.namespec:
+        arguments["namespec"] = action.namespec
+    if action.verb in ("start", "stop"):
+        arguments["cause"] = action.cause
+    if action.run is not None:
+        arguments["run"] = action.run
+    if action.verb == "start":
+        arguments["extra_args"] = action.argument
+    elif action.verb == "tail":
+        arguments["argument"] = action.argument
+    return arguments
 
 
 def _now_ns() -> int:

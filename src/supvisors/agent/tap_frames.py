@@ -21,6 +21,7 @@ from supvisors.core.inputs import (
     GroupsReset,
     ProcessChanged,
     ProcessListLoaded,
+    ReportsChanged,
     SupervisordLeaving,
     TapRecord,
 )
@@ -32,6 +33,7 @@ from supvisors.model import (
     ProcessState,
     Timing,
 )
+from supvisors.runs import ProgramReport
 
 #: Version of the frames that this agent understands; the plugin has the same constant.
 TAP_VERSION = 3
@@ -103,6 +105,8 @@ class SnapshotFrame(msgspec.Struct, tag="snapshot"):
     after: int
     lost: tuple[int, int] | None
     processes: list[ProcessFrame]
+    reports: tuple[ProgramReport, ...] = ()
+    leaving: Literal["shutdown", "reload"] | None = None
 
     @property
     def base_seq(self) -> int:
@@ -127,6 +131,14 @@ class EventFrame(msgspec.Struct, tag="event"):
     restarts: int
     again: bool
     was: Was
+    report: ProgramReport | None = None
+
+
+class ReportsFrame(msgspec.Struct, tag="reports"):
+    """Reports changed although no process changed state."""
+
+    seq: int
+    reports: tuple[ProgramReport, ...]
 
 
 class AddedFrame(msgspec.Struct, tag="added"):
@@ -147,6 +159,7 @@ class RemovedFrame(msgspec.Struct, tag="removed"):
     group: str
     was: list[ProcessFrame]
     stopped: tuple[str, ...] = ()
+    reports: tuple[ProgramReport, ...] = ()
 
 
 class ResetFrame(msgspec.Struct, tag="reset"):
@@ -155,6 +168,7 @@ class ResetFrame(msgspec.Struct, tag="reset"):
     seq: int
     was: list[ProcessFrame]
     processes: list[ProcessFrame]
+    reports: tuple[ProgramReport, ...] = ()
 
 
 class StoppingFrame(msgspec.Struct, tag="stopping"):
@@ -164,7 +178,7 @@ class StoppingFrame(msgspec.Struct, tag="stopping"):
     mode: Literal["shutdown", "reload"]
 
 
-Record = EventFrame | AddedFrame | RemovedFrame | ResetFrame | StoppingFrame
+Record = EventFrame | ReportsFrame | AddedFrame | RemovedFrame | ResetFrame | StoppingFrame
 StreamFrame = HelloFrame | SnapshotFrame | Record
 
 
@@ -217,7 +231,15 @@ def loaded(
     processes = rewind((_info(process) for process in snapshot.processes), records)
     number = snapshot.events - sum(isinstance(record, EventFrame) for record in records)
     return ProcessListLoaded(
-        address, boot, snapshot.base_seq, tuple(processes), snapshot.lost, number
+        address,
+        boot,
+        snapshot.base_seq,
+        tuple(processes),
+        snapshot.lost,
+        number,
+        snapshot.reports,
+        snapshot.leaving,
+        snapshot.seq if records else 0,
     )
 
 
@@ -240,13 +262,18 @@ def record_input(address: str, boot: str, record: Record) -> TapRecord:
                 restarts=record.restarts,
                 again=record.again,
                 number=record.number,
+                report=record.report,
             )
+        case ReportsFrame():
+            return ReportsChanged(address, boot, record.seq, record.reports)
         case AddedFrame():
             return GroupAdded(address, boot, record.seq, record.group, _infos(record.processes))
         case RemovedFrame():
-            return GroupRemoved(address, boot, record.seq, record.group, record.stopped)
+            return GroupRemoved(
+                address, boot, record.seq, record.group, record.stopped, record.reports
+            )
         case ResetFrame():
-            return GroupsReset(address, boot, record.seq, _infos(record.processes))
+            return GroupsReset(address, boot, record.seq, _infos(record.processes), record.reports)
         case StoppingFrame():
             return SupervisordLeaving(address, boot, record.seq, record.mode)
 
@@ -274,7 +301,7 @@ def rewind(processes: Iterable[ProcessInfo], records: Sequence[Record]) -> list[
                 groups = {}
                 for info in _infos(record.was):
                     groups.setdefault(info.group, {})[info.name] = info
-            case StoppingFrame():
+            case StoppingFrame() | ReportsFrame():
                 pass
     return [info for group in groups.values() for info in group.values()]
 

@@ -11,7 +11,7 @@ from __future__ import annotations
 import asyncio
 import os
 from collections import deque
-from collections.abc import Callable, Sequence
+from collections.abc import Callable
 from typing import Any, Protocol
 
 import msgspec
@@ -31,6 +31,7 @@ from supvisors.agent.tap_frames import (
     record_input,
 )
 from supvisors.core.inputs import ProcessListLoaded, TapRecord
+from supvisors.runs import Instructions
 from supvisors.shared.run_directory import locate
 from supvisors.system.log import Log
 
@@ -120,7 +121,7 @@ class TapLink:
         self._is_open = False
         self._verbs: dict[int, asyncio.Future[DoneFrame]] = {}
         self._last_verb_id = 0
-        self._disabled: Sequence[str] | None = None
+        self._instructions: Instructions | None = None
         self._reconnecting: asyncio.Task[None] | None = None
         self._supervisord_pid = os.getppid()
 
@@ -138,6 +139,7 @@ class TapLink:
             _send(stream, {"open": "stream", "v": TAP_VERSION, "after": position})
             self._commands = await self._connect(self._command_line)
             _send(self._commands, {"open": "commands", "v": TAP_VERSION})
+            self._send_instructions()  # before any command that relies on them
             hello = await asyncio.wait_for(self._hello, OPEN_TIMEOUT_S)
             if any(transport.is_closing() for transport in self._transports):
                 raise _closed_by_supervisord()
@@ -187,10 +189,14 @@ class TapLink:
         """Report why this agent cannot start; supervisord retries only a temporary failure."""
         self._say({"type": "waits" if is_temporary else "refused", "text": text})
 
-    def disabled(self, names: Sequence[str]) -> None:
-        """Say which processes nobody may start, Supervisor's own commands included."""
-        self._disabled = names
-        self._say({"type": "disabled", "names": names})
+    def instruct(self, instructions: Instructions) -> None:
+        """Send instructions to the plugin, now and after each reconnection."""
+        self._instructions = instructions
+        self._send_instructions()
+
+    def _send_instructions(self) -> None:
+        if self._instructions is not None:
+            self._say({"type": "instructions", "instructions": self._instructions})
 
     def answer(
         self, call_id: int, *, result: object = None, fault: str = "", text: str = ""
@@ -203,6 +209,7 @@ class TapLink:
         """Have supervisord perform a verb (`supvisors.plugin.actions`), with its arguments.
 
         They are `namespec` and `cause` of a start or a stop, and `extra_args` of a start;
+        `run` of a start, a stop or a cancel;
         `namespec` and `argument` of a `tail`, whose text is the `result`; `digest` of an `update`.
         With `until_ns`, a time on CLOCK_BOOTTIME, it is refused when supervisord reads it later.
 
@@ -338,8 +345,6 @@ class TapLink:
                     [("why", error), ("retry_s", delay_s)],
                 )
                 continue
-            if self._disabled is not None:
-                self.disabled(self._disabled)  # it may not have heard it
             self._log.write(
                 "info", "reconnected to supervisord", [("cursor", self._position.read())]
             )

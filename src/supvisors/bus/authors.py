@@ -32,4 +32,6 @@ def _is_own_call(peer: str, call: Call) -> bool:
         return call.request.by.startswith(f"{peer}#")
     if call.leader is not None:  # a master names the operator whose request it carries out
         return call.leader.address == peer
-    return call.verb not in ("start", "stop") or call.cause.startswith(f"operator {peer}#")
+    return call.verb not in ("start", "stop", "cancel") or call.cause.startswith(
+        f"operator {peer}#"
+    )

@@ -35,6 +35,7 @@ from supvisors.core.inputs import (
     GroupsReset,
     PeerSnapshot,
     ProcessChanged,
+    ReportsChanged,
     StreamRecord,
     SupervisordLeaving,
 )
@@ -227,6 +228,7 @@ class _AnyRecord(
     omit_defaults=True,
     rename={
         "changed": "ProcessChanged",
+        "reports": "ReportsChanged",
         "added": "GroupAdded",
         "removed": "GroupRemoved",
         "reset": "GroupsReset",
@@ -239,6 +241,7 @@ class _AnyRecord(
     },
 ):
     changed: ProcessChanged | None = None
+    reports: ReportsChanged | None = None
     added: GroupAdded | None = None
     removed: GroupRemoved | None = None
     reset: GroupsReset | None = None
@@ -299,6 +302,7 @@ class _Head(msgspec.Struct):
 
 _FIELDS: Final = {
     ProcessChanged: "changed",
+    ReportsChanged: "reports",
     GroupAdded: "added",
     GroupRemoved: "removed",
     GroupsReset: "reset",
@@ -397,6 +401,7 @@ def _record(form: _AnyRecord) -> StreamRecord:
         record
         for record in (
             form.changed,
+            form.reports,
             form.added,
             form.removed,
             form.reset,

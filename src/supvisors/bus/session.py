@@ -45,7 +45,11 @@ from supvisors.core.inputs import (
     BusFact,
     CallReceived,
     CallResultReceived,
+    GroupRemoved,
+    GroupsReset,
     PastReceived,
+    ProcessChanged,
+    ReportsChanged,
     StreamRecord,
 )
 from supvisors.core.messages import (
@@ -59,7 +63,13 @@ from supvisors.core.messages import (
     PlanStatus,
     StateOverride,
 )
-from supvisors.core.plausibility import are_plausible, is_count, is_wait
+from supvisors.core.plausibility import (
+    are_plausible,
+    are_plausible_reports,
+    is_count,
+    is_plausible_run,
+    is_wait,
+)
 
 #: Who sent it is not one of our peers.
 UNKNOWN = ""
@@ -416,11 +426,28 @@ def _is_plausible(envelope: Envelope, wall_ns: int) -> bool:
             counts = is_count(max(epoch, beat.obeyed), wall_ns) and is_wait(beat.grace_s)
             return counts and are_plausible((*beat.fences, *beat.absences), wall_ns)
         case CallEnvelope(call):
+            if call.run is not None and not is_plausible_run(call.run, wall_ns):
+                return False
             return are_plausible(call.intents, wall_ns) and is_wait(call.timeout_s)
         case SnapshotReply(peer_list=peer_list):
-            return are_plausible((*peer_list.intents, *peer_list.roster), wall_ns)
-        case RecordEnvelope(record=Intent() as intent):
-            return are_plausible((intent,), wall_ns)
+            return (
+                are_plausible((*peer_list.intents, *peer_list.roster), wall_ns)
+                and are_plausible_reports(peer_list.reports, wall_ns)
+                and all(_is_plausible_record(record, wall_ns) for record in peer_list.recent)
+            )
+        case RecordEnvelope(record=record):
+            return _is_plausible_record(record, wall_ns)
         case RecordsReply(records=records):
-            return are_plausible((r for r in records if isinstance(r, Intent)), wall_ns)
+            return all(_is_plausible_record(record, wall_ns) for record in records)
+    return True
+
+
+def _is_plausible_record(record: StreamRecord, wall_ns: int) -> bool:
+    match record:
+        case ProcessChanged(report=report):
+            return report is None or are_plausible_reports((report,), wall_ns)
+        case ReportsChanged() | GroupRemoved() | GroupsReset():
+            return are_plausible_reports(record.reports, wall_ns)
+        case Intent():
+            return are_plausible((record,), wall_ns)
     return True

@@ -10,7 +10,7 @@ Tests: tests/contract/test_codec.py.
 from __future__ import annotations
 
 import re
-from collections.abc import Iterable
+from collections.abc import Iterable, Sequence
 from typing import Final
 
 from supvisors.core.inputs import (
@@ -19,6 +19,7 @@ from supvisors.core.inputs import (
     GroupsReset,
     PeerSnapshot,
     ProcessChanged,
+    ReportsChanged,
     StreamRecord,
     TapRecord,
 )
@@ -46,6 +47,7 @@ from supvisors.model import (
     ProcessState,
     StartingStrategy,
 )
+from supvisors.runs import ACTIVE_PHASES, CONCLUDED_PHASES, REPORTS_MAX, ProgramReport, Run
 
 NUMBER_MAX: Final = 2**63 - 1
 #: The bounds of the event interface (wire/README.md): clients refuse a snapshot or a page as a
@@ -161,9 +163,22 @@ def check_call(call: Call) -> None:
         _check_request(call.request)
     for intent in call.intents:
         check_intent(intent)
+    _check_run_command(call)
     count(call.beat, call.timeout_s)
     if call.leader is not None:
         _check_vote(call.leader)
+
+
+def _check_run_command(call: Call) -> None:
+    if call.run is None:
+        if call.verb == "cancel":
+            raise InvalidValueError("a call with the action 'cancel' must name a run")
+        return
+    if call.verb not in ("start", "stop", "cancel"):
+        raise InvalidValueError(f"a call with the action '{call.verb}' must not name a run")
+    _check_namespec(call.namespec)  # the host repeats it in its report
+    word("the incarnation of a run", call.run.incarnation)
+    count(call.run.run_id, call.run.generation, call.run.round)
 
 
 def _check_request(request: Request) -> None:
@@ -219,6 +234,8 @@ def check_list(peer_list: PeerSnapshot) -> None:
     for entry in peer_list.roster:
         _check_entry(entry)
     _check_processes(peer_list.processes)
+    _check_reports(peer_list.reports)
+    count(peer_list.reports_seq, most=PUBLISHED_MAX)
     for change in peer_list.recent:
         check_record(change)
     said: tuple[StreamRecord, ...] = (*peer_list.lost, *peer_list.silent, *peer_list.intents)
@@ -315,13 +332,47 @@ def _check_tap_record(record: TapRecord) -> None:
             text(record.cause)
             _check_expected(record.state, record.expected)
             _check_exit(record.exit)
+            if record.report is not None:
+                _check_reports((record.report,))
+                if record.report.namespec != f"{record.group}:{record.name}":
+                    raise InvalidValueError("a process event carries another program's report")
+        case ReportsChanged(reports=reports):
+            _check_reports(reports)
         case GroupAdded(group=group, processes=processes):
             name("a group name", group)
             _check_processes(processes)
         case GroupRemoved(group=group, stopped=stopped):
             name("a group or process name", group, *stopped)
+            _check_reports(record.reports)
         case GroupsReset(processes=processes):
             _check_processes(processes)
+            _check_reports(record.reports)
+            count(record.reports_seq, most=PUBLISHED_MAX)
+
+
+def _check_namespec(namespec: str) -> None:
+    group, _, process = namespec.partition(":")
+    name("a group or process name", group, process)
+
+
+def _check_reports(reports: Sequence[ProgramReport]) -> None:
+    if len(reports) > REPORTS_MAX:
+        raise InvalidValueError(f"a host reports more than {REPORTS_MAX} programs")
+    for report in reports:
+        _check_namespec(report.namespec)
+        count(report.highest_run_id)
+        if report.run is not None:
+            _check_run(report.run)
+
+
+def _check_run(run: Run) -> None:
+    word("the incarnation of a run", run.incarnation)
+    count(run.run_id, run.generation, run.round, run.stopped_at)
+    text(run.error)
+    if run.phase in CONCLUDED_PHASES:
+        raise InvalidValueError(f"a host reports a run as {run.phase}, which only the master may")
+    if run.phase in ACTIVE_PHASES and not run.is_alive:
+        raise InvalidValueError(f"a run is reported as {run.phase}, but not as alive")
 
 
 def _check_processes(processes: Iterable[ProcessInfo]) -> None:

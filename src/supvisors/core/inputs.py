@@ -34,6 +34,7 @@ from supvisors.core.messages import (
 )
 from supvisors.core.rulebook import RuleBook
 from supvisors.model import ExitFacts, ExtraArgs, ProcessInfo, ProcessState
+from supvisors.runs import ProgramReport
 
 
 @dataclass(frozen=True, slots=True)
@@ -87,6 +88,9 @@ class ProcessListLoaded:
         seq: number of the last record that the list includes.
         lost: first and last number of the records that nobody holds any more, or None.
         number: number of the last process event that the list includes.
+        reports: all current ones. Unlike the processes, they are not rewound to `seq`.
+        leaving: why supervisord is currently stopping all programs, or None if it is not.
+        reports_seq: the last record that `reports` and `leaving` include, if that is after `seq`.
     """
 
     address: str
@@ -95,6 +99,9 @@ class ProcessListLoaded:
     processes: tuple[ProcessInfo, ...]
     lost: tuple[int, int] | None = None
     number: int = 0
+    reports: tuple[ProgramReport, ...] = ()
+    leaving: Literal["shutdown", "reload"] | None = None
+    reports_seq: int = 0
 
 
 @dataclass(frozen=True, slots=True)
@@ -107,6 +114,7 @@ class ProcessChanged:
         cause, restarts, again: as in `ProcessInfo`, after the change.
         number: counts the process events of this boot alone, from 1 and without holes: what
             clients know the event by.
+        report: the program's report, if it has changed.
     """
 
     address: str
@@ -123,6 +131,17 @@ class ProcessChanged:
     restarts: int = 0
     again: bool = False
     number: int = 0
+    report: ProgramReport | None = None
+
+
+@dataclass(frozen=True, slots=True)
+class ReportsChanged:
+    """Reports changed although no process changed state. Clients receive no event for this."""
+
+    address: str
+    boot: str
+    seq: int
+    reports: tuple[ProgramReport, ...]
 
 
 @dataclass(frozen=True, slots=True)
@@ -142,6 +161,7 @@ class GroupRemoved:
 
     Attributes:
         stopped: names of its processes that were stopped only to remove it.
+        reports: those that the removal has changed.
     """
 
     address: str
@@ -149,16 +169,26 @@ class GroupRemoved:
     seq: int
     group: str
     stopped: tuple[str, ...] = ()
+    reports: tuple[ProgramReport, ...] = ()
 
 
 @dataclass(frozen=True, slots=True)
 class GroupsReset:
-    """A supervisord reloaded: these are its processes now, whatever they were before."""
+    """A supervisord reloaded: these are its processes now, whatever they were before.
+
+    An agent also sends this when it has loaded a new list from its supervisord.
+
+    Attributes:
+        reports, leaving, reports_seq: as in `ProcessListLoaded`.
+    """
 
     address: str
     boot: str
     seq: int
     processes: tuple[ProcessInfo, ...]
+    reports: tuple[ProgramReport, ...] = ()
+    leaving: Literal["shutdown", "reload"] | None = None
+    reports_seq: int = 0
 
 
 @dataclass(frozen=True, slots=True)
@@ -223,6 +253,7 @@ class PeerSnapshot:
         left_plans: plans of others that the answering agent has heard of, and that are not over.
         left_out: the hosts that `lost` and `silent` lack, None when the asker wanted all at once.
         roster: every entry, if the asker wanted them.
+        reports, leaving, reports_seq: as in `ProcessListLoaded`.
     """
 
     tap_boot: str
@@ -238,6 +269,9 @@ class PeerSnapshot:
     left_plans: tuple[PlanStatus, ...] = ()
     left_out: HostSets | None = None
     roster: tuple[RosterEntry, ...] = ()
+    reports: tuple[ProgramReport, ...] = ()
+    leaving: Literal["shutdown", "reload"] | None = None
+    reports_seq: int = 0
 
 
 @dataclass(frozen=True, slots=True)
@@ -384,7 +418,9 @@ class SetAbsence:
     address: str
 
 
-TapRecord = ProcessChanged | GroupAdded | GroupRemoved | GroupsReset | SupervisordLeaving
+TapRecord = (
+    ProcessChanged | ReportsChanged | GroupAdded | GroupRemoved | GroupsReset | SupervisordLeaving
+)
 #: Supervisord numbers its calls; a call through the door gets a word.
 RequestId = int | str
 

@@ -19,6 +19,7 @@ from supvisors.model import (
     StartingStrategy,
     SupvisorsState,
 )
+from supvisors.runs import RunCommand
 
 
 @dataclass(frozen=True, slots=True)
@@ -559,6 +560,7 @@ UpkeepVerb = Literal["reread", "update", "progress", "versions", "check"]
 Verb = Literal[
     "start",
     "stop",
+    "cancel",
     "restart",
     "shutdown",
     "tail",
@@ -586,6 +588,8 @@ class Call:
         cause: why a process is started or stopped, in words; see `ProcessInfo.cause`.
         request: what is wanted of the master, with the verb `request`.
         intents: the registers to keep, with the verb `intend`.
+        run: the run that a `start`, `stop` or `cancel` refers to. Without it, a start is a manual
+            one, and a stop applies to whichever run is active.
     """
 
     call_id: str
@@ -599,6 +603,7 @@ class Call:
     cause: str = ""
     request: Request | None = None
     intents: tuple[Intent, ...] = ()
+    run: RunCommand | None = None
 
 
 @dataclass(frozen=True, slots=True)

@@ -24,6 +24,7 @@ from supvisors.core.messages import (
     Verb,
 )
 from supvisors.model import Body, ProcessFacts
+from supvisors.runs import Instructions, RunCommand
 
 Fact = str | int | float | bool | None
 
@@ -257,6 +258,7 @@ class RunLocal:
 
     Attributes:
         verb: one of those of calls; `apply_rules` has those in force that were read for a reload.
+        run: as in `Call`.
     """
 
     call_id: str
@@ -264,6 +266,17 @@ class RunLocal:
     namespec: str
     argument: str
     cause: str = ""
+    run: RunCommand | None = None
+
+
+@dataclass(frozen=True, slots=True)
+class InstructPlugin:
+    """Send these instructions to the plugin, and save them for the next start of supervisord.
+
+    They reach the plugin before any later `RunLocal`.
+    """
+
+    instructions: Instructions
 
 
 @dataclass(frozen=True, slots=True)
@@ -301,6 +314,7 @@ Output = (
     | Persist
     | RosterChanged
     | RunLocal
+    | InstructPlugin
     | CompleteRequest
     | AttendWitnesses
     | BusOutput

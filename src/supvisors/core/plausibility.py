@@ -17,6 +17,7 @@ from typing import Final
 
 from supvisors.core.clock import NS_PER_S
 from supvisors.core.messages import Absence, Fence, Intent, RosterEntry
+from supvisors.runs import ProgramReport, Run, RunCommand
 
 #: How far the clocks of two hosts may be apart for a count, and for a date.
 DAY_NS: Final = 86_400 * NS_PER_S
@@ -47,6 +48,25 @@ def is_stamp(stamp: int, wall_ns: int) -> bool:
 def is_wait(seconds: int) -> bool:
     """Tell whether a peer may have us wait so long."""
     return seconds <= WAIT_MAX_S
+
+
+def is_plausible_run(run: Run | RunCommand, wall_ns: int) -> bool:
+    """Return whether the numbers of a run leave room for higher ones.
+
+    IDs and rounds have the same bound as timestamps, because that bound rises faster than they do.
+    """
+    return is_stamp(max(run.run_id, run.generation, run.round), wall_ns)
+
+
+def are_plausible_reports(reports: Iterable[ProgramReport], wall_ns: int) -> bool:
+    """Return whether the IDs and timestamps in reports leave room for higher ones."""
+    for report in reports:
+        run = report.run
+        if not is_stamp(max(report.highest_run_id, run.stopped_at if run else 0), wall_ns):
+            return False
+        if run is not None and not is_plausible_run(run, wall_ns):
+            return False
+    return True
 
 
 def are_plausible(

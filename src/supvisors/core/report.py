@@ -70,6 +70,7 @@ class SelfReport:
     ) -> None:
         self._addresses, self._local = shared.addresses, shared.addresses.local
         self._processes, self._publisher = shared.processes, shared.publisher
+        self._reports = shared.reports
         self._clock, self._system_state = shared.clock, coordinator.system_state
         self._membership, self._absences = coordinator.membership, coordinator.absences
         self._leadership, self._directors = coordinator.leadership, coordinator.directors
@@ -194,6 +195,9 @@ class SelfReport:
             self._orchestrator.plans.of_others if is_ours else (),
             left_out,
             self._roster.all() if has_roster else (),
+            reports=tuple(self._reports.of_host(address).values()),
+            leaving=known.stream.leaving,
+            reports_seq=known.stream.reports_seq,
         )
 
     def _intents_of(self, name: str) -> PeerSnapshot | None:

@@ -6,13 +6,14 @@ Tests: tests/core/.
 
 from __future__ import annotations
 
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 
 from supvisors.core.clock import Clock
 from supvisors.core.outbox import Outbox
 from supvisors.core.publication import StatusPublisher
 from supvisors.core.state.address_table import AddressTable
 from supvisors.core.state.process_table import ProcessTable
+from supvisors.core.state.reports import Reports
 
 
 @dataclass(frozen=True, slots=True)
@@ -24,3 +25,4 @@ class Shared:
     publisher: StatusPublisher
     outbox: Outbox
     clock: Clock
+    reports: Reports = field(default_factory=Reports)

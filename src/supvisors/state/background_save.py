@@ -61,8 +61,12 @@ class RegisterSaver(Generic[Register]):
             self._refused(error)
             return ()
 
-    def save(self, registers: tuple[Register, ...]) -> None:
-        """Save them if it is possible; if it takes long, some time later."""
+    def save(self, registers: tuple[Register, ...], *, waits: bool = True) -> None:
+        """Save them if it is possible; if it takes long, some time later.
+
+        Args:
+            waits: False returns at once, without giving the disk any time.
+        """
         if self._file is None:
             return
         if not self._has_thread:
@@ -73,7 +77,9 @@ class RegisterSaver(Generic[Register]):
             self.save_count += 1
             self._wanted = registers
             self._changed.notify_all()
-            if not self._is_hanging and not self._changed.wait_for(self._is_idle, PATIENCE_S):
+            if not waits or self._is_hanging:
+                return
+            if not self._changed.wait_for(self._is_idle, PATIENCE_S):
                 self._is_hanging = True
                 words = (
                     f"changes to {self._kind.file_name} are applied, but the disk has not "

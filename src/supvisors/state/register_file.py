@@ -6,7 +6,7 @@ Invariants: a save is whole or did not happen. Nothing that lies in the file, an
 the disk refuses, gives another exception than `StateError`.
 Tests: tests/state/test_register_file.py.
 
-The plugin reads `intents.json` too, to hold back what supervisord would start by itself.
+The plugin reads `instructions.json`, to hold back what supervisord would start by itself.
 """
 
 from __future__ import annotations
@@ -18,10 +18,11 @@ from typing import Any, Final, Generic, TypeVar
 import msgspec
 
 from supvisors.core.messages import Absence, Checkpoint, Fence, Intent, RosterEntry
+from supvisors.runs import Instructions
 from supvisors.shared.files import UnreadableFileError, read_whole
 from supvisors.system.atomic_file import make_directory, sync_directory, write_file
 
-Register = TypeVar("Register", Fence, Intent, Absence, RosterEntry, Checkpoint)
+Register = TypeVar("Register", Fence, Intent, Absence, RosterEntry, Checkpoint, Instructions)
 
 #: Of the files; there are only additions.
 VERSION: Final = 1
@@ -89,6 +90,12 @@ ROSTER: Final = RegisterKind(
         "director (a host that can become master)"
     ),
     "Wait until this host has reached a director, then check 'supvisors status'",
+)
+INSTRUCTIONS: Final = RegisterKind(
+    "instructions",
+    Instructions,
+    "autostart may start programs that an operator has stopped",
+    "Restart the agent, which writes the file again",
 )
 CHECKPOINTS: Final = RegisterKind(
     "checkpoints",

@@ -7,7 +7,7 @@ Tests: tests/state/test_background_save.py, tests/live/test_control_wishes.py.
 from __future__ import annotations
 
 import time
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Mapping, Sequence
 from typing import Any, TypeVar
 
 from supvisors.core.inputs import Started
@@ -20,8 +20,9 @@ from supvisors.core.outputs import (
     RosterChanged,
 )
 from supvisors.core.plausibility import are_plausible
+from supvisors.runs import Instructions
 from supvisors.state.background_save import RegisterSaver
-from supvisors.state.register_file import ABSENCES, FENCES, INTENTS, ROSTER
+from supvisors.state.register_file import ABSENCES, FENCES, INSTRUCTIONS, INTENTS, ROSTER
 from supvisors.system.log import Log
 
 Register = TypeVar("Register", Fence, Intent, Absence, RosterEntry)
@@ -32,7 +33,6 @@ class Registers:
 
     Args:
         state_dir: the option, None without one: then nothing does.
-        disabled: is told which processes nobody may start, whenever that may have changed.
         address: of this host.
     """
 
@@ -40,15 +40,15 @@ class Registers:
         self,
         state_dir: str | None,
         log: Log,
-        disabled: Callable[[Sequence[str]], None],
         address: str = "",
     ) -> None:
-        self._tell = disabled
         self._log = log
         self._fences = RegisterSaver(state_dir, FENCES, log)
         self._intents = RegisterSaver(state_dir, INTENTS, log, address)
         self._absences = RegisterSaver(state_dir, ABSENCES, log)
         self._roster = RegisterSaver(state_dir, ROSTER, log)
+        #: No command waits for this file, so it is not among `_savers`.
+        self._instructions = RegisterSaver(state_dir, INSTRUCTIONS, log)
         self._savers: tuple[RegisterSaver[Any], ...] = (
             self._fences,
             self._intents,
@@ -67,7 +67,6 @@ class Registers:
             told: as in `Started`.
         """
         intents = self._believed(self._intents.load())
-        self._tell_disabled(PersistIntents(intents))
         fences = self._believed(self._fences.load())
         return Started(fences, intents, told, self._believed(self._absences.load()))
 
@@ -87,19 +86,20 @@ class Registers:
                 self._fences.save(fences)
             case PersistIntents(intents):
                 self._intents.save(intents)
-                self._tell_disabled(output)
             case PersistAbsences(absences):
                 self._absences.save(absences)
             case RosterChanged(entries):
                 self._roster.save(entries)
 
-    def _tell_disabled(self, output: PersistIntents) -> None:
-        disabled = [i for i in output.intents if (i.kind, i.wanted) == ("process", "disabled")]
-        self._tell([intent.name for intent in disabled])
+    def save_instructions(self, instructions: Instructions) -> None:
+        """Save the plugin's instructions in the background, for the next start of supervisord."""
+        self._instructions.save((instructions,), waits=False)
 
     def warnings(self) -> tuple[str, ...]:
         """Return what an operator should look at."""
-        return tuple(line for each in self._savers for line in each.warnings())
+        return tuple(
+            line for each in (*self._savers, self._instructions) for line in each.warnings()
+        )
 
     def save_counts(self) -> tuple[int, ...]:
         """Return a snapshot for `unsaved_since`."""
@@ -112,5 +112,5 @@ class Registers:
 
     def close(self) -> None:
         """Make a last attempt to save the registers that are not on disk."""
-        for saver in self._savers:
+        for saver in (*self._savers, self._instructions):
             saver.close()

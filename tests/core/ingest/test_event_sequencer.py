@@ -10,7 +10,7 @@ from supvisors.core.ingest.event_sequencer import HELD_MAX, RETURN_S, TIMEOUT_S,
 from supvisors.core.inputs import PastReceived, Started
 from supvisors.core.messages import Past, PastEvent
 from supvisors.core.outputs import EventGap, EventsBegin, FetchPast, Output, Publish
-from supvisors.model import BY_AUTOSTART, AddressState, ProcessEvent
+from supvisors.model import BY_AUTOSTART, AddressState, ProcessEvent, ProcessInfo
 from supvisors.model import ProcessState as S
 from tests.core.stage import Stage, changed, of, stage
 
@@ -239,6 +239,9 @@ def test_before_the_first_meeting_counts_what_was_ordered_in_the_life_of_this_ag
     miss(it, 1)
     (shown,) = (a for a in it.core.view().addresses if a.address_name == "beta")
     wall_ns = shown.remote_time_ms * 1_000_000 - ago_s * 10**9
+    beta.tap.track(ProcessInfo("shop", "web", S.STOPPED))
+    if cause != BY_AUTOSTART:
+        assert beta.tap.command("start", "shop:web", None)
     ordered = beta.tap.change("shop", "web", S.STARTING, wall_ns=wall_ns, cause=cause)
     outputs = it.turn(beta.fetched(recent=(ordered,)))
     assert asked(outputs) == ([("beta", "beta", "b1", 1)] if is_ours else [])

@@ -74,7 +74,7 @@ def test_what_is_a_failure(before: list[S], last: ProcessInfo, failed: bool) -> 
 
 def test_a_crash_that_supervisor_could_not_mend_is_a_failure() -> None:
     again = info(S.EXITED, expected=False, again=True)
-    retry = info(S.STARTING, cause=BY_AUTORESTART)
+    retry = info(S.STARTING, cause=BY_AUTORESTART, restarts=1)
     last = info(S.FATAL, cause=BY_AUTORESTART)
     process = lived(info(S.STARTING), info(S.RUNNING), again, retry, info(S.BACKOFF), last)
     assert has_failed(process, ALPHA, last)

@@ -46,6 +46,7 @@ class Enrolment:
         witnesses: Witnesses,
     ) -> None:
         self._addresses, self._processes = shared.addresses, shared.processes
+        self._reports = shared.reports
         self._clock, self._outbox, self._publisher = shared.clock, shared.outbox, shared.publisher
         self._roster, self._directors, self._membership = roster, directors, membership
         self._absences, self._losses, self._witnesses = absences, losses, witnesses
@@ -173,6 +174,7 @@ class Enrolment:
 
     def _remove(self, peer: Address) -> None:
         self._publisher.processes(self._processes.replace(peer, ()))
+        self._reports.forget(peer.name)
         self._losses.forget(peer)
         self._witnesses.forget(peer)
         self._membership.remove(peer)

@@ -23,6 +23,7 @@ from supvisors.core.outputs import RunLocal, SendCall, SendCallResult
 from supvisors.core.shared import Shared
 from supvisors.core.state.address import Address
 from supvisors.model import AddressState
+from supvisors.runs import RunCommand
 
 #: How long a supervisord may take to say that it has taken an order.
 TIMEOUT_S: Final = 5
@@ -135,6 +136,7 @@ class PeerCalls:
         cause: str = "",
         request: Request | None = None,
         intents: tuple[Intent, ...] = (),
+        run: RunCommand | None = None,
         patience_s: int = TIMEOUT_S,
         is_void: Callable[[], bool] = _never,
     ) -> None:
@@ -142,7 +144,7 @@ class PeerCalls:
 
         Args:
             leader: the mastership by which it is ordered, None for an operator's order.
-            cause, request, intents: as in `Call`.
+            cause, request, intents, run: as in `Call`.
             patience_s: how long the answer may take.
             is_void: tells whether it shall not be repeated any more.
         """
@@ -170,7 +172,7 @@ class PeerCalls:
             level="debug" if pending.is_read else "info",
         )
         if address is self._local:
-            self._outbox.emit(RunLocal(number, verb, namespec, argument, cause))
+            self._outbox.emit(RunLocal(number, verb, namespec, argument, cause, run))
             return
         pending.call = Call(
             number,
@@ -184,6 +186,7 @@ class PeerCalls:
             cause,
             request,
             intents,
+            run,
         )
         pending.again_s = first_s
         self._outbox.emit(SendCall(address.name, pending.call))

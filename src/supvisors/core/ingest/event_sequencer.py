@@ -26,7 +26,8 @@ from supvisors.core.outputs import EventGap, EventsBegin, FetchPast, Publish
 from supvisors.core.shared import Shared
 from supvisors.core.state.address import SHUT_OUT, Address
 from supvisors.core.state.mask import EVERY, Mask, with_member
-from supvisors.model import BY_AUTORESTART, BY_AUTOSTART, AddressState, ProcessEvent, ProcessFacts
+from supvisors.model import AddressState, ProcessEvent, ProcessFacts
+from supvisors.runs import Origin, Phase
 
 #: How long a peer may take to answer: it reads its disk.
 TIMEOUT_S: Final = 5.0
@@ -44,6 +45,14 @@ LIVES_MAX: Final = 4
 Lives = Mapping[str, Sequence[tuple[str, int]]]
 
 _EXPECTED: Final = frozenset({AddressState.UNKNOWN, AddressState.CHECKING})
+_STOPS: Final = frozenset(
+    {
+        Phase.STOPPED_LOCALLY,
+        Phase.STOPPED_BY_COMMAND,
+        Phase.STOPPED_BY_UPDATE,
+        Phase.SUPERVISORD_EXITED,
+    }
+)
 
 
 @dataclass(slots=True, eq=False)
@@ -256,7 +265,8 @@ class EventSequencer:
         if change.boot != boot or change.number < 1:
             return False
         ago_s = address.ago_s(change.wall_ns, self._clock.wall_ns)
-        is_ordered = change.cause not in ("", BY_AUTOSTART, BY_AUTORESTART)
+        run = change.report.run if change.report is not None else None
+        is_ordered = run is not None and (run.origin is not Origin.AUTOSTART or run.phase in _STOPS)
         return is_ordered and self._clock.now - ago_s >= self._began_s
 
     # --- what is missing -------------------------------------------------------------------

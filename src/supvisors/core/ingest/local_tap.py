@@ -19,6 +19,7 @@ from supvisors.core.inputs import (
     LocalTick,
     ProcessChanged,
     ProcessListLoaded,
+    ReportsChanged,
     SupervisordDied,
     SupervisordLeaving,
     TapRecord,
@@ -47,6 +48,7 @@ class LocalTap:
         self._addresses, self._local = shared.addresses, shared.addresses.local
         self._membership = membership
         self._changes = changes
+        self._reports = shared.reports
         self._publisher, self._outbox = shared.publisher, shared.outbox
         self.leaving: Literal["shutdown", "reload"] | None = None
         self.is_orphaned = False
@@ -80,7 +82,10 @@ class LocalTap:
             return
         local.follow(said)
         self._record(said)
+        self._reports.apply(local, said)
         match said:
+            case ReportsChanged():
+                pass
             case ProcessChanged():
                 self._changes.change(local, said)
             case GroupAdded() | GroupRemoved():
@@ -98,8 +103,18 @@ class LocalTap:
         local = self._local
         is_same_life = local.stream.boot == loaded.boot
         if local.stream.boot is not None:  # peers follow it already
-            self._record(GroupsReset(local.name, loaded.boot, loaded.seq, loaded.processes))
+            reset = GroupsReset(
+                local.name,
+                loaded.boot,
+                loaded.seq,
+                loaded.processes,
+                loaded.reports,
+                loaded.leaving,
+                loaded.reports_seq,
+            )
+            self._record(reset)
         local.load(loaded)
+        self._reports.load(local, loaded, is_same_incarnation=is_same_life)
         self._changes.sequencer.listed(local, loaded.boot, loaded.number)
         self._changes.load(local, loaded.processes, is_same_life=is_same_life)
         self._membership.step(local, AddressTrigger.CHECKED)

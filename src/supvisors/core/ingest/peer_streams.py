@@ -22,6 +22,7 @@ from supvisors.core.inputs import (
     PastReceived,
     PeerSnapshot,
     ProcessChanged,
+    ReportsChanged,
     SnapshotReceived,
     StreamGap,
     StreamRecordReceived,
@@ -57,6 +58,7 @@ class PeerStreams:
     ) -> None:
         self._membership = coordinator.membership
         self._changes = changes
+        self._reports = shared.reports
         self._losses = coordinator.losses
         self._intents = intents
         self._plans = plan_log
@@ -192,6 +194,7 @@ class PeerStreams:
         is_same_life = peer.stream.boot == told.tap_boot
         peer.stream.boot, peer.stream.seq, peer.stream.has_hole = told.tap_boot, told.tap_seq, False
         peer.stream.number = told.tap_number
+        self._reports.load(peer, told, is_same_incarnation=is_same_life)
         self._plans.listed(peer, told.plans, told.decided, told.left_plans)
         has_news = self._take_hosts(peer, told, leads)
         is_whole = not self._paged & peer.bit
@@ -263,7 +266,10 @@ class PeerStreams:
         if record.seq <= peer.stream.seq:  # the list included it
             return
         peer.stream.seq = record.seq
+        self._reports.apply(peer, record)
         match record:
+            case ReportsChanged():
+                pass
             case ProcessChanged():
                 self._changes.change(peer, record)
             case GroupAdded() | GroupRemoved() | GroupsReset():

@@ -233,7 +233,9 @@ class RequestForwarder:
             )
 
     def _run(self, call: Call, argument: str) -> None:
-        self._outbox.emit(RunLocal(call.call_id, call.verb, call.namespec, argument, call.cause))
+        self._outbox.emit(
+            RunLocal(call.call_id, call.verb, call.namespec, argument, call.cause, call.run)
+        )
 
     def _respond(self, request: RequestId, answer: CallResult) -> None:
         self._outbox.emit(CompleteRequest(request, answer.fault, answer.text, answer.result))

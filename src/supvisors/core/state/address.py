@@ -14,7 +14,7 @@ from __future__ import annotations
 from collections.abc import Mapping
 from dataclasses import dataclass, field, replace
 from enum import Enum
-from typing import Final, NamedTuple
+from typing import Final, Literal, NamedTuple
 
 from supvisors.core.inputs import ProcessListLoaded, TapRecord
 from supvisors.core.messages import Heartbeat, HostLost, PlanStatus, StateOverride
@@ -150,6 +150,8 @@ class StreamPosition:
         seq: number of the last record seen of that supervisord.
         number: number of its last process event that was seen, or that its list includes.
         loaded_incarnation: of the agent whose list is loaded, None when none is.
+        reports_seq: number of the last record that its reports and `leaving` include.
+        leaving: why its supervisord is stopping all programs, or None if it is not.
         has_hole: records of it are missing, and it was asked for them.
     """
 
@@ -157,6 +159,8 @@ class StreamPosition:
     seq: int = 0
     number: int = 0
     loaded_incarnation: str | None = None
+    reports_seq: int = 0
+    leaving: Literal["shutdown", "reload"] | None = None
     has_hole: bool = False
 
     def invalidate(self) -> None:
@@ -223,6 +227,11 @@ class Address:
         """Whether its agent said last that its supervisord is dead and what still runs there."""
         beat = self.beat
         return beat is not None and beat.orphaned and beat.leaving != "supervisord"
+
+    @property
+    def is_leaving(self) -> bool:
+        """Whether its supervisord is shutting down or reloading, and therefore starts nothing."""
+        return self.stream.leaving is not None
 
     @property
     def is_followed(self) -> bool:

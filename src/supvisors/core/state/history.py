@@ -17,7 +17,6 @@ from supvisors.core.state.address import Address
 from supvisors.core.state.mask import with_member
 from supvisors.core.state.process import Process
 from supvisors.model import (
-    BY_AUTORESTART,
     BY_RELOAD,
     BY_SHUTDOWN,
     ExitFacts,
@@ -109,4 +108,4 @@ def _is_new_start(before: ProcessInfo | None, info: ProcessInfo) -> bool:
     """Tell whether somebody else than Supervisor started it again."""
     if before is not None and before.state not in _AT_REST:
         return False
-    return info.cause != BY_AUTORESTART
+    return info.restarts == 0

@@ -1,0 +1,112 @@
+"""The latest report of each host about the runs of each of its programs.
+
+Reports never go back in time. A process list carries the current ones, although the processes in
+it may be rewound so that missed events can be replayed. `StreamPosition.reports_seq` therefore
+holds the last record that the reports include, and earlier records do not change them.
+
+A host's reports stay when it is lost, until it reports again or is removed from the cluster.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Mapping
+from types import MappingProxyType
+from typing import Final
+
+from supvisors.core.inputs import (
+    GroupRemoved,
+    GroupsReset,
+    PeerSnapshot,
+    ProcessChanged,
+    ProcessListLoaded,
+    ReportsChanged,
+    SupervisordLeaving,
+    TapRecord,
+)
+from supvisors.core.state.address import Address
+from supvisors.runs import REPORTS_MAX, ProgramReport
+
+_NONE: Final[Mapping[str, ProgramReport]] = MappingProxyType({})
+
+
+class Reports:
+    """The reports of all hosts, by program and by host. Returned mappings are live views."""
+
+    def __init__(self) -> None:
+        self._by_program: dict[str, dict[str, ProgramReport]] = {}
+        self._by_host: dict[str, dict[str, ProgramReport]] = {}
+        self._changes: dict[tuple[str, str], None] = {}
+
+    def of(self, namespec: str) -> Mapping[str, ProgramReport]:
+        """Return the reports about a program, by host name."""
+        return self._by_program.get(namespec, _NONE)
+
+    def of_host(self, name: str) -> Mapping[str, ProgramReport]:
+        """Return the reports of a host, by namespec."""
+        return self._by_host.get(name, _NONE)
+
+    @property
+    def has_changes(self) -> bool:
+        return bool(self._changes)
+
+    def take_changes(self) -> dict[tuple[str, str], None]:
+        """Return namespec and host of each report that was added, changed or removed, in order."""
+        changes = self._changes
+        self._changes = {}
+        return changes
+
+    def load(
+        self, host: Address, listed: ProcessListLoaded | PeerSnapshot, *, is_same_incarnation: bool
+    ) -> None:
+        """Replace a host's reports with those of its process list, unless these are older."""
+        seq = listed.seq if isinstance(listed, ProcessListLoaded) else listed.tap_seq
+        seq = max(seq, listed.reports_seq)
+        if is_same_incarnation and seq < host.stream.reports_seq:
+            return
+        host.stream.reports_seq = seq
+        host.stream.leaving = listed.leaving
+        self._replace(host.name, listed.reports)
+
+    def apply(self, host: Address, record: TapRecord) -> None:
+        """Apply a host's next record, unless the reports include it already."""
+        stream = host.stream
+        if record.seq <= stream.reports_seq:
+            return
+        stream.reports_seq = record.seq
+        match record:
+            case ProcessChanged(report=report) if report is not None:
+                self._put(host.name, report)
+            case ReportsChanged() | GroupRemoved():
+                for each in record.reports:
+                    self._put(host.name, each)
+            case GroupsReset():
+                stream.reports_seq = max(record.seq, record.reports_seq)
+                stream.leaving = record.leaving
+                self._replace(host.name, record.reports)
+            case SupervisordLeaving():
+                stream.leaving = record.mode
+
+    def forget(self, name: str) -> None:
+        """Drop the reports of a host that was removed from the cluster."""
+        self._replace(name, ())
+        self._by_host.pop(name, None)
+
+    def _replace(self, host: str, reports: Iterable[ProgramReport]) -> None:
+        latest = {report.namespec: report for report in reports}
+        for namespec in [each for each in self.of_host(host) if each not in latest]:
+            del self._by_host[host][namespec]
+            del self._by_program[namespec][host]
+            if not self._by_program[namespec]:
+                del self._by_program[namespec]
+            self._changes[namespec, host] = None
+        for report in latest.values():
+            self._put(host, report)
+
+    def _put(self, host: str, report: ProgramReport) -> None:
+        known = self._by_host.setdefault(host, {})
+        before = known.get(report.namespec)
+        if before == report or (before is None and len(known) >= REPORTS_MAX):
+            return
+        known[report.namespec] = report
+        self._by_program.setdefault(report.namespec, {})[host] = report
+        self._changes[report.namespec, host] = None

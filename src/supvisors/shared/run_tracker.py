@@ -1,0 +1,404 @@
+"""The rules for the runs on one host: their IDs, their phases, and which starts are admitted.
+
+The plugin, the orphan keeper and the simulator all use this class. It performs no I/O. Its owner
+asks before each start, reports what happens to the processes, and publishes `take_changes`.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Hashable, Iterable
+from dataclasses import replace
+from enum import Enum, auto
+from typing import Any, Final, Literal
+
+from supvisors.runs import (
+    ACTIVE_PHASES,
+    Instruction,
+    Instructions,
+    Origin,
+    Phase,
+    ProgramReport,
+    Run,
+    RunCommand,
+)
+
+ERROR_LENGTH_MAX: Final = 200
+
+_NO_INSTRUCTION: Final = Instruction("")
+_LEAVING_PHASES: Final = {"shutdown": Phase.SUPERVISORD_EXITED, "reload": Phase.STOPPED_BY_UPDATE}
+
+
+class Rejection(Enum):
+    """Why a run may not begin."""
+
+    #: The command is for another incarnation or its ID is used up, or `autostart` had its turn.
+    STALE = auto()
+    LEAVING = auto()
+    ALIVE = auto()
+    DISABLED = auto()
+    STOPPED = auto()
+
+
+class RunTracker:
+    """The last run of each program, during one incarnation of a supervisord.
+
+    Args:
+        wall_ns: returns the host's clock in POSIX ns. The clock may be wrong or step back.
+        is_connected: returns whether the agent is connected to the plugin.
+
+    Attributes:
+        leaving: why supervisord is stopping all programs, or None if it is not.
+    """
+
+    def __init__(
+        self,
+        incarnation: str,
+        wall_ns: Callable[[], int],
+        is_connected: Callable[[], bool] = lambda: True,
+    ) -> None:
+        self.incarnation = incarnation
+        self.leaving: Literal["shutdown", "reload"] | None = None
+        self._wall_ns = wall_ns
+        self._is_connected = is_connected
+        self._timestamp = 0
+        self._may_override_stops = True
+        self._instructions: dict[str, Instruction] = {}
+        self._reports: dict[str, ProgramReport] = {}
+        self._changed: dict[str, None] = {}
+        #: The highest generation of any run of each program. It ends all earlier stops.
+        self._generations: dict[str, int] = {}
+        #: The programs whose last run was stopped locally, and who stopped it.
+        self._local_stops: dict[str, Hashable] = {}
+        self._managed_stops: frozenset[str] | None = None
+        #: The runs that wait for `autorestart`, and the phase that their last exit would give.
+        self._restarting: dict[str, Phase] = {}
+        #: The programs for which `autostart` is over, until their group is added again.
+        self._past_autostart: set[str] = set()
+
+    # --- reports ---------------------------------------------------------------------------
+
+    def report(self, namespec: str) -> ProgramReport:
+        return self._reports.get(namespec) or ProgramReport(namespec)
+
+    def reports(self) -> tuple[ProgramReport, ...]:
+        """Return the report of each program that has had a run or a command."""
+        return tuple(self._reports.values())
+
+    def run(self, namespec: str) -> Run | None:
+        """Return the last run of a program, or None if it has had none."""
+        report = self._reports.get(namespec)
+        return report.run if report is not None else None
+
+    def is_active(self, namespec: str) -> bool:
+        """Return whether the program has a run that has not begun to end."""
+        run = self.run(namespec)
+        return run is not None and run.phase in ACTIVE_PHASES
+
+    def take_change(self, namespec: str) -> ProgramReport | None:
+        """Return a program's report if it has changed since it was last taken."""
+        if namespec not in self._changed:
+            return None
+        del self._changed[namespec]
+        return self._reports[namespec]
+
+    def take_changes(self) -> tuple[ProgramReport, ...]:
+        """Return the reports that have changed since they were last taken."""
+        changed = self._changed
+        self._changed = {}
+        return tuple(self._reports[namespec] for namespec in changed)
+
+    # --- instructions ----------------------------------------------------------------------
+
+    def instruct(self, instructions: Instructions) -> None:
+        """Replace the instructions. This neither starts nor stops anything."""
+        self._instructions = {each.namespec: each for each in instructions.programs}
+        self._may_override_stops = instructions.may_override_stops
+        self._managed_stops = None
+        self._observe(instructions.timestamp, *(each.stopped_at for each in instructions.programs))
+
+    def instruction(self, namespec: str) -> Instruction:
+        """Return the program's own instruction, or else that of its group, or else the default."""
+        own = self._instructions.get(namespec)
+        return own or self._instructions.get(f"{namespec.partition(':')[0]}:*", _NO_INSTRUCTION)
+
+    def is_stopped(self, namespec: str) -> bool:
+        """Return whether an operator's stop is in force that no start here has ended."""
+        return self.instruction(namespec).stopped_at > self._generations.get(namespec, 0)
+
+    # --- starts ----------------------------------------------------------------------------
+
+    def start_by_command(self, namespec: str, command: RunCommand) -> Rejection | None:
+        """Begin the master's run if it passes the admission check, or return why it does not."""
+        is_new = command.run_id > self.report(namespec).highest_run_id
+        self.cancel(namespec, command)
+        if command.incarnation != self.incarnation or not is_new:
+            return Rejection.STALE
+        if rejection := self._obstacle(namespec):
+            return rejection
+        stopped_at = self.instruction(namespec).stopped_at
+        if stopped_at and command.generation <= stopped_at:
+            return Rejection.STOPPED
+        run = Run(
+            self.incarnation, command.run_id, Origin.MASTER, command.generation, command.round
+        )
+        self._begin(namespec, run)
+        return None
+
+    def start_manually(self, namespec: str, *, is_trusted: bool = True) -> Rejection | None:
+        """Begin a run for `supervisorctl start` or `start --here`, or return why not.
+
+        Args:
+            is_trusted: the caller may change the desired state of the cluster.
+        """
+        if rejection := self._obstacle(namespec):
+            return rejection
+        overrides = is_trusted and self._may_override_stops
+        if not overrides and self.is_stopped(namespec):
+            return Rejection.STOPPED
+        generation = self._new_timestamp() if overrides else 0
+        self._begin(namespec, self._local_run(namespec, Origin.MANUAL, generation))
+        return None
+
+    def autostart(self, namespec: str) -> Rejection | None:
+        """Begin a run for `autostart`, or return why not.
+
+        A rejection holds until the group is added again. Otherwise, ending a stop would start the
+        program here as well as on the host that the master chooses.
+        """
+        if namespec in self._past_autostart:
+            return Rejection.STALE
+        self._past_autostart.add(namespec)
+        if rejection := self._obstacle(namespec):
+            return rejection
+        instruction = self.instruction(namespec)
+        is_stopped_here = instruction.is_managed and namespec in self._local_stops
+        if is_stopped_here or instruction.is_stopped_elsewhere or self.is_stopped(namespec):
+            return Rejection.STOPPED
+        self._begin(namespec, self._local_run(namespec, Origin.AUTOSTART))
+        return None
+
+    def respawn(self, namespec: str) -> bool:
+        """Return whether `autorestart` or a retry may continue the run; if not, it has ended."""
+        phase = self._restarting.pop(namespec, None)
+        if phase is not None and self.instruction(namespec).is_disabled:
+            self._end(namespec, phase)
+        return self.is_active(namespec)
+
+    # --- stops -----------------------------------------------------------------------------
+
+    def cancel(self, namespec: str, command: RunCommand) -> None:
+        """Use up the command's run ID, so that no later command can begin that run."""
+        self._observe(command.generation)
+        report = self.report(namespec)
+        if command.incarnation == self.incarnation and command.run_id > report.highest_run_id:
+            self._put(ProgramReport(namespec, command.run_id, report.run))
+
+    def is_last_run(self, namespec: str, command: RunCommand) -> bool:
+        """Return whether the command refers to the program's last run."""
+        run = self.run(namespec)
+        named = (command.incarnation, command.run_id)
+        return run is not None and (run.incarnation, run.run_id) == named
+
+    def stop_by_command(self, namespec: str, command: RunCommand | None = None) -> bool:
+        """Begin to end a run for an agent; return whether the caller must now stop its process.
+
+        Args:
+            command: names the run, or is None for whichever run is active.
+        """
+        if command is not None:
+            self.cancel(namespec, command)
+            if not self.is_last_run(namespec, command):
+                return False
+        return self._end(namespec, self._unless_leaving(Phase.STOPPED_BY_COMMAND))
+
+    def stop_locally(self, namespec: str, caller: Hashable = None) -> None:
+        """Record that Supervisor is stopping the process, unless the run has a reason to end.
+
+        Args:
+            caller: identifies who asked for the stop, for `remove`. None matches no caller.
+        """
+        if self.leaving is not None:
+            self._end(namespec, _LEAVING_PHASES[self.leaving])
+        elif self.is_active(namespec):
+            self._end(namespec, Phase.STOPPED_LOCALLY, stopped_at=self._new_timestamp())
+            self._local_stops[namespec] = caller
+            self._managed_stops = None
+
+    # --- what happens to the process -------------------------------------------------------
+
+    def running(self, namespec: str) -> None:
+        """Record that the process has become RUNNING."""
+        run = self.run(namespec)
+        if run is not None and run.phase is Phase.STARTING:
+            self._update(namespec, phase=Phase.RUNNING, has_started=True)
+
+    def exited(self, namespec: str, *, is_expected: bool, autorestarts: bool) -> bool:
+        """Record that a RUNNING process has exited; return whether the run continues.
+
+        Args:
+            autorestarts: the program's `autorestart` option asks for a restart after this exit.
+        """
+        self.running(namespec)
+        instruction = self.instruction(namespec)
+        phase = Phase.COMPLETED if is_expected else Phase.CRASHED
+        is_reported = not is_expected and instruction.reports_crashes and self._is_connected()
+        if autorestarts and self.leaving is not None:
+            self._end(namespec, _LEAVING_PHASES[self.leaving])
+        elif not autorestarts or instruction.is_disabled or is_reported:
+            self._end(namespec, phase)
+        elif self.is_active(namespec):
+            self._restarting[namespec] = phase
+        return self.is_active(namespec)
+
+    def gave_up(self, namespec: str, error: str = "") -> None:
+        """Record that Supervisor has refused to spawn the process, or has stopped retrying."""
+        run = self.run(namespec)
+        if self.leaving is None and run is not None and not run.has_started:
+            self._end(namespec, Phase.START_FAILED, error=error[:ERROR_LENGTH_MAX])
+        else:
+            self._end(namespec, self._unless_leaving(Phase.CRASHED))
+
+    def gone(self, namespec: str) -> None:
+        """Record that the program has no process left. A run that Supervisor continues lives on."""
+        run = self.run(namespec)
+        if run is not None and run.is_alive and run.phase not in ACTIVE_PHASES:
+            self._update(namespec, is_alive=False)
+
+    # --- what happens to supervisord -------------------------------------------------------
+
+    def remove(self, namespecs: Iterable[str], caller: Hashable = None) -> list[str]:
+        """Record the removal of a group; return the programs that were stopped only for it.
+
+        Args:
+            caller: identifies who removes the group. Its own stops were part of an update.
+        """
+        stopped = []
+        for namespec in namespecs:
+            self._past_autostart.discard(namespec)
+            run = self.run(namespec)
+            if run is None:
+                continue
+            if caller is not None and self._local_stops.get(namespec) == caller:
+                stopped.append(namespec)
+                self._forget_local_stop(namespec)
+            elif run.phase not in (*ACTIVE_PHASES, Phase.CRASHED, Phase.START_FAILED):
+                continue
+            self._restarting.pop(namespec, None)
+            self._update(namespec, phase=Phase.STOPPED_BY_UPDATE, stopped_at=0, error="")
+        return stopped
+
+    def leave(self, mode: Literal["shutdown", "reload"]) -> list[str]:
+        """Record that supervisord begins to stop everything.
+
+        Returns:
+            the programs whose runs end at once, because they were waiting for `autorestart`.
+        """
+        self.leaving = mode
+        waiting = list(self._restarting)
+        for namespec in waiting:
+            self._end(namespec, _LEAVING_PHASES[mode])
+        return waiting
+
+    def reloaded(self) -> None:
+        """Record that a reload has replaced all groups."""
+        self.leaving = None
+        self._past_autostart.clear()
+        self.remove(list(self._reports))
+
+    # --- from one incarnation to the next --------------------------------------------------
+
+    def ended_runs(self) -> tuple[ProgramReport, ...]:
+        """Return the reports that the next incarnation repeats after an orderly shutdown."""
+        return tuple(
+            ProgramReport(report.namespec, 0, replace(report.run, is_alive=False))
+            for report in self._reports.values()
+            if report.run is not None
+            and report.run.phase not in ACTIVE_PHASES
+            and self.instruction(report.namespec).is_managed
+        )
+
+    def local_stops(self) -> frozenset[str]:
+        """Return the managed programs that the next incarnation must not `autostart`."""
+        if self._managed_stops is None:
+            managed = (name for name in self._local_stops if self.instruction(name).is_managed)
+            self._managed_stops = frozenset(managed)
+        return self._managed_stops
+
+    def restore(self, reports: Iterable[ProgramReport], local_stops: Iterable[str] = ()) -> None:
+        """Continue from saved reports and local stops. The reports do not count as changes."""
+        self._local_stops.update(dict.fromkeys(local_stops))
+        self._managed_stops = None
+        for report in reports:
+            self._reports[report.namespec] = report
+            if report.run is not None:
+                self._learn(report.namespec, report.run)
+
+    def adopt(self, namespec: str, run: Run | None = None) -> None:
+        """Take over a process that has outlived its supervisord.
+
+        Args:
+            run: from the PID table. If that names none, the process counts as autostarted.
+        """
+        run = run or self._local_run(namespec, Origin.AUTOSTART)
+        self._forget_local_stop(namespec)
+        self._learn(namespec, run)
+        own_id = run.run_id if run.incarnation == self.incarnation else 0
+        self._put(ProgramReport(namespec, max(own_id, self.report(namespec).highest_run_id), run))
+
+    # --- helpers ---------------------------------------------------------------------------
+
+    def _obstacle(self, namespec: str) -> Rejection | None:
+        run = self.run(namespec)
+        if self.leaving is not None:
+            return Rejection.LEAVING
+        if run is not None and run.is_alive:
+            return Rejection.ALIVE
+        return Rejection.DISABLED if self.instruction(namespec).is_disabled else None
+
+    def _local_run(self, namespec: str, origin: Origin, generation: int = 0) -> Run:
+        return Run(self.incarnation, self.report(namespec).highest_run_id + 2, origin, generation)
+
+    def _begin(self, namespec: str, run: Run) -> None:
+        self._past_autostart.add(namespec)
+        self._forget_local_stop(namespec)
+        self._learn(namespec, run)
+        self._put(ProgramReport(namespec, run.run_id, run))
+
+    def _learn(self, namespec: str, run: Run) -> None:
+        self._observe(run.generation, run.stopped_at)
+        self._generations[namespec] = max(run.generation, self._generations.get(namespec, 0))
+        if run.phase is Phase.STOPPED_LOCALLY:
+            self._local_stops[namespec] = None
+            self._managed_stops = None
+
+    def _end(self, namespec: str, phase: Phase, **fields: Any) -> bool:
+        """Give an active run its reason to end; return whether there was such a run."""
+        if not self.is_active(namespec):
+            return False
+        self._restarting.pop(namespec, None)
+        self._update(namespec, phase=phase, **fields)
+        return True
+
+    def _unless_leaving(self, phase: Phase) -> Phase:
+        return phase if self.leaving is None else _LEAVING_PHASES[self.leaving]
+
+    def _forget_local_stop(self, namespec: str) -> None:
+        if namespec in self._local_stops:
+            del self._local_stops[namespec]
+            self._managed_stops = None
+
+    def _update(self, namespec: str, **fields: Any) -> None:
+        report = self._reports[namespec]
+        assert report.run is not None, f"{namespec} has no run to update"
+        self._put(ProgramReport(namespec, report.highest_run_id, replace(report.run, **fields)))
+
+    def _put(self, report: ProgramReport) -> None:
+        self._reports[report.namespec] = report
+        self._changed[report.namespec] = None
+
+    def _observe(self, *timestamps: int) -> None:
+        self._timestamp = max(self._timestamp, *timestamps)
+
+    def _new_timestamp(self) -> int:
+        self._timestamp = max(self._wall_ns(), self._timestamp + 1)
+        return self._timestamp
