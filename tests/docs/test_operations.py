@@ -120,9 +120,6 @@ def test_programs_keep_running_while_the_bus_version_changes(tmp_path: Path, eng
         pid = pid_of(hosts, "shop:a_web", home)
         forgotten = hosts.others("alpha", home)[-1]
 
-        def warnings() -> str:
-            return "\n".join(hosts.status("alpha")["warnings"])
-
         def wait_rejected(at: str, peer: str, theirs: int, ours: int) -> None:
             error = (
                 f"messages from {peer} are rejected because it uses bus version {theirs} "
@@ -144,7 +141,7 @@ def test_programs_keep_running_while_the_bus_version_changes(tmp_path: Path, eng
         install_bus_version(hosts.sites[forgotten], new)
         hosts.sites[forgotten].ctl("restart", "supvisors")
         hosts.wait_operation()
-        wait_for(lambda: "bus version" not in warnings(), warnings)
+        wait_for(lambda: "bus version" not in str(hosts.status("alpha")["warnings"]), hosts.logs)
         assert (copies(hosts, "shop:a_web"), pid_of(hosts, "shop:a_web", home)) == ([home], pid)
 
 
