@@ -7,23 +7,34 @@ deadline. The fields `earlier_application` and `moving_application` keep their v
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from dataclasses import fields, replace
 from typing import Any
 
-from supvisors.core.reconciler import reconcile as module
-from supvisors.core.reconciler.model import Cluster, HostState, Outcome, Result, Slot, Status
+from supvisors.core.reconciler.model import (
+    Application,
+    Cluster,
+    HostState,
+    Outcome,
+    Result,
+    Slot,
+    Status,
+)
+from supvisors.core.reconciler.reconcile import reconcile
 from supvisors.core.records import Assignment, Cause, RunRecord
 from supvisors.dump import Dump
 from supvisors.runs import ACTIVE_PHASES, Origin, Phase, ProgramReport, Run
 
 STEPS_MAX = 60
 
+#: `reconcile()` or a mutant of it.
+Reconcile = Callable[[Cluster, Application], Result]
 
-def step(dump: Dump) -> tuple[list[Result], Dump]:
+
+def step(dump: Dump, function: Reconcile = reconcile) -> tuple[list[Result], Dump]:
     """Return the results for a dump, and the dump after the hosts have reacted to them."""
     cluster = dump.cluster
-    results = [module.reconcile(cluster, application) for application in dump.applications]
+    results = [function(cluster, application) for application in dump.applications]
     applications = tuple(
         replace(
             application,
@@ -88,12 +99,12 @@ def _advance(slot: Slot, run: Run) -> Run:
     return run
 
 
-def describe(dump: Dump) -> Iterator[str]:
+def describe(dump: Dump, function: Reconcile = reconcile) -> Iterator[str]:
     """Yield the writes, commands and changed statuses of each step until nothing changes."""
     statuses: dict[str, str] = {}
     now_s = dump.cluster.now_s
     for number in range(1, STEPS_MAX):
-        results, following = step(dump)
+        results, following = step(dump, function)
         lines = list(_changes(dump, results, statuses))
         if lines:
             delay_s = dump.cluster.now_s - now_s

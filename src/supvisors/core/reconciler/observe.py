@@ -212,8 +212,11 @@ def _adopt(
         candidates = [run for run in candidates if run in found or not slot.rule.wait_exit]
     if not candidates and not assigned.is_alive:
         candidates = [run for run in found if not run.is_active]
+    # With a lower generation, such a run would be displaced again by its ended replacement.
     candidates = [
-        run for run in others if _is_replaced_by_local_stop(slot, assignment, run)
+        replace(run, generation=slot.desired.generation)
+        for run in others
+        if _is_replaced_by_local_stop(slot, assignment, run)
     ] or candidates
     if candidates:
         run = max(candidates, key=lambda each: each.generation)

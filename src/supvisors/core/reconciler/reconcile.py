@@ -181,7 +181,7 @@ def _held_back(application: Application, outcome: Outcome, others: _Others) -> S
     order = _start_order(outcome)
     if _is_late_replica(outcome) and order < others.last_in_service:
         return Status(State.ABSENT, Reason.HOST_JOINED_LATE, outcome.slot.replica)
-    is_failover = status.cause == application.record.cause
+    is_failover = _is_due_to_round(application, outcome)
     blocker = others.failed if is_first else others.failed_job if is_failover else None
     if blocker is not None and _start_order(blocker) < order < math.inf:
         return _behind(status, State.BLOCKED, Reason.EARLIER_PROGRAM, blocker)
@@ -193,6 +193,20 @@ def _held_back(application: Application, outcome: Outcome, others: _Others) -> S
         earlier = application.earlier_application
         return Status(State.WAITING, Reason.EARLIER_APPLICATION, earlier, status.cause)
     return None
+
+
+def _is_due_to_round(application: Application, outcome: Outcome) -> bool:
+    """Return whether a slot's next run is part of the current round, and not of a command."""
+    slot = outcome.slot
+    run = slot.run
+    if outcome.status.cause == application.record.cause:
+        return True
+    # A start that the round interrupted keeps its own cause.
+    return (
+        run is not None
+        and run.round < application.record.round
+        and run.generation >= slot.desired.generation
+    )
 
 
 def _behind(status: Status, state: State, reason: Reason, other: Outcome) -> Status:
