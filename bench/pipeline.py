@@ -36,6 +36,9 @@ class SyntheticTap:
         self.ring = RecordRing()
         self._states = [0] * PROCESSES
 
+    def run_state(self) -> dict[str, Any]:
+        return {}
+
     def processes(self) -> list[dict[str, Any]]:
         return [
             {

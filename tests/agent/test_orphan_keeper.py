@@ -14,7 +14,7 @@ from pathlib import Path
 import pytest
 
 from supvisors.agent.orphan_keeper import OrphanKeeper
-from supvisors.core.inputs import PeerSnapshot, ProcessChanged, SupervisordDied
+from supvisors.core.inputs import PeerSnapshot, ProcessChanged, ReportsChanged, SupervisordDied
 from supvisors.model import ProcessInfo, Timing
 from supvisors.model import ProcessState as S
 from supvisors.shared.process_roll import RollEntry, start_time
@@ -35,7 +35,7 @@ class Orphans:
 
     def __init__(self, roll: Path) -> None:
         self.roll = roll
-        self.told: list[ProcessChanged | SupervisordDied] = []
+        self.told: list[ProcessChanged | ReportsChanged | SupervisordDied] = []
         self.ended = asyncio.Event()
         self.leaves_alone: bool | None = None
         self.running: dict[str, subprocess.Popen[str]] = {}
@@ -121,7 +121,7 @@ def test_each_end_is_told_once_and_the_last_one_ends_it(play: Play) -> None:
         it.spawn("two", STAYS, S.STARTING)
         it.keep()
         # what its supervisord did not come to tell is told first, and that it is dead last
-        assert [type(told) for told in it.told] == [ProcessChanged, SupervisordDied]
+        assert [type(told) for told in it.told] == [ProcessChanged, ReportsChanged, SupervisordDied]
         assert it.states("two") == [S.RUNNING]
         it.running["one"].kill()
         await it.until(lambda: it.states("one") == [S.EXITED])

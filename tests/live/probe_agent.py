@@ -5,7 +5,7 @@
 trace, so that the trace holds what the core would hear. A line of JSON on its standard input
 is a verb, `{"do": verb, …}`, whose result is recorded, or an order, `{"order": name}`.
 The orders `cut` and `die` are carried out when `after` further records were recorded; that
-they are known is recorded too.
+they are known is recorded too. `{"instructions": …}` is passed to the plugin.
 An option `refuse` in `[supvisors]` is a mistake that it refuses, with the option's text.
 """
 
@@ -23,6 +23,7 @@ import msgspec
 from supvisors.agent.input_trace import TRACE_VARIABLE, InputTrace
 from supvisors.agent.tap_frames import CallFrame
 from supvisors.agent.tap_link import TapLink
+from supvisors.runs import Instructions
 from supvisors.system.log import Log
 from supvisors.system.mapped_position import MappedPosition
 
@@ -122,6 +123,8 @@ class Probe:
                     stream.pause_reading()
                 case {"order": "read again"}:
                     stream.resume_reading()
+                case {"instructions": instructions}:
+                    self._link.instruct(msgspec.convert(instructions, Instructions))
                 case {"order": str(order), "after": int(records)}:
                     self._order, self._order_due_in = order, records
                     self._record(Ordered(order))

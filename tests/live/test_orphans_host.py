@@ -78,6 +78,10 @@ def test_what_runs_is_taken_over_and_not_started_again(
     (told,) = [p for p in loaded["processes"] if p["name"] == "sleeper"]
     assert (told["state"], told["pid"], told["cause"]) == (RUNNING, sleeper, BY_SURVIVAL)
     assert told["event_ns"] > 0
+    (report,) = loaded["reports"]
+    begun = probe.told.wait("ProcessChanged", name="sleeper", state=RUNNING)["report"]
+    assert (report["run"], report["highest_run_id"]) == (begun["run"], 0)
+    assert report["run"]["incarnation"] != loaded["boot"]
     assert ("takes the process over, so it is not started again") in site.log()
 
 
@@ -117,7 +121,8 @@ def test_a_stop_that_was_under_way_is_not_undone(site: Site, probe: Probe) -> No
     assert site.info("sleeper")["pid"] == pid
     os.kill(pid, signal.SIGTERM)
     stop = probe.told.wait("ProcessChanged", name="sleeper", state=STOPPED)
-    assert stop["cause"] == "wanted stopped: an operator"
+    assert stop["cause"] == "operator: a stop that began under the previous supervisord"
+    assert stop["report"]["run"]["phase"] == "stopped_by_command"
     assert copies(site) == []
 
 

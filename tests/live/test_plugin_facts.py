@@ -131,7 +131,7 @@ ENTRIES = {
     "spawn": "agent_program:AgentProgram.admit_spawn tap.tap:Tap._flush_starting",
     "causes": "causes:Causes.starts causes:Causes.stops "
     "tap.process_hooks:ProcessHooks._stays_stopped",
-    "intents": "tap.autostart_hold:AutostartHold.read",
+    "intents": "run_files:RunFiles.instructions",
     "poll": "wake:Wakeups.shorten wake:Wakeups.at wake:Wakeups.soon",
     "connections": "tap.server:TapConnection._read tap.server:TapConnection._write",
     "listener": "tap.server:TapListener._accept",

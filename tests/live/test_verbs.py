@@ -139,12 +139,16 @@ REFUSED: dict[str, tuple[str, dict[str, object], str]] = {
 def test_refusals_are_in_the_terms_of_supervisor(site: Site, ready: Probe) -> None:
     def told() -> list[dict[str, Any]]:
         """Return what was told of others than the agent, which becomes RUNNING meanwhile."""
-        return [record for record in ready.told.numbered() if record["group"] != "supvisors"]
+        return [
+            record
+            for record in ready.told.numbered()
+            if record.get("group", "supvisors") != "supvisors"
+        ]
 
     before = told()
     faults = {why: ready.do(verb, **words)[0] for why, (verb, words, _) in REFUSED.items()}
     assert faults == {why: fault for why, (_, _, fault) in REFUSED.items()}
-    assert told() == before, "a refused verb changes nothing"
+    assert told() == before, "a refused verb changes no process"
 
 
 def test_supervisord_is_restarted(site: Site, ready: Probe) -> None:

@@ -40,6 +40,9 @@ class Source:
     def processes(self) -> list[dict[str, Any]]:
         return self.listed
 
+    def run_state(self) -> dict[str, Any]:
+        return {}
+
 
 class Loop:
     """Supervisord's loop around its socket map, with Supervisor's own poller."""

@@ -14,14 +14,17 @@ from __future__ import annotations
 import asyncio
 import contextlib
 import os
+import signal
 import time
 from collections.abc import Callable, Iterable
 from typing import Any, Final
 
 from supvisors.agent.tap_frames import DoneFrame
-from supvisors.core.inputs import PeerSnapshot, ProcessChanged, SupervisordDied
+from supvisors.core.inputs import PeerSnapshot, ProcessChanged, ReportsChanged, SupervisordDied
 from supvisors.model import PRESENT_STATES, ExitFacts, ProcessInfo, ProcessState, namespec
+from supvisors.shared.process_group import ProcessGroup
 from supvisors.shared.process_roll import PidTableReplacedError, RollEntry, start_time, survivors
+from supvisors.shared.run_tracker import RunTracker
 from supvisors.shared.witness import WitnessPlace, WitnessPort
 from supvisors.system.log import Log
 
@@ -110,7 +113,7 @@ class OrphanKeeper:
         self,
         address: str,
         snapshot: PeerSnapshot,
-        take: Callable[[ProcessChanged | SupervisordDied], None],
+        take: Callable[[ProcessChanged | ReportsChanged | SupervisordDied], None],
         ended: Callable[[bool], None],
         log: Log,
     ) -> None:
@@ -121,6 +124,12 @@ class OrphanKeeper:
             snapshot.tap_number,
         )
         self._infos = {info.namespec: info for info in snapshot.processes}
+        self._runs = RunTracker(snapshot.tap_boot, time.time_ns)
+        self._runs.restore(snapshot.reports)
+        if snapshot.leaving is not None:
+            self._runs.leave(snapshot.leaving)
+        #: The process groups that have outlived a leader which was being stopped.
+        self._groups: dict[str, ProcessGroup] = {}
         self._take = take
         self._ended = ended
         self._log = log
@@ -148,6 +157,11 @@ class OrphanKeeper:
                 self._tell_what_ended(info)
         for name, entry in left.items():
             self._keep(name, entry)
+        for report in self._runs.reports():
+            if report.namespec not in left:
+                self._runs.gave_up(report.namespec)
+                self._runs.gone(report.namespec)
+        self._publish_reports()
         # last, so that who hears it knows what runs and what does not
         self._take(SupervisordDied())
         self._log.write(
@@ -179,14 +193,26 @@ class OrphanKeeper:
 
     async def do(self, verb: str, **arguments: Any) -> DoneFrame:
         """Perform a verb as supervisord would, as far as that can be done without it."""
+        done = self._do(verb, arguments)
+        self._publish_reports()
+        return done
+
+    def _do(self, verb: str, arguments: dict[str, Any]) -> DoneFrame:
+        name = str(arguments.get("namespec"))
+        command = arguments.get("run")
+        if command is not None:
+            self._runs.cancel(name, command)
+        if verb == "cancel":
+            return DoneFrame(0)
         if verb != "stop":
             text = (
                 f"the supervisord on {self._address} is dead. "
                 f"Hint: start it again, then repeat '{verb}'"
             )
             return DoneFrame(0, "FAILED", text)
-        name = str(arguments["namespec"])
         entry = self._orphans.get(name)
+        if command is not None and (entry is None or not self._runs.is_last_run(name, command)):
+            return DoneFrame(0)
         if entry is None:
             return DoneFrame(0, "NOT_RUNNING", f"{name} is not running on {self._address}")
         if self._infos[name].state is ProcessState.STOPPING:
@@ -199,6 +225,7 @@ class OrphanKeeper:
                 f"({error.strerror}). Hint: run 'kill {entry.pid}' on that host"
             )
             return DoneFrame(0, "FAILED", text)
+        self._runs.stop_by_command(name, command)
         self._tell(name, ProcessState.STOPPING, entry.pid, cause=str(arguments.get("cause", "")))
         self._kill_late(entry)
         return DoneFrame(0)
@@ -207,7 +234,16 @@ class OrphanKeeper:
 
     def _keep(self, name: str, entry: RollEntry) -> None:
         info = self._infos.get(name)
+        reported = self._runs.run(name)
+        # The PID table is written first, so it may have a start or a stop that we have missed.
+        if reported is None or not reported.is_alive or entry.stopping:
+            self._runs.adopt(name, entry.run)
+        self._runs.running(name)
         if info is not None and info.state is ProcessState.STOPPING:
+            self._runs.stop_locally(name)
+            self._kill_late(entry)
+        elif not self._runs.is_active(name):
+            self._tell(name, ProcessState.STOPPING, entry.pid, cause=entry.stopping)
             self._kill_late(entry)
         elif info is None or info.state is not ProcessState.RUNNING:
             self._tell(name, ProcessState.RUNNING, entry.pid)
@@ -223,6 +259,8 @@ class OrphanKeeper:
             if not self._is_over:
                 with contextlib.suppress(OSError):
                     entry.kill()
+                if entry.namespec in self._groups:
+                    self._groups[entry.namespec].send(signal.SIGKILL)
 
         self._loop.call_later(entry.stopwaitsecs, kill)
 
@@ -236,13 +274,25 @@ class OrphanKeeper:
         if self._is_over:
             return
         for name, entry in list(self._orphans.items()):
-            if not entry.lives():
+            if entry.lives():
+                continue
+            self._forget_fd(name)
+            if not self._has_group_members(entry):
                 del self._orphans[name]
-                self._forget_fd(name)
                 self._tell_what_ended(self._infos[name])
         if not self._orphans:
             self.close()
             self._ended(True)
+
+    def _has_group_members(self, entry: RollEntry) -> bool:
+        """Return whether a stop must still wait for the process group of a leader that is gone."""
+        name = entry.namespec
+        if not entry.killasgroup or self._infos[name].state is not ProcessState.STOPPING:
+            return False
+        group = self._groups.pop(name, None) or ProcessGroup(entry.pid)
+        if group.has_members():
+            self._groups[name] = group
+        return name in self._groups
 
     def _forget_fd(self, name: str) -> None:
         fd = self._fds.pop(name, None)
@@ -252,8 +302,18 @@ class OrphanKeeper:
 
     # --- what is told ----------------------------------------------------------------------
 
+    def _publish_reports(self) -> None:
+        if reports := self._runs.take_changes():
+            self._seq += 1
+            self._take(ReportsChanged(self._address, self._boot, self._seq, reports))
+
     def _tell_what_ended(self, info: ProcessInfo) -> None:
         name = info.namespec
+        if info.state is ProcessState.BACKOFF:
+            self._runs.gave_up(name, _NO_MORE_TRIES.spawn_error)
+        elif info.state in PRESENT_STATES or info.again:
+            self._runs.exited(name, is_expected=info.again and info.expected, autorestarts=False)
+        self._runs.gone(name)
         if info.state is ProcessState.STOPPING:
             self._tell(name, ProcessState.STOPPED, 0, exit_facts=_UNKNOWN_END)
         elif info.state is ProcessState.BACKOFF:
@@ -292,6 +352,7 @@ class OrphanKeeper:
             cause or before.cause,
             before.restarts,
             number=self._number,
+            report=self._runs.take_change(name),
         )
         self._infos[namespec(group, process)] = ProcessInfo(
             group, process, state, expected, pid, change.wall_ns, exit_facts, change.cause

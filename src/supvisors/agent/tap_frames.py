@@ -36,7 +36,7 @@ from supvisors.model import (
 from supvisors.runs import ProgramReport
 
 #: Version of the frames that this agent understands; the plugin has the same constant.
-TAP_VERSION = 3
+TAP_VERSION = 4
 
 
 class ExitFrame(msgspec.Struct):

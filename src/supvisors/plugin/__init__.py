@@ -25,7 +25,7 @@ from supvisors.plugin.rpc import access
 from supvisors.plugin.rpc.answers import count_bytes
 from supvisors.plugin.rpc.callers import note_callers
 from supvisors.plugin.rpc.interface import SupvisorsRPCInterface
-from supvisors.plugin.tap.disabled import refuse_disabled
+from supvisors.plugin.tap.start_commands import check_start_commands
 
 __all__ = ["make_supvisors_rpcinterface"]
 
@@ -33,10 +33,10 @@ _guard = Guard()
 _guard.wrap(config_hook.install, None)(_guard)
 _guard.wrap(leave_agent_out_of_stop_all, None)(_guard)
 _guard.wrap(hide_own_programs, None)(_guard)
-_guard.wrap(refuse_disabled, None)(_guard)
 _guard.wrap(count_bytes, None)()
 _guard.wrap(note_callers, None)()
 _assembly = Assembly(_guard)
+_guard.wrap(check_start_commands, None)(_guard, _assembly.runs)
 
 
 def make_supvisors_rpcinterface(supervisord: Any, **extras: str) -> SupvisorsRPCInterface:

@@ -13,12 +13,15 @@ from typing import Any
 
 from supervisor.options import split_namespec
 from supervisor.rpcinterface import SupervisorNamespaceRPCInterface
-from supervisor.states import SupervisorStates
+from supervisor.states import ProcessStates, SupervisorStates
 from supervisor.xmlrpc import Faults, RPCError, getFaultDescription
 
 from supvisors.plugin.command_line import without_command_line
 from supvisors.plugin.group_update import GroupUpdate
 from supvisors.plugin.tap.process_hooks import CHANNELS, ProcessHooks, hooks_of, monotonic_ns
+from supvisors.plugin.tap.run_control import RunControl
+from supvisors.runs import RunCommand
+from supvisors.shared.run_json import command_from_json
 
 #: Most that is read of a log.
 TAIL_BYTES_MAX = 64 * 1024
@@ -39,7 +42,10 @@ class SupervisorActions:
         soon: Callable[[], None],
         take_witness: Callable[[str, str, int], str],
         update: GroupUpdate,
+        runs: RunControl,
     ) -> None:
+        self._runs = runs
+        self._tracker = runs.tracker
         self._supervisord = supervisord
         self._rpc = SupervisorNamespaceRPCInterface(supervisord)
         self._soon = soon
@@ -49,6 +55,7 @@ class SupervisorActions:
         self._table: dict[str, Callable[..., str | None]] = {
             "start": self._start,
             "stop": self._stop,
+            "cancel": self._cancel,
             "tail": self._tail,
             "restart": self._restart,
             "shutdown": self._shutdown,
@@ -89,20 +96,45 @@ class SupervisorActions:
         self._soon()
         return done if result is None else {**done, "result": result}
 
-    def _start(self, namespec: str, extra_args: str = "", cause: str = "") -> None:
-        hooks = self._hooks(namespec)
-        for channel, log in hooks.logs.items():
-            self._run_began[namespec, channel] = log.end()
+    def _start(self, namespec: str, extra_args: str = "", cause: str = "", run: Any = None) -> None:
+        command = None if run is None else command_from_json(run)
+        hooks = self._target(namespec, command)
+        if command is not None and self._tracker.is_last_run(hooks.namespec, command):
+            return  # the master repeats a command until it receives the report
         try:
-            with hooks.causes.given(cause):
+            with self._runs.starting(hooks, command), hooks.causes.given(cause):
+                for channel, log in hooks.logs.items():
+                    self._run_began[namespec, channel] = log.end()
                 hooks.start_with_args(extra_args, lambda: self._rpc.startProcess(namespec, False))
         except RPCError as error:
             error.text = without_command_line(error.text, hooks.process.config.command)
             raise
 
-    def _stop(self, namespec: str, cause: str = "") -> None:
-        with self._hooks(namespec).causes.given(cause):
-            self._rpc.stopProcess(namespec, False)
+    def _stop(self, namespec: str, cause: str = "", run: Any = None) -> None:
+        command = None if run is None else command_from_json(run)
+        hooks = self._target(namespec, command)
+        was_active = self._tracker.stop_by_command(hooks.namespec, command)
+        with hooks.causes.given(cause):
+            if was_active and hooks.process.state == ProcessStates.EXITED:
+                # Supervisor cannot stop a process that is waiting for `autorestart`.
+                hooks.causes.assume(cause)
+                hooks.process.change_state(ProcessStates.STOPPED)
+            elif was_active or command is None:
+                self._rpc.stopProcess(namespec, False)
+
+    def _cancel(self, namespec: str, run: Any) -> None:
+        self._tracker.cancel(namespec, command_from_json(run))
+
+    def _target(self, namespec: str, command: RunCommand | None) -> ProcessHooks:
+        """Return the process to start or stop. A command that fails here still uses up its ID."""
+        try:
+            if self._supervisord.options.mood < SupervisorStates.RUNNING:
+                raise RPCError(Faults.SHUTDOWN_STATE)
+            return self._hooks(namespec)
+        except RPCError:
+            if command is not None:
+                self._tracker.cancel(namespec, command)
+            raise
 
     def _tail(self, namespec: str, argument: str) -> str:
         """Return the end of a log; `argument` is the channel and a number of bytes.

@@ -32,11 +32,13 @@ from supvisors.plugin.runtime_directory import RuntimeDirectory
 from supvisors.plugin.stale_descriptors import unregister_stale_descriptors
 from supvisors.plugin.tap.orphans import Takeover
 from supvisors.plugin.tap.ring import TAP_VERSION
+from supvisors.plugin.tap.run_control import RunControl
 from supvisors.plugin.tap.server import CommandConnection, StreamOrigin, TapListener
 from supvisors.plugin.tap.tap import Tap
 from supvisors.plugin.wake import Wakeups
 from supvisors.plugin.witness_file import WitnessFile
 from supvisors.shared.expansion import without_environment
+from supvisors.shared.run_json import instructions_from_json
 from supvisors.shared.witness import WitnessPort
 
 #: How `TapListener` stands in supervisord's list of HTTP servers: `family` is none of theirs.
@@ -53,8 +55,11 @@ class Assembly:
         self._directory = RuntimeDirectory(guard, self._program.uid)
         self._pid_table = PidTable(guard)
         self._witness_file = WitnessFile(guard, lambda: self._pid_table.secret_path)
-        self._orphans = Takeover(guard, self._pid_table)
-        self._tap = Tap(guard, self._admit_spawn, self._orphans.changed, self._send_newest)
+        self.runs = RunControl(guard, config_hook.BOOT, lambda: self._commands() is not None)
+        self._orphans = Takeover(guard, self._pid_table, self.runs.tracker)
+        self._tap = Tap(
+            guard, self.runs, self._admit_spawn, self._orphans.changed, self._send_newest
+        )
         why_absent = guard.wrap(
             self._why_absent, "internal error in the Supvisors plugin. Hint: see supervisord's log"
         )
@@ -113,7 +118,10 @@ class Assembly:
         socket_map = supervisord.options.get_socket_map()
         wakeups = Wakeups(self._guard, self._group_to_pop)
         update = GroupUpdate(self._guard, supervisord, wakeups.soon)
-        self._actions = SupervisorActions(supervisord, wakeups.soon, self._take_witness, update)
+        self._actions = SupervisorActions(
+            supervisord, wakeups.soon, self._take_witness, update, self.runs
+        )
+        self._guard.wrap(self.runs.begin, None)(supervisord, wakeups)
         self._guard.wrap(self._orphans.adopt, None)(supervisord)
         self._guard.wrap(self._inherit_witness, None)()
         self._tap.begin(wakeups)
@@ -139,9 +147,8 @@ class Assembly:
         return self._directory.problem or self._program.why_absent()
 
     def _warnings(self) -> list[str]:
-        return [
-            problem for problem in (self._directory.problem, self._pid_table.problem) if problem
-        ]
+        problems = (self._directory.problem, self._pid_table.problem, self.runs.files.problem)
+        return [problem for problem in problems if problem]
 
     def _forward_log_reopening(self) -> None:
         """Make the agent reopen its log whenever supervisord does.
@@ -197,6 +204,7 @@ class Assembly:
         self._guard.wrap(self._witness.end, None)(reloads=not is_last)
         self._guard.wrap(wakeups.close, None)()
         self._tap.end()
+        self._guard.wrap(self.runs.end, None)(is_last=is_last)
         self._guard.wrap(self._orphans.close, None)(is_last=is_last)
         self._guard.wrap(self._directory.close, None)(is_last=is_last)
         self._guard.log_to_nobody()  # it is closed now; after a reload there is another
@@ -248,8 +256,8 @@ class Assembly:
                 self._program.wait(str(line.get("text")))
             case "serves":
                 self._program.serves()
-            case "disabled":
-                self._tap.disable(map(str, line["names"]))
+            case "instructions":
+                self.runs.instruct(instructions_from_json(line["instructions"]))
 
     def _group_to_pop(self) -> bool:
         """Tell that supervisord, which stops, can pass to its next group at once.

@@ -21,7 +21,9 @@ import signal
 from dataclasses import asdict, dataclass
 from typing import Any, Final
 
+from supvisors.runs import Run
 from supvisors.shared.files import read_whole
+from supvisors.shared.run_json import run_from_json
 
 VERSION: Final = 1
 #: A longer file is damaged: it is written anew before it has that many lines.
@@ -43,7 +45,8 @@ class RollEntry:
         stopsignal, stopwaitsecs, stopasgroup, killasgroup: as its configuration says.
         is_tied: it is of no use without the supervisord that started it: the agent, or an event
             listener.
-        stopping: why it was being stopped, '' when it was not.
+        stopping: why it was being stopped, as a message; '' when it was not.
+        run: the run that it belongs to, or None for the agent.
     """
 
     group: str
@@ -56,6 +59,7 @@ class RollEntry:
     killasgroup: bool = False
     is_tied: bool = False
     stopping: str = ""
+    run: Run | None = None
 
     @property
     def namespec(self) -> str:
@@ -225,7 +229,8 @@ def _living(data: bytes, dead_pid: int | None) -> tuple[RollEntry, ...]:
         if "ended" in change:
             living.pop(change["ended"], None)
         else:
-            living[change["pid"]] = RollEntry(**change)
+            run = change.pop("run", None)
+            living[change["pid"]] = RollEntry(**change, run=run and run_from_json(run))
     return tuple(entry for entry in living.values() if entry.lives())
 
 

@@ -120,13 +120,13 @@ for _name in COMMANDS:
     _add_methods(_name)
 
 
-def _tell_disabled(own: Any) -> None:
-    """Let Supervisor's own `start` say of what is disabled what the fault says, not its code."""
+def _explain_rejections(own: Any) -> None:
+    """Make Supervisor's own `start` show why the plugin rejected it, instead of "spawn error"."""
     original = own._startresult
 
     def startresult(result: dict[str, Any]) -> Any:
         code, text = result["status"], result.get("description", "")
-        if code != Faults.SPAWN_ERROR or " is disabled: " not in text:
+        if code != Faults.SPAWN_ERROR or " is " not in text:  # Supervisor gives only the name
             return original(result)
         why = text.partition(" is ")[2]
         return f"{make_namespec(result['group'], result['name'])}: ERROR ({why})"
@@ -143,7 +143,7 @@ def make_supvisors_controller_plugin(controller: Any, **options: str) -> Supviso
     """
     for plugin in controller.options.plugins:
         if isinstance(plugin, DefaultControllerPlugin):
-            _tell_disabled(plugin)
+            _explain_rejections(plugin)
     for name in sorted(options):
         controller.output(
             f"supvisors: the unknown option '{name}' in [ctlplugin:supvisors] is ignored. "

@@ -16,6 +16,7 @@ import functools
 import os
 import time
 from collections.abc import Callable
+from dataclasses import replace
 from typing import Any
 
 from supervisor import events
@@ -23,16 +24,18 @@ from supervisor.options import EventListenerConfig, ProcessGroupConfig
 from supervisor.process import ProcessStates
 
 from supvisors.plugin.agent_program import is_agent, is_ours
-from supvisors.plugin.causes import BY_RELOAD, BY_SHUTDOWN
 from supvisors.plugin.guard import Guard
 from supvisors.plugin.own_instance import own_instance
 from supvisors.plugin.pid_table import PidTable
-from supvisors.plugin.tap.autostart_hold import is_stopped
 from supvisors.plugin.tap.process_hooks import UNKNOWN_STATUS, ProcessHooks, hooks_of
+from supvisors.runs import ACTIVE_PHASES, Phase, Run
 from supvisors.shared.process_roll import RollEntry, boot_ns, start_time
+from supvisors.shared.run_tracker import RunTracker
 
 #: How long an agent or an event listener may take to make room for its successor, in s.
 TIED_TIMEOUT_S = 3.0
+#: A process that was being stopped for a shutdown or reload may start again once it has ended.
+_REPLACED_PHASES = (Phase.SUPERVISORD_EXITED, Phase.STOPPED_BY_UPDATE)
 
 
 class Takeover:
@@ -41,9 +44,11 @@ class Takeover:
     Args:
         guard: logs the survivors.
         table: lists the running processes for the next supervisord.
+        tracker: takes over their runs.
     """
 
-    def __init__(self, guard: Guard, table: PidTable) -> None:
+    def __init__(self, guard: Guard, table: PidTable, tracker: RunTracker) -> None:
+        self._tracker = tracker
         self._guard = guard
         self._supervisord: Any = None
         self._table = table
@@ -62,11 +67,10 @@ class Takeover:
     def adopt(self, supervisord: Any) -> None:
         """Take over what runs, before anybody looks at the processes."""
         self._supervisord = supervisord
-        self._adopted, self._tied = [], {}
+        self._adopted = []
         left = self._table.open(own_instance(supervisord.options))
         for entry in left:
-            # what was being stopped for a reload or a restart starts again once it has ended
-            ends = entry.is_tied or entry.stopping in (BY_RELOAD, BY_SHUTDOWN)
+            ends = entry.is_tied or (entry.run is not None and entry.run.phase in _REPLACED_PHASES)
             self._guard.wrap(self._replace if ends else self._take_over, None)(entry)
 
     def watch(self, socket_map: dict[int, Any], made_room: Callable[[], None]) -> None:
@@ -81,11 +85,16 @@ class Takeover:
             assert hooks is not None, "every process is held before its end is watched"
             hooks.note_survival(boot_ns(entry.started))
             self._watch_end(entry, functools.partial(self._ended, process, entry))
-            if entry.stopping:
+            if not self._tracker.is_active(entry.namespec):
                 with hooks.causes.given(entry.stopping):
                     process.stop()
+
+        def replaced() -> None:
+            self._check_replaced()
+            made_room()
+
         for entry, _ in self._tied.values():
-            self._watch_end(entry, made_room)  # its end lets the loop turn, too
+            self._watch_end(entry, replaced)  # its end lets the loop turn, too
         events.subscribe(events.Tick5Event, self._guard.wrap(self._on_tick, None))
 
     def close(self, *, is_last: bool) -> None:
@@ -103,15 +112,18 @@ class Takeover:
     def admit_spawn(self, process: Any) -> bool:
         """Tell whether nothing has to end before this process begins."""
         name = f"{process.group.config.name}:{process.config.name}" if process.group else ""
-        entry, deadline_s = self._tied.get(name, (None, 0.0))
-        if entry is None:
-            return True
-        if not entry.lives():
-            del self._tied[name]
-            return True
-        if time.monotonic() > deadline_s:
-            self._guard.wrap(entry.kill, None)()
-        return False
+        if name in self._tied:
+            self._check_replaced()
+        return name not in self._tied
+
+    def _check_replaced(self) -> None:
+        """Notice when a process that is being replaced has ended, and kill it if it is late."""
+        for name, (entry, deadline_s) in list(self._tied.items()):
+            if not entry.lives():
+                del self._tied[name]
+                self._tracker.gone(name)
+            elif time.monotonic() > deadline_s:
+                self._guard.wrap(entry.kill, None)()
 
     def changed(self, hooks: ProcessHooks, state: int) -> None:
         """A process changed state: keep the roll."""
@@ -122,7 +134,7 @@ class Takeover:
             started = start_time(process.pid)
             if started is not None:
                 stopping = hooks.causes.cause if state == ProcessStates.STOPPING else ""
-                entry = _entry(hooks, started, stopping)
+                entry = _entry(hooks, started, stopping, self._tracker.run(hooks.namespec))
                 self._table.change(lambda roll: roll.add(entry))
         elif state != ProcessStates.RUNNING:
             self._table.change(lambda roll: roll.remove(process.pid))
@@ -138,6 +150,8 @@ class Takeover:
         process.pid, process.state = entry.pid, ProcessStates.RUNNING
         process.pipes = dict.fromkeys(("stdin", "stdout", "stderr"))
         self._adopted.append((process, entry))
+        self._tracker.adopt(entry.namespec, entry.run)
+        self._tracker.running(entry.namespec)
         self._guard.say(
             "warn",
             f"{entry.namespec} is still running as pid {entry.pid} after the previous supervisord "
@@ -149,6 +163,9 @@ class Takeover:
         """End what cannot go on, or was not to, without the supervisord that is gone."""
         patience_s = TIED_TIMEOUT_S if entry.is_tied else entry.stopwaitsecs
         self._tied[entry.namespec] = entry, time.monotonic() + patience_s
+        if (run := entry.run) is not None:
+            phase = Phase.SUPERVISORD_EXITED if run.phase in ACTIVE_PHASES else run.phase
+            self._tracker.adopt(entry.namespec, replace(run, phase=phase))
         self._guard.wrap(entry.stop, None)()
 
     def _find(self, entry: RollEntry) -> Any:
@@ -180,6 +197,7 @@ class Takeover:
         self._socket_map[end.fd] = end
 
     def _on_tick(self, _event: Any) -> None:
+        self._check_replaced()
         for process, entry in list(self._adopted):
             if not entry.lives():
                 self._ended(process, entry)
@@ -190,9 +208,10 @@ class Takeover:
         self._adopted.remove((process, entry))
         hooks = hooks_of(process)
         assert hooks is not None, "every process is held before its end is watched"
-        if process.state == ProcessStates.RUNNING and is_stopped(hooks.held_back):
+        if process.state == ProcessStates.RUNNING and self._tracker.is_stopped(entry.namespec):
             # an operator's stop was under way when the agent made room for its successor
-            hooks.causes.assume(hooks.held_back)
+            self._tracker.stop_by_command(entry.namespec)
+            hooks.causes.assume("operator: a stop that began under the previous supervisord")
             process.killing = True
             process.change_state(ProcessStates.STOPPING)
         process.finish(entry.pid, UNKNOWN_STATUS)
@@ -237,7 +256,7 @@ class _End:
         self._guard.report("Orphans")
 
 
-def _entry(hooks: ProcessHooks, started: int, stopping: str) -> RollEntry:
+def _entry(hooks: ProcessHooks, started: int, stopping: str, run: Run | None) -> RollEntry:
     config = hooks.process.config
     return RollEntry(
         hooks.group,
@@ -250,6 +269,7 @@ def _entry(hooks: ProcessHooks, started: int, stopping: str) -> RollEntry:
         bool(config.killasgroup),
         is_ours(hooks.process) or isinstance(config, EventListenerConfig),
         stopping,
+        run,
     )
 
 

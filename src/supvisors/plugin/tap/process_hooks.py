@@ -11,6 +11,8 @@ so these are overridden on the instance.
 
 from __future__ import annotations
 
+import contextlib
+import functools
 import os
 import shlex
 import time
@@ -26,7 +28,7 @@ from supvisors.plugin.causes import BY_SURVIVAL, Causes, why_leaving
 from supvisors.plugin.command_line import without_command_line
 from supvisors.plugin.guard import Guard
 from supvisors.plugin.process_health import ProcessHealth
-from supvisors.plugin.rpc.callers import caller, is_local
+from supvisors.plugin.rpc.callers import is_local
 from supvisors.shared.log_reading import ProgramLog
 
 ATTRIBUTE = "supvisors"
@@ -57,11 +59,10 @@ class ProcessHooks:
         process: Supervisor's `Subprocess`.
         admit_spawn: asked before each spawn; False when it took the process elsewhere.
         flush: tells the STARTING that was kept back until the pid is known.
-        is_disabled: tells whether an operator has a process disabled.
+        defers_exit: see `RunControl.defers_exit`.
 
     Attributes:
-        held_back: why `autostart` must not start it, '' when it may.
-        stopped_by: the connection over which it was stopped last, None for none.
+        spawns: how often Supervisor has tried to spawn it.
         logs: the log of each output channel that has a log file.
     """
 
@@ -71,16 +72,16 @@ class ProcessHooks:
         guard: Guard,
         admit_spawn: Callable[[Any], bool],
         flush: Callable[[ProcessHooks], None],
-        is_disabled: Callable[[ProcessHooks], bool],
+        defers_exit: Callable[[ProcessHooks, int, Callable[[], object]], bool],
     ) -> None:
         self.process = process
         self.group = process.group.config.name if process.group else process.config.name
         self.name = process.config.name
+        self.namespec = f"{self.group}:{self.name}"
         self.reported = ReportedState(process.state, pid=process.pid)
         self.causes = Causes(guard.wrap(is_local, True))
         self.health = ProcessHealth()
-        self.held_back = ""
-        self.stopped_by: int | None = None
+        self.spawns = 0
         self.extra_args = ""
         self.logs = {
             channel: ProgramLog(path, process.config.uid)
@@ -95,20 +96,20 @@ class ProcessHooks:
         self._guard = guard
         self._admit_spawn = guard.wrap(admit_spawn, True)
         self._flush = guard.wrap(flush, None)
-        self._is_disabled = guard.wrap(is_disabled, False)
+        self._defers_exit = guard.wrap(defers_exit, False)
         self._override_runs()
         self._override_causes()
 
     def _override_runs(self) -> None:
         process = self.process
         starts = self._guard.wrap(self.causes.starts, None)
-        stays_stopped = self._guard.wrap(self._stays_stopped, False)
         watch_logs = self._guard.wrap(self._watch_logs, None)
         spawn, finish, get_execv_args = process.spawn, process.finish, process.get_execv_args
 
         def spawn_with_pid() -> Any:
-            if not self._admit_spawn(process) or stays_stopped():
+            if not self._admit_spawn(process):
                 return None
+            self.spawns += 1
             starts(process.state)
             try:
                 return spawn()
@@ -123,6 +124,10 @@ class ProcessHooks:
             finally:
                 self._wait_status = None
 
+        def finish_unless_deferred(pid: int, status: int) -> Any:
+            finish_now = functools.partial(finish_with_status, pid, status)
+            return None if self._defers_exit(self, pid, finish_now) else finish_now()
+
         def execv_args_with_extra() -> Any:
             filename, argv = get_execv_args()
             # Supervisor's own start tests the command before it spawns: a plain start
@@ -133,7 +138,7 @@ class ProcessHooks:
             return filename, argv
 
         process.spawn = spawn_with_pid
-        process.finish = finish_with_status
+        process.finish = finish_unless_deferred
         process.get_execv_args = execv_args_with_extra
 
     def _watch_logs(self) -> None:
@@ -152,7 +157,6 @@ class ProcessHooks:
 
         def stop_with_cause() -> Any:
             stops(process.config.options.mood)
-            self.stopped_by = caller()
             return stop()
 
         def transition_by_itself() -> Any:
@@ -166,29 +170,11 @@ class ProcessHooks:
         """Whether the agent has it started right now."""
         return self._starting_with_args
 
-    def is_disabled(self) -> bool:
-        """Tell whether nobody may start it until an operator enables it."""
-        return self._is_disabled(self)
-
-    def _stays_stopped(self) -> bool:
-        """Tell whether this spawn is one of Supervisor's own that is held back.
-
-        That is an `autostart` of what is wanted stopped, and any start of what is disabled. A
-        further try after BACKOFF belongs to a start that was allowed.
-        """
-        if not self.causes.by_itself:
-            return False
-        if self.process.state == ProcessStates.STOPPED and self.held_back:
-            return True
-        return self.process.state != ProcessStates.BACKOFF and self.is_disabled()
-
-    def hold_back(self, why: str) -> None:
-        """Keep `autostart` from starting the process."""
-        self.held_back = why
-
     def restore_args(self, extra_args: str) -> None:
         """Take the extra arguments of an earlier run, unless the process has some."""
-        self.extra_args = self.extra_args or extra_args
+        with contextlib.suppress(ValueError):  # no shell could split them
+            shlex.split(extra_args)
+            self.extra_args = self.extra_args or extra_args
 
     def start_with_args(self, extra_args: str, start: Callable[[], Any]) -> Any:
         """Call `start` with `extra_args` added to the command line.
@@ -236,7 +222,12 @@ class ProcessHooks:
         self.reported = replace(self.reported, cause=BY_SURVIVAL, event_ns=event_ns)
 
     def tell(
-        self, state: int, expected: bool, wall_ns: int, exit_facts: dict[str, Any] | None
+        self,
+        state: int,
+        expected: bool,
+        wall_ns: int,
+        exit_facts: dict[str, Any] | None,
+        again: bool,
     ) -> ReportedState:
         """Note what is told of the process now, and return what was told before."""
         before, causes = self.reported, self.causes
@@ -251,7 +242,7 @@ class ProcessHooks:
             exit_facts or before.exit,
             causes.cause,
             causes.restarts,
-            state == ProcessStates.EXITED and not leaving and self._starts_again(expected),
+            again,
         )
         self.health.record(
             state,
@@ -262,10 +253,10 @@ class ProcessHooks:
         )
         return before
 
-    def _starts_again(self, expected: bool) -> bool:
-        """Tell whether Supervisor starts it again by itself after an exit."""
+    def autorestarts(self, expected: bool) -> bool:
+        """Return whether its `autorestart` option asks for a restart after such an exit."""
         autorestart = self.process.config.autorestart
-        if not autorestart or self.is_disabled():
+        if not autorestart:
             return False
         return autorestart is RestartUnconditionally or not expected
 

@@ -49,6 +49,8 @@ class RecordSource(Protocol):
 
     def processes(self) -> list[dict[str, Any]]: ...
 
+    def run_state(self) -> dict[str, Any]: ...
+
 
 class StreamOrigin(NamedTuple):
     """The life of supervisord that a stream reports on.
@@ -229,6 +231,7 @@ class RecordStream(TapConnection):
                 "after": after,
                 "lost": [after + 1, self._next - 1] if self._next > after + 1 else None,
                 "processes": self._source.processes(),
+                **self._source.run_state(),
             }
         )
 

@@ -10,17 +10,14 @@ Tests: tests/live/test_tap.py.
 from __future__ import annotations
 
 import time
-from collections.abc import Callable, Iterable
+from collections.abc import Callable
 from typing import Any
 
 from supervisor import events
 from supervisor.states import ProcessStates, SupervisorStates
 
-from supvisors.plugin.agent_program import agent_of, is_agent, user_of
+from supvisors.plugin.agent_program import is_agent
 from supvisors.plugin.guard import Guard
-from supvisors.plugin.own_instance import state_dir_conflict
-from supvisors.plugin.rpc.callers import caller
-from supvisors.plugin.tap.autostart_hold import AutostartHold
 from supvisors.plugin.tap.process_hooks import (
     ATTRIBUTE,
     ProcessHooks,
@@ -29,7 +26,9 @@ from supvisors.plugin.tap.process_hooks import (
     monotonic_ns,
 )
 from supvisors.plugin.tap.ring import RecordRing
+from supvisors.plugin.tap.run_control import RunControl
 from supvisors.plugin.wake import Wakeups
+from supvisors.shared.run_json import report_to_json
 
 Listener = Callable[[Any], None]
 
@@ -39,6 +38,7 @@ class Tap:
 
     Args:
         guard: stands between Supervisor's events and every method here.
+        runs: admits the starts, and has the reports.
         admit_spawn: asked before a process is spawned.
         changed: is told of each new state of a process.
         recorded: is called when the ring has a new record of a process.
@@ -47,6 +47,7 @@ class Tap:
     def __init__(
         self,
         guard: Guard,
+        runs: RunControl,
         admit_spawn: Callable[[Any], bool],
         changed: Callable[[ProcessHooks, int], None],
         recorded: Callable[[], None],
@@ -56,8 +57,9 @@ class Tap:
         self._admit_spawn = admit_spawn
         self._changed = guard.wrap(changed, None)
         self._recorded = guard.wrap(recorded, None)
-        self._autostart_hold = AutostartHold(guard)
-        self._removed: set[str] = set()
+        self._runs = runs
+        self._tracker = runs.tracker
+        self._observe = guard.wrap(runs.observe, False)
         self._supervisord: Any = None
         self._wakeups: Wakeups | None = None
         self._groups: dict[str, dict[str, ProcessHooks]] = {}
@@ -78,13 +80,42 @@ class Tap:
         """Take hold of all processes: supervisord runs now, or runs again after a reload."""
         self._wakeups = wakeups
         was = self.processes()
-        self._read_intents()
-        self._removed.clear()
         self._groups = {}
         for name, group in self._supervisord.process_groups.items():
             self._hook_group(name, group)
+        self._tracker.take_changes()  # each snapshot has all reports, and so has `reset`
         if self.ring.last:
-            self.ring.append("reset", {"was": was, "processes": self.processes()})
+            reports = self.run_state()["reports"]
+            self.ring.append(
+                "reset", {"was": was, "processes": self.processes(), "reports": reports}
+            )
+        self._hook_loop()
+
+    def _hook_loop(self) -> None:
+        """At the end of each iteration, record the reports that no other record has carried."""
+        tick = self._supervisord.tick
+        poll = self._guard.wrap(self._runs.poll, None)
+        record_reports = self._guard.wrap(self._record_reports, None)
+
+        def tick_and_record(*arguments: Any, **options: Any) -> Any:
+            poll()
+            record_reports()
+            return tick(*arguments, **options)
+
+        self._supervisord.tick = tick_and_record
+
+    def _record_reports(self) -> None:
+        if reports := self._changed_reports():
+            self.ring.append("reports", {"reports": reports})
+            self._recorded()
+
+    def _changed_reports(self) -> list[dict[str, Any]]:
+        return [report_to_json(report) for report in self._tracker.take_changes()]
+
+    def run_state(self) -> dict[str, Any]:
+        """Return the current reports, and whether supervisord is leaving, for a snapshot."""
+        reports = [report_to_json(report) for report in self._tracker.reports()]
+        return {"reports": reports, "leaving": self._tracker.leaving}
 
     def end(self) -> None:
         """Supervisord ends or is about to reload: no loop to wake any more."""
@@ -124,7 +155,10 @@ class Tap:
         self, hooks: ProcessHooks, state: int, expected: bool, wall_ns: int, mono_ns: int
     ) -> None:
         exit_facts = None if state == ProcessStates.STARTING else hooks.exit_facts(mono_ns)
-        was, reported = hooks.tell(state, expected, wall_ns, exit_facts), hooks.reported
+        again = self._observe(hooks, state, expected)
+        was = hooks.tell(state, expected, wall_ns, exit_facts, again)
+        reported = hooks.reported
+        report = self._tracker.take_change(hooks.namespec)
         self._changed(hooks, state)
         self.ring.append(
             "event",
@@ -141,6 +175,7 @@ class Tap:
                 "restarts": reported.restarts,
                 "again": reported.again,
                 "was": _was(was),
+                "report": report and report_to_json(report),
             },
         )
         self._recorded()
@@ -148,19 +183,17 @@ class Tap:
     def _on_group_added(self, event: Any) -> None:
         if self._wakeups is None:  # before the start or in a reload: `begin` tells them all
             return
-        self._read_intents()
         self._hook_group(event.group, self._supervisord.process_groups[event.group])
         self.ring.append("added", {"group": event.group, "processes": self.group(event.group)})
 
     def _on_group_removed(self, event: Any) -> None:
-        was, remover = self.group(event.group), caller()
-        hooks = self._groups.pop(event.group)
-        # a group is stopped before its removal, over the same connection: that is no intent
-        stopped = [n for n, h in hooks.items() if remover is not None and h.stopped_by == remover]
-        self._removed.update(f"{event.group}:{name}" for name in stopped)
-        self.ring.append("removed", {"group": event.group, "was": was, "stopped": stopped})
+        was = self.group(event.group)
+        stopped = self._runs.remove(self._groups.pop(event.group).values())
+        content = {"group": event.group, "was": was, "stopped": stopped}
+        self.ring.append("removed", {**content, "reports": self._changed_reports()})
 
     def _on_stopping(self, event: Any) -> None:
+        self._runs.follow_mood()
         reload = self._supervisord.options.mood == SupervisorStates.RESTARTING
         self.ring.append("stopping", {"mode": "reload" if reload else "shutdown"})
 
@@ -182,47 +215,17 @@ class Tap:
             process_name: self._hook(process) for process_name, process in group.processes.items()
         }
         for hooks in self._groups[name].values():
-            self._hold_back(hooks)
+            if not is_agent(hooks.process):
+                hooks.restore_args(self._tracker.instruction(hooks.namespec).arguments)
 
-    def _read_intents(self) -> None:
-        options = self._supervisord.options.supvisors.in_force
-        if self._guard.wrap(state_dir_conflict, "")(self._supervisord.options):
-            options = {}  # the stops in there are those of another supervisord
-        agent = user_of(agent_of(self._supervisord))
-        self._guard.wrap(self._autostart_hold.read, None)(options, agent)
-
-    def _hold_back(self, hooks: ProcessHooks) -> None:
-        """Keep `autostart` from starting what an operator wants stopped; never the agent.
-
-        A process that it starts has the extra arguments that it had.
-        """
-        namespec = f"{hooks.group}:{hooks.name}"
-        why = self._autostart_hold.why_held_back(namespec, namespec in self._removed)
-        if is_agent(hooks.process):
-            return
-        if not why:
-            hooks.restore_args(self._autostart_hold.argument(namespec))
-            return
-        hooks.hold_back(why)
-        if not hooks.process.config.autostart:
-            return
-        self._guard.say(
-            "info", f"autostart of {namespec} is skipped because of an operator's request ({why})"
-        )
-
-    def disable(self, namespecs: Iterable[str]) -> None:
-        """Take from the agent what operators have disabled now: these, and nothing else."""
-        self._autostart_hold.disable(namespecs)
-
-    def _is_disabled(self, hooks: ProcessHooks) -> bool:
-        namespec = f"{hooks.group}:{hooks.name}"
-        return self._autostart_hold.is_disabled(namespec) and not is_agent(hooks.process)
+    def _may_spawn(self, process: Any) -> bool:
+        return self._admit_spawn(process) and self._runs.admit_spawn(self._hook(process))
 
     def _hook(self, process: Any) -> ProcessHooks:
         hooks = hooks_of(process)
         if hooks is None:
             hooks = ProcessHooks(
-                process, self._guard, self._admit_spawn, self._flush_starting, self._is_disabled
+                process, self._guard, self._may_spawn, self._flush_starting, self._runs.defers_exit
             )
             setattr(process, ATTRIBUTE, hooks)
         return hooks

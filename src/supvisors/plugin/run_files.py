@@ -1,0 +1,272 @@
+"""The files in `state_dir` that carry instructions and runs to the next supervisord.
+
+- `instructions.json` is written by the agent. Until it exists, `intents.json` is imported.
+- `local_stops.json` names the managed programs that were stopped with `supervisorctl stop`. It is
+  updated in the background, and only prevents `autostart`, so a stale copy cannot start anything.
+- `ended_runs.json` is written at the end of an orderly shutdown, and durably removed before the
+  next supervisord starts a program. So it never holds a run that a later one has followed, even
+  after a power cut, and no start has to wait for the disk.
+
+A forked child does the writing. A disk that hangs then cannot block supervisord, and supervisord
+stays free of threads. The child runs as the agent's user, who owns the directory.
+"""
+
+from __future__ import annotations
+
+import contextlib
+import errno
+import json
+import os
+import signal
+import time
+from collections.abc import Callable, Sequence
+from dataclasses import replace
+from typing import Any, Final, NoReturn, TypeVar
+
+from supvisors.plugin.guard import Guard
+from supvisors.runs import ACTIVE_PHASES, Instructions, ProgramReport
+from supvisors.shared.files import read_whole
+from supvisors.shared.run_json import instructions_from_json, report_to_json, run_from_json
+
+T = TypeVar("T")
+
+INSTRUCTIONS: Final = "instructions"
+INTENTS: Final = "intents"
+LOCAL_STOPS: Final = "local_stops"
+ENDED_RUNS: Final = "ended_runs"
+VERSION: Final = 1
+FILE_BYTES_MAX: Final = 16 * 1024 * 1024
+#: The least time between two background writes, and from a failed one to the next.
+WRITE_SPACING_S: Final = 0.5
+RETRY_S: Final = 5.0
+#: How long supervisord waits for one write while it starts or exits.
+WRITE_TIMEOUT_S: Final = 2.0
+
+_STOPS_AT_RISK: Final = (
+    "autostart may start programs that an operator had stopped. Hint: stop those programs again"
+)
+
+
+class RunFiles:
+    """Reads and writes the files. A missing or invalid file counts as empty.
+
+    Attributes:
+        problem: why the local stops cannot be saved and how to fix that, or ''.
+    """
+
+    def __init__(self, guard: Guard) -> None:
+        self.problem = ""
+        self._guard = guard
+        self._options: Any = None
+        self._directory = ""
+        self._uid = 0
+        self._saved_stops: frozenset[str] | None = frozenset()
+        self._next_write_s = 0.0
+        self._writer_pid = 0
+        self._writer_path = ""
+
+    def open(self, options: Any, directory: str, uid: int) -> None:
+        """Use a directory, after supervisord has started or reloaded.
+
+        Args:
+            options: Supervisor's `ServerOptions`.
+            directory: `state_dir`. Unless it is an absolute path, nothing is read or written.
+            uid: the agent's user.
+        """
+        self._options = options
+        self._directory = directory if os.path.isabs(directory) else ""
+        self._uid = uid
+        if self._writer_pid:
+            options.pidhistory[self._writer_pid] = self
+
+    # --- reading ---------------------------------------------------------------------------
+
+    def instructions(self) -> Instructions:
+        """Return the instructions that the agent saved last."""
+        if os.path.lexists(self._path(INSTRUCTIONS)):
+            found = self._read(INSTRUCTIONS, _parse_instructions, _STOPS_AT_RISK)
+        else:
+            found = self._read(INTENTS, _import_intents, _STOPS_AT_RISK)
+        return found or Instructions()
+
+    def local_stops(self) -> frozenset[str]:
+        """Return the programs that were stopped locally under earlier supervisords."""
+        found = self._read(LOCAL_STOPS, _parse_stops, _STOPS_AT_RISK)
+        self._saved_stops = found or frozenset()
+        return self._saved_stops
+
+    def take_ended_runs(self) -> list[ProgramReport]:
+        """Return the runs that the last shutdown saved, provided that the file can be removed."""
+        consequence = "the cluster may not learn how the last runs on this host ended"
+        found = self._read(ENDED_RUNS, _parse_runs, consequence)
+        if not found or not self._wait():
+            return []
+        self._start_writer(ENDED_RUNS, None)
+        return found if self._wait() and not self.problem else []
+
+    def _path(self, name: str) -> str:
+        return self._directory and os.path.join(self._directory, f"{name}.json")
+
+    def _read(self, name: str, parse: Callable[[dict[str, Any]], T], consequence: str) -> T | None:
+        if not self._directory:
+            return None
+        path = self._path(name)
+        try:
+            content = json.loads(read_whole(path, FILE_BYTES_MAX, {os.geteuid(), self._uid}))
+            if content["v"] != VERSION:
+                raise ValueError(f"unsupported file version, expected {VERSION}")
+            if not isinstance(content[name], list):
+                raise ValueError(f"'{name}' is not a list")
+            return parse(content)
+        except FileNotFoundError:
+            return None
+        except (OSError, ValueError, LookupError, TypeError, RecursionError) as error:
+            self._guard.say("error", f"cannot read {path} ({error}), so {consequence}")
+            return None
+
+    # --- writing ---------------------------------------------------------------------------
+
+    def save_stops(self, stops: frozenset[str]) -> None:
+        """Begin to write the local stops if they have changed. Call this in every iteration."""
+        if stops is self._saved_stops or self._writer_pid or time.monotonic() < self._next_write_s:
+            return
+        is_changed = stops != self._saved_stops
+        self._saved_stops = stops
+        if is_changed:
+            self._next_write_s = time.monotonic() + WRITE_SPACING_S
+            self._start_writer(LOCAL_STOPS, sorted(stops))
+
+    def close(self, stops: frozenset[str], ended_runs: Sequence[ProgramReport]) -> None:
+        """Write what is still unsaved when supervisord exits, and wait briefly for the disk."""
+        if not self._wait():
+            return
+        self._next_write_s = 0.0
+        self.save_stops(stops)
+        if self._wait() and ended_runs:
+            self._start_writer(ENDED_RUNS, [report_to_json(each) for each in ended_runs])
+            self._wait()
+
+    def finish(self, _pid: int, status: int) -> None:
+        """Take the writer's wait status. Supervisor calls this as it does for its own children."""
+        self._writer_pid = 0
+        code = os.WEXITSTATUS(status) if os.WIFEXITED(status) else errno.EINTR
+        self._guard.wrap(self._note_result, None)(code)
+
+    def _note_result(self, code: int) -> None:
+        if not code:
+            self.problem = ""
+            return
+        problem = (
+            f"cannot write {self._writer_path} ({os.strerror(code)}), so local stops and the ends "
+            "of runs may be forgotten when supervisord restarts. Hint: make sure that the disk is "
+            "not full and that the agent's user can write to this directory"
+        )
+        if problem != self.problem:
+            self._guard.say("error", problem)
+        self.problem = problem
+        self._saved_stops = None  # the next successful write also clears the problem
+        self._next_write_s = time.monotonic() + RETRY_S
+
+    def _start_writer(self, name: str, entries: list[Any] | None) -> None:
+        """Fork a child that replaces a file, or removes it if `entries` is None."""
+        if not self._directory:
+            return
+        self._writer_path = self._path(name)
+        data = None if entries is None else json.dumps({"v": VERSION, name: entries}).encode()
+        try:
+            pid = os.fork()
+        except OSError as error:
+            self._note_result(error.errno or errno.EAGAIN)
+            return
+        if not pid:
+            self._write_as_child(data)
+        self._writer_pid = pid
+        self._options.pidhistory[pid] = self
+
+    def _write_as_child(self, data: bytes | None) -> NoReturn:
+        code = errno.EIO
+        try:
+            # A child that hangs must not keep supervisord's ports and pipes open.
+            signal.set_wakeup_fd(-1)
+            os.closerange(0, max(map(int, os.listdir("/proc/self/fd"))) + 1)
+            if self._uid != os.getuid() and self._options.drop_privileges(self._uid):
+                raise PermissionError(errno.EPERM, "cannot switch to the agent's user")
+            _replace_file(self._writer_path, data)
+            code = 0
+        except OSError as error:
+            code = error.errno or code
+        finally:
+            os._exit(code)
+
+    def _wait(self) -> bool:
+        """Wait for the writer outside supervisord's loop; return False if it takes too long."""
+        deadline_s = time.monotonic() + WRITE_TIMEOUT_S
+        while self._writer_pid:
+            pid, status = os.waitpid(self._writer_pid, os.WNOHANG)
+            if pid:
+                del self._options.pidhistory[pid]
+                self.finish(pid, status)
+            elif time.monotonic() > deadline_s:
+                # Otherwise it could overwrite a file of the next supervisord.
+                os.kill(self._writer_pid, signal.SIGKILL)
+                self._note_result(errno.ETIMEDOUT)
+                return False
+            else:
+                time.sleep(0.002)
+        return True
+
+
+def _replace_file(path: str, data: bytes | None) -> None:
+    """Atomically and durably replace a file, or remove it if `data` is None."""
+    directory, name = os.path.split(path)
+    temporary = os.path.join(directory, f".{name}.new")
+    with contextlib.suppress(FileNotFoundError):
+        os.unlink(path if data is None else temporary)
+    if data is not None:
+        with open(os.open(temporary, os.O_WRONLY | os.O_CREAT | os.O_EXCL, 0o600), "wb") as stream:
+            stream.write(data)
+            stream.flush()
+            os.fsync(stream.fileno())
+        os.replace(temporary, path)
+    os.fsync(os.open(directory, os.O_RDONLY | os.O_DIRECTORY))
+
+
+def _parse_instructions(content: dict[str, Any]) -> Instructions:
+    return instructions_from_json(content[INSTRUCTIONS][0])
+
+
+def _parse_stops(content: dict[str, Any]) -> frozenset[str]:
+    return frozenset(map(str, content[LOCAL_STOPS]))
+
+
+def _parse_runs(content: dict[str, Any]) -> list[ProgramReport]:
+    reports = []
+    for entry in content[ENDED_RUNS]:
+        run = replace(run_from_json(entry["run"]), is_alive=False)
+        namespec = str(entry["namespec"])
+        group, name = namespec.split(":")
+        if run.phase in ACTIVE_PHASES or not group or not name:
+            raise ValueError(f"the entry for {namespec} is not an ended run")
+        reports.append(ProgramReport(namespec, 0, run))
+    return reports
+
+
+def _import_intents(content: dict[str, Any]) -> Instructions:
+    """Convert the stops, disables and extra arguments of `intents.json`.
+
+    `NAMESPEC at HOST` names one replica. A director also has the replicas of other hosts.
+    """
+    here = content.get("address")
+    programs: dict[str, dict[str, Any]] = {}
+    for intent in content[INTENTS]:
+        namespec, _, host = str(intent["name"]).partition(" at ")
+        if intent["kind"] != "process" or (here and host not in ("", here)):
+            continue
+        program = programs.setdefault(namespec, {"namespec": namespec})
+        if intent["wanted"] == "stopped":
+            program["stopped_at"] = max(1, intent["stamp"], program.get("stopped_at", 0))
+        if intent["wanted"] == "disabled":
+            program["is_disabled"] = True
+        if intent.get("argument"):
+            program["arguments"] = intent["argument"]
+    return instructions_from_json({"programs": list(programs.values())})

@@ -1,0 +1,311 @@
+"""Connects Supervisor's processes to the `RunTracker`, which has the rules.
+
+The agent's own process has no runs, so that nothing here can keep it from starting.
+"""
+
+from __future__ import annotations
+
+import signal
+import threading
+import time
+from collections.abc import Callable, Hashable, Iterable, Iterator
+from contextlib import contextmanager
+from dataclasses import dataclass
+from typing import Any, Final
+
+from supervisor.states import RUNNING_STATES, STOPPED_STATES, ProcessStates, SupervisorStates
+from supervisor.xmlrpc import Faults, RPCError
+
+from supvisors.plugin.agent_program import agent_of, is_agent, user_of
+from supvisors.plugin.command_line import without_command_line
+from supvisors.plugin.guard import Guard
+from supvisors.plugin.own_instance import state_dir_conflict
+from supvisors.plugin.rpc.answers import fault
+from supvisors.plugin.rpc.callers import caller, is_local
+from supvisors.plugin.run_files import RunFiles
+from supvisors.plugin.tap.process_hooks import ProcessHooks, hooks_of, spawn_error_of
+from supvisors.plugin.wake import Wakeups
+from supvisors.runs import Instructions, RunCommand
+from supvisors.shared.process_group import ProcessGroup
+from supvisors.shared.run_tracker import Rejection, RunTracker
+
+GROUP_POLL_S: Final = 0.02
+
+_REJECTIONS: Final = {
+    Rejection.STALE: (
+        "{0} is not started, because a later command or run has made this command obsolete"
+    ),
+    Rejection.ALIVE: "{0} is still ending or restarting. Hint: try again when it has stopped",
+    Rejection.DISABLED: "{0} is disabled: run 'supvisors enable {0}' first",
+    Rejection.STOPPED: (
+        "{0} is stopped in the whole cluster, and this command may not override that. Hint: run "
+        "'supvisors start {0}' on a director"
+    ),
+}
+
+
+@dataclass
+class _Remainder:
+    """A process group that has outlived its leader.
+
+    Attributes:
+        finish: lets Supervisor see the leader's exit, if that has been held back.
+        kill_s: when the group gets SIGKILL, on `time.monotonic`; None if Supervisor sends it.
+    """
+
+    namespec: str
+    group: ProcessGroup
+    finish: Callable[[], object] | None = None
+    kill_s: float | None = None
+
+
+class RunControl:
+    """The runs of one supervisord, across its reloads.
+
+    Args:
+        is_connected: returns whether the agent is connected.
+    """
+
+    def __init__(self, guard: Guard, incarnation: str, is_connected: Callable[[], bool]) -> None:
+        self.tracker = RunTracker(incarnation, time.time_ns, is_connected)
+        self.files = RunFiles(guard)
+        self._guard = guard
+        self._supervisord: Any = None
+        self._wakeups: Wakeups | None = None
+        self._is_instructed = False
+        self._remainders: list[_Remainder] = []
+        self._next_poll_s = 0.0
+        self._configs: object = None
+        self._rereads = 0
+
+    # --- supervisord -----------------------------------------------------------------------
+
+    def begin(self, supervisord: Any, wakeups: Wakeups) -> None:
+        """Load the saved state, before a supervisord that starts or reloads spawns anything."""
+        is_first = self._supervisord is None
+        self._supervisord = supervisord
+        self._wakeups = wakeups
+        if not is_first:
+            self.tracker.reloaded()
+            for report in self.tracker.take_changes():
+                self._check_gone(report.namespec)
+        options = supervisord.options
+        directory = options.supvisors.in_force.get("state_dir", "").strip()
+        if self._guard.wrap(state_dir_conflict, "")(options):
+            directory = ""  # the files in there belong to another supervisord
+        self.files.open(options, directory, user_of(agent_of(supervisord)))
+        if not self._is_instructed:
+            self.tracker.instruct(self.files.instructions())
+        if is_first:
+            stops = self.files.local_stops()
+            self.tracker.restore(self.files.take_ended_runs(), stops)
+
+    def end(self, *, is_last: bool) -> None:
+        """Finish when supervisord has stopped all programs, to exit (`is_last`) or to reload."""
+        self._wakeups = None
+        for remainder in self._remainders:
+            remainder.group.send(signal.SIGKILL)
+        if is_last:
+            self.files.close(self.tracker.local_stops(), self.tracker.ended_runs())
+
+    def instruct(self, instructions: Instructions) -> None:
+        """Take the agent's instructions, which outlive the agent and reloads."""
+        self._is_instructed = True
+        self.tracker.instruct(instructions)
+
+    def poll(self) -> None:
+        """Do the background work of one iteration of supervisord's loop."""
+        self.follow_mood()
+        if self._remainders and time.monotonic() >= self._next_poll_s:
+            self._poll_remainders()
+        self.files.save_stops(self.tracker.local_stops())
+
+    def follow_mood(self) -> None:
+        """Notice a shutdown or reload. Supervisor's event for it comes one iteration later."""
+        mood = self._supervisord.options.mood
+        if mood < SupervisorStates.RUNNING:
+            is_reload = mood == SupervisorStates.RESTARTING
+            for namespec in self.tracker.leave("reload" if is_reload else "shutdown"):
+                self._check_gone(namespec)
+
+    def remove(self, group: Iterable[ProcessHooks]) -> list[str]:
+        """Record the removal of a group; return the names of the processes stopped only for it."""
+        names = {hooks.namespec: hooks.name for hooks in group}
+        stopped = self.tracker.remove(names, self._caller())
+        for namespec in names:
+            self._check_gone(namespec)
+        return [names[namespec] for namespec in stopped]
+
+    def _caller(self) -> Hashable:
+        """Identify who is calling Supervisor, to recognise the stops that belong to an update.
+
+        Another plugin has no connection. Its update begins by rereading the configuration, which
+        separates the update's stops from that plugin's earlier ones.
+        """
+        is_main = threading.current_thread() is threading.main_thread()
+        if is_main and (connection := caller()) is not None:
+            return connection
+        configs = self._supervisord.options.process_group_configs
+        if configs is not self._configs:
+            self._configs = configs
+            self._rereads += 1
+        return "plugin", self._rereads
+
+    # --- starts ----------------------------------------------------------------------------
+
+    @contextmanager
+    def starting(self, hooks: ProcessHooks, command: RunCommand | None = None) -> Iterator[None]:
+        """Begin a run for the start that the block performs. Without a spawn, the run has failed.
+
+        Args:
+            command: the master's, or None for a manual start.
+
+        Raises:
+            RPCError: the start is rejected.
+        """
+        if is_agent(hooks.process):
+            yield
+            return
+        if rejection := self._guard.wrap(self._begin_run, None)(hooks, command):
+            raise self._fault(hooks, rejection)
+        spawns = hooks.spawns
+        error = "Supervisor did not spawn the process"
+        try:
+            yield
+        except (RPCError, ValueError) as refusal:
+            text = refusal.text if isinstance(refusal, RPCError) else str(refusal)
+            error = without_command_line(text, hooks.process.config.command)
+            raise
+        finally:
+            if hooks.spawns == spawns:
+                self.tracker.gave_up(hooks.namespec, error)
+                self._check_gone(hooks.namespec)
+
+    def _begin_run(self, hooks: ProcessHooks, command: RunCommand | None) -> Rejection | None:
+        self.follow_mood()
+        if command is not None:
+            return self.tracker.start_by_command(hooks.namespec, command)
+        return self.tracker.start_manually(hooks.namespec, is_trusted=not is_local())
+
+    def _fault(self, hooks: ProcessHooks, rejection: Rejection) -> RPCError:
+        if rejection is Rejection.LEAVING:
+            return RPCError(Faults.SHUTDOWN_STATE)
+        if rejection is Rejection.ALIVE and hooks.process.state in RUNNING_STATES:
+            return RPCError(Faults.ALREADY_STARTED, hooks.namespec)
+        text = _REJECTIONS[rejection].format(hooks.namespec)
+        self._guard.say("warn", f"rejected a start command: {text}")
+        return fault(Faults.SPAWN_ERROR, text)  # supervisorctl crashes on most other faults
+
+    def is_skipped_by_start_all(self, process: Any) -> bool:
+        """Return whether the program is assigned to another host, and log that if it is down."""
+        hooks = hooks_of(process)
+        if hooks is None or is_agent(process) or process.state in RUNNING_STATES:
+            return False
+        if host := self.tracker.instruction(hooks.namespec).assigned_to:
+            self._guard.say("info", f"'start all' skips {hooks.namespec}, which runs on {host}")
+        return bool(host)
+
+    def admit_spawn(self, hooks: ProcessHooks) -> bool:
+        """Return whether Supervisor may spawn the process now."""
+        namespec = hooks.namespec
+        if is_agent(hooks.process):
+            return True
+        if not hooks.causes.by_itself:
+            # Another plugin may call `spawn` without `startProcess`.
+            return self.tracker.is_active(namespec) or self._begin_run(hooks, None) is None
+        if hooks.process.state == ProcessStates.STOPPED:
+            return self._autostart(hooks)
+        may_continue = self.tracker.respawn(namespec)
+        self._check_gone(namespec)
+        return may_continue
+
+    def _autostart(self, hooks: ProcessHooks) -> bool:
+        group = hooks.process.group
+        if self._supervisord.process_groups.get(hooks.group) is not group:
+            return False  # Supervisor visits a group once more after its removal
+        rejection = self.tracker.autostart(hooks.namespec)
+        if rejection in (Rejection.STOPPED, Rejection.DISABLED):
+            done = "stopped" if rejection is Rejection.STOPPED else "disabled"
+            self._guard.say(
+                "info",
+                f"autostart of {hooks.namespec} is skipped because an operator has {done} it",
+            )
+        return rejection is None
+
+    # --- changes of state ------------------------------------------------------------------
+
+    def observe(self, hooks: ProcessHooks, state: int, expected: bool) -> bool:
+        """Pass a new state to the tracker; return whether `autorestart` will follow."""
+        self.follow_mood()
+        tracker = self.tracker
+        namespec = hooks.namespec
+        restarts = state == ProcessStates.EXITED and hooks.autorestarts(expected)
+        if is_agent(hooks.process):
+            return restarts and tracker.leaving is None
+        match state:
+            case ProcessStates.RUNNING:
+                tracker.running(namespec)
+            case ProcessStates.STOPPING | ProcessStates.STOPPED:
+                tracker.stop_locally(namespec, self._caller())
+            case ProcessStates.EXITED:
+                restarts = tracker.exited(namespec, is_expected=expected, autorestarts=restarts)
+            case ProcessStates.FATAL:
+                tracker.gave_up(namespec, spawn_error_of(hooks.process))
+        if state in STOPPED_STATES and state != ProcessStates.UNKNOWN:
+            self._check_gone(namespec)
+        return restarts
+
+    def _check_gone(self, namespec: str) -> None:
+        """Record that a program's main process is gone, unless its process group is not."""
+        if all(remainder.namespec != namespec for remainder in self._remainders):
+            self.tracker.gone(namespec)
+
+    # --- process groups --------------------------------------------------------------------
+
+    def defers_exit(self, hooks: ProcessHooks, pid: int, finish: Callable[[], object]) -> bool:
+        """Handle the rest of a process group; return whether `finish` is called later, from here.
+
+        During a stop, the process stays STOPPING until its group is empty. Everything that waits
+        for the stop then waits for the group, and Supervisor kills it after `stopwaitsecs`. If a
+        managed program exits by itself, the rest is stopped likewise, because it could otherwise
+        run beside a replacement.
+        """
+        config = hooks.process.config
+        group = ProcessGroup(pid)
+        if not config.killasgroup or not group.exists():  # `stopasgroup` implies `killasgroup`
+            return False
+        is_stopping = bool(hooks.process.state == ProcessStates.STOPPING)
+        if is_stopping:
+            self._remainders.append(_Remainder(hooks.namespec, group, finish=finish))
+        elif self.tracker.instruction(hooks.namespec).is_managed:
+            if config.stopasgroup:
+                group.send(config.stopsignal)
+            kill_s = time.monotonic() + config.stopwaitsecs
+            self._remainders.append(_Remainder(hooks.namespec, group, kill_s=kill_s))
+        if len(self._remainders) == 1:
+            self._schedule_poll()
+        return is_stopping
+
+    def _poll_remainders(self) -> None:
+        for remainder in list(self._remainders):
+            if remainder.group.has_members():
+                if remainder.kill_s is not None and time.monotonic() >= remainder.kill_s:
+                    remainder.group.send(signal.SIGKILL)
+                continue
+            self._remainders.remove(remainder)
+            if remainder.finish is not None:
+                remainder.finish()
+            elif not self._has_process(remainder.namespec):
+                self._check_gone(remainder.namespec)
+        if self._remainders:
+            self._schedule_poll()
+
+    def _has_process(self, namespec: str) -> bool:
+        group_name, _, name = namespec.partition(":")
+        group = self._supervisord.process_groups.get(group_name)
+        return group is not None and name in group.processes and bool(group.processes[name].pid)
+
+    def _schedule_poll(self) -> None:
+        self._next_poll_s = time.monotonic() + GROUP_POLL_S
+        if self._wakeups is not None:
+            self._wakeups.at(time.time() + GROUP_POLL_S)

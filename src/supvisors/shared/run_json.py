@@ -1,0 +1,80 @@
+"""Converts the values of `supvisors.runs` to and from JSON, with the standard library only."""
+
+from __future__ import annotations
+
+from dataclasses import fields
+from typing import Any, Final, TypeVar
+
+from supvisors.runs import (
+    CONCLUDED_PHASES,
+    Instruction,
+    Instructions,
+    Origin,
+    Phase,
+    ProgramReport,
+    Run,
+    RunCommand,
+)
+
+T = TypeVar("T", Run, RunCommand, Instruction, Instructions)
+
+#: Leaves room for higher numbers within the 63 bits that agents accept.
+_NUMBER_MAX: Final = 2**63 - 2**32
+_TYPES: Final = {"str": str, "int": int, "bool": bool}
+_RUN_FIELDS: Final = tuple(field.name for field in fields(Run))
+
+
+def report_to_json(report: ProgramReport) -> dict[str, Any]:
+    """Return a report as a JSON object. This is several times faster than `asdict`."""
+    run = report.run
+    return {
+        "namespec": report.namespec,
+        "highest_run_id": report.highest_run_id,
+        "run": run and {name: getattr(run, name) for name in _RUN_FIELDS},
+    }
+
+
+def run_from_json(content: Any) -> Run:
+    """Return the run in a JSON object; raise ValueError if it is not one that a host reports."""
+    content = _object(content)
+    origin = Origin(content.get("origin", ""))
+    phase = Phase(content.get("phase", ""))
+    if phase in CONCLUDED_PHASES or not content.get("incarnation"):
+        raise ValueError("a run has an invalid phase or no incarnation")
+    return _build(Run, content, origin=origin, phase=phase)
+
+
+def command_from_json(content: Any) -> RunCommand:
+    """Return the run command in a JSON object; raise ValueError if it is invalid."""
+    return _build(RunCommand, _object(content))
+
+
+def instructions_from_json(content: Any) -> Instructions:
+    """Return the instructions in a JSON object; raise ValueError if they are invalid."""
+    programs = _object(content).get("programs", [])
+    if not isinstance(programs, list):
+        raise ValueError("'programs' is not a list")
+    parsed = tuple(_build(Instruction, _object(each)) for each in programs)
+    return _build(Instructions, content, programs=parsed)
+
+
+def _object(content: Any) -> dict[str, Any]:
+    if not isinstance(content, dict):
+        raise ValueError(f"expected a JSON object, found {type(content).__name__}")
+    return content
+
+
+def _build(kind: type[T], content: dict[str, Any], **values: Any) -> T:
+    """Create a value from the given fields and the plain ones; unknown keys are ignored."""
+    for field in fields(kind):
+        if field.name in values or field.name not in content:
+            continue
+        value = content[field.name]
+        is_in_range = not isinstance(value, int) or 0 <= value <= _NUMBER_MAX
+        if type(value) is not _TYPES[str(field.type)] or not is_in_range:
+            raise ValueError(f"'{field.name}' has an invalid value")
+        values[field.name] = value
+    try:
+        return kind(**values)
+    except TypeError as error:
+        raise ValueError(f"a field is missing ({error})") from error

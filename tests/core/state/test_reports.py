@@ -1,0 +1,56 @@
+"""The reports in the core never go back in time."""
+
+from __future__ import annotations
+
+from dataclasses import replace
+
+from supvisors.core.inputs import TapRecord
+from supvisors.core.state.address import Address
+from supvisors.core.state.reports import Reports
+from supvisors.model import ProcessState
+from supvisors.runs import RunCommand
+from tests.core.taps import Tap, heard, started, tap
+
+
+def test_replayed_records_do_not_overwrite_the_reports_of_a_list() -> None:
+    source = tap(web="STOPPED")
+    missed: list[TapRecord] = [
+        source.change("shop", "web", ProcessState.STARTING),
+        source.leaving("reload"),
+    ]
+    source.change("shop", "web", ProcessState.STOPPED)
+    source.reset(source.known.values())
+    host = Address("alpha", 0)
+    reports = Reports()
+    rewound = replace(source.loaded(), seq=0, reports_seq=source.seq)
+    reports.load(host, rewound, is_same_incarnation=False)
+    assert list(reports.take_changes()) == [("shop:web", "alpha")]
+    for record in missed:
+        reports.apply(host, record)
+    assert reports.of("shop:web") == {"alpha": source.runs.report("shop:web")}
+    assert not reports.has_changes
+    assert not host.is_leaving
+    reports.apply(host, source.leaving("shutdown"))
+    assert host.stream.leaving == "shutdown"
+
+
+def test_the_list_of_a_new_incarnation_replaces_all_reports() -> None:
+    host = Address("alpha", 0)
+    reports = Reports()
+    reports.load(host, replace(tap(web="RUNNING").loaded(), seq=9), is_same_incarnation=False)
+    reports.take_changes()
+    reports.load(host, Tap("alpha", "b2").loaded(), is_same_incarnation=False)
+    assert reports.of("shop:web") == reports.of_host("alpha") == {}
+    assert list(reports.take_changes()) == [("shop:web", "alpha")]
+
+
+def test_a_peers_changed_reports_reach_its_snapshot() -> None:
+    beta = tap("beta", web="STOPPED")
+    core = started(tap("alpha"), beta)
+    beta.command("cancel", "shop:web", RunCommand(beta.boot, 7))
+    record = beta.changed_reports()
+    assert record is not None
+    core.handle(0.0, heard("alpha", record))
+    snapshot = core.peer_list("beta")
+    assert snapshot is not None
+    assert [report.highest_run_id for report in snapshot.reports] == [7]

@@ -1,0 +1,103 @@
+"""The rules for runs that are hard to provoke in a real supervisord."""
+
+from __future__ import annotations
+
+from typing import Any
+
+import pytest
+
+from supvisors.runs import Instruction, Instructions, Phase, Run, RunCommand
+from supvisors.shared.run_tracker import Rejection, RunTracker
+
+WEB = "shop:web"
+
+
+def tracker(*, is_connected: bool = True, **fields: Any) -> RunTracker:
+    runs = RunTracker("now", lambda: 5, lambda: is_connected)
+    runs.instruct(Instructions(programs=(Instruction("shop:*", **fields),)))
+    return runs
+
+
+def last(runs: RunTracker) -> Run:
+    run = runs.run(WEB)
+    assert run is not None
+    return run
+
+
+def restarting() -> RunTracker:
+    runs = tracker()
+    assert runs.autostart(WEB) is None
+    assert runs.exited(WEB, is_expected=False, autorestarts=True)
+    runs.gone(WEB)
+    assert last(runs).is_alive
+    return runs
+
+
+@pytest.mark.parametrize(
+    ("fields", "rejection"),
+    [({"stopped_at": 10}, Rejection.STOPPED), ({"is_disabled": True}, Rejection.DISABLED)],
+)
+def test_a_rejected_start_uses_up_its_id(fields: dict[str, Any], rejection: Rejection) -> None:
+    runs = tracker(**fields)
+    assert runs.start_by_command(WEB, RunCommand("now", 1, 10)) is rejection
+    runs.instruct(Instructions())
+    assert runs.start_by_command(WEB, RunCommand("now", 1, 10)) is Rejection.STALE
+
+
+def test_timestamps_exceed_all_known_ones_when_the_clock_is_behind() -> None:
+    runs = tracker()
+    runs.start_by_command(WEB, RunCommand("now", 1, 100))
+    runs.stop_locally(WEB)
+    assert last(runs).stopped_at == 101
+    runs.gone(WEB)
+    runs.start_manually(WEB)
+    assert last(runs).generation == 102
+
+
+def test_an_untrusted_start_has_no_generation_and_respects_a_stop() -> None:
+    assert tracker(stopped_at=1).start_manually(WEB, is_trusted=False) is Rejection.STOPPED
+    runs = tracker()
+    assert runs.start_manually(WEB, is_trusted=False) is None
+    assert last(runs).generation == 0
+
+
+def test_a_pending_autorestart_ends_with_a_stop_a_shutdown_or_a_disable() -> None:
+    stopped, left, disabled, failed = (restarting() for _ in range(4))
+    assert stopped.stop_by_command(WEB)
+    assert left.leave("shutdown") == [WEB]
+    disabled.instruct(Instructions(programs=(Instruction(WEB, is_disabled=True),)))
+    assert failed.respawn(WEB)
+    failed.gave_up(WEB)
+    for runs, phase in (
+        (stopped, Phase.STOPPED_BY_COMMAND),
+        (left, Phase.SUPERVISORD_EXITED),
+        (disabled, Phase.CRASHED),
+        (failed, Phase.CRASHED),
+    ):
+        assert not runs.respawn(WEB)
+        assert last(runs).phase is phase
+
+
+@pytest.mark.parametrize("is_connected", [False, True])
+def test_a_crash_is_left_to_the_cluster_only_while_connected(is_connected: bool) -> None:
+    runs = tracker(is_connected=is_connected, reports_crashes=True)
+    runs.autostart(WEB)
+    assert runs.exited(WEB, is_expected=False, autorestarts=True) is not is_connected
+
+
+def test_ending_a_stop_does_not_trigger_a_skipped_autostart() -> None:
+    runs = tracker(is_stopped_elsewhere=True)
+    assert runs.autostart(WEB) is Rejection.STOPPED
+    runs.instruct(Instructions())
+    assert runs.autostart(WEB) is Rejection.STALE
+
+
+@pytest.mark.parametrize("is_managed", [False, True])
+def test_a_separate_stop_outlives_its_group(is_managed: bool) -> None:
+    runs = tracker(is_managed=is_managed)
+    runs.autostart(WEB)
+    runs.stop_locally(WEB, caller=1)
+    runs.gone(WEB)
+    assert runs.remove([WEB], caller=2) == []
+    assert last(runs).phase is Phase.STOPPED_LOCALLY
+    assert runs.autostart(WEB) is (Rejection.STOPPED if is_managed else None)
