@@ -17,6 +17,7 @@ from supvisors.agent.orphan_keeper import OrphanKeeper
 from supvisors.core.inputs import PeerSnapshot, ProcessChanged, ReportsChanged, SupervisordDied
 from supvisors.model import ProcessInfo, Timing
 from supvisors.model import ProcessState as S
+from supvisors.runs import Phase, RunCommand
 from supvisors.shared.process_roll import RollEntry, start_time
 from supvisors.system.log import Log
 
@@ -115,6 +116,23 @@ def play(tmp_path: Path) -> Iterator[Callable[[Story], None]]:
 Play = Callable[[Story], None]
 
 
+def test_a_stop_applies_only_to_the_run_that_it_names(play: Play) -> None:
+    async def story(it: Orphans) -> None:
+        it.spawn("one", STAYS)
+        keeper = it.keep()
+        await keeper.do("stop", namespec="g:one", run=RunCommand("b", 1))
+        assert it.states("one") == []
+        await keeper.do("stop", namespec="g:one", run=RunCommand("b", 2))
+        await it.until(it.ended.is_set)
+        end = it.told[-1]
+        assert isinstance(end, ProcessChanged)
+        assert end.report is not None
+        assert end.report.run is not None
+        assert (end.report.run.phase, end.report.run.is_alive) == (Phase.STOPPED_BY_COMMAND, False)
+
+    play(story)
+
+
 def test_each_end_is_told_once_and_the_last_one_ends_it(play: Play) -> None:
     async def story(it: Orphans) -> None:
         it.spawn("one", STAYS)
@@ -127,7 +145,7 @@ def test_each_end_is_told_once_and_the_last_one_ends_it(play: Play) -> None:
         await it.until(lambda: it.states("one") == [S.EXITED])
         end = it.told[-1]
         assert isinstance(end, ProcessChanged)
-        assert (end.seq, end.number, end.boot) == (9, 7, "b")
+        assert (end.seq, end.number, end.boot) == (10, 7, "b")
         assert (end.expected, end.again, end.cause) == (False, False, "a test")
         assert end.exit is not None
         assert "exit status unknown" in end.exit.spawn_error

@@ -129,8 +129,10 @@ ENTRIES = {
     "stopping": "tap.tap:Tap._on_stopping assembly:Assembly._group_to_pop",
     "agent": "agent_program:AgentProgram._on_state agent_program:AgentProgram._on_tick",
     "spawn": "agent_program:AgentProgram.admit_spawn tap.tap:Tap._flush_starting",
-    "causes": "causes:Causes.starts causes:Causes.stops "
-    "tap.process_hooks:ProcessHooks._stays_stopped",
+    "causes": "causes:Causes.starts causes:Causes.stops",
+    "runs": "tap.run_control:RunControl.admit_spawn tap.run_control:RunControl.observe "
+    "tap.run_control:RunControl.poll tap.run_control:RunControl.defers_exit "
+    "tap.run_control:RunControl.end",
     "intents": "run_files:RunFiles.instructions",
     "poll": "wake:Wakeups.shorten wake:Wakeups.at wake:Wakeups.soon",
     "connections": "tap.server:TapConnection._read tap.server:TapConnection._write",
