@@ -144,7 +144,8 @@ soak: $(DEV)  ## run the endurance tests of the event publisher and its clients 
 	@sh $(SETUP) zmq41
 	@sh $(SETUP) http
 	SUPVISORS_SOAK=1 $(BIN)/pytest -rP tests/soak tests/live/test_synchronised.py \
-	  tests/clients/test_five_hosts.py tests/sim/test_collapse.py tests/web/test_readers.py $(ARGS)
+	  tests/clients/test_five_hosts.py tests/sim/test_collapse.py tests/web/test_readers.py \
+	  tests/golden/test_exploration.py $(ARGS)
 
 fuzz: $(DEV)  ## fuzz every external input: SECONDS=600 ARGS="--doors rules"
 	$(BIN)/python -m tests.fuzz --seconds $(or $(SECONDS),60) $(ARGS)

@@ -58,14 +58,14 @@ def recount(cluster: Cluster, before: list[Slot], after: list[Slot]) -> Cluster:
     pending = cluster.pending
     for sign, slots in ((-1, before), (1, after)):
         for slot in slots:
-            for run in slot.live_runs:
-                if (host := hosts.get(run.address)) is not None:
-                    change = sign * (run.phase is Phase.PENDING)
-                    pending += change
-                    loading = host.loading + sign * slot.rule.expected_loading
-                    hosts[run.address] = replace(
-                        host, loading=loading, pending=host.pending + change
-                    )
+            planned = {run.address for run in slot.live_runs if run.phase is Phase.PENDING}
+            alive = {name for name, each in slot.reports.items() if each.run and each.run.is_alive}
+            for name in (planned | alive) & hosts.keys():
+                host = hosts[name]
+                change = sign * (name in planned)
+                pending += change
+                loading = host.loading + sign * slot.rule.expected_loading
+                hosts[name] = replace(host, loading=loading, pending=host.pending + change)
     return replace(cluster, hosts=hosts, pending=pending)
 
 

@@ -1,0 +1,727 @@
+"""One deliberate fault for each rule of `reconcile()`, as a replacement in its source text."""
+
+from __future__ import annotations
+
+import sys
+from functools import cache
+from pathlib import Path
+from types import CodeType, ModuleType
+from typing import NamedTuple
+
+import pytest
+
+from supvisors.core import reconciler
+from tests.golden.steps import Reconcile
+
+#: Each module imports only earlier ones.
+MODULES = ("placement", "observe", "status", "rounds", "reconcile")
+
+
+class StaleMutantError(Exception):
+    """The source text that a mutant replaces has changed."""
+
+
+class Mutant(NamedTuple):
+    """A fault. `case` names a golden file that shows the rule, which the test tries first."""
+
+    module: str
+    case: str
+    old: str
+    new: str
+
+
+def _source(module: str) -> str:
+    return (Path(reconciler.__file__).parent / f"{module}.py").read_text(encoding="utf-8")
+
+
+@cache
+def _compile(source: str, module: str) -> CodeType:
+    return compile(source, f"<mutant of {module}.py>", "exec")
+
+
+def load(mutant: Mutant) -> Reconcile:
+    """Return `reconcile()` with a fault. The imported modules remain unchanged."""
+    if (count := _source(mutant.module).count(mutant.old)) != 1:
+        raise StaleMutantError(
+            f"{mutant.old!r} occurs {count} times in {mutant.module}.py instead of once. "
+            "Hint: adapt this entry in tests/golden/mutants.py, or remove it with its rule"
+        )
+    with pytest.MonkeyPatch.context() as patch:
+        for name in MODULES[MODULES.index(mutant.module) :]:
+            source = _source(name)
+            if name == mutant.module:
+                source = source.replace(mutant.old, mutant.new)
+            module = ModuleType(f"{reconciler.__name__}.{name}")
+            patch.setitem(sys.modules, module.__name__, module)
+            patch.setattr(reconciler, name, module)
+            exec(_compile(source, name), vars(module))
+    function: Reconcile = module.reconcile
+    return function
+
+
+MUTANTS = (
+    Mutant(
+        "observe",
+        "host_unreachable",
+        "host.state in (HostState.LOST, HostState.SHUT_DOWN) and record.is_alive",
+        "host.state is not HostState.REPORTING and record.is_alive",
+    ),
+    Mutant(
+        "observe",
+        "host_shut_down",
+        "Phase.LOST if host.state is HostState.LOST else Phase.SUPERVISORD_EXITED",
+        "Phase.LOST",
+    ),
+    Mutant("observe", "start_interrupted_by_host_loss", "phase), is_presumed=True)", "phase))"),
+    Mutant(
+        "observe",
+        "host_reboots_whole_application",
+        "host.incarnation == record.incarnation and highest",
+        "highest",
+    ),
+    Mutant(
+        "observe",
+        "start_rejected",
+        "highest_run_id < record.run_id",
+        "highest_run_id <= record.run_id",
+    ),
+    Mutant(
+        "observe",
+        "stop_pending_run",
+        "Phase.CANCELLED if record.phase is Phase.PENDING else phase",
+        "phase",
+    ),
+    Mutant(
+        "observe",
+        "host_returns_still_running",
+        "reported <= known and not record.is_presumed and",
+        "reported <= known and",
+    ),
+    Mutant(
+        "observe", "start_arrives_after_host_loss", " and record.phase is not Phase.CANCELLED", ""
+    ),
+    Mutant("observe", "report_older_than_table", "reported <= known and", "False and"),
+    Mutant(
+        "observe",
+        "update_crashed_program",
+        "Phase.STOPPED_BY_UPDATE: 4",
+        "Phase.STOPPED_BY_UPDATE: 3",
+    ),
+    Mutant(
+        "observe",
+        "init_job_stopped_by_operator",
+        "min(run.stopped_at, cluster.timestamp)",
+        "run.stopped_at",
+    ),
+    Mutant(
+        "observe",
+        "stop_locally_before_start",
+        "min(run.stopped_at, cluster.timestamp)",
+        "cluster.timestamp",
+    ),
+    Mutant(
+        "observe",
+        "host_reconnects_after_failover",
+        "before.is_presumed and run.is_active and is_failover",
+        "False",
+    ),
+    Mutant(
+        "observe",
+        "host_reconnects_after_stop_application",
+        "and is_failover and run.round",
+        "and run.round",
+    ),
+    Mutant("observe", "crash_count_ignores_moves", "slot.changed_s + STABLE_S", "slot.changed_s"),
+    Mutant("observe", "crash_after_ten_minutes", "was_running and cluster", "False and cluster"),
+    Mutant(
+        "observe",
+        "unmanaged_restart",
+        "return run.generation < slot.desired.restart.timestamp or",
+        "return",
+    ),
+    Mutant(
+        "observe",
+        "cluster_shutdown_waits_for_other_application",
+        " or run.round < application.record.round",
+        "",
+    ),
+    Mutant(
+        "observe", "start_only_missing", " and run.ended_at >= slot.desired.start.timestamp", ""
+    ),
+    Mutant(
+        "observe",
+        "replica_stopped_locally",
+        "run.phase is Phase.STOPPED_LOCALLY or is_conciliated",
+        "is_conciliated",
+    ),
+    Mutant("observe", "conflict_stop", " or is_conciliated", ""),
+    Mutant("observe", "conflict_keep_chosen_copy", " and run.address != move.address", ""),
+    Mutant(
+        "observe",
+        "unmanaged_restart",
+        "found = _unassigned_runs(cluster, application, slot, updated)",
+        "found = _unassigned_runs(cluster, application, slot, updated) if previous else []",
+    ),
+    Mutant(
+        "observe",
+        "conflict_cancels_pending_start",
+        "if run.is_alive or not known:",
+        "if not known:",
+    ),
+    Mutant(
+        "observe",
+        "adopt_ended_autostart",
+        "run.incarnation in (known[0].incarnation, host.incarnation)",
+        "False",
+    ),
+    Mutant(
+        "observe",
+        "adopt_ended_manual_start",
+        " or min(run.generation, slot.desired.generation) > known[0].generation",
+        "",
+    ),
+    Mutant(
+        "observe",
+        "unmanaged_restart",
+        "application.is_managed or slot.assignment is not None",
+        "True",
+    ),
+    Mutant(
+        "observe",
+        "stop_locally_autostart_elsewhere",
+        "if run.cause.kind is CauseKind.MANUAL_START]",
+        "]",
+    ),
+    Mutant(
+        "observe",
+        "conflict_keep_chosen_copy",
+        "if is_moved and run.address == move.address",
+        "if False",
+    ),
+    Mutant(
+        "observe", "init_job_old_copy_returns", "run in found or not slot.rule.wait_exit", "True"
+    ),
+    Mutant(
+        "observe",
+        "stop_locally_on_disconnected_host",
+        "if _is_replaced_by_local_stop(slot, assignment, run)",
+        "if False",
+    ),
+    Mutant(
+        "observe",
+        "stop_locally_after_replacement_restarted",
+        "replace(run, generation=slot.desired.generation)",
+        "run",
+    ),
+    Mutant(
+        "observe",
+        "disabled_keeps_running",
+        "is_outdated and not desired.is_disabled",
+        "is_outdated",
+    ),
+    Mutant(
+        "observe",
+        "stop_overridden_by_start",
+        "if not run.is_active or desired.is_stopped:",
+        "if True:",
+    ),
+    Mutant(
+        "status", "init_job_stopped_by_command", "    if slot.desired.is_stopped:", "    if False:"
+    ),
+    Mutant("status", "cluster_shutdown", "if cluster.ending is not None:", "if False:"),
+    Mutant(
+        "status",
+        "start_application_sequence_0",
+        "run is None and not slot.desired.generation",
+        "False",
+    ),
+    Mutant("status", "stop_overdue_restart", "if run is not None and slot.live_runs:", "if False:"),
+    Mutant(
+        "status",
+        "stop_overdue_restart",
+        "State.STOPPING if is_ordered else State.RELOCATING",
+        "State.RELOCATING",
+    ),
+    Mutant(
+        "status", "stop_overdue_restart", "slot.stop_wait_s + STOP_MARGIN_S", "slot.stop_wait_s"
+    ),
+    Mutant(
+        "status",
+        "rolling_restart_two_at_a_time",
+        "    if restart is not None and not restart.at_a_time:",
+        "    if restart is not None:",
+    ),
+    Mutant("status", "unmanaged_restart", "    if not slot.is_ready(run):", "    if False:"),
+    Mutant("status", "drain_nothing_fits", "if host is None or (cause", "if (cause"),
+    Mutant(
+        "status",
+        "move_target_unavailable",
+        "cause.kind is CauseKind.MOVE and host != cause.address",
+        "False",
+    ),
+    Mutant(
+        "status",
+        "start_overdue_init_job",
+        "if slot.rule.wait_exit or (is_reported",
+        "if (is_reported",
+    ),
+    Mutant(
+        "status",
+        "drain_cancels_pending_start",
+        "is_reported and run.phase is not Phase.PENDING",
+        "True",
+    ),
+    Mutant(
+        "status",
+        "drain_disabled",
+        "if slot.replica or slot.desired.is_disabled or",
+        "if slot.replica or",
+    ),
+    Mutant("status", "move_target_unavailable", "if is_moved_away(slot, run):", "if False:"),
+    Mutant("status", "drain_nothing_fits", "if host.drain is not None:", "if False:"),
+    Mutant(
+        "status",
+        "drain_keeps_later_manual_start",
+        "is_manual and run.cause.timestamp > host.drain.timestamp",
+        "False",
+    ),
+    Mutant(
+        "status",
+        "host_supervisord_killed",
+        "host.is_abandoned and slot.rule.running_failure_strategy in RESTARTING_STRATEGIES",
+        "host.is_abandoned",
+    ),
+    Mutant("status", "host_supervisord_killed", "if host.is_abandoned and", "if False and"),
+    Mutant(
+        "status", "job_not_repeated_after_reboot", "if slot.rule.start_sequence <= 0:", "if False:"
+    ),
+    Mutant(
+        "status",
+        "start_only_missing",
+        "not slot.rule.wait_exit and not is_final(slot, run)",
+        "not is_final(slot, run)",
+    ),
+    Mutant(
+        "status",
+        "start_completed_program",
+        "not is_requested and not is_superseded",
+        "not is_superseded",
+    ),
+    Mutant(
+        "status",
+        "host_reboots_whole_application",
+        " and not is_superseded(application, slot, run)",
+        "",
+    ),
+    Mutant(
+        "status", "start_crashed_program", "run is None or not is_final(slot, run)", "run is None"
+    ),
+    Mutant(
+        "status",
+        "rolling_restart_ignores_earlier_failure",
+        "if run.generation < slot.desired.restart.timestamp:",
+        "if False:",
+    ),
+    Mutant("status", "cold_start", "if run.round < application.record.retry_round:", "if False:"),
+    Mutant("status", "start_interrupted_by_host_loss", " or not slot.is_ready(run) or", " or"),
+    Mutant("status", "replica_lost_stop_application", " or slot.replica:", ":"),
+    Mutant(
+        "status",
+        "host_shut_down_returns",
+        "if cluster.host(run.address).accepts_starts:",
+        "if False:",
+    ),
+    Mutant(
+        "status",
+        "conflict_running_failure_continue",
+        "run.stop_requested.strategy == ConciliationStrategy.RUNNING_FAILURE",
+        "False",
+    ),
+    Mutant(
+        "status",
+        "unmanaged_start",
+        "if run is not None and not application.is_managed:",
+        "if False:",
+    ),
+    Mutant("status", "disabled_required", "    if slot.desired.is_disabled:", "    if False:"),
+    Mutant(
+        "status", "host_lost_restart_application", "if failed and is_this_round and", "if False and"
+    ),
+    Mutant(
+        "status", "init_job_fails", "is_restarting and not slot.rule.wait_exit", "is_restarting"
+    ),
+    Mutant("status", "host_shut_down", " and failed is not Reason.HOST_SHUT_DOWN", ""),
+    Mutant("status", "host_returns_crash_stays", "return is_restarting and", "return"),
+    Mutant(
+        "status", "host_returns_late_report", "if host.state is HostState.LATE and", "if False and"
+    ),
+    Mutant(
+        "status",
+        "host_returns_without_agent",
+        "if host.state is HostState.UNREACHABLE and",
+        "if False and",
+    ),
+    Mutant(
+        "status",
+        "update_reload",
+        "if not host.accepts_starts and not host.is_abandoned:",
+        "if False:",
+    ),
+    Mutant("status", "update_removes_last_group", "else UPDATE_WAIT_S", "else 0.0"),
+    Mutant("status", "start_interrupted_by_reboot", "pause_s = REJECTION_PAUSE_S", "pause_s = 0.0"),
+    Mutant("status", "crash_fifth_restart", "> RESTARTS_MAX", ">= RESTARTS_MAX"),
+    Mutant(
+        "status",
+        "crash_then_start_failure",
+        "(attempt.restart_attempts - 2)",
+        "(attempt.restart_attempts - 1)",
+    ),
+    Mutant(
+        "status",
+        "placement_waits_for_late_host",
+        "if Obstacle.LATE in obstacles and",
+        "if False and",
+    ),
+    Mutant(
+        "status",
+        "update_removes_last_group",
+        "if not obstacles and cluster",
+        "if False and cluster",
+    ),
+    Mutant("status", "replica_lost", "if slot.replica and (not", "if False and (not"),
+    Mutant(
+        "status",
+        "replica_not_placed_on_drained_host",
+        "if slot.replica and Obstacle.DRAINED",
+        "if False and Obstacle.DRAINED",
+    ),
+    Mutant(
+        "status",
+        "crash_restart_limit_then_start",
+        "is_requested = run.generation < slot.desired.generation",
+        "is_requested = False",
+    ),
+    Mutant("status", "start_interrupted_by_reboot", "+ _has_crashed(run)", "+ 1"),
+    Mutant(
+        "status",
+        "rolling_restart_tries_no_other_host",
+        "if failed_hosts and cause.at_a_time:",
+        "if False:",
+    ),
+    Mutant(
+        "status", "crash_then_start_failure", "and cause.kind is CauseKind.CRASH:", "and False:"
+    ),
+    Mutant(
+        "status", "start_failure_abort", "(*assignment.failed_hosts, run.address)", "(run.address,)"
+    ),
+    Mutant(
+        "status",
+        "drain_whole_application_returns_after_failure",
+        "cause.kind is CauseKind.DRAIN or not run.has_started",
+        "not run.has_started",
+    ),
+    Mutant(
+        "placement",
+        "placement_waits_for_late_host",
+        "if not host.accepts_starts and host.state is not HostState.LATE:",
+        "if not host.accepts_starts:",
+    ),
+    Mutant("placement", "start_by_name_is_not_blocked", "if name in failed_hosts:", "if False:"),
+    Mutant(
+        "placement",
+        "replica_drained",
+        "host.drain is not None and not _stays_when_drained(cluster, slot)",
+        "host.drain is not None",
+    ),
+    Mutant(
+        "placement",
+        "replica_not_placed_on_drained_host",
+        "if host.drain is not None and",
+        "if False and",
+    ),
+    Mutant(
+        "placement",
+        "rolling_restart_full_host",
+        "0 if is_counted else slot.rule.expected_loading",
+        "slot.rule.expected_loading",
+    ),
+    Mutant("placement", "placement_most_loaded", "> LOADING_MAX", ">= LOADING_MAX"),
+    Mutant("placement", "move", "preferred.append(move.address)", "pass"),
+    Mutant("placement", "placement_previous_host", "preferred.append(run.address)", "pass"),
+    Mutant("placement", "placement_most_loaded", "application.rule.starting_strategy or ", ""),
+    Mutant(
+        "placement",
+        "placement_requested_strategy",
+        "if cause.strategy in StartingStrategy.__members__:",
+        "if False:",
+    ),
+    Mutant("placement", "placement_less_loaded", "sign = 1 if", "sign = -1 if"),
+    Mutant(
+        "placement",
+        "drain_whole_application_returns_after_failure",
+        " or _drained_origin(cluster, slot, cause, failed_hosts)",
+        "",
+    ),
+    Mutant(
+        "rounds",
+        "start_failure_stop_then_program_runs",
+        "assignment.halted_at < slot.desired.generation",
+        "False",
+    ),
+    Mutant("rounds", "update_ends_starting_failure", "or run.phase is Phase.STOPPED_BY_UPDATE", ""),
+    Mutant(
+        "rounds",
+        "host_returns_after_stop_application",
+        "slot.is_ready(run) and failure(cluster, application, slot) is None",
+        "False",
+    ),
+    Mutant(
+        "rounds",
+        "host_lost_stop_application",
+        "is RunningFailureStrategy.STOP_APPLICATION",
+        "is None",
+    ),
+    Mutant("rounds", "start_failure_stop_by_name", "and run.cause.kind in APPLICATION_STARTS", ""),
+    Mutant("rounds", "start_failure_stop_optional", "and rule.required", ""),
+    Mutant("rounds", "start_failure_stop", "is StartingFailureStrategy.STOP", "is None"),
+    Mutant("rounds", "host_returns_start_fails", "CauseKind.FAILURE_STOPS_APPLICATION,", ""),
+    Mutant(
+        "rounds",
+        "cluster_shutdown_waits_for_other_application",
+        "yield cluster.ending, True",
+        "pass",
+    ),
+    Mutant(
+        "rounds", "cold_start_running_application", "is_cold_start and is_down", "is_cold_start"
+    ),
+    Mutant("rounds", "cold_start", "if is_cold_start and", "if False and"),
+    Mutant(
+        "rounds",
+        "job_of_manual_application_not_repeated",
+        "has_run and _may_repeat(application, runs)",
+        "has_run",
+    ),
+    Mutant("rounds", "host_reboots_autostart", " and not is_autostarted(before, outcome.slot)", ""),
+    Mutant(
+        "rounds",
+        "host_lost_stop_application",
+        "if c.kind is CauseKind.FAILURE_STOPS_APPLICATION",
+        "if False",
+    ),
+    Mutant(
+        "rounds",
+        "host_lost_stop_application",
+        "if any(halt_cause(outcome.slot) for outcome in outcomes):",
+        "if False:",
+    ),
+    Mutant("rounds", "host_lost_restart_application", "is Reason.APPLICATION_RESTARTS", "is None"),
+    Mutant("rounds", "host_returns_continue", "    if is_down:", "    if True:"),
+    Mutant(
+        "rounds",
+        "update_manually_started_program",
+        "if run.phase is Phase.STOPPED_BY_UPDATE and",
+        "if False and",
+    ),
+    Mutant(
+        "rounds",
+        "update_of_stopped_program",
+        " and outcome.own_status.state not in _UNWANTED:",
+        ":",
+    ),
+    Mutant("rounds", "host_lost_continue", "is_ended_by_host and is_restarted", "is_ended_by_host"),
+    Mutant("rounds", "start_interrupted_by_host_loss", "if is_ended_by_host and", "if False and"),
+    Mutant("rounds", "drain_whole_application", "yield cause, False", "pass"),
+    Mutant("rounds", "drain_whole_application", "yield cause, False", "yield cause, True"),
+    Mutant("rounds", "host_supervisord_killed", "or not all(each.state", "or not any(each.state"),
+    Mutant(
+        "rounds", "drain_full_target", "hosts[name] = replace(hosts[name], loading=loading)", "pass"
+    ),
+    Mutant("reconcile", "no_master", "    if not cluster.may_act:", "    if False:"),
+    Mutant(
+        "reconcile", "no_master_no_round", "if cluster.may_act and application", "if application"
+    ),
+    Mutant(
+        "reconcile",
+        "host_lost_stop_application",
+        "outcomes = _apply_halt(cluster, outcomes)",
+        "pass",
+    ),
+    Mutant(
+        "reconcile", "rolling_restart_fails", "outcomes = _apply_rolling_failure(outcomes)", "pass"
+    ),
+    Mutant(
+        "reconcile",
+        "crash_stop_application_then_start_one",
+        "outcome.slot.desired.generation <= cause.timestamp",
+        "True",
+    ),
+    Mutant(
+        "reconcile",
+        "host_reboots_autostart",
+        "and rounds.is_autostarted(before, slot)",
+        "and False",
+    ),
+    Mutant(
+        "reconcile", "restart_application", "sequence if sequence > 0 else math.inf", "sequence"
+    ),
+    Mutant("reconcile", "replica_late_host", "if _is_late_replica(outcome) and", "if False and"),
+    Mutant(
+        "reconcile",
+        "replica_init_job_on_request",
+        " and slot.rule.wait_exit and not is_named",
+        " and slot.rule.wait_exit",
+    ),
+    Mutant("reconcile", "disabled_required", "others.failed if is_first", "None if is_first"),
+    Mutant(
+        "reconcile",
+        "host_lost_failover_init_job_fails",
+        "others.failed_job if is_failover",
+        "None if is_failover",
+    ),
+    Mutant(
+        "reconcile",
+        "host_lost_failover_skips_continue",
+        "others.failed_job if is_failover",
+        "others.failed if is_failover",
+    ),
+    Mutant(
+        "reconcile",
+        "start_by_name_is_not_blocked",
+        "is_failover else None",
+        "is_failover else others.failed",
+    ),
+    Mutant(
+        "reconcile",
+        "host_reboots_during_repair",
+        "and run.round < application.record.round",
+        "and False",
+    ),
+    Mutant(
+        "reconcile", "init_job_stopped_by_command", "if others.stopping is not None:", "if False:"
+    ),
+    Mutant(
+        "reconcile", "start_overdue_init_job", "_start_order(others.in_progress) < order", "False"
+    ),
+    Mutant(
+        "reconcile", "start_throttled_on_host", "_start_order(others.in_progress) < order", "True"
+    ),
+    Mutant(
+        "reconcile",
+        "start_waits_for_earlier_application",
+        "if application.earlier_application and status",
+        "if False and status",
+    ),
+    Mutant(
+        "reconcile",
+        "start_command_ignores_earlier_application",
+        " and status.cause.kind in AUTOMATIC_STARTS",
+        "",
+    ),
+    Mutant("reconcile", "start_overdue", "not rule.required or ", ""),
+    Mutant(
+        "reconcile",
+        "start_failure_continue",
+        " or rule.starting_failure_strategy is StartingFailureStrategy.CONTINUE",
+        "",
+    ),
+    Mutant(
+        "reconcile",
+        "init_job_stopped_by_command",
+        "return rule.wait_exit and is_stopped",
+        "return False and is_stopped",
+    ),
+    Mutant(
+        "reconcile",
+        "start_skips_stopped_program",
+        "return rule.wait_exit and is_stopped",
+        "return is_stopped",
+    ),
+    Mutant(
+        "reconcile",
+        "init_job_stopped_after_completion",
+        "is_stopped and not _is_switched_off_job(outcome)",
+        "is_stopped",
+    ),
+    Mutant(
+        "reconcile",
+        "rolling_restart_ignores_earlier_failure",
+        " or status.cause not in (run.stop_requested, run.cause)",
+        "",
+    ),
+    Mutant(
+        "reconcile",
+        "rolling_restart_supervisord_killed",
+        "run is None or status.cause not in (run.stop_requested, run.cause)",
+        "run is None or status.cause != run.cause",
+    ),
+    Mutant("reconcile", "rolling_restart_supervisord_killed", " or is_without_host", ""),
+    Mutant("reconcile", "conflict_keep_chosen_copy", "if is_moved_away(slot, run):", "if False:"),
+    Mutant(
+        "reconcile",
+        "conflict_superseded_copy",
+        "elif is_superseded(application, slot, run):",
+        "elif False:",
+    ),
+    Mutant("reconcile", "conflict_user", " or strategy is ConciliationStrategy.USER", ""),
+    Mutant(
+        "reconcile",
+        "conflict_disabled",
+        "if slot.desired.is_disabled and strategy",
+        "if False and strategy",
+    ),
+    Mutant(
+        "reconcile", "conflict_oldest_copy_is_duplicate", "slot.started_ms.get(run.address, 0)", "0"
+    ),
+    Mutant("reconcile", "conflict_senicide", "copies = copies[:-1]", "pass"),
+    Mutant("reconcile", "conflict_infanticide", "copies = copies[1:]", "pass"),
+    Mutant(
+        "reconcile",
+        "cluster_shutdown_waits_for_other_application",
+        "cluster.ending is not None and application.earlier_application",
+        "False",
+    ),
+    Mutant("reconcile", "stop_overdue", " and outcome.slot.rule.stop_rank == highest", ""),
+    Mutant("reconcile", "rolling_restart_two_at_a_time", "max(1, cause.at_a_time)", "1"),
+    Mutant("reconcile", "rolling_restart_repeated", "in_progress += 1", "pass"),
+    Mutant(
+        "reconcile",
+        "drain_unreachable_host",
+        "and cluster.host(run.address).state is HostState.REPORTING\n            and not",
+        "and not",
+    ),
+    Mutant(
+        "reconcile",
+        "drain_waits_for_other_application",
+        "cause.kind in rounds.EVACUATIONS and application.moving_application",
+        "False",
+    ),
+    Mutant("reconcile", "start_throttled_in_cluster", "pending >= PENDING_MAX or ", ""),
+    Mutant("reconcile", "start_throttled_on_host", " or host.pending >= PENDING_PER_HOST_MAX", ""),
+    Mutant(
+        "reconcile",
+        "placement_less_loaded",
+        "loading = host.loading + slot.rule.expected_loading",
+        "loading = host.loading",
+    ),
+    Mutant(
+        "reconcile", "unmanaged_restart", "report.highest_run_id if report is not None else 0", "0"
+    ),
+    Mutant("reconcile", "start_interrupted_by_host_loss", "if each.is_presumed)", "if False)"),
+    Mutant(
+        "reconcile",
+        "cold_start_ends_stop_application",
+        "halted_at=previous.halted_at if previous is not None else 0,",
+        "",
+    ),
+    Mutant(
+        "reconcile",
+        "host_unreachable_after_repair",
+        "host.state is not HostState.REPORTING or run.phase",
+        "run.phase",
+    ),
+    Mutant("reconcile", "conflict_cancels_pending_start", "and runs == [slot.run]", ""),
+    Mutant("reconcile", "disabled_before_start_arrives", "and not slot.desired.is_disabled", ""),
+    Mutant(
+        "reconcile", "drain_cancels_pending_start", "host.drain is None or bool", "True or bool"
+    ),
+)

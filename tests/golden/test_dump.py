@@ -1,0 +1,41 @@
+"""Tests the text format of the input of `reconcile()`. The golden files cover its round trip."""
+
+from __future__ import annotations
+
+import pytest
+
+from supvisors.core.reconciler.model import Application, Cluster, Host, Slot
+from supvisors.core.records import ApplicationRecord, Cause, CauseKind, DesiredState
+from supvisors.dump import Dump, DumpError, read_dump, write_dump
+from supvisors.model import AddressMarker, ApplicationRule, ProcessRule
+
+
+def dump_of(desired: DesiredState, host: str = "alpha") -> Dump:
+    rules = ProcessRule(addresses=(host,)), ProcessRule(addresses=AddressMarker.OWN_INDEX)
+    slots = tuple(Slot(desired.name, "", rule, desired, (host,)) for rule in rules)
+    applications = (
+        Application(ApplicationRecord("shop"), ApplicationRule(), slots),
+        Application(ApplicationRecord("empty"), ApplicationRule(), ()),
+    )
+    return Dump(Cluster({host: Host()}), applications)
+
+
+@pytest.mark.parametrize("name", ["10.0.0.1", 'a"b\\c\n', "é\x7f\U0001f600"])
+def test_unusual_names_survive_a_round_trip(name: str) -> None:
+    dump = dump_of(DesiredState(name, start=Cause(2**62, CauseKind.START, operator=name)), name)
+    assert read_dump(write_dump(dump)) == dump
+
+
+def test_an_empty_cluster_survives_a_round_trip() -> None:
+    assert read_dump(write_dump(Dump(Cluster({})))) == Dump(Cluster({}))
+
+
+def test_a_dump_omits_extra_arguments() -> None:
+    cause = Cause(5, CauseKind.START, arguments="--password hunter2")
+    assert "hunter2" not in write_dump(dump_of(DesiredState("db", start=cause, arguments=cause)))
+
+
+@pytest.mark.parametrize("text", ["[cluster", "[cluster]\nhosts = 1", "applications = [1]"])
+def test_an_invalid_dump_is_rejected(text: str) -> None:
+    with pytest.raises(DumpError, match="Hint:"):
+        read_dump(text)
