@@ -468,6 +468,12 @@ MUTANTS = (
         "assignment.halted_at < slot.desired.generation",
         "False",
     ),
+    Mutant(
+        "rounds",
+        "cold_start_ends_stop_application",
+        "run.round < application.record.retry_round",
+        "False",
+    ),
     Mutant("rounds", "update_ends_starting_failure", "or run.phase is Phase.STOPPED_BY_UPDATE", ""),
     Mutant(
         "rounds",
@@ -709,7 +715,7 @@ MUTANTS = (
     Mutant("reconcile", "start_interrupted_by_host_loss", "if each.is_presumed)", "if False)"),
     Mutant(
         "reconcile",
-        "cold_start_ends_stop_application",
+        "start_failure_stop_other_host_joins",
         "halted_at=previous.halted_at if previous is not None else 0,",
         "",
     ),

@@ -89,10 +89,7 @@ def _own_statuses(
 def _next_round(
     cluster: Cluster, application: Application, outcomes: list[Outcome]
 ) -> tuple[Application, list[Outcome]]:
-    for index, outcome in enumerate(outcomes):
-        slot = rounds.update_halt(cluster, application, outcome)
-        if slot is not outcome.slot:
-            outcomes[index] = replace(outcome, slot=slot)
+    outcomes = _update_halts(cluster, application, outcomes)
     record = rounds.next_record(cluster, application, outcomes)
     if record == application.record:
         return application, outcomes
@@ -104,7 +101,18 @@ def _next_round(
             run = replace(slot.assignment.run, round=record.round)
             slot = replace(slot, assignment=replace(slot.assignment, run=run))
         slots.append(observe(cluster, next_application, slot))
-    return next_application, _own_statuses(cluster, next_application, slots)
+    outcomes = _own_statuses(cluster, next_application, slots)
+    return next_application, _update_halts(cluster, next_application, outcomes)
+
+
+def _update_halts(
+    cluster: Cluster, application: Application, outcomes: list[Outcome]
+) -> list[Outcome]:
+    result = []
+    for outcome in outcomes:
+        slot = rounds.update_halt(cluster, application, outcome)
+        result.append(outcome if slot is outcome.slot else replace(outcome, slot=slot))
+    return result
 
 
 # --- step 4 --------------------------------------------------------------------------------
