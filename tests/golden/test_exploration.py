@@ -53,8 +53,8 @@ def test_three_related_events_are_safe(events: tuple[str, ...]) -> None:
     [
         (
             "at most one copy",
-            "alpha loses its agent",
-            Mutant("observe", "", "HostState.SHUT_DOWN)", "HostState.UNREACHABLE)"),
+            "drain alpha",
+            Mutant("status", "", "if run is not None and slot.live_runs:", "if False:"),
         ),
         (
             "stopped stays stopped",

@@ -20,7 +20,7 @@ from supvisors.model import (
     ProcessRule,
     RunningFailureStrategy,
 )
-from supvisors.runs import Instruction, Instructions, Origin, Phase, RunCommand
+from supvisors.runs import Instruction, Instructions, Origin, Phase, ProgramReport, RunCommand
 from supvisors.shared.run_tracker import RunTracker
 from tests.golden.steps import Reconcile
 
@@ -143,10 +143,11 @@ class World:
         if self.is_masters_turn:
             self._reconcile()
         else:
-            for name, tracker in self.trackers.items():
-                if self.conditions[name] != "off":
-                    self._advance(tracker)
+            # Processes advance last, so that a start overlaps with a stop of the previous turn.
+            earlier = {name: tracker.reports() for name, tracker in self.trackers.items()}
             self.deliver(self.in_flight)
+            for name, tracker in self.trackers.items():
+                self._advance(tracker, earlier[name])
             self.in_flight = ()
             self._report()
         self.is_masters_turn = not self.is_masters_turn
@@ -174,15 +175,16 @@ class World:
         deadlines_s = (outcome.status.deadline_s for outcome in result.outcomes)
         self.deadline_s = min(filter(None, deadlines_s), default=None)
 
-    def _advance(self, tracker: RunTracker) -> None:
-        for name, rule in self.rules.items():
-            run = tracker.run(name)
-            if run is None or not run.is_alive:
+    def _advance(self, tracker: RunTracker, reports: tuple[ProgramReport, ...]) -> None:
+        for report in reports:
+            name = report.namespec
+            run = report.run
+            if run is None or not run.is_alive or run is not tracker.run(name):
                 continue
             if run.phase is Phase.STARTING:
                 tracker.running(name)
                 continue
-            if run.phase is Phase.RUNNING and rule.wait_exit:
+            if run.phase is Phase.RUNNING and self.rules[name].wait_exit:
                 tracker.exited(name, is_expected=True, autorestarts=False)
             tracker.gone(name)
 
