@@ -133,7 +133,7 @@ class World:
                 for each in self.slots
             ),
             (self.may_duplicate, self.restarts, self.event_count),
-            tuple(map(frozenset, (self.stopped, self.unreported_stops, self.succeeded))),
+            (frozenset(self.stopped), frozenset(self.unreported_stops), frozenset(self.succeeded)),
             tuple(map(frozenset, (self.failed, self.named, self.skipped))),
         )
 
