@@ -86,11 +86,13 @@ ALLOWED = {
     "system": _allow("api config shared", "psutil"),
     "keys": _allow("shared system", "zmq"),
     "state": _allow(
+        "core.records "
         "api config core.inputs core.messages core.outputs core.plausibility keys runs shared "
         "system",
         "msgspec",
     ),
     "bus": _allow(
+        "core.records state.table_format "
         "core.inputs core.messages core.outputs core.plausibility keys model runs system",
         "msgspec nats zmq",
     ),

@@ -25,6 +25,7 @@ from supvisors.core.inputs import (
     SnapshotReceived,
     Started,
     StreamRecordReceived,
+    TableMessageReceived,
     Wake,
 )
 from supvisors.core.messages import (
@@ -34,11 +35,13 @@ from supvisors.core.messages import (
     HostLost,
     PeerSets,
     Request,
+    TableState,
     Vote,
 )
 from supvisors.core.outputs import AppendRecord, Output, RunLocal, SendCall, SendHeartbeat
 from supvisors.model import ApplicationRule, ProcessInfo, ProcessRule, ProcessState, SupvisorsState
 from supvisors.runs import RunCommand
+from tests.core.stage import acknowledgements
 from tests.core.taps import Tap
 
 PROCESSES: Final = 30
@@ -113,6 +116,7 @@ class LargeSite:
             peers=PeerSets(),
         )
         self.said = self._beat
+        self._states: deque[TableState] = deque()
         self._start()
 
     def _start(self) -> None:
@@ -216,6 +220,15 @@ class LargeSite:
         for name in self._beating:
             self._step(beat, self._beat_of(name))
         self._handle(Wake())
+        return outputs + self.commit()
+
+    def commit(self) -> list[Output]:
+        """Let the peers acknowledge the batches of the table; return what follows from that."""
+        outputs: list[Output] = []
+        while self._states:
+            state = self._states.popleft()
+            for name in self._beating:
+                outputs += self._handle(TableMessageReceived(name, state))
         return outputs
 
     def _step(self, name: str, input_: Input) -> list[Output]:
@@ -224,6 +237,7 @@ class LargeSite:
     def _handle(self, input_: Input) -> list[Output]:
         outputs = self.core.handle(self._now, input_)
         self.core.deadline()  # an agent asks after every turn
+        self._states += acknowledgements(outputs)
         if outputs and isinstance(outputs[-1], SendHeartbeat):
             self.said = outputs[-1].beat
         return outputs

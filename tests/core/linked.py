@@ -21,6 +21,7 @@ from supvisors.core.inputs import (
     SnapshotReceived,
     Started,
     StreamRecordReceived,
+    TableMessageReceived,
     Wake,
 )
 from supvisors.core.messages import Digests, Request, RosterEntry
@@ -33,6 +34,7 @@ from supvisors.core.outputs import (
     SendCall,
     SendCallResult,
     SendHeartbeat,
+    SendTableMessage,
 )
 from supvisors.model import ProcessRule, Topology
 from tests.core.fixed_rules import FixedRules
@@ -198,6 +200,15 @@ class Linked:
                 self._queue.append((address, CallReceived(name, call)))
             case SendCallResult(address, answer) if address in peers:
                 self._queue.append((address, CallResultReceived(name, answer)))
+            case _:
+                self._keep(name, peers, output)
+
+    def _keep(self, name: str, peers: list[str], output: Output) -> None:
+        node = self.nodes[name]
+        match output:
+            case SendTableMessage(address, message):
+                received = TableMessageReceived(name, message)
+                self._queue += ((peer, received) for peer in peers if address in (None, peer))
             case RosterChanged(entries, changed):
                 node.roster = entries
                 node.unlinked_s |= {e.name: self.now + FAREWELL_S for e in changed if e.removed}

@@ -11,11 +11,12 @@ from typing import Final
 from supvisors.core import Core, CoreOptions, PeerLimits
 from supvisors.core.inputs import HubLink, Input, LeaseResult, Started
 from supvisors.core.messages import Heartbeat, LeaseValue
-from supvisors.core.outputs import LeaseOutput, Output, ReadLease, WriteLease
+from supvisors.core.outputs import LeaseOutput, Output, ReadLease, TableStreamOutput
 from supvisors.core.rulebook import NO_RULES, RuleBook
 from supvisors.model import SupvisorsState, Topology
 from tests.core.stage import LOCAL, USUAL, Peer, Stage
 from tests.core.taps import Tap, tap
+from tests.sim.storage import Stream
 
 DIRECTORS: Final = (LOCAL, "beta", "gamma")
 UP, DOWN = HubLink(is_up=True), HubLink(is_up=False)
@@ -49,13 +50,16 @@ class RoleStage(Stage):
 
     own: Tap = field(default_factory=lambda: tap(LOCAL, web="STOPPED"))
     key: Key = field(default_factory=Key)
+    stream: Stream = field(default_factory=Stream)
     answers: bool = True
     unanswered: list[LeaseOutput] = field(default_factory=list)
 
     def turn(self, input_: Input) -> list[Output]:
         outputs = super().turn(input_)
-        for operation in [o for o in outputs if isinstance(o, ReadLease | WriteLease)]:
-            if self.answers:
+        for operation in [o for o in outputs if isinstance(o, LeaseOutput | TableStreamOutput)]:
+            if isinstance(operation, TableStreamOutput):
+                outputs += self.turn(self.stream.perform(operation))
+            elif self.answers:
                 outputs += self.turn(self.key.perform(operation))
             else:
                 self.unanswered.append(operation)

@@ -20,10 +20,20 @@ from supvisors.core.inputs import (
     Started,
     StreamRecord,
     StreamRecordReceived,
+    TableMessageReceived,
 )
-from supvisors.core.messages import Digests, Fence, Heartbeat, Vote
+from supvisors.core.messages import (
+    NO_VERSION,
+    Digests,
+    Fence,
+    Heartbeat,
+    TableProbe,
+    TableState,
+    TableUpdate,
+    Vote,
+)
 from supvisors.core.outbox import Outbox
-from supvisors.core.outputs import LogEntry, Output, Publish
+from supvisors.core.outputs import LogEntry, Output, Publish, SendTableMessage
 from supvisors.core.publication import StatusPublisher
 from supvisors.core.rulebook import NO_RULES
 from supvisors.core.shared import Shared
@@ -43,6 +53,7 @@ class Peer:
 
     Attributes:
         beats: it beats at every second.
+        saves: while it beats, it acknowledges the batches of the table at once.
     """
 
     name: str
@@ -52,6 +63,7 @@ class Peer:
     beats: bool = True
     number: int = 0
     ahead_ms: int = 0
+    saves: bool = True
 
     def ticked(self, ms: int, **fields: Any) -> HeartbeatReceived:
         self.number += 1
@@ -84,7 +96,14 @@ class Stage:
         """Let it happen; return what came of it."""
         outputs = self.core.handle(self.now, input_)
         self.outputs += outputs
+        for state in acknowledgements(outputs):
+            for peer in self.peers.values():
+                if peer.beats and peer.saves:
+                    outputs = outputs + self._acknowledge(TableMessageReceived(peer.name, state))
         return outputs
+
+    def _acknowledge(self, received: TableMessageReceived) -> list[Output]:
+        return Stage.turn(self, received)  # a subclass handles these outputs with the others
 
     def seconds(self, count: int) -> list[Output]:
         """Let seconds pass, with a beat of everybody who beats at each."""
@@ -122,6 +141,18 @@ class Stage:
     def process(self, name: str = "web") -> ProcessStatus:
         (found,) = (p for p in self.core.view().processes if p.process_name == name)
         return found
+
+
+def acknowledgements(outputs: Sequence[Output]) -> list[TableState]:
+    """Return the responses of a follower that has every batch that the master sends."""
+    states = []
+    for output in outputs:
+        match output:
+            case SendTableMessage(None, TableProbe(epoch, version)):
+                states.append(TableState(epoch, version or NO_VERSION))
+            case SendTableMessage(None, TableUpdate(epoch, batch)):
+                states.append(TableState(epoch, batch.version))
+    return states
 
 
 def shared_of(*peers: str) -> Shared:

@@ -15,7 +15,13 @@ from supvisors.bus.memory import Network
 from supvisors.core import Core, CoreOptions
 from supvisors.core.inputs import Input, LocalTick, ProcessListLoaded, Started, Wake
 from supvisors.core.messages import HostLost
-from supvisors.core.outputs import AppendRecord, FetchStream, Output, SendHeartbeat
+from supvisors.core.outputs import (
+    AppendRecord,
+    FetchStream,
+    Output,
+    SendHeartbeat,
+    SendTableMessage,
+)
 from supvisors.model import AddressState, ProcessInfo, ProcessState
 from tests.sim.scheduler import Scheduler
 
@@ -117,6 +123,8 @@ class CrowdAgent:
                 if isinstance(record, HostLost):
                     self._crowd.counts.lost.add(record.address)
                 self.bus.record(record)
+            case SendTableMessage(address, message):
+                self.bus.send_table(address, message)
             case FetchStream(address, boot, whole, via, had):
                 self.bus.fetch(address, boot, whole, via, had)
 

@@ -29,6 +29,7 @@ from supvisors.core.inputs import (
     RulesRead,
     Started,
     SupervisordDied,
+    TableSaved,
     TapRecord,
     Wake,
 )
@@ -59,12 +60,17 @@ from supvisors.core.outputs import (
     PersistIntents,
     Publish,
     ReadLease,
+    ReadTableStream,
     RestoreLink,
     RunLocal,
+    SaveTable,
     SendCall,
     SendCallResult,
     SendHeartbeat,
+    SendTableMessage,
+    TableStreamOutput,
     WriteLease,
+    WriteTableStream,
 )
 from supvisors.journal.recall import EventRing
 from supvisors.model import ProcessInfo, Topology
@@ -73,6 +79,7 @@ from tests.sim.invariant import InvariantError
 from tests.sim.recorder import HostRecorder
 from tests.sim.scheduler import Action, Scheduler
 from tests.sim.site import PLAIN, Site
+from tests.sim.storage import Disk
 from tests.sim.supervisord import PluginFiles, Supervisord
 
 WALL_BEGIN_S: Final = 1_700_000_000.0
@@ -88,6 +95,8 @@ BROKEN_FILE: Final = "broken"
 JOURNAL_EVENTS: Final = 100_000
 #: How often a core may want to be woken at one and the same time.
 WAKES_MAX: Final = 20
+#: An agent that shuts down waits for up to a second to leave the voters, in this many steps.
+EXIT_WAITS: Final = 20
 
 TakeFact = Callable[[BusFact], None]
 
@@ -104,6 +113,8 @@ class Servers(Protocol):
     def connect(self, agent: Agent) -> None: ...
 
     def lease(self, agent: Agent, operation: LeaseOutput) -> None: ...
+
+    def table_stream(self, agent: Agent, operation: TableStreamOutput) -> None: ...
 
     def store(self, agent: Agent, event: Publish) -> None: ...
 
@@ -273,7 +284,12 @@ class Agent:
         self._view: ClusterView | None = None
         peers = [name for name in host.setting.addresses if name != host.address]
         local = LocalAgent(
-            boot, self.core.peer_list, self.turn, self._recall, interest=setting.interest
+            boot,
+            self.core.peer_list,
+            self.turn,
+            self._recall,
+            interest=setting.interest,
+            directors=setting.directors,
         )
         self.bus = net.attach(host.address, peers, local)
         self._servers = setting.servers
@@ -318,8 +334,6 @@ class Agent:
                 self.bus.tick(beat)
             case AppendRecord(record):
                 self.bus.record(record)
-            case CutLink(address):
-                self.bus.cut(address)
             case RestoreLink(address):
                 self.bus.join(address)
             case AttendWitnesses(held):
@@ -339,6 +353,23 @@ class Agent:
                 | WriteLease()
             ):
                 self._send(output)
+            case _:
+                self._perform_other(output)
+
+    def _perform_other(self, output: Output) -> None:
+        match output:
+            case CutLink(address):
+                self.bus.cut(address)
+            case SendTableMessage(address, message):
+                self.bus.send_table(address, message)
+            case SaveTable(saved):
+                self.host.disk.write(saved, self._saved)
+            case ReadTableStream() | WriteTableStream():
+                assert self._servers is not None, "only NATS mode has a stream"
+                self._servers.table_stream(self, output)
+
+    def _saved(self, is_saved: bool) -> None:
+        self.pause.arrival(lambda: self.turn(TableSaved(is_saved)))
 
     def rule(self, order: RunLocal) -> None:
         """Read the rules file and hold what is in it, or have in force what is held."""
@@ -454,7 +485,10 @@ class Agent:
     def start(self) -> None:
         """Begin to publish, to beat, and to hear its supervisord."""
         host = self.host
-        self.turn(Started(host.fences, host.intents, host.journal.lives, host.absences))
+        table = None if host.setting.is_member else host.disk.cached
+        self.turn(
+            Started(host.fences, host.intents, host.journal.lives, host.absences, table=table)
+        )
         self.tick()
         self.host.connect(self)
         if self._servers is not None:
@@ -522,6 +556,7 @@ class Host:
         self._link_free_s = 0.0
         self.journal = EventRing(JOURNAL_EVENTS)
         self.absences: tuple[Absence, ...] = ()
+        self.disk = Disk(scheduler)
         self.skew_s = rng.uniform(-2.0, 2.0)
         self.known_keys: set[tuple[str, str]] = set()
         self.abandoned = False
@@ -637,6 +672,7 @@ class Host:
     def lose_power(self) -> None:
         """End everything at once."""
         self.has_power = False
+        self.disk.lose_power()
         self.kill_agent()
         self.kill_supervisord()
 
@@ -653,7 +689,11 @@ class Host:
             self._stop_rest(supervisord, mode, spare_agent)
 
     def _stop_rest(
-        self, supervisord: Supervisord, mode: Literal["shutdown", "reload"], spare_agent: bool
+        self,
+        supervisord: Supervisord,
+        mode: Literal["shutdown", "reload"],
+        spare_agent: bool,
+        waits: int = EXIT_WAITS,
     ) -> None:
         if self.supervisord is not supervisord:
             return
@@ -662,6 +702,10 @@ class Host:
             self.scheduler.schedule(0.2, lambda: self._pause.timer(again))
             return
         agent = self.agent
+        if agent is not None and waits and not agent.core.may_exit:
+            retry = partial(self._stop_rest, supervisord, mode, spare_agent, waits - 1)
+            self.scheduler.schedule(1.0 / EXIT_WAITS, lambda: self._pause.timer(retry))
+            return
         if agent is not None and not spare_agent:
             agent.pause.arrival(agent.leave)
             self.agent = None

@@ -18,8 +18,9 @@ from typing import Final
 
 from supvisors.core.inputs import HubLink, Input, LeaseResult, PastReceived
 from supvisors.core.messages import LeaseValue, Past, PastWanted
-from supvisors.core.outputs import LeaseOutput, Publish, WriteLease
+from supvisors.core.outputs import LeaseOutput, Publish, TableStreamOutput, WriteLease
 from supvisors.journal.recall import EventRing
+from tests.sim import storage
 from tests.sim.faults import SERVERS
 from tests.sim.host import JOURNAL_EVENTS, Agent, Host
 from tests.sim.scheduler import Scheduler
@@ -34,6 +35,8 @@ RECONNECT_S: Final = (0.05, 1.5)
 DEAF_S: Final = 3.0
 #: How late a bucket that is slow applies an operation, or answers.
 LATE_S: Final = 4.0
+#: How long an agent waits for a response of JetStream.
+TIMEOUT_S: Final = 3.0
 #: How often the servers look at each other.
 LOOK_S: Final = 0.25
 
@@ -102,6 +105,7 @@ class Hub:
         self._stream = EventRing(JOURNAL_EVENTS)
         self._outboxes: dict[str, list[Publish]] = {}
         self.bucket = Bucket()
+        self.table = storage.Stream()
         self.lateness = 0.0
 
     # --- what happens to servers -----------------------------------------------------------
@@ -235,6 +239,24 @@ class Hub:
             self._scheduler.schedule(self._delay_s(), lambda: self._answer(agent, apply()))
         elif self._rng.random() < 0.5:  # else no answer comes
             self._tell(agent, lambda: failed)
+
+    def table_stream(self, agent: Agent, operation: TableStreamOutput) -> None:
+        """Read or write the table. If the response is lost, the agent times out."""
+
+        def time_out() -> None:
+            agent.later(TIMEOUT_S, lambda: agent.turn(storage.failed(operation)))
+
+        def apply() -> None:
+            result = self.table.perform(operation) if self._leader else storage.failed(operation)
+            if self._server_of(agent.host.address) and self._rng.random() >= self.lateness / 2:
+                self._tell(agent, lambda: result)
+            else:
+                time_out()
+
+        if self._has_store(agent):
+            self._scheduler.schedule(self._delay_s(), apply)
+        else:
+            time_out()
 
     def _answer(self, agent: Agent, answer: Input) -> None:
         if self._server_of(agent.host.address):

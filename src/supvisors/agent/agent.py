@@ -54,7 +54,7 @@ from supvisors.agent.witness_monitor import WitnessMonitor
 from supvisors.api.desk import AgentMetrics, Board, BoardUpdate
 from supvisors.api.roles import CALLER_NAME
 from supvisors.api.table import ROUTED
-from supvisors.bus import Answered, LocalAgent
+from supvisors.bus import Answered, HubFact, LocalAgent
 from supvisors.commands.queries import board, metrics
 from supvisors.config import Settings, digests, shared_options
 from supvisors.core import ClusterView, Core, CoreOptions, PeerLimits, Policy
@@ -64,10 +64,10 @@ from supvisors.core.inputs import (
     ExtraArgsChanged,
     HubLink,
     Input,
-    LeaseResult,
     LocalTick,
     ProcessChanged,
     ProcessListLoaded,
+    TableSaved,
     TapRecord,
     Wake,
     WitnessReport,
@@ -82,12 +82,14 @@ from supvisors.core.outputs import (
     Persist,
     RosterChanged,
     RunLocal,
+    SaveTable,
 )
 from supvisors.model import ProcessInfo, ProcessState, Topology
 from supvisors.publisher import HOST
 from supvisors.rules import SiteRules
 from supvisors.state.registers import Registers
 from supvisors.state.roster_file import with_roster
+from supvisors.state.table_file import TableWriter
 from supvisors.system.file_limit import near_limits
 from supvisors.system.log import Log
 from supvisors.system.mapped_position import MappedPosition
@@ -98,7 +100,7 @@ from supvisors.system.receive_guard import ReceiveGuard
 FIRST_PUBLICATION_DELAY_S = 0.3
 #: Supervisord hears from the agent this often, whatever `tick_period` is.
 BEAT_PERIOD_S = 1.0
-#: How long an agent that is told to end waits for the last records.
+#: How long an agent that is told to end waits for the last records, and to leave the voters.
 LAST_RECORDS_TIMEOUT_S = 1.0
 
 EXIT_GONE = 1
@@ -125,6 +127,9 @@ class Agent:
         #: what the engine has said of its hub before the core could hear it
         self._early_link: HubLink | None = None
         self._keeper: OrphanKeeper | None = None
+        self._table: TableWriter | None = None
+        #: supervisord has sent its last record, and this agent exits as soon as the core allows
+        self._is_last_to_stop = False
         self._stand_in: OrphanWitness | None = None
         self._desk = Desk(
             DeskServices(self._name, self._run, self._board, self._metrics, self._perform)
@@ -152,6 +157,7 @@ class Agent:
             self._link.close()
             raise
         self._link.serves()
+        self._open_table(self._settings_in_use)
         self._loop.add_signal_handler(signal.SIGTERM, self._told_to_end)
         self._loop.add_signal_handler(signal.SIGINT, self._told_to_end)
         settings = self._settings_in_use
@@ -169,8 +175,9 @@ class Agent:
         self._beat()
         await asyncio.sleep(FIRST_PUBLICATION_DELAY_S)
         self._is_started = True
+        table = self._table.load() if self._table is not None else None
         started = self._registers.load(self._events.told)
-        self._turn(dataclasses.replace(started, roster=self._roster))
+        self._turn(dataclasses.replace(started, roster=self._roster, table=table))
         if self._early_link is not None:
             self._turn(self._early_link)
         self._tick()
@@ -225,6 +232,7 @@ class Agent:
             self._serve_member,
             self._from_hub,
             interest_of(settings),
+            settings.directors,
         )
         engine, store = await open_engine(
             settings, hello, lambda: make_engine(settings, self._context, keys, agent, self._log)
@@ -244,6 +252,13 @@ class Agent:
             from supvisors.agent.relay_outlet import RelayOutlet  # a mesh starts without it
 
             self._outlet = RelayOutlet(settings, services, self._peers, store, self._log)
+
+    def _open_table(self, settings: Settings) -> None:
+        def done(is_saved: bool) -> None:
+            self._loop.call_soon_threadsafe(self._turn, TableSaved(is_saved))
+
+        if settings.state_dir is not None and not settings.is_member:
+            self._table = TableWriter(settings.state_dir, self._log, done)
 
     def _start_guard(self) -> None:
         self._guard = ReceiveGuard(lambda *ends: input_limit(self._settings_in_use, *ends))
@@ -283,6 +298,8 @@ class Agent:
         if self._trace is not None:
             self._trace.write(now, input_)
         self._set_timer(now)
+        if self._is_last_to_stop and self._core.may_exit:
+            self._loop.call_soon(self._leave)
 
     def _perform(self, output: Output) -> None:
         match output:
@@ -296,6 +313,9 @@ class Agent:
                     self._desk.changed()
             case _ if isinstance(output, Persist):
                 self._registers.keep(output)
+            case SaveTable(saved):
+                assert self._table is not None, "the core saves only if it has a disk"
+                self._table.save(saved)
             case RosterChanged():
                 self._take_roster(output)
             case InstructPlugin(instructions):
@@ -354,13 +374,15 @@ class Agent:
     def _from_tap(self, input_: ProcessListLoaded | TapRecord) -> None:
         self._turn(input_)
         if self._leaving and _is_own_stop(input_):
-            self._leave()
+            self._is_last_to_stop = True
+            if self._core.may_exit:
+                self._leave()
 
     def _from_bus(self, fact: BusFact | WitnessReport) -> None:
         if self._is_started:  # what comes before is told again at the next beat
             self._turn(fact)
 
-    def _from_hub(self, fact: HubLink | LeaseResult) -> None:
+    def _from_hub(self, fact: HubFact) -> None:
         if self._is_started:
             self._turn(fact)
         elif isinstance(fact, HubLink):
@@ -381,6 +403,7 @@ class Agent:
         found = (*self._registers.warnings(), *self._events.warnings(), *near_limits())
         return (
             *found,
+            *(self._table.warnings() if self._table is not None else ()),
             *self._guard.warnings(),
             *self._log.warnings(),
             *self._peers.engine.troubles(),

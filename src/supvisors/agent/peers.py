@@ -25,11 +25,15 @@ from supvisors.core.outputs import (
     FetchPast,
     FetchStream,
     LeaseOutput,
+    ReadTableStream,
     RestoreLink,
     RosterChanged,
     SendCall,
     SendCallResult,
     SendHeartbeat,
+    SendTableMessage,
+    TableStreamOutput,
+    WriteTableStream,
 )
 
 #: Why messages are dropped in a healthy system too: agents start again, and lines are slow.
@@ -76,7 +80,9 @@ class PeerBus:
         self._readers: set[asyncio.Task[Past]] = set()
         self._reading = asyncio.Semaphore(READERS_MAX)
 
-    def perform(self, output: BusOutput | LeaseOutput | AttendWitnesses | RosterChanged) -> None:
+    def perform(
+        self, output: BusOutput | LeaseOutput | TableStreamOutput | AttendWitnesses | RosterChanged
+    ) -> None:
         """Do what the core asks of the bus and of the witnesses."""
         match output:
             case SendHeartbeat(beat):
@@ -91,6 +97,10 @@ class PeerBus:
                 self._bus.call(address, call)
             case SendCallResult(address, answer):
                 self._bus.answer(address, answer)
+            case SendTableMessage(address, message):
+                self._bus.send_table(address, message)
+            case ReadTableStream() | WriteTableStream():
+                self.engine.table_stream(output)
             case _:
                 self._arrange(output)
 

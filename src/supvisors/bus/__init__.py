@@ -19,13 +19,28 @@ Tests: tests/contract/.
 
 from __future__ import annotations
 
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass
 from enum import Enum
 from typing import Protocol
 
-from supvisors.core.inputs import BusFact, HubLink, LeaseResult, PeerSnapshot, StreamRecord
-from supvisors.core.messages import Call, CallResult, Heartbeat, HostSets, Past, PastWanted
+from supvisors.core.inputs import (
+    BusFact,
+    HubLink,
+    LeaseResult,
+    PeerSnapshot,
+    StreamRecord,
+    TableStreamResult,
+)
+from supvisors.core.messages import (
+    Call,
+    CallResult,
+    Heartbeat,
+    HostSets,
+    Past,
+    PastWanted,
+    TableMessage,
+)
 
 
 class StoreError(Exception):
@@ -76,7 +91,10 @@ def serve_nothing(_peer: str, _request: bytes, _answer: Answered) -> None:
     """Answer no request."""
 
 
-def _ignore(_fact: HubLink | LeaseResult) -> None:
+HubFact = HubLink | LeaseResult | TableStreamResult
+
+
+def _ignore(_fact: HubFact) -> None:
     """Have nothing to do with a hub."""
 
 
@@ -91,6 +109,7 @@ class LocalAgent:
         recall: asked when a peer wants events of the past.
         serve: asked when a peer makes a `request`.
         take_hub: gets the facts of an engine with a hub, on the loop.
+        directors: the hosts that may change the assignment table; empty for all hosts.
     """
 
     incarnation: str
@@ -98,8 +117,9 @@ class LocalAgent:
     take: Callable[[BusFact], None]
     recall: Recall = recall_nothing
     serve: Serve = serve_nothing
-    take_hub: Callable[[HubLink | LeaseResult], None] = _ignore
+    take_hub: Callable[[HubFact], None] = _ignore
     interest: Interest = Interest.ALL
+    directors: Sequence[str] = ()
 
 
 class Bus(Protocol):
@@ -154,6 +174,9 @@ class Bus(Protocol):
 
     def answer(self, address: str, answer: CallResult) -> None:
         """Bring the outcome of a call to the peer whose call it was: `CallResultReceived` there."""
+
+    def send_table(self, address: str | None, message: TableMessage) -> None:
+        """Deliver a message of any length or lose it. None addresses all peers except members."""
 
     def request(self, address: str, request: bytes, answered: Answered) -> None:
         """Bring JSON to the `serve` of a peer; `answered` is called once, or never."""

@@ -63,6 +63,8 @@ STREAM_BYTES_MAX: Final = 1 << 20
 ASK_BYTES_MAX: Final = 1 << 16
 #: Longest answer: the lists of some ten thousand processes.
 ANSWER_BYTES_MAX: Final = 1 << 24
+#: The most parts that a table message may have.
+TABLE_PARTS_MAX: Final = 10_000
 
 
 class PeerMessageError(Exception):
@@ -204,6 +206,15 @@ class RelayReply(msgspec.Struct, frozen=True, tag_field="kind", tag="relayed"):
     data: msgspec.Raw
 
 
+class TablePart(msgspec.Struct, frozen=True, tag_field="kind", tag="table"):
+    """Part `index` of the `count` parts of a table message; see `bus/table_channel.py`."""
+
+    number: int
+    index: int
+    count: int
+    data: bytes
+
+
 Answer = RecordsReply | SnapshotReply | NothingYet
 Directed = CallEnvelope | CallResultEnvelope
 Envelope = (
@@ -216,6 +227,7 @@ Envelope = (
     | PastReply
     | RelayReply
     | Directed
+    | TablePart
 )
 
 
@@ -280,6 +292,7 @@ _Form = (
     | PastReply
     | RelayRequest
     | RelayReply
+    | TablePart
 )
 
 
@@ -446,8 +459,10 @@ def _opened(form: _Form) -> Envelope:
         case PastReply(past):
             check_past(past)
             return form
-        case RelayRequest() | RelayReply():
+        case RelayRequest() | RelayReply() | TablePart():
             count(form.number)
+            if isinstance(form, TablePart):
+                count(form.index, form.count - form.index - 1, most=TABLE_PARTS_MAX)
             return form
         case _:
             return _opened_fetch(form)

@@ -11,7 +11,7 @@ from typing import Protocol
 
 from supvisors.bus import Bus
 from supvisors.core.messages import RosterEntry
-from supvisors.core.outputs import LeaseOutput
+from supvisors.core.outputs import LeaseOutput, TableStreamOutput
 
 
 class EventStore(Protocol):
@@ -43,6 +43,9 @@ class Engine(Protocol):
 
     def lease(self, operation: LeaseOutput) -> None:
         """Read or write the lease; only an engine with a hub is asked."""
+
+    def table_stream(self, operation: TableStreamOutput) -> None:
+        """Read or write the assignment table in JetStream; only an engine with a hub is asked."""
 
     def troubles(self) -> Sequence[str]:
         """Return what is wrong on this host, for the operators of all."""

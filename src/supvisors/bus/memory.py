@@ -23,10 +23,11 @@ from supvisors.bus.codec import (
     PastRequest,
     PeerMessageError,
     RelayRequest,
+    TablePart,
 )
 from supvisors.bus.session import BusSession
 from supvisors.core.inputs import BusFact, LinkCut, StreamRecord
-from supvisors.core.messages import Call, CallResult, Heartbeat, HostSets, PastWanted
+from supvisors.core.messages import Call, CallResult, Heartbeat, HostSets, PastWanted, TableMessage
 
 Schedule = Callable[[float, Callable[[], None]], None]
 DeliveryRule = Callable[[str, str], Sequence[float]]
@@ -100,7 +101,9 @@ class Network:
         self, address: str, peers: Sequence[str], agent: LocalAgent, codec: Codec = _CODEC
     ) -> MemoryTransport:
         """Return the end of a new agent; that of its predecessor was closed."""
-        session = BusSession(address, agent.incarnation, peers, agent.lists, codec)
+        session = BusSession(
+            address, agent.incarnation, peers, agent.lists, codec, directors=agent.directors
+        )
         bus = MemoryTransport(self, session, peers, agent)
         self.plug(address, bus)
         return bus
@@ -213,6 +216,13 @@ class MemoryTransport:
             data = self._session.codec.encode(envelope)
             self._network.ask(self._session.address, address, data)
 
+    def send_table(self, address: str | None, message: TableMessage) -> None:
+        for data in self._session.table_parts(message, self.bytes_max):
+            if address is None:
+                self._tell(data)
+            elif not self._is_closed and not self._session.is_cut(address):
+                self._network.ask(self._session.address, address, data)
+
     def request(self, address: str, request: bytes, answered: Answered) -> None:
         if not self._is_closed and not self._session.is_cut(address):
             data = self._session.request(address, request, answered)
@@ -280,6 +290,10 @@ class MemoryTransport:
         envelope = self._open(sender, message)
         if isinstance(envelope, Directed):
             self._tell_facts(sender, [self._session.take_directed(sender, envelope)])
+            return
+        if isinstance(envelope, TablePart):
+            local_ms = self._network.wall_ms(self._session.address)
+            self._tell_facts(sender, self._session.take_table_part(sender, envelope, local_ms))
             return
         if isinstance(envelope, PastRequest):
             self._agent.recall(

@@ -23,11 +23,12 @@ from supvisors.bus.codec import (
     Directed,
     PastRequest,
     RelayRequest,
+    TablePart,
 )
 from supvisors.bus.session import BusSession
 from supvisors.bus.stream import INBOX_RECORDS_MAX, MEMBER_RECORDS_MAX
 from supvisors.core.inputs import BusFact, LinkCut, StreamRecord
-from supvisors.core.messages import Call, CallResult, Heartbeat, HostSets, PastWanted
+from supvisors.core.messages import Call, CallResult, Heartbeat, HostSets, PastWanted, TableMessage
 from supvisors.system.clock import wall_clock_ms
 from supvisors.system.log import Log
 
@@ -38,6 +39,7 @@ class Broadcast(Enum):
     BEAT = "beat"
     RECORD = "rec"
     SHORT_BEAT = "lead"
+    TABLE = "table"
 
 
 class NetworkTransport(ABC):
@@ -55,7 +57,14 @@ class NetworkTransport(ABC):
         self._loop = asyncio.get_running_loop()
         kept = MEMBER_RECORDS_MAX if agent.interest is Interest.DIRECTOR else INBOX_RECORDS_MAX
         self._session = BusSession(
-            address, agent.incarnation, peers, agent.lists, codec, self._dropped, kept
+            address,
+            agent.incarnation,
+            peers,
+            agent.lists,
+            codec,
+            self._dropped,
+            kept,
+            agent.directors,
         )
         self._is_closed = False
 
@@ -117,6 +126,13 @@ class NetworkTransport(ABC):
     def answer(self, address: str, answer: CallResult) -> None:
         self._send(address, self._session.codec.encode(CallResultEnvelope(answer)))
 
+    def send_table(self, address: str | None, message: TableMessage) -> None:
+        for data in self._session.table_parts(message, self.bytes_max):
+            if address is None:
+                self._broadcast(Broadcast.TABLE, data)
+            else:
+                self._send(address, data)
+
     def request(self, address: str, request: bytes, answered: Answered) -> None:
         self._send(address, self._session.request(address, request, answered))
 
@@ -145,6 +161,8 @@ class NetworkTransport(ABC):
         envelope = session.open(peer, data, wall_clock_ms())
         if isinstance(envelope, Directed):
             self._tell(peer, [session.take_directed(peer, envelope)])
+        elif isinstance(envelope, TablePart):
+            self._tell(peer, session.take_table_part(peer, envelope, wall_clock_ms()))
         elif isinstance(envelope, PastRequest):
             agent.recall(envelope.wanted, lambda past: reply(session.past(past)))
         elif isinstance(asked := envelope, RelayRequest):

@@ -39,8 +39,10 @@ from supvisors.bus.codec import (
     RelayRequest,
     SnapshotReply,
     StreamRequest,
+    TablePart,
 )
 from supvisors.bus.stream import INBOX_RECORDS_MAX, StreamInbox, StreamOutbox
+from supvisors.bus.table_channel import TableChannel
 from supvisors.core.inputs import (
     BusFact,
     CallReceived,
@@ -62,6 +64,7 @@ from supvisors.core.messages import (
     PastWanted,
     PlanStatus,
     StateOverride,
+    TableMessage,
 )
 from supvisors.core.plausibility import (
     are_plausible,
@@ -96,6 +99,7 @@ class BusSession:
         codec: what we speak.
         noticed: told peer, reason and total of each message that is dropped.
         kept: how many records of each peer a third host can fetch here.
+        directors: as in `LocalAgent`.
     """
 
     def __init__(
@@ -107,6 +111,7 @@ class BusSession:
         codec: Codec | None = None,
         noticed: Callable[[str, str, int], None] = _no_line,
         kept: int = INBOX_RECORDS_MAX,
+        directors: Sequence[str] = (),
     ) -> None:
         assert address not in peers, f"{address} is its own peer"
         self.address = address
@@ -117,6 +122,7 @@ class BusSession:
         self._inboxes = {peer: StreamInbox(peer, partial(self.drop, peer), kept) for peer in peers}
         self._allowances = {peer: Allowance() for peer in peers}
         self._cut: set[str] = set()
+        self._table = TableChannel(directors, self.drop)
         self._asks = 0
         self._requests: dict[int, tuple[str, Answered]] = {}
         self._counts: dict[tuple[str, str], int] = {}
@@ -250,6 +256,10 @@ class BusSession:
         after = self._inboxes[address].ask(self._asks, peer, boot, whole)
         return self.codec.encode(StreamRequest(self._asks, address, boot, after, had))
 
+    def table_parts(self, message: TableMessage, bytes_max: int) -> list[bytes]:
+        """Return a table message as envelopes of at most `bytes_max` bytes."""
+        return [self.codec.encode(part) for part in self._table.split(message, bytes_max)]
+
     def ask_past(self, wanted: PastWanted) -> bytes:
         """Return the request for events of the past."""
         return self.codec.encode(PastRequest(wanted))
@@ -283,6 +293,8 @@ class BusSession:
         match envelope:
             case HeartbeatEnvelope(boot, seq, sent_ms, beat):
                 return inbox.tick(boot, seq, sent_ms, beat, local_ms)
+            case TablePart():
+                return self.take_table_part(peer, envelope, local_ms)
             case RecordEnvelope(boot, seq, record):
                 if _is_of(peer, record):
                     return inbox.record(boot, seq, record)
@@ -294,6 +306,10 @@ class BusSession:
             case _:
                 self.drop(peer, "unexpected message type")
         return []
+
+    def take_table_part(self, peer: str, part: TablePart, local_ms: int) -> list[BusFact]:
+        """Take a part of a table message; return the message if it is complete."""
+        return self._table.take(peer, part, local_ms * 1_000_000)
 
     def take_request(self, peer: str, envelope: Envelope) -> bytes | None:
         """Take a request of a peer that we hear; return the answer, None for no answer."""

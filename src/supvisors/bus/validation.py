@@ -24,6 +24,7 @@ from supvisors.core.inputs import (
     TapRecord,
 )
 from supvisors.core.messages import (
+    Batch,
     Call,
     Heartbeat,
     HostLost,
@@ -36,8 +37,14 @@ from supvisors.core.messages import (
     Request,
     RosterEntry,
     StateOverride,
+    TableMessage,
+    TableState,
+    TableUpdate,
+    Version,
     Vote,
 )
+from supvisors.core.plausibility import is_count
+from supvisors.core.records import Assignment, DesiredState, TableRecord, VoterRecord
 from supvisors.model import (
     PID_STATES,
     TEXT_LENGTH_MAX,
@@ -119,7 +126,7 @@ def masks(*texts: str) -> None:
 def check_beat(beat: Heartbeat) -> None:
     """Refuse a beat that no agent sends."""
     count(beat.number, beat.grace_s, beat.obeyed, beat.absences_sum, beat.intents, beat.intents_sum)
-    count(*beat.roster or ())
+    count(beat.table_batch, *beat.roster or ())
     if beat.endpoint is not None:
         _check_endpoint(*beat.endpoint)
     if beat.heard or beat.running or beat.unknown:
@@ -313,6 +320,45 @@ def check_past(past: Past) -> None:
                 f"an event of {body.address} is listed among the events of {past.address}"
             )
         _check_exit(event.exit)
+
+
+def check_table_message(message: TableMessage, wall_ns: int) -> None:
+    """Reject a table message that no agent sends. `wall_ns` is the current POSIX time."""
+    epoch = message.promise if isinstance(message, TableState) else message.epoch
+    if epoch is not None:
+        _check_vote(epoch)
+        _check_version(Version(epoch.epoch), wall_ns)
+    if isinstance(message, TableUpdate):
+        check_batch(message.batch, wall_ns)
+    elif message.version is not None:
+        _check_version(message.version, wall_ns)
+    if isinstance(message, TableState):
+        word("the disk ID", message.disk or "none")
+
+
+def check_batch(batch: Batch, wall_ns: int) -> None:
+    """Reject a batch that no master writes."""
+    _check_version(batch.version, wall_ns)
+    for record in batch.records:
+        _check_table_record(record)
+
+
+def _check_version(version: Version, wall_ns: int) -> None:
+    count(version.epoch, version.number)
+    if not is_count(version.epoch, wall_ns):
+        raise InvalidValueError("the epoch is too high")
+
+
+def _check_table_record(record: TableRecord) -> None:
+    match record:
+        case Assignment():
+            word("the process name in an assignment", record.namespec)
+            for run in (record.run, *record.others):
+                count(run.run_id, run.generation, run.round, run.ended_at)
+        case DesiredState():
+            count(record.timestamp)
+        case VoterRecord():
+            word("the list of voters", *([host for host, _ in record.voters] or [""]))
 
 
 def _check_vote(vote: Vote) -> None:

@@ -164,7 +164,7 @@ def parse_settings(
         if values["cluster"].servers:
             _complete_list(values, identifier, host)
         _check_directors(reading, values)
-    if not reading.is_wrong("address_list", "quorum"):
+    if not reading.is_wrong("address_list", "directors", "quorum"):
         _set_quorum(reading, values)
     if not reading.is_wrong("address_list", "internal_port"):
         _set_local(reading, values, identifier, host)
@@ -181,14 +181,15 @@ def default_quorum(address_count: int) -> int:
 
 
 def _set_quorum(reading: SectionReading, values: dict[str, Any]) -> None:
-    count = len(values["addresses"] or (None,))
+    count = len(values["directors"] or values["addresses"] or (None,))
     values["quorum_follows"] = values["quorum"] is None
     if values["quorum"] is None:
         values["quorum"] = default_quorum(count)
-    elif values["quorum"] > count and values["cluster"].topology is Topology.MESH:
+    elif values["quorum"] > count:
+        voters = "directors" if values["directors"] else "hosts"
         reading.refuse(
             "quorum",
-            f"the quorum is larger than the number of hosts, which is {count}",
+            f"the quorum is larger than the number of {voters}, which is {count}",
             f"Use a number up to {count}, for example: quorum = {default_quorum(count)}",
         )
 

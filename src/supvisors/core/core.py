@@ -48,6 +48,7 @@ from supvisors.core.inputs import (
     PeerSnapshot,
     ProcessChanged,
     ProcessListLoaded,
+    RecoverQuorum,
     RemoteQuery,
     RulesRead,
     SetAbsence,
@@ -58,6 +59,9 @@ from supvisors.core.inputs import (
     StreamRecordReceived,
     SupervisordDied,
     SupervisordLeaving,
+    TableMessageReceived,
+    TableSaved,
+    TableStreamResult,
     TapRecord,
     Wake,
     WitnessReport,
@@ -70,10 +74,13 @@ from supvisors.core.publication import StatusPublisher
 from supvisors.core.report import SelfReport
 from supvisors.core.rulebook import NO_RULES, RuleBook
 from supvisors.core.shared import Shared
-from supvisors.core.state.address import Address, AddressTrigger
+from supvisors.core.state.address import SHUT_OUT, Address, AddressTrigger
 from supvisors.core.state.address_table import AddressTable
 from supvisors.core.state.process import Process, ProcessOnAddress
 from supvisors.core.state.process_table import ProcessTable
+from supvisors.core.storage.replicated import ReplicatedStore
+from supvisors.core.storage.streamed import StreamStore
+from supvisors.core.storage.table import Table
 from supvisors.core.turn import Turn
 from supvisors.core.view import ClusterView, DirectorHeard, Why
 from supvisors.model import AddressStatus, Topology
@@ -86,6 +93,7 @@ AGENT_GRACE_S: Final = 15
 PAUSE_TICKS: Final = 2
 
 _Flood = ProcessChanged | StreamRecordReceived | CallResultReceived
+_FromOutside = WitnessReport | HubLink | LeaseResult | TableSaved | TableStreamResult
 
 
 @dataclass(frozen=True, slots=True)
@@ -93,8 +101,7 @@ class CoreOptions:
     """The options of `[supvisors]` that decisions depend on.
 
     Attributes:
-        quorum: how many addresses must hear each other before one of them leads, None for the
-            majority of those that are expected.
+        quorum: how many voters an election or a commit needs, None for the default.
         directors: the addresses that may lead and give orders to others, none for every one.
         is_batched: beats and lists are only taken. One decision about all of them follows at the
             next other input, and `deadline` asks for a `Wake` at once.
@@ -280,7 +287,7 @@ class Core:
                 self._refresh(now)
             case AgentLeaving(with_supervisord=ends):
                 self._agent_leaves(now, ends or self._tap.leaving == "shutdown")
-            case SetFence() | SetAbsence() | ExtraArgsChanged():
+            case SetFence() | SetAbsence() | ExtraArgsChanged() | RecoverQuorum():
                 self._order(input_)
             case DirectCommand() | MasterRequest() | SetIntent() | RemoteQuery():
                 self._orchestrator.take(input_)
@@ -289,7 +296,7 @@ class Core:
                 self._orchestrator.take(input_)
             case LocalTick():
                 self._tick(input_)
-            case WitnessReport() | HubLink() | LeaseResult():
+            case _ if isinstance(input_, _FromOutside):
                 self._hear_outside(input_)
             case _ if isinstance(input_, BusFact):
                 self._hear_peer(input_)
@@ -310,11 +317,22 @@ class Core:
             self._coordinator.heartbeats.due_s,
             self._coordinator.calls.due_s,
             self._lease.due_s if self._lease is not None else None,
+            self._coordinator.store.due_s,
             self._sequencer.due_s,
             self._orchestrator.due_s,
         )
         self._due_s = min((at_s for at_s in due if at_s is not None), default=None)
         return self._due_s
+
+    @property
+    def table(self) -> Table:
+        """This agent's copy of the assignment table."""
+        return self._coordinator.table
+
+    @property
+    def may_exit(self) -> bool:
+        """Whether the voters need this host no longer, if it is shutting down."""
+        return self._coordinator.store.may_exit
 
     def peer_list(self, address: str, had: HostSets | None = None) -> PeerSnapshot | None:
         """Return what a peer that fetches is answered, None when that is nothing yet.
@@ -352,6 +370,7 @@ class Core:
         assert not self._left, "the agent started again after it left"
         self._outbox.emit(Publish(self._system_state.status))
         self._coordinator.enrolment.load(started.roster)
+        self._coordinator.load_table(started.table)
         self._tell_addresses(now)
         if self._coordinator.topology is Topology.HUB:
             self._membership.link(HubLink(is_up=False))
@@ -360,9 +379,13 @@ class Core:
         self._sequencer.load(started.told)
         self._coordinator.absences.load(started.absences)
 
-    def _order(self, order: SetFence | SetAbsence | ExtraArgsChanged) -> None:
+    def _order(self, order: SetFence | SetAbsence | ExtraArgsChanged | RecoverQuorum) -> None:
         if isinstance(order, ExtraArgsChanged):
             self._orchestrator.intents.limit_arguments(order.extra_args)
+        elif isinstance(order, RecoverQuorum):
+            store = self._coordinator.store
+            assert isinstance(store, ReplicatedStore), "NATS mode has no voters to recover"
+            store.recover(self._coordinator.leadership.highest_epoch)
         elif isinstance(order, SetAbsence):
             self._coordinator.absences.write(order.address, True, self._clock.wall_ns)
         else:
@@ -440,11 +463,17 @@ class Core:
 
     # --- what peers say --------------------------------------------------------------------
 
-    def _hear_outside(self, told: WitnessReport | HubLink | LeaseResult) -> None:
+    def _hear_outside(self, told: _FromOutside) -> None:
+        store = self._coordinator.store
         if isinstance(told, WitnessReport):
             self._coordinator.witnesses.hear(told)
         elif isinstance(told, HubLink):
             self._membership.link(told)
+        elif isinstance(told, TableSaved):
+            store.finish_write(is_saved=told.is_saved)
+        elif not isinstance(told, LeaseResult):
+            assert isinstance(store, StreamStore), "only NATS mode has a stream"
+            store.take(told)
         elif self._lease is not None:
             self._lease.hear(told)
 
@@ -460,6 +489,10 @@ class Core:
         if not is_applicant:
             self._membership.drop(fact.address, "the sender is not in address_list")
 
+    def _take_table_message(self, peer: Address, received: TableMessageReceived) -> None:
+        if self._coordinator.directors.may_send(received) and peer.state not in SHUT_OUT:
+            self._coordinator.store.receive(peer, received.message)
+
     def _hear_peer(self, fact: BusFact) -> None:
         peer = self._addresses.peer(fact.address)
         if peer is None:
@@ -474,6 +507,8 @@ class Core:
                 self._streams.fetch(peer)
             case SnapshotReceived() if self._member is not None:
                 self._member.take(fact)
+            case TableMessageReceived():
+                self._take_table_message(peer, fact)
             case LinkCut():
                 self._membership.step(peer, AddressTrigger.LINK_CUT)
             case CallReceived():

@@ -97,10 +97,11 @@ def try_loss(view: ClusterView, rules: RuleBook, policy: Policy, name: str) -> D
 
 def _why_no_master(view: ClusterView, lost: str) -> str:
     left = {a.address_name for a in view.addresses if a.state is AddressState.RUNNING} - {lost}
-    if len(left) < view.quorum:
+    voter_count = len(left.intersection(view.voters or left))
+    if voter_count < view.quorum and (voter_count or not view.directors):
         return (
             f"no failover, because there would be no quorum: {view.quorum} hosts needed, "
-            f"{len(left)} left"
+            f"{voter_count} left"
         )
     if view.directors and left.isdisjoint(view.directors):
         return "no failover, because no director (a host that can become master) would be left"

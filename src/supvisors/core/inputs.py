@@ -15,6 +15,7 @@ from typing import Literal
 
 from supvisors.core.messages import (
     Absence,
+    Batch,
     Call,
     CallResult,
     Fence,
@@ -28,7 +29,9 @@ from supvisors.core.messages import (
     PlanStatus,
     Request,
     RosterEntry,
+    SavedTable,
     StateOverride,
+    TableMessage,
     UpkeepVerb,
     Wanted,
 )
@@ -49,6 +52,7 @@ class Started:
         absences: the registers of absence that were saved.
         roster: an entry for each name that the core was made with; none where the roster cannot
             change.
+        table: the assignment table on the local disk, or None if nothing can be saved.
     """
 
     fences: tuple[Fence, ...] = ()
@@ -56,6 +60,7 @@ class Started:
     told: Mapping[str, Sequence[tuple[str, int]]] = field(default_factory=dict)
     absences: tuple[Absence, ...] = ()
     roster: tuple[RosterEntry, ...] = ()
+    table: SavedTable | None = None
 
 
 @dataclass(frozen=True, slots=True)
@@ -393,6 +398,63 @@ class LeaseResult:
     value: LeaseValue | None = None
 
 
+# --- the assignment table ------------------------------------------------------------------
+
+
+@dataclass(frozen=True, slots=True)
+class TableMessageReceived:
+    """A peer has sent a message about the table."""
+
+    address: str
+    message: TableMessage
+
+
+@dataclass(frozen=True, slots=True)
+class TableSaved:
+    """The write that `SaveTable` asked for has been synced, or has failed."""
+
+    is_saved: bool = True
+
+
+@dataclass(frozen=True, slots=True)
+class TableStreamRead:
+    """The outcome of `ReadTableStream`.
+
+    Attributes:
+        sequence: of the last message of the stream, 0 if it is empty, or None if the read failed.
+        length: the number of messages in the stream.
+        error: why the read failed, for operators.
+        batch: the changes that were asked for, or the whole table; None if the stream has no table.
+    """
+
+    number: int
+    sequence: int | None = None
+    length: int = 0
+    error: str = ""
+    batch: Batch | None = None
+
+
+@dataclass(frozen=True, slots=True)
+class TableStreamWritten:
+    """The outcome of `WriteTableStream`; see `TableStreamRead`.
+
+    A write that failed may have been applied. If another write came first, `error` is ''.
+    """
+
+    number: int
+    sequence: int | None = None
+    length: int = 0
+    error: str = ""
+
+
+@dataclass(frozen=True, slots=True)
+class TableStreamLost:
+    """The stream of the table was deleted or purged."""
+
+
+TableStreamResult = TableStreamRead | TableStreamWritten | TableStreamLost
+
+
 # --- from operators ------------------------------------------------------------------------
 
 
@@ -416,6 +478,11 @@ class SetAbsence:
     """An operator says that an address is switched off. The caller has checked that it is."""
 
     address: str
+
+
+@dataclass(frozen=True, slots=True)
+class RecoverQuorum:
+    """An operator declares that the voters which cannot be reached are lost for good."""
 
 
 TapRecord = (
@@ -539,10 +606,12 @@ BusFact = (
     | LinkCut
     | CallReceived
     | CallResultReceived
+    | TableMessageReceived
 )
 OperatorInput = (
     SetFence
     | SetAbsence
+    | RecoverQuorum
     | ExtraArgsChanged
     | DirectCommand
     | MasterRequest
@@ -561,6 +630,8 @@ Input = (
     | WitnessReport
     | HubLink
     | LeaseResult
+    | TableSaved
+    | TableStreamResult
     | OperatorInput
     | LocalResult
     | Endings

@@ -6,10 +6,11 @@ Tests: tests/core/, tests/contract/.
 
 from __future__ import annotations
 
-from dataclasses import dataclass, fields
+from dataclasses import dataclass, field, fields
 from operator import attrgetter
 from typing import Final, Literal
 
+from supvisors.core.records import TableRecord
 from supvisors.model import (
     ExitFacts,
     ProcessEvent,
@@ -218,6 +219,9 @@ class Heartbeat:
         intents: as the master of members, a number that changes when they may lack an intent.
         endpoint: as a member on a hub, its host and its `internal_port`, for its witness.
         intents_sum: as a director, a checksum of its intents; else 0.
+        table_batch: as the master, the number of its latest batch of the table; otherwise 0.
+        lacks_quorum: it is a director, and reaches too few voters to be a candidate.
+        is_departing: its supervisord is shutting down, and the rest of the cluster is not.
     """
 
     number: int
@@ -247,6 +251,9 @@ class Heartbeat:
     intents: int = 0
     endpoint: tuple[str, int] | None = None
     intents_sum: int = 0
+    table_batch: int = 0
+    lacks_quorum: bool = False
+    is_departing: bool = False
 
     def repeats(self, other: Heartbeat) -> bool:
         """Tell whether it says what another one does, whatever their numbers and `intents_sum`."""
@@ -254,7 +261,11 @@ class Heartbeat:
 
 
 _CONTENT: Final = attrgetter(
-    *(each.name for each in fields(Heartbeat) if each.name not in ("number", "intents_sum"))
+    *(
+        each.name
+        for each in fields(Heartbeat)
+        if each.name not in ("number", "table_batch", "intents_sum")
+    )
 )
 
 
@@ -489,6 +500,97 @@ class StateOverride:
     why: str = ""
     after_ns: int = 0
     after: str = ""
+
+
+# --- the assignment table --------------------------------------------------------------------
+
+
+@dataclass(frozen=True, slots=True, order=True)
+class Version:
+    """A version of the table. Later versions compare higher.
+
+    Attributes:
+        epoch, address, boot: the mastership that wrote it; see `Vote`.
+        number: of the batch in that epoch, from 1.
+    """
+
+    epoch: int = 0
+    number: int = 0
+    address: str = ""
+    boot: str = ""
+
+    def is_of(self, master: Vote) -> bool:
+        """Return whether it was written in this mastership."""
+        return (self.epoch, self.address, self.boot) == (master.epoch, master.address, master.boot)
+
+
+NO_VERSION: Final = Version()
+
+
+@dataclass(frozen=True, slots=True)
+class Batch:
+    """The records that turn the version `base` into `version`; without a base, the whole table."""
+
+    base: Version | None = None
+    version: Version = NO_VERSION
+    records: tuple[TableRecord, ...] = field(default=(), repr=False)  # they contain secrets
+
+
+@dataclass(frozen=True, slots=True)
+class SavedTable:
+    """The table on a host's disk, or one write to that disk.
+
+    Attributes:
+        disk: the ID of this copy, or '' if there is none yet. A copy that was lost gets a new ID.
+        promise: the highest epoch that the host has accepted.
+        is_lost: the host had a table, which was damaged, and has not received another one.
+    """
+
+    disk: str = ""
+    promise: Vote | None = None
+    table: Batch = Batch()
+    is_lost: bool = False
+
+
+@dataclass(frozen=True, slots=True)
+class TableProbe:
+    """A master asks the directors to promise its epoch and to send their `TableState`.
+
+    Attributes:
+        version: the one that they should have, or None while the master loads the table.
+    """
+
+    epoch: Vote
+    version: Version | None = None
+
+
+@dataclass(frozen=True, slots=True)
+class TableState:
+    """What a director has synced to its disk; see `SavedTable`. `disk` is '' without a disk."""
+
+    promise: Vote | None = None
+    version: Version = NO_VERSION
+    disk: str = ""
+    is_lost: bool = False
+
+
+@dataclass(frozen=True, slots=True)
+class TableFetch:
+    """A request for the changes since `version`, between the master of `epoch` and a follower."""
+
+    epoch: Vote
+    version: Version
+
+
+@dataclass(frozen=True, slots=True)
+class TableUpdate:
+    """A new batch of the master of `epoch`, or the response to a `TableFetch`."""
+
+    epoch: Vote
+    batch: Batch
+
+
+TableMessage = TableProbe | TableState | TableFetch | TableUpdate
 
 
 # --- what happened before --------------------------------------------------------------------

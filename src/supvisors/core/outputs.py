@@ -12,6 +12,7 @@ from typing import Literal
 from supvisors.core.inputs import RequestId, StreamRecord
 from supvisors.core.messages import (
     Absence,
+    Batch,
     Call,
     CallResult,
     Fence,
@@ -21,7 +22,10 @@ from supvisors.core.messages import (
     LeaseValue,
     PastWanted,
     RosterEntry,
+    SavedTable,
+    TableMessage,
     Verb,
+    Version,
 )
 from supvisors.model import Body, ProcessFacts
 from supvisors.runs import Instructions, RunCommand
@@ -225,6 +229,41 @@ class WriteLease:
     value: LeaseValue
 
 
+# --- for the assignment table --------------------------------------------------------------
+
+
+@dataclass(frozen=True, slots=True)
+class SendTableMessage:
+    """Send a message to a peer, or to all that hold a table if `address` is None."""
+
+    address: str | None
+    message: TableMessage
+
+
+@dataclass(frozen=True, slots=True)
+class SaveTable:
+    """Append a batch to the table on disk, or replace that table; answered by one `TableSaved`."""
+
+    saved: SavedTable
+
+
+@dataclass(frozen=True, slots=True)
+class ReadTableStream:
+    """Read the changes since a version from JetStream; answered by one `TableStreamRead`."""
+
+    number: int
+    after: Version
+
+
+@dataclass(frozen=True, slots=True)
+class WriteTableStream:
+    """Append a batch if `sequence` is still the last message; answered by `TableStreamWritten`."""
+
+    number: int
+    sequence: int
+    batch: Batch
+
+
 # --- for the supervisords of peers ---------------------------------------------------------
 
 
@@ -306,8 +345,10 @@ BusOutput = (
     | RestoreLink
     | SendCall
     | SendCallResult
+    | SendTableMessage
 )
 LeaseOutput = ReadLease | WriteLease
+TableStreamOutput = ReadTableStream | WriteTableStream
 Output = (
     EventOutput
     | LogEntry
@@ -319,4 +360,6 @@ Output = (
     | AttendWitnesses
     | BusOutput
     | LeaseOutput
+    | SaveTable
+    | TableStreamOutput
 )

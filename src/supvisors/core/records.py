@@ -9,6 +9,7 @@ knows. They are compared only with each other, never with the current time.
 
 from __future__ import annotations
 
+from collections.abc import Mapping
 from dataclasses import dataclass
 from enum import StrEnum
 from typing import Final
@@ -265,6 +266,34 @@ class ClusterRecord:
         return "cluster", "", ""
 
 
+@dataclass(frozen=True, slots=True)
+class VoterRecord:
+    """The hosts that count for the quorum. Only the store writes it.
+
+    Attributes:
+        voters: the name of each, with the ID of its disk or '' if it has reported none.
+    """
+
+    voters: tuple[tuple[str, str], ...]
+
+    @classmethod
+    def of(cls, disks: Mapping[str, str]) -> VoterRecord:
+        """Return the record for these disk IDs, by host."""
+        return cls(tuple(sorted(disks.items())))
+
+    @property
+    def key(self) -> Key:
+        return VOTERS_KEY
+
+    @property
+    def names(self) -> str:
+        """The voters, for operators."""
+        return ", ".join(name for name, _ in self.voters)
+
+
+VOTERS_KEY: Final = ("voters", "", "")
 #: The kind of a record, a name and a host. Either of the last two may be ''.
 Key = tuple[str, str, str]
-TableRecord = DesiredState | Assignment | ApplicationRecord | HostRecord | ClusterRecord
+TableRecord = (
+    DesiredState | Assignment | ApplicationRecord | HostRecord | ClusterRecord | VoterRecord
+)

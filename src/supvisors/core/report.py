@@ -110,6 +110,7 @@ class SelfReport:
         tells_absences = is_long or is_member or not vouched or vouched & ~self._absences.agreeing
         names = self._long_form() if is_long or is_member else _NO_NAMES
         intents = self._orchestrator.intents
+        store = self._coordinator.store
         return Heartbeat(
             number,
             self._system_state.state,
@@ -128,7 +129,10 @@ class SelfReport:
             away=tuple(detector.away(names_all=is_long) if leads else detector.answers()),
             absences=self._absences.said(leads) if tells_absences else (),
             witness=self._witness,
-            troubles=self._tap.troubles,
+            troubles=(*self._tap.troubles, *store.warnings),
+            table_batch=store.committed_batch,
+            lacks_quorum=self._coordinator.lacks_quorum,
+            is_departing=store.is_departing,
             ending=self._orchestrator.ending if leads else None,
             peers=None if is_member else self._sets,
             absences_sum=self._absences.checksum,
@@ -248,6 +252,7 @@ class SelfReport:
             tuple(sorted(self._membership.dropped.items())),
             (
                 *warnings,
+                *self._coordinator.store.warnings,
                 *self._orchestrator.orphans.warnings(),
                 *(() if is_member else self._process_diagnosis.warnings()),
             ),
@@ -256,10 +261,12 @@ class SelfReport:
             self._local.name,
             self._orchestrator.plans.shown,
             self._orchestrator.intents.all(),
-            master is not None if is_member else self._membership.count >= self._absences.quorum,
+            master is not None if is_member else self._coordinator.has_quorum,
             self._absences.all(),
             tuple(self._rules()),
-            quorum=self._absences.quorum,
+            quorum=self._coordinator.quorum.size,
+            voters=tuple(a.name for a in self._addresses.of(self._coordinator.quorum.voters)),
+            needs_recovery=self._coordinator.needs_recovery,
             directors=self._directors.names,
             lease=self._lease(),
         )

@@ -46,9 +46,10 @@ class Turn:
         lease = self._coordinator.lease
         self._coordinator.calls.expire(lease.is_over if lease is not None else None)
         self._sequencer.retry(is_tick=is_tick)
-        self._coordinator.agree(is_tick=is_tick)
+        self._coordinator.agree(is_tick=is_tick, is_shutting_down=self._tap.leaving == "shutdown")
         self._orchestrate(is_tick)
         self._orchestrator.respond()
+        self._coordinator.flush_table()
         if not self._addresses.is_alone:
             self._beat(is_tick)
 

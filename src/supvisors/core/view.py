@@ -71,7 +71,9 @@ class ClusterView:
         absences: the registers of who is away on purpose, by address.
         rules: of each address that is RUNNING the digest of its rules, '' without any.
         notes: facts that an operator should know and that need no cure, in sentences.
-        quorum: how many addresses a master needs.
+        quorum: how many of the voters a master needs.
+        voters: the hosts that count for the quorum.
+        needs_recovery: `supvisors cluster recover` could restore the quorum at this host.
         directors: the addresses that may lead, none for every one.
         lease: None but at a director on a hub that has seen one.
     """
@@ -97,6 +99,8 @@ class ClusterView:
     quorum: int = 1
     directors: tuple[str, ...] = ()
     lease: LeaseState | None = None
+    voters: tuple[str, ...] = ()
+    needs_recovery: bool = False
 
 
 @dataclass(frozen=True, slots=True)

@@ -160,7 +160,7 @@ def test_whatever_the_order_of_hearing_all_know_the_same(
     registers: list[Absence], rng: Random
 ) -> None:
     def merged(some: list[Absence]) -> tuple[Absence, ...]:
-        made = Absences(shared_of("beta"), None)
+        made = Absences(shared_of("beta"))
         for register in some:
             made.merge([register])
         return made.all()

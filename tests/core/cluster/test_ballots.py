@@ -19,7 +19,15 @@ VOTES = st.none() | st.builds(Vote, st.integers(1, 2), st.sampled_from("bdg"), s
 def voters(name: str) -> st.SearchStrategy[Voter]:
     few = st.integers(1, 2)
     return st.builds(
-        Voter, st.just(name), st.just("1"), VOTES, st.booleans(), few, st.booleans(), few
+        Voter,
+        st.just(name),
+        st.just("1"),
+        VOTES,
+        st.booleans(),
+        few,
+        st.booleans(),
+        few,
+        st.booleans(),
     )
 
 
@@ -30,16 +38,15 @@ SITES = st.lists(voters("a"), min_size=1, max_size=3).flatmap(
 
 
 @settings(max_examples=300)
-@given(voters("d"), SITES, st.integers(0, 255), st.integers(1, 2))
-def test_whatever_was_cast_before(me: Voter, cast: list[Voter], usable: int, quorum: int) -> None:
+@given(voters("d"), SITES, st.integers(0, 255))
+def test_whatever_was_cast_before(me: Voter, cast: list[Voter], usable: int) -> None:
     table = AddressTable(NAMES, me.address)
     ballots, usable = Ballots(table), usable & table.others
     for peer, kind in zip(table.peers * 2, cast, strict=True):
         ballots.cast(peer, replace(kind, address=peer.name))
-    ballots.require(quorum)
 
     def outcome(others: list[Voter]) -> tuple[Vote | None, bool]:
-        vote = choose(me, others, rank=NAMES.index, epoch=2, may_elect=True, quorum=quorum)
-        return vote, wins(me, others, quorum)
+        vote = choose(me, others, rank=NAMES.index, epoch=2, may_elect=True)
+        return vote, wins(me, others)
 
     assert outcome(ballots.sample(usable, me.vote)) == outcome(ballots.all(usable))

@@ -28,8 +28,9 @@ def voter(text: str) -> Voter:
     cast = Vote(int(epoch), candidate, "1") if arrow or star else None
     obeyed = [int(fact.removeprefix("obeyed=")) for fact in facts if fact.startswith("obeyed=")]
     obeyed = obeyed or [int(own or 0)]
-    counts = 1 if "alone" in facts else 4
-    return Voter(name, "1", cast, bool(star), obeyed[0], "follows" in facts, counts)
+    return Voter(
+        name, "1", cast, bool(star), obeyed[0], "follows" in facts, 4, "alone" not in facts
+    )
 
 
 #: me, usable peers, the highest epoch seen, may a new one begin -> my vote
@@ -94,13 +95,13 @@ def test_a_vote_where_a_quorum_is_asked_for(
     me: str, peers: list[str], epoch: int, may_elect: bool, vote: str | None
 ) -> None:
     others = [voter(p) for p in peers]
-    chosen = choose(voter(me), others, rank=RANK, epoch=epoch, may_elect=may_elect, quorum=2)
+    chosen = choose(voter(me), others, rank=RANK, epoch=epoch, may_elect=may_elect)
     assert chosen == (voter(f"me->{vote}").vote if vote is not None else None)
 
 
 def test_nobody_wins_without_the_quorum() -> None:
-    assert wins(voter("alpha*@1"), [], quorum=2)
-    assert not wins(voter("alpha*@1 alone"), [], quorum=2)
+    assert wins(voter("alpha*@1"), [])
+    assert not wins(voter("alpha*@1 alone"), [])
 
 
 def test_a_vote_ends_with_the_agent_that_it_is_for() -> None:

@@ -8,18 +8,19 @@ Tests: tests/live/test_hub.py, tests/contract/test_hub.py.
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Sequence
+from collections.abc import Coroutine, Sequence
 from dataclasses import replace
-from typing import Final
+from typing import Any, Final
 
-from supvisors.bus import Interest, LocalAgent
+from supvisors.bus import HubFact, Interest, LocalAgent
 from supvisors.bus.nats.connection import HubOptions
-from supvisors.bus.nats.jetstream import DurableStream, LeaseStore
+from supvisors.bus.nats.jetstream import CHECK_PERIOD_S, DurableStream, LeaseStore
 from supvisors.bus.nats.subjects import Subjects
+from supvisors.bus.nats.table_stream import TableStream
 from supvisors.bus.nats.transport import NatsTransport
-from supvisors.core.inputs import HubLink, LeaseResult
+from supvisors.core.inputs import TableStreamLost
 from supvisors.core.messages import RosterEntry
-from supvisors.core.outputs import LeaseOutput
+from supvisors.core.outputs import LeaseOutput, TableStreamOutput
 from supvisors.system.log import Log
 
 _ANONYMOUS: Final = (
@@ -61,7 +62,9 @@ class NatsEngine:
         self.events = DurableStream(self._connection, subjects)
         is_director = agent.interest is Interest.DIRECTOR
         self._store = LeaseStore(self._connection, subjects) if is_director else None
-        self._tasks: set[asyncio.Task[LeaseResult]] = set()
+        self._table = TableStream(self._connection, subjects)
+        self._checked_s = 0.0
+        self._tasks: set[asyncio.Task[HubFact | None]] = set()
 
     @property
     def server(self) -> str:
@@ -69,7 +72,14 @@ class NatsEngine:
         return self._connection.server
 
     def look(self) -> None:
-        """Do nothing: the connection has its own timer, whatever `tick_period` is."""
+        """Check now and then that the table which this agent has written still exists."""
+        now_s = asyncio.get_running_loop().time()
+        if self._table.has_written and now_s >= self._checked_s + CHECK_PERIOD_S:
+            self._checked_s = now_s
+            self._start(self._check_table())
+
+    async def _check_table(self) -> HubFact | None:
+        return TableStreamLost() if await self._table.is_lost() else None
 
     def change(self, entries: Sequence[RosterEntry]) -> None:
         """Hear the addresses that were added. The servers' users shut a removed one out."""
@@ -80,7 +90,14 @@ class NatsEngine:
     def lease(self, operation: LeaseOutput) -> None:
         """Begin to read or write the lease."""
         assert self._store is not None, "a member has nothing to do with the lease"
-        task = asyncio.get_running_loop().create_task(self._store.perform(operation))
+        self._start(self._store.perform(operation))
+
+    def table_stream(self, operation: TableStreamOutput) -> None:
+        """Begin to read or write the assignment table."""
+        self._start(self._table.perform(operation))
+
+    def _start(self, operation: Coroutine[Any, Any, HubFact | None]) -> None:
+        task = asyncio.get_running_loop().create_task(operation)
         self._tasks.add(task)
         task.add_done_callback(self._performed)
 
@@ -112,12 +129,12 @@ class NatsEngine:
             self._store.close()
         self.bus.close()
 
-    def _changed(self, link: HubLink | LeaseResult) -> None:
+    def _changed(self, link: HubFact) -> None:
         if self._store is not None:
             self._store.check_soon()
         self._take(link)
 
-    def _performed(self, task: asyncio.Task[LeaseResult]) -> None:
+    def _performed(self, task: asyncio.Task[HubFact | None]) -> None:
         self._tasks.discard(task)
-        if not task.cancelled():
-            self._take(task.result())
+        if not task.cancelled() and (result := task.result()) is not None:
+            self._take(result)

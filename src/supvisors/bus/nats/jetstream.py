@@ -54,8 +54,8 @@ EVENT_AGE_MAX_NS: Final = 7 * 86_400 * _NS_PER_S
 DUPLICATE_WINDOW_NS: Final = 120 * _NS_PER_S
 
 _NO_MESSAGE: Final = 10037
-_NO_STREAM: Final = 10059
-_OTHER_REVISION: Final = (10071, 10164)
+NO_STREAM: Final = 10059
+OTHER_REVISION: Final = (10071, 10164)
 _NO_JETSTREAM: Final = (
     "JetStream is disabled or has no leader. Hint: add 'jetstream { store_dir: DIR }' to each NATS "
     "server's configuration, and keep a majority of the servers running"
@@ -87,7 +87,12 @@ class _Cluster(msgspec.Struct):
     replicas: tuple[_Replica, ...] = ()
 
 
-class _Answer(msgspec.Struct):
+class _State(msgspec.Struct):
+    messages: int = 0
+    first_seq: int = 0
+
+
+class Answer(msgspec.Struct):
     """Any answer of JetStream."""
 
     error: _Fault | None = None
@@ -95,6 +100,7 @@ class _Answer(msgspec.Struct):
     message: _Stored | None = None
     config: _Config = msgspec.field(default_factory=_Config)
     cluster: _Cluster | None = None
+    state: _State = msgspec.field(default_factory=_State)
 
 
 class StoredMessage(NamedTuple):
@@ -104,7 +110,7 @@ class StoredMessage(NamedTuple):
     data: bytes
 
 
-class _JetStreamError(StoreError):
+class JetStreamError(StoreError):
     """JetStream has answered with an error."""
 
     def __init__(self, fault: _Fault) -> None:
@@ -112,18 +118,18 @@ class _JetStreamError(StoreError):
         self.code = fault.err_code
 
 
-async def _ask(
+async def ask(
     connection: HubConnection,
     subject: str,
     body: object,
     headers: dict[str, str] | None = None,
     timeout_s: float = TIMEOUT_S,
-) -> _Answer:
+) -> Answer:
     """Return the answer of JetStream; raise `StoreError` for all but success."""
     data = body if isinstance(body, bytes) else msgspec.json.encode(body)
     try:
         raw = await connection.request(subject, data, timeout_s, headers)
-        answer = msgspec.json.decode(raw, type=_Answer)
+        answer = msgspec.json.decode(raw, type=Answer)
     except errors.NoRespondersError as error:
         raise StoreError(_NO_JETSTREAM) from error
     except errors.TimeoutError as error:
@@ -133,15 +139,17 @@ async def _ask(
     except (errors.Error, OSError, msgspec.MsgspecError, UnicodeError, RecursionError) as error:
         raise StoreError(str(error).removeprefix("nats: ")) from error
     if answer.error is not None:
-        raise _JetStreamError(answer.error)
+        raise JetStreamError(answer.error)
     return answer
 
 
-async def _get(connection: HubConnection, stream: str, **which: object) -> StoredMessage | None:
+async def get_message(
+    connection: HubConnection, stream: str, **which: object
+) -> StoredMessage | None:
     """Return one message, as the leader of its stream has it; None when there is none."""
     try:
-        found = (await _ask(connection, api("MSG.GET", stream), which)).message
-    except _JetStreamError as refused:
+        found = (await ask(connection, api("MSG.GET", stream), which)).message
+    except JetStreamError as refused:
         if refused.code == _NO_MESSAGE:
             return None
         raise
@@ -158,17 +166,17 @@ class DurableStream:
         """Return when an event is stored; one that was stored a moment ago is not stored again."""
         address, boot, number = source
         identity = {"Nats-Msg-Id": f"{token_of(address)}.{token_of(boot)}.{number}"}
-        await _ask(self._connection, self._subject(address, boot), data, identity)
+        await ask(self._connection, self._subject(address, boot), data, identity)
 
     async def last(self, address: str, boot: str) -> StoredMessage | None:
         """Return the last event of one life of a supervisord."""
         stream, subject = self._subjects.event_stream, self._subject(address, boot)
-        return await _get(self._connection, stream, last_by_subj=subject)
+        return await get_message(self._connection, stream, last_by_subj=subject)
 
     async def first_from(self, address: str, boot: str, seq: int) -> StoredMessage | None:
         """Return its first event that has this number in the stream, or a higher one."""
         stream, subject = self._subjects.event_stream, self._subject(address, boot)
-        return await _get(self._connection, stream, seq=seq, next_by_subj=subject)
+        return await get_message(self._connection, stream, seq=seq, next_by_subj=subject)
 
     def _subject(self, address: str, boot: str) -> str:
         return self._subjects.event(token_of(address), token_of(boot))
@@ -196,16 +204,16 @@ class LeaseStore:
         try:
             if isinstance(operation, WriteLease):
                 expected = {"Nats-Expected-Last-Subject-Sequence": str(operation.revision)}
-                written = await _ask(self._connection, self._key, operation.value, expected)
+                written = await ask(self._connection, self._key, operation.value, expected)
                 return LeaseResult(number, "done", written.seq)
-            found = await _get(
+            found = await get_message(
                 self._connection, self._subjects.lease_stream, last_by_subj=self._key
             )
         except StoreError as error:
-            if isinstance(error, _JetStreamError) and error.code in _OTHER_REVISION:
+            if isinstance(error, JetStreamError) and error.code in OTHER_REVISION:
                 return LeaseResult(number, "refused")
             self._again.set()
-            if isinstance(error, _JetStreamError) and error.code == _NO_STREAM:
+            if isinstance(error, JetStreamError) and error.code == NO_STREAM:
                 self._is_sound = False  # the next one may be in memory
             return LeaseResult(number, "failed")
         if found is None:
@@ -332,16 +340,16 @@ class LeaseStore:
         else:
             troubles.end("bucket")
 
-    async def _find(self, what: str, config: dict[str, Any]) -> _Answer | None:
+    async def _find(self, what: str, config: dict[str, Any]) -> Answer | None:
         """Return a stream as it is, made if need be; None, and in time a line, when that fails."""
         connection, name = self._connection, config["name"]
         try:
             try:
-                found = await _ask(connection, api("INFO", name), b"")
-            except _JetStreamError as refused:
-                if refused.code != _NO_STREAM:
+                found = await ask(connection, api("INFO", name), b"")
+            except JetStreamError as refused:
+                if refused.code != NO_STREAM:
                     raise
-                found = await _ask(connection, api("CREATE", name), config, None, CREATE_TIMEOUT_S)
+                found = await ask(connection, api("CREATE", name), config, None, CREATE_TIMEOUT_S)
         except StoreError as error:
             since_s = self._failing_s.setdefault(what, time.monotonic())
             if time.monotonic() >= since_s + PATIENCE_S:

@@ -2,7 +2,7 @@
 
 Must not touch: files; secrets.
 Invariants: a host may publish under its own name alone. Only directors hear other members, speak to
-them, and write the lease.
+them, write the lease, and read or write the assignment table.
 Tests: tests/contract/test_hub.py, tests/cli/test_keys_nats.py.
 """
 
@@ -39,6 +39,8 @@ def permissions(site: str, name: str, directors: Sequence[str]) -> dict[str, lis
         streams = subjects.lease_stream, subjects.event_stream
         publish += [subjects.lead(own), subjects.key(">"), api("MSG.GET", streams[0])]
         publish += [api(verb, stream) for stream in streams for verb in ("INFO", "CREATE")]
+        verbs = "INFO", "CREATE", "MSG.GET", "PURGE"
+        publish += [subjects.table("*"), *(api(verb, subjects.table_stream) for verb in verbs)]
     return {"publish": publish, "subscribe": subscribe}
 
 

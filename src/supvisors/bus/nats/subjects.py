@@ -71,6 +71,14 @@ class Subjects:
     def event_stream(self) -> str:
         return f"sv_{self.site}_ev"
 
+    def table(self, suffix: str) -> str:
+        """The batches of the assignment table."""
+        return f"sv.{self.site}.table.{suffix}"
+
+    @property
+    def table_stream(self) -> str:
+        return f"sv_{self.site}_table"
+
     @property
     def bucket(self) -> str:
         """That of the lease."""
@@ -87,5 +95,5 @@ class Subjects:
 
 
 def api(verb: str, stream: str) -> str:
-    """Return the subject of `INFO`, `CREATE` or `MSG.GET` of a stream."""
+    """Return the subject of `INFO`, `CREATE`, `PURGE` or `MSG.GET` of a stream."""
     return f"$JS.API.STREAM.{verb}.{stream}"

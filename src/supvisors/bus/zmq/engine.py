@@ -25,7 +25,7 @@ from supvisors.bus.zmq.peer_link import LocalEnd
 from supvisors.bus.zmq.sockets import BusPortInUseError
 from supvisors.bus.zmq.transport import NotLoopbackError, ZmqTransport
 from supvisors.core.messages import RosterEntry
-from supvisors.core.outputs import LeaseOutput
+from supvisors.core.outputs import LeaseOutput, TableStreamOutput
 from supvisors.keys import Keys, KeysError, KeyStore
 from supvisors.system.far_ends import knows_users
 from supvisors.system.log import Log
@@ -118,6 +118,10 @@ class ZmqEngine:
             self._log.write("info", reason, facts)
         elif self._keys is None:
             self._log.write("warn", _IN_THE_CLEAR)
+
+    def table_stream(self, operation: TableStreamOutput) -> None:
+        """Fail, because only NATS mode has a stream."""
+        raise AssertionError("only NATS mode stores the table in a stream")
 
     def lease(self, operation: LeaseOutput) -> None:
         """Be asked never: directors that ZeroMQ links elect their master."""

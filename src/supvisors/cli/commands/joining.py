@@ -35,6 +35,7 @@ from supvisors.config import AddressEntry, locate_in_files
 from supvisors.config.settings import UNNAMED
 from supvisors.config.table import BUS_PORT_OFFSETS
 from supvisors.plugin.config_hook import FACTORY
+from supvisors.state import table_file
 from supvisors.state.register_file import ABSENCES, FENCES, ROSTER, StateError, StateFile
 from supvisors.system.atomic_file import make_directory
 from supvisors.system.host_facts import host_facts
@@ -357,7 +358,8 @@ def _forget(site: KeyTarget) -> None:
     with site.open() as store:
         for name in store.peers():
             store.remove(name)
-        for file in (ROSTER.file_name, ABSENCES.file_name, FENCES.file_name):
+        tables = table_file.FILE_NAME, table_file.DAMAGED_NAME
+        for file in (ROSTER.file_name, ABSENCES.file_name, FENCES.file_name, *tables):
             path = os.path.join(site.settings.state_dir or "", file)
             try:
                 with suppress(FileNotFoundError):

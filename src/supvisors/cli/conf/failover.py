@@ -102,7 +102,11 @@ def _cluster_cause(settings: Settings, hosts: Sequence[str] | None) -> tuple[str
     if hosts is not None and len(hosts) == 1:
         fix = "Add hosts with 'supvisors cluster invite'; a cluster should have at least three"
         return "address_list", _Cause(Reason.SINGLE_HOST, "the cluster has only one host", fix)
-    if hosts is not None and not settings.quorum_follows and settings.quorum >= len(hosts):
+    if (
+        hosts is not None
+        and not settings.quorum_follows
+        and settings.quorum >= len(settings.directors or hosts)
+    ):
         problem = f"quorum = {settings.quorum} leaves no master once any host is lost"
         return "quorum", _Cause(Reason.QUORUM, problem, "Add a host, or remove this option")
     if len(settings.directors) == 1:

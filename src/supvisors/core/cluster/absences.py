@@ -2,8 +2,8 @@
 
 Must not touch: the election; when a host is lost.
 Invariants: of two registers of one address the higher stamp wins, then the writer's name; nobody
-who lives stays absent, since each agent says of its own address that it is there; a returning
-address counts for the quorum and in it from one moment on.
+who lives stays absent, since each agent says of its own address that it is there.
+A mark changes the quorum only when the master commits new voters (`core/storage/quorum.py`).
 Tests: tests/core/cluster/test_absences.py, tests/sim/.
 
 Source: semantics, section 4. The registers are kept over restarts: a host that comes back alone
@@ -24,8 +24,6 @@ from supvisors.model import AddressState
 
 #: Whoever is shut down within this time of this host ends with it, as a whole site does.
 SITE_END_NS: Final = 600 * 1_000_000_000
-#: Of fewer addresses no majority is asked for: one of two would never go on alone.
-MAJORITY_ADDRESS_COUNT: Final = 3
 _CHECKSUM_PRIME: Final = 2**31 - 1
 _THERE: Final = frozenset({AddressState.CHECKING, AddressState.RUNNING})
 
@@ -33,31 +31,22 @@ _THERE: Final = frozenset({AddressState.CHECKING, AddressState.RUNNING})
 class Absences:
     """The registers that one agent knows.
 
-    Args:
-        quorum: how many addresses must be usable, None for the majority of those expected.
-
     Attributes:
         checksum: of all registers; agents that have the same need not tell them to each other.
     """
 
-    def __init__(self, shared: Shared, quorum: int | None) -> None:
+    def __init__(self, shared: Shared) -> None:
         self._addresses = shared.addresses
         self._local = shared.addresses.local
-        self._asked = quorum
         self._outbox = shared.outbox
         self._registers: dict[str, Absence] = {}
         self._all: tuple[Absence, ...] = ()
         self._own: tuple[Absence, ...] = ()
         self.checksum = 0
         self._peers_by_checksum: dict[int, Mask] = {}
-        #: absent by their registers; shut down with this host; absent when they were looked at last
-        self._registered = self._left_with_us = self._were_absent = 0
-        self._looked_s = 0.0
-        #: those that are back and do not count yet, and when they were absent last
-        self._returning = 0
-        self._absent_s: dict[Address, float] = {}
-        #: those that were added to the site, and were never usable since
-        self._newcomers = 0
+        #: the hosts that are absent by their registers, and those that shut down with this one
+        self._registered = 0
+        self._left_with_us = 0
 
     def load(self, saved: Iterable[Absence]) -> None:
         """Take what was saved when the agent ended."""
@@ -69,10 +58,6 @@ class Absences:
                 for name, register in self._registers.items()
                 if register.by == name and abs(ours.stamp - register.stamp) <= SITE_END_NS
             )
-
-    def welcome(self, peer: Address) -> None:
-        """Let no quorum count a new address before it is usable: it would unseat the master."""
-        self._newcomers |= peer.bit
 
     def recount(self) -> None:
         """Take note that addresses were added or removed."""
@@ -92,12 +77,13 @@ class Absences:
         return self._all if leads else self._own
 
     @property
-    def _absent(self) -> Mask:
+    def absent(self) -> Mask:
+        """The hosts that are marked as absent and have not returned."""
         return self._registered & ~self._addresses.in_state(*_THERE) & ~self._local.bit
 
     def is_absent(self, name: str) -> bool:
         """Tell whether nobody waits for an address."""
-        return self._absent & self._addresses.mask([name]) != 0
+        return self.absent & self._addresses.mask([name]) != 0
 
     @property
     def unawaited(self) -> Mask:
@@ -106,41 +92,12 @@ class Absences:
         It does for one that was shut down with this host. A site that ends is started as a whole,
         and the last one to leave would else lead at once, alone.
         """
-        return self._absent & ~self._left_with_us
+        return self.absent & ~self._left_with_us
 
     def has_left(self, name: str) -> bool:
         """Tell whether an address is absent by its own good-bye, and by no operator's word."""
         register = self._registers.get(name)
         return self.is_absent(name) and register is not None and register.by == name
-
-    def count_returned(self, usable: Mask, now: float, patience_s: float) -> None:
-        """Take note of who comes back: it counts as soon as it is usable, or takes too long.
-
-        Args:
-            patience_s: how long it may take.
-        """
-        absent = self._absent
-        self._newcomers &= ~usable
-        for address in self._addresses.of(self._were_absent & ~absent):
-            self._absent_s[address] = self._looked_s
-        self._were_absent, self._looked_s = absent, now
-        if self._absent_s:
-            self._absent_s = {
-                address: absent_s
-                for address, absent_s in self._absent_s.items()
-                if not address.bit & (usable | absent) and now < absent_s + patience_s
-            }
-        self._returning = sum(address.bit for address in self._absent_s)
-
-    @property
-    def quorum(self) -> int:
-        """How many addresses must hear each other before one of them leads."""
-        if self._asked is not None:
-            return self._asked
-        if len(self._addresses) < MAJORITY_ADDRESS_COUNT:
-            return 1
-        uncounted = self._absent | self._were_absent | self._returning | self._newcomers
-        return (self._addresses.all & ~uncounted).bit_count() // 2 + 1
 
     def write(self, name: str, absent: bool, wall_ns: int) -> None:
         """Say that an address is absent, or expected.

@@ -24,7 +24,6 @@ class Ballots:
         self._addresses = addresses
         self._voters: dict[Address, Voter] = {}
         self._groups: dict[_Ballot, Mask] = {}
-        self._quorum = 1
 
     def cast(self, peer: Address, voter: Voter) -> None:
         """Take the vote of a peer in the place of its last one."""
@@ -35,13 +34,6 @@ class Ballots:
                 self._groups[ballot] = others
         self._voters[peer] = voter
         self._join(peer, voter)
-
-    def require(self, quorum: int) -> None:
-        """Let so many addresses be what a candidate must hear."""
-        if quorum != self._quorum:
-            self._quorum, self._groups = quorum, {}
-            for peer, voter in self._voters.items():
-                self._join(peer, voter)
 
     def all(self, peers: Mask) -> list[Voter]:
         """Return the voters of these peers, in list order."""
@@ -65,4 +57,4 @@ class Ballots:
         self._groups[ballot] = self._groups.get(ballot, 0) | peer.bit
 
     def _ballot(self, voter: Voter) -> _Ballot:
-        return voter.vote, voter.claim, voter.obeyed, voter.follows, voter.counts >= self._quorum
+        return voter.vote, voter.claim, voter.obeyed, voter.follows, voter.has_quorum

@@ -22,10 +22,14 @@ from supvisors.core.cluster.lease import Lease
 from supvisors.core.cluster.membership import Membership, PeerLimits
 from supvisors.core.cluster.peer_rpc import PeerCalls
 from supvisors.core.cluster.roster import Roster
-from supvisors.core.cluster.system_state import StateTrigger, SystemState
+from supvisors.core.cluster.system_state import ENDING, StateTrigger, SystemState
 from supvisors.core.cluster.witnesses import Witnesses
+from supvisors.core.messages import SavedTable
 from supvisors.core.shared import Shared
 from supvisors.core.state.mask import Mask
+from supvisors.core.storage.quorum import Quorum
+from supvisors.core.storage.replicated import ReplicatedStore
+from supvisors.core.storage.streamed import StreamStore
 from supvisors.model import AddressState, Topology
 
 
@@ -48,6 +52,7 @@ class Coordinator:
 
     Attributes:
         lease: None but at a director on a hub.
+        table: this agent's copy of the assignment table, which `store` keeps. A member's is empty.
     """
 
     def __init__(
@@ -62,7 +67,7 @@ class Coordinator:
         self._local, self._clock = shared.addresses.local, shared.clock
         self.roster, self.topology = roster, mastership.topology
         self.system_state = SystemState(shared.outbox)
-        self.absences = Absences(shared, mastership.quorum)
+        self.absences = Absences(shared)
         self.witnesses = Witnesses(shared, limits.tick_period_s, limits.inactivity_s)
         self.directors = directors = Directors(
             mastership.directors,
@@ -78,6 +83,11 @@ class Coordinator:
         self.lease: Lease | None = None
         if mastership.topology is Topology.HUB and not directors.is_member:
             self.lease = Lease(shared, incarnation, directors.names.index(self._local.name))
+        self._incarnation = incarnation
+        self.quorum = Quorum(shared.addresses, directors.names, mastership.quorum, self.topology)
+        store = StreamStore if self.topology is Topology.HUB else ReplicatedStore
+        self.store: StreamStore | ReplicatedStore = store(shared, self.quorum, self.leadership)
+        self.table = self.store.table
         self.losses = HostLosses(shared, membership, on_loss)
         self.detector = FailureDetector(
             shared, limits, membership, self.leadership, self.losses, self.witnesses, self.lease
@@ -88,42 +98,74 @@ class Coordinator:
         self.calls = PeerCalls(shared, incarnation)
         self.heartbeats = HeartbeatSender(shared.addresses, shared.outbox)
 
-    def agree(self, *, is_tick: bool) -> None:
+    def load_table(self, saved: SavedTable | None) -> None:
+        """Take the table and the promised epoch from the local disk."""
+        self.store.load(saved, self._incarnation)
+        if saved is not None and saved.promise is not None:
+            self.leadership.restore(saved.promise.epoch)
+
+    def flush_table(self) -> None:
+        """Begin to commit what has been written to the table."""
+        self.store.flush(may_change_voters=self.system_state.state not in ENDING)
+
+    def agree(self, *, is_tick: bool, is_shutting_down: bool) -> None:
         """Find the master, take its state, and declare or heed the loss of hosts.
 
         Args:
             is_tick: our own timer beats.
+            is_shutting_down: the local supervisord is stopping its programs to exit.
         """
         membership = self.membership
-        changed, count, quorum = membership.take_changed(), membership.count, self.absences.quorum
+        self.store.count_voters()
+        changed, has_quorum = membership.take_changed(), self.has_quorum
         self.leadership.hear(changed & membership.directors)
         self.leadership.hear_obeyed(changed, membership.directors, membership.usable)
-        is_new = self._find_master(membership.usable & membership.directors, count, quorum)
+        is_new = self._find_master(membership.usable & membership.directors, has_quorum)
         self._take_masters_state(is_new)
         if self.directors.is_member:
             return
         if is_tick and self.leadership.leads:
             self.absences.expect(membership.usable & ~membership.judges, self._clock.wall_ns)
-        self.detector.judge(changed, has_quorum=count >= quorum, is_new=is_new, is_tick=is_tick)
+        self.detector.judge(changed, has_quorum=has_quorum, is_new=is_new, is_tick=is_tick)
+        store = self.store
+        store.is_departing = is_shutting_down and self.system_state.state not in ENDING
+        away = self.absences.absent | membership.departing | self._local.bit * store.is_departing
+        store.advance(membership.present, away, is_tick=is_tick)
 
     @property
-    def has_directors(self) -> bool:
-        """Whether enough directors hear each other. In a star the members hear both sides."""
-        if self.topology is not Topology.STAR:
-            return True
-        return 2 * self.membership.director_count > len(self.directors.names)
+    def has_quorum(self) -> bool:
+        """Whether this agent reaches enough voters to be the master."""
+        return self.quorum.may_elect(self.membership.present)
 
-    def _find_master(self, usable: Mask, count: int, quorum: int) -> bool:
+    @property
+    def lacks_quorum(self) -> bool:
+        """Whether peers should pass over this director, even if all that it hears become usable."""
+        hosts = self.membership.vouched | self._local.bit
+        return self.directors.may(self._local.name) and not self.quorum.may_elect(hosts)
+
+    @property
+    def needs_recovery(self) -> bool:
+        """Whether this director has no master for lack of a quorum, or is one and cannot commit."""
+        if self.topology is Topology.HUB or not self.directors.may(self._local.name):
+            return False
+        if self.leadership.master is None:
+            return self.membership.assembled and not self.has_quorum
+        return self.leadership.leads and self.table.problem != ""
+
+    def _find_master(self, usable: Mask, has_quorum: bool) -> bool:
         leadership, assembled = self.leadership, self.membership.assembled
         if self.directors.is_member:
             return leadership.follow(usable, None)
         if self.lease is None:
-            count = count if self.has_directors else 0
             heard = 1 + self.membership.vouched.bit_count()
             return leadership.elect(
-                usable, may_elect=assembled, count=count, quorum=quorum, heard=heard
+                usable,
+                may_elect=assembled,
+                has_quorum=has_quorum,
+                may_split=self.quorum.is_low,
+                heard=heard,
             )
-        is_fit = assembled and count >= quorum and self._local.state is AddressState.RUNNING
+        is_fit = assembled and has_quorum and self._local.state is AddressState.RUNNING
         self.lease.advance(may_hold=is_fit, epoch=leadership.highest_epoch)
         return leadership.follow(usable, self.lease.held)
 

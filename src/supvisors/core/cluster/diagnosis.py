@@ -85,7 +85,6 @@ def _about_peers(coordinator: Coordinator, digests: Digests, now: float) -> Iter
 
 def _why_no_master(coordinator: Coordinator) -> str:
     membership, directors, lease = coordinator.membership, coordinator.directors, coordinator.lease
-    count, quorum = 1 + membership.usable.bit_count(), coordinator.absences.quorum
     if membership.is_cut_off:
         return (
             "no master: no NATS server responds, so automatic starts and failover are suspended. "
@@ -101,14 +100,10 @@ def _why_no_master(coordinator: Coordinator) -> str:
             f"no master: this host cannot reach any of the directors ({directors.words}), the "
             "hosts that can become master. Hint: check those hosts and the network"
         )
-    if not coordinator.has_directors and membership.assembled:
-        return (
-            f"no master: only {membership.director_count} of the directors ({directors.words}) "
-            "can be reached; the directors are the hosts that can become master, and an election "
-            "needs more than half of them. Hint: check the other directors and the network"
-        )
-    if lease is None or count < quorum or not membership.assembled:
-        return coordinator.leadership.why_no_master(count, quorum)
+    if lease is None or not coordinator.has_quorum or not membership.assembled:
+        voters, size = coordinator.quorum.voters, coordinator.quorum.size
+        count = (membership.present & voters).bit_count()
+        return coordinator.leadership.why_no_master(count, voters.bit_count(), size)
     if lease.seen is not None and lease.seen.holder:
         return (
             f"no master: {lease.seen.holder} was the last master; another host takes over "

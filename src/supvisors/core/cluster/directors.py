@@ -21,6 +21,7 @@ from supvisors.core.inputs import (
     SetIntent,
     SnapshotReceived,
     StreamRecordReceived,
+    TableMessageReceived,
     Wake,
 )
 from supvisors.core.messages import (
@@ -32,6 +33,7 @@ from supvisors.core.messages import (
     Past,
     PlanStatus,
     StateOverride,
+    TableFetch,
 )
 from supvisors.core.outbox import Outbox
 from supvisors.core.outputs import CompleteRequest, SendCallResult
@@ -73,6 +75,11 @@ class Directors:
     def may(self, address: str) -> bool:
         """Tell whether an address may lead and give orders."""
         return not self.names or address in self.names
+
+    def may_send(self, received: TableMessageReceived) -> bool:
+        """Return whether a table message counts. In a mesh, every host may fetch the table."""
+        is_fetch = isinstance(received.message, TableFetch) and not self.has_members
+        return not self.is_member and (is_fetch or self.may(received.address))
 
     def filter(self, input_: Input) -> Input:
         """Return the part of what happens that counts; only time passes where nothing does.

@@ -32,6 +32,7 @@ class Voter:
         obeyed: the highest epoch of a master that it has obeyed.
         follows: it obeys another agent, for which it votes.
         counts: how many addresses it hears, itself included.
+        has_quorum: it reaches enough voters to be a candidate, according to its own table.
     """
 
     address: str
@@ -41,6 +42,7 @@ class Voter:
     obeyed: int = 0
     follows: bool = False
     counts: int = 1
+    has_quorum: bool = True
 
     @property
     def claim(self) -> Vote | None:
@@ -51,7 +53,7 @@ class Voter:
 
 
 def choose(
-    me: Voter, usable: Sequence[Voter], *, rank: Rank, epoch: int, may_elect: bool, quorum: int = 1
+    me: Voter, usable: Sequence[Voter], *, rank: Rank, epoch: int, may_elect: bool
 ) -> Vote | None:
     """Return whom to vote for, None while there is nobody.
 
@@ -62,7 +64,7 @@ def choose(
     of us votes for; without one, the first in rank of us all, in a new epoch. None of these is
     below an epoch that one of us has obeyed.
 
-    An agent that counts fewer addresses than the quorum is no candidate, and begins no epoch.
+    An agent without the quorum is no candidate, and begins no epoch.
 
     Args:
         me: this agent with its last vote.
@@ -70,16 +72,15 @@ def choose(
         rank: order of the address list.
         epoch: the highest that was ever seen.
         may_elect: whether a new epoch may be begun: who is expected has come or was judged.
-        quorum: how many addresses a master must count, itself included.
     """
-    claims = list(_claims(me, usable, quorum))
+    claims = list(_claims(me, usable))
     followed = [claim for claim in claims if _is_followed(claim, (me, *usable))]
     if followed:
         alone = {claim.address for claim in claims if claim not in followed}
         usable = [voter for voter in usable if voter.address not in alone]
         claims = followed
     voters = [me, *usable]
-    candidates = {voter.address: voter.incarnation for voter in voters if voter.counts >= quorum}
+    candidates = {voter.address: voter.incarnation for voter in voters if voter.has_quorum}
 
     def first(votes: list[Vote]) -> Vote:
         return min(votes, key=lambda vote: (-vote.epoch, rank(vote.address)))
@@ -101,13 +102,13 @@ def choose(
     valid = [vote for _, vote in votes if candidates.get(vote.address) == vote.boot]
     if valid:
         return first(valid)
-    if not may_elect or me.counts < quorum:
+    if not may_elect or not me.has_quorum:
         return None
     address = min(candidates, key=rank)
     return Vote(max(epoch, floor) + 1, address, candidates[address])
 
 
-def wins(me: Voter, usable: Sequence[Voter], quorum: int = 1) -> bool:
+def wins(me: Voter, usable: Sequence[Voter]) -> bool:
     """Tell whether this agent, by its vote and those of all who are usable to it, leads.
 
     Once it leads, it goes on while it votes for itself, and has the quorum: see `choose`.
@@ -116,7 +117,7 @@ def wins(me: Voter, usable: Sequence[Voter], quorum: int = 1) -> bool:
     if (
         vote is None
         or (vote.address, vote.boot) != (me.address, me.incarnation)
-        or me.counts < quorum
+        or not me.has_quorum
     ):
         return False
     return me.leads or all(voter.vote == vote for voter in usable)
@@ -145,7 +146,7 @@ def _is_followed(claim: Vote, voters: Iterable[Voter]) -> bool:
     return any(vote is not None and (vote.address, vote.boot) == master for vote in votes)
 
 
-def _claims(me: Voter, usable: Sequence[Voter], quorum: int) -> Iterator[Vote]:
+def _claims(me: Voter, usable: Sequence[Voter]) -> Iterator[Vote]:
     for voter in (me, *usable):
-        if voter.claim is not None and (voter is not me or me.counts >= quorum):
+        if voter.claim is not None and (voter is not me or me.has_quorum):
             yield voter.claim

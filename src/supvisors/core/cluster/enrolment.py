@@ -164,7 +164,7 @@ class Enrolment:
         facts = ("address", entry.name), ("by", entry.by)
         if address is None and not entry.removed:
             self._outbox.note("host added to the cluster", *facts)
-            self._absences.welcome(self._membership.add(entry.name))
+            self._membership.add(entry.name)
         elif address is None and entry.name not in (a.name for a in self._addresses.slots):
             self._addresses.remove(self._addresses.add(entry.name))  # its index stays free
         elif address is not None and entry.removed:

@@ -113,6 +113,14 @@ class Leadership:
         """The highest epoch that was heard of."""
         return max(self._epoch, self._floor, self._directors_obeyed, self.highest_epoch_obeyed)
 
+    def exceed(self, epoch: int) -> None:
+        """Use no epoch below this one. A master in a lower epoch continues in a new one."""
+        self._floor = max(self._floor, epoch)
+
+    def restore(self, epoch: int) -> None:
+        """Take the highest epoch that a previous agent of this host has promised."""
+        self.highest_epoch_obeyed = epoch
+
     def follow(self, usable: Mask, held: Vote | None) -> bool:
         """Obey the highest claim, without an election; return whether there is another master.
 
@@ -129,18 +137,19 @@ class Leadership:
         self.vote, self.leads = vote, vote is not None and vote == held
         return self._obey(voters)
 
-    def elect(self, usable: Mask, *, may_elect: bool, count: int, quorum: int, heard: int) -> bool:
+    def elect(
+        self, usable: Mask, *, may_elect: bool, has_quorum: bool, may_split: bool, heard: int
+    ) -> bool:
         """Vote anew; return whether there is another master, or none any more.
 
         Args:
             usable: the usable directors.
             may_elect: a new epoch may be begun.
-            count: how many addresses count here, ours included.
-            quorum: how many a master must count.
+            has_quorum: this agent reaches enough voters to lead.
+            may_split: both sides of a partition can have a quorum.
             heard: how many our beats say that we hear, ours included.
         """
         self._epoch = max(self._epoch, self.vote.epoch if self.vote is not None else 0)
-        self._ballots.require(max(1, quorum))
         # lists that differ in order give no common one: then names do
         alike = not usable & self._unlike
         voters = self._ballots.sample(usable, self.vote) if alike else self._ballots.all(usable)
@@ -148,21 +157,19 @@ class Leadership:
         is_orphaned = self._local.state is AddressState.SILENT
         may_lead = self._directors.may(self._local.name) and not is_orphaned
         may_lead = may_lead and not self._roster.has_left
-        me, vote = self._me(count if may_lead else 0), None
+        me, vote = self._me(has_quorum and may_lead), None
         if self._local.state is AddressState.RUNNING or is_orphaned:
             rank: Rank = self._index if alike else str
             epoch = max(self._epoch, self._floor)
-            vote = choose(
-                me, voters, rank=rank, epoch=epoch, may_elect=may_elect, quorum=max(1, quorum)
-            )
+            vote = choose(me, voters, rank=rank, epoch=epoch, may_elect=may_elect)
             vote = self._doubt(voters, vote)
-            if 2 * quorum <= len(self._addresses):  # two sides may lead
+            if may_split:
                 vote = self._meet(replace(me, counts=heard), voters, vote, rank, usable)
         if vote != self.vote:
             self._note_vote(vote)
             self.leads = self.leads and _is_of_one(self.vote, vote)
             self.vote = vote
-        self.leads = wins(self._me(me.counts), voters, quorum)
+        self.leads = wins(self._me(me.has_quorum), voters)
         return self._obey(voters)
 
     def _obey(self, voters: Sequence[Voter]) -> bool:
@@ -229,20 +236,21 @@ class Leadership:
         """The mastership that is obeyed, None without one."""
         return self.vote if self.master is not None else None
 
-    def why_no_master(self, count: int, quorum: int) -> str:
+    def why_no_master(self, count: int, voter_count: int, quorum: int) -> str:
         """Return a sentence that tells operators why there is no master.
 
         Args:
-            count: how many addresses are usable, ours included.
+            count: how many of the voters are usable, including this host if it is one.
         """
         waited = [a.name for a in self._addresses if a.state not in JUDGED]
         if len(waited) > NAMES_MAX:
             waited[NAMES_MAX:] = [f"{len(waited) - NAMES_MAX} more"]
-        if self.vote is None and count < quorum and not waited:
+        if self.vote is None and 0 < count < quorum and not waited:
             return (
-                f"no quorum: only {count} of {len(self._addresses)} hosts can be reached and "
+                f"no quorum: only {count} of {voter_count} hosts can be reached and "
                 f"{quorum} are needed, so there is no master, and automatic starts and failover "
-                "are suspended"
+                "are suspended. Hint: bring the missing hosts back. If they are lost for good, run "
+                "'supvisors cluster recover'"
             )
         if self.vote is None and self._directors.words and not waited:
             return (
@@ -268,10 +276,10 @@ class Leadership:
             )
         return f"no master: the election is in progress, and this host has voted for {voted}"
 
-    def _me(self, count: int) -> Voter:
+    def _me(self, has_quorum: bool) -> Voter:
         name = self._local.name
         obeyed = max(self.highest_epoch_obeyed, self._floor if self.leads else 0)
-        return Voter(name, self._incarnation, self.vote, self.leads, obeyed, counts=count)
+        return Voter(name, self._incarnation, self.vote, self.leads, obeyed, has_quorum=has_quorum)
 
     def _index(self, name: str) -> int:
         address = self._addresses.get(name)  # a peer may vote for anything
@@ -318,4 +326,5 @@ def _voter(peer: Address) -> Voter:
         beat.obeyed,
         beat.follows,
         peer.report.heard_count,
+        not beat.lacks_quorum,
     )

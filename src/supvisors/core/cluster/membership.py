@@ -70,6 +70,7 @@ class Membership(Reachability):
     Attributes:
         unlike: the peers that need the long form of a beat.
         leaving: those whose last beat was a good-bye.
+        departing: those whose last beat said that they are shutting down on their own.
         answering: the followers that tell of witnesses that answer them.
         fences: the registers that are known.
         dropped: for each address that is not heard, how many of its messages were dropped.
@@ -96,6 +97,7 @@ class Membership(Reachability):
         self.fences = Fences()
         self._expiries = Deadlines()
         self._away = self._fencing = self.unlike = self.leaving = self.answering = 0
+        self.departing = 0
         self._start_s = 0.0
         # the lists of members may be late when a large site starts, while their beats are in time
         patience_s = limits.synchro_timeout_s if directors.has_members else 0.0
@@ -293,7 +295,6 @@ class Membership(Reachability):
         if self._steady:
             dues.append(next(iter(self._steady)).liveness.heard_s + limits.inactivity_s)
         self.due_s = min([due_s for due_s in dues if due_s is not None], default=None)
-        self._absences.count_returned(self.usable, now, limits.inactivity_s)
 
     def _wait_for_mass(self) -> None:
         """Give hosts one more limit that fall silent together: they look for another server."""
@@ -388,6 +389,7 @@ class Membership(Reachability):
         bit = peer.bit
         self.unlike = with_member(self.unlike, bit, self._differs(peer, beat))
         self.leaving = with_member(self.leaving, bit, bool(beat.leaving))
+        self.departing = with_member(self.departing, bit, beat.is_departing)
         self.answering = with_member(self.answering, bit, bool(beat.away) and not beat.leads)
         self._fencing = with_member(self._fencing, bit, bool(beat.fences))
 

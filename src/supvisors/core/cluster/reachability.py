@@ -122,18 +122,12 @@ class Reachability:
         return self._addresses.peers
 
     @property
-    def count(self) -> int:
-        """How many addresses count for the quorum, ours included.
+    def present(self) -> Mask:
+        """The hosts that count as reachable for the quorum, including this one.
 
-        An agent that was just started again hears us in a moment: its restart unseats nobody.
+        An agent that has just restarted is usable in a moment, so its restart unseats no master.
         """
-        return 1 + (self.usable | self._renewed).bit_count()
-
-    @property
-    def director_count(self) -> int:
-        """How many directors count in the same way, ours included if it is one."""
-        counted = self.usable | self._renewed | self._addresses.local.bit
-        return (counted & self.directors).bit_count()
+        return self.usable | self._renewed | self._addresses.local.bit
 
     def hears(self, peer: Address) -> bool:
         """Tell whether a peer's beats arrive here."""

@@ -1,0 +1,166 @@
+"""The quorum: which hosts vote, how many of them are needed, and how the voters change.
+
+Elections and commits both use this rule. See docs/internals/storage.md.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Mapping, Sequence
+from typing import Final
+
+from supvisors.core.records import VoterRecord
+from supvisors.core.state.address import Address
+from supvisors.core.state.address_table import AddressTable
+from supvisors.core.state.mask import Mask, lowest
+from supvisors.model import Topology
+
+#: With fewer directors the default quorum is 1, because one of two could never continue alone.
+MAJORITY_DIRECTOR_COUNT: Final = 3
+#: In the place of a disk ID: the voter has not reported a disk, so any disk counts.
+ANY_DISK: Final = ""
+
+
+class Quorum:
+    """The voters according to this agent's latest table. Without a record, all directors vote.
+
+    Args:
+        directors: the option; empty if all hosts are directors.
+        option: the option `quorum`, or None for its default.
+
+    Attributes:
+        directors: the hosts that may vote.
+        voters: the directors that count now.
+        size: how many of them are a quorum.
+        is_low: two quorums need not overlap, so a committed record can be lost.
+        is_forced: an operator has ordered a recovery, and the voters have not been replaced yet.
+    """
+
+    def __init__(
+        self,
+        addresses: AddressTable,
+        directors: Sequence[str],
+        option: int | None,
+        topology: Topology,
+    ) -> None:
+        self._addresses = addresses
+        self._names = directors
+        self._option = option
+        self._topology = topology
+        self.record: VoterRecord | None = None
+        self.is_forced = False
+        self._recount()
+
+    def update(self, record: VoterRecord | None) -> None:
+        """Take the voters of the latest table, and any change of the roster."""
+        if record is not self.record or self._roster != self._addresses.all:
+            self.record = record
+            self._recount()
+
+    def _recount(self) -> None:
+        addresses = self._addresses
+        self._roster = addresses.all
+        self.directors = addresses.mask(self._names) if self._names else addresses.all
+        if self.record is None:
+            self._disks = {each.name: ANY_DISK for each in addresses.of(self.directors)}
+        else:
+            self._disks = dict(self.record.voters)
+        self._listed = addresses.mask(self._disks) & self.directors
+        self._former = [name for name in self._disks if not addresses.mask([name]) & self._listed]
+        self.size = self._size_for(len(self._disks))
+        self.is_low = 2 * self.size <= len(self._disks) or self._is_pair
+        self.voters = self.directors if self.is_low else self._listed
+
+    @property
+    def _is_pair(self) -> bool:
+        is_default = self._option is None and self._topology is Topology.MESH
+        return is_default and self.directors.bit_count() < MAJORITY_DIRECTOR_COUNT
+
+    def _size_for(self, voter_count: int) -> int:
+        majority = voter_count // 2 + 1
+        if self._option is None:
+            # The NATS servers provide the majority.
+            return 1 if self._topology is Topology.HUB or self._is_pair else majority
+        size = min(self._option, voter_count)
+        # The members of a star would receive commands from both sides of a partition.
+        return max(size, majority) if self._topology is Topology.STAR else size
+
+    def is_reached(self, hosts: Mask) -> bool:
+        """Return whether these hosts include a quorum."""
+        return (hosts & self.voters).bit_count() >= self.size
+
+    def may_elect(self, hosts: Mask) -> bool:
+        """Return whether these hosts include a quorum, or may replace the voters."""
+        return self.is_reached(hosts) or self.is_forced or not self.directors & ~hosts
+
+    def counts(self, host: Address, disk: str) -> bool:
+        """Return whether a host votes with this disk. A new disk lacks the old one's promises."""
+        is_known = self.is_low or self._disks.get(host.name) in (ANY_DISK, disk)
+        return is_known and host.bit & self.voters != 0
+
+    def lacks(self, host: Address, disk: str) -> bool:
+        """Return whether there is a record of the voters, and it lacks this host with this disk."""
+        return self.record is not None and self._disks.get(host.name) != disk
+
+    def replaced(self, applicants: Mapping[Address, str]) -> Mask:
+        """Return the voters among these hosts that have lost the disk with which they voted."""
+        hosts = (host for host, disk in applicants.items() if not self.counts(host, disk))
+        return sum(host.bit for host in hosts) & self.voters
+
+    def with_disks(self, disks: Mapping[Address, str]) -> VoterRecord:
+        """Return the same voters, with these disks for those that had reported none."""
+        known = {host.name: disk for host, disk in disks.items()}
+        return VoterRecord.of(
+            {name: disk or known.get(name, ANY_DISK) for name, disk in self._disks.items()}
+        )
+
+    def should_shrink(self, away: Mask) -> bool:
+        """Return whether removing the absent voters lowers the quorum.
+
+        One absent voter of an odd number stays: the quorum is the same without it, and it counts
+        at once when it returns.
+        """
+        absent_count = (away & self._listed).bit_count()
+        if self._option is not None or self.record is None or not self._listed & ~away:
+            return False
+        return absent_count > len(self._disks) % 2
+
+    def next_change(
+        self, applicants: Mapping[Address, str], present: Mask, away: Mask
+    ) -> VoterRecord | None:
+        """Return the voters with one host added or removed, or None if no change is due.
+
+        Args:
+            applicants: the directors that have saved a batch of this epoch on a disk that the
+                record lacks, with that disk.
+            present: the reachable hosts, including this one.
+            away: the hosts that are absent or are shutting down.
+        """
+        disks = self._disks
+        if any(disks.get(host.name) == ANY_DISK for host in applicants):
+            return self.with_disks(applicants)
+        if (name := self._next_removal(applicants, present, away)) is not None:
+            return VoterRecord.of({each: disk for each, disk in disks.items() if each != name})
+        for host, disk in applicants.items():
+            if host.name not in disks and not host.bit & away:
+                return VoterRecord.of({**disks, host.name: disk})
+        spare = self.directors & away & ~self._listed
+        if spare and self._option is None and len(disks) % 2 == 0 and not away & self._listed:
+            (host,) = self._addresses.of(lowest(spare))  # an odd number has the same quorum
+            return VoterRecord.of({**disks, host.name: ANY_DISK})
+        return None
+
+    def _next_removal(
+        self, applicants: Mapping[Address, str], present: Mask, away: Mask
+    ) -> str | None:
+        replaced = self._addresses.mask(host.name for host in applicants) & self._listed
+        leaving = away & self._listed if self.should_shrink(away) else 0
+        first = lowest(replaced or leaving & ~present or leaving)
+        if self._former:
+            name, first = self._former[0], 0
+        elif first:
+            name = self._addresses.of(first)[0].name
+        else:
+            return None
+        remaining = self._listed & present & ~replaced & ~first
+        can_commit = remaining.bit_count() >= max(1, self._size_for(len(self._disks) - 1))
+        return name if can_commit else None

@@ -1,0 +1,166 @@
+"""The store of mesh and star mode, which replicates the table to a quorum of the voters.
+
+It is the view change and normal operation of Viewstamped Replication, with Raft's single-server
+membership changes. `tests/model/replication.pml` is its model; see docs/internals/storage.md.
+"""
+
+from __future__ import annotations
+
+from typing import Final
+
+from supvisors.core.messages import NO_VERSION, Batch, TableProbe, TableState, TableUpdate, Vote
+from supvisors.core.records import TableRecord, VoterRecord
+from supvisors.core.state.address import Address
+from supvisors.core.state.mask import Mask
+from supvisors.core.storage.store import RETRY_S, Store
+
+#: A recovery skips this many epochs, to exceed those that only the lost hosts knew.
+RECOVERY_EPOCH_STEP: Final = 1000
+#: The hosts that one warning names.
+NAMES_MAX: Final = 10
+
+
+class ReplicatedStore(Store):
+    """Commits a batch when a quorum of the voters has synced it."""
+
+    #: Our table was committed by this agent, which has been the master ever since.
+    _is_incumbent = False
+
+    def _reset(self) -> None:
+        super()._reset()
+        self._acknowledged: Mask = 0
+        self._applicants: dict[Address, str] = {}
+        self._is_incumbent = self._is_incumbent and self._led is not None
+
+    def recover(self, highest_epoch: int) -> None:
+        """Become the master without a quorum, and make the reachable directors the voters."""
+        self._quorum.is_forced = True
+        self._election.exceed(highest_epoch + RECOVERY_EPOCH_STEP)
+        self._step_down()
+
+    def flush(self, *, may_change_voters: bool) -> None:
+        epoch = self._epoch
+        if epoch is None or self._batch is not None or not self.table.is_writable:
+            return
+        if may_change_voters and (voters := self._next_voters()) is not None:
+            self.table.write(voters)
+            self._outbox.note("voters changed", ("voters", voters.names), level="debug")
+        if records := self.table.begin_batch():
+            self._propose(epoch, records)
+            if self._batch is None:  # no disk and no peer: the orchestration needs another turn
+                self._retry_s = self._clock.now
+
+    def _next_voters(self) -> VoterRecord | None:
+        quorum = self._quorum
+        if quorum.record is None:
+            is_single = quorum.directors == self._local.bit
+            return (
+                None if is_single else VoterRecord.of({self._local.name: self._replica.saved.disk})
+            )
+        self._applicants = {
+            host: disk
+            for host, disk in self._applicants.items()
+            if host.bit & self._present & quorum.directors and quorum.lacks(host, disk)
+        }
+        return quorum.next_change(self._applicants, self._present, self._away)
+
+    def _propose(self, epoch: Vote, records: tuple[TableRecord, ...]) -> None:
+        self._batch = Batch(self._replica.version, self._next_version(epoch), records)
+        self._replica.append(self._batch)
+        self.count_voters()  # new voters apply from their own batch on
+        self._acknowledged = 0
+        self._waiting_s = self._clock.now
+        self._retry_s = self._clock.now + RETRY_S
+        self._send(None, TableUpdate(epoch, self._batch))
+        self._save()
+
+    def _take_acknowledgement(self, epoch: Vote, host: Address, state: TableState) -> None:
+        quorum = self._quorum
+        if state.version.is_of(epoch) and quorum.lacks(host, state.disk):
+            self._applicants[host] = state.disk
+        if self._batch is None or state.version != self._batch.version:
+            return
+        if quorum.counts(host, state.disk):
+            self._acknowledged |= host.bit
+        if quorum.is_reached(self._acknowledged):
+            self._commit()
+            self._is_incumbent = True
+
+    def _lead(self, epoch: Vote) -> None:
+        if not self._has_batch:
+            self._prepare(epoch)
+        if self._batch is None and self.table.is_writable:
+            self._retry_s = None
+        if not self._is_retry_due():
+            return
+        quorum = self._quorum
+        self._send(None, TableProbe(epoch, self._replica.version if self._has_batch else None))
+        if not self._is_overdue:
+            return
+        self.table.problem = self._explain()
+        replaced = quorum.replaced(self._applicants)
+        if replaced and not quorum.is_reached(quorum.voters & ~replaced):
+            self._give_up(epoch.epoch)  # only a new epoch can replace the voters
+
+    def _prepare(self, epoch: Vote) -> None:
+        """Adopt the newest table of a quorum that has promised our epoch, and propose it."""
+        quorum = self._quorum
+        # Unless quorums overlap, any reachable director may have the newest table.
+        needs_all = quorum.is_low or quorum.is_forced or quorum.record is None
+        if needs_all and self._awaits_directors:
+            return
+        if not quorum.may_elect(self._answered) and not self._is_overdue:
+            return
+        keeps_own = quorum.is_low and self._is_incumbent
+        if not keeps_own and self._fetch_newest(epoch, quorum.voters):
+            return
+        disks = {host: state.disk for host, state in self._answers.items()}
+        if quorum.is_reached(self._promised()):
+            is_first = quorum.record is None and quorum.directors != self._local.bit
+            records = (quorum.with_disks(disks),) if is_first else ()
+        elif self._fetch_newest(epoch, quorum.directors):
+            return
+        elif disks and (quorum.is_forced or not quorum.directors & ~self._answered):
+            records = self._replace_voters(disks)
+        else:
+            return
+        quorum.is_forced = False
+        self._propose(epoch, records)
+
+    def _promised(self) -> Mask:
+        """Return the voters whose promise counts."""
+        is_blank = self._replica.version == NO_VERSION and not self._quorum.is_low
+        return sum(
+            host.bit
+            for host, state in self._answers.items()
+            # A damaged file proves that the cluster is not new.
+            if self._quorum.counts(host, state.disk) and not (is_blank and state.is_lost)
+        )
+
+    def _replace_voters(self, disks: dict[Address, str]) -> tuple[TableRecord, ...]:
+        if self._quorum.directors == self._local.bit and self._quorum.record is None:
+            return ()
+        voters = VoterRecord.of({host.name: disk for host, disk in disks.items()})
+        self._warn(
+            "the voters had lost their quorum, and were replaced by the reachable directors",
+            "too few voters still had the assignment table, so the cluster continues with the "
+            "newest copy that it found, and recent changes may be lost. Hint: check that the right "
+            "programs are running, and repeat recent commands if necessary",
+        )
+        return (voters,)
+
+    def _explain(self) -> str:
+        quorum = self._quorum
+        done = self._acknowledged if self._has_batch else self._promised()
+        missing = [host.name for host in self._addresses.of(quorum.voters & ~done)]
+        cause = "the newest copy has not arrived from another host"
+        if missing and not quorum.is_reached(done):
+            cause = (
+                f"{quorum.size} of the voters must save it, and these have not: "
+                f"{', '.join(missing[:NAMES_MAX])}"
+            )
+        return (
+            "no new starts or stops are made, because the assignment table cannot be committed: "
+            f"{cause}. Running programs are not affected. Hint: check the disks and the network of "
+            "those hosts. If they are lost for good, run 'supvisors cluster recover' on the master"
+        )

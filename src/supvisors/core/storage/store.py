@@ -1,0 +1,380 @@
+"""The interface of the two stores, and what they share: epochs, and following the master's table.
+
+A store loads the latest committed table for a new master, and commits batches that are fenced by
+the master's epoch. See docs/internals/storage.md.
+"""
+
+from __future__ import annotations
+
+from abc import ABC, abstractmethod
+from typing import Final, Protocol
+
+from supvisors.core.messages import (
+    NO_VERSION,
+    Batch,
+    SavedTable,
+    TableFetch,
+    TableMessage,
+    TableProbe,
+    TableState,
+    TableUpdate,
+    Version,
+    Vote,
+)
+from supvisors.core.outputs import SendTableMessage
+from supvisors.core.records import VOTERS_KEY, VoterRecord
+from supvisors.core.shared import Shared
+from supvisors.core.state.address import NEVER, Address
+from supvisors.core.state.mask import Mask
+from supvisors.core.storage.quorum import Quorum
+from supvisors.core.storage.replica import Replica
+from supvisors.core.storage.table import Table
+
+#: The time after which a master repeats its request, until it has waited for `PATIENCE_S`.
+RETRY_S: Final = 0.25
+#: The same after that time, and the time between two fetches.
+SLOW_RETRY_S: Final = 1.0
+#: How long a new master waits for hosts that it does not need, and before a wait is a problem.
+PATIENCE_S: Final = 2.0
+#: How long a follower may lag behind before that is a problem.
+LAG_S: Final = 10.0
+#: How long the warning about a restored table is shown.
+NOTICE_S: Final = 600.0
+
+
+class Election(Protocol):
+    """The result of the election; see `Leadership`."""
+
+    vote: Vote | None
+    leads: bool
+    master: Address | None
+
+    def exceed(self, epoch: int) -> None:
+        """Use no epoch below this one from now on."""
+
+
+class Store(ABC):
+    """Keeps `table` up to date, as the master or as a follower.
+
+    Attributes:
+        is_departing: this host is shutting down, and the rest of the cluster is not.
+    """
+
+    def __init__(self, shared: Shared, quorum: Quorum, election: Election) -> None:
+        self._addresses = shared.addresses
+        self._local = shared.addresses.local
+        self._clock = shared.clock
+        self._outbox = shared.outbox
+        self._quorum = quorum
+        self._election = election
+        self._replica = Replica(shared)
+        self.table = Table()
+        self.is_departing = False
+        self._present: Mask = self._local.bit
+        self._away: Mask = 0
+        self._reported: TableState | None = None
+        self._fetched_s = NEVER
+        self._notice = ""
+        self._notice_s = NEVER
+        self._led: Vote | None = None
+        self._reset()
+
+    def _reset(self) -> None:
+        """Forget all that belongs to one epoch as master."""
+        #: our epoch, or None if this agent is not the master or a higher epoch exists
+        self._epoch: Vote | None = None
+        self._batch: Batch | None = None
+        self._batch_count = 0
+        self._answers: dict[Address, TableState] = {}
+        self._answered: Mask = 0
+        self._waiting_s = self._clock.now
+        self._retry_s: float | None = None
+
+    # --- for the core ----------------------------------------------------------------------
+
+    def load(self, saved: SavedTable | None, incarnation: str) -> None:
+        """Take the table from the local disk; `saved` is None without a disk."""
+        self._replica.load(saved, incarnation)
+        self.table.load(self._replica.records.values())
+        self._waiting_s = self._clock.now
+        self.count_voters()
+
+    @property
+    def due_s(self) -> float | None:
+        """When a turn is needed, or None."""
+        dues = (self._retry_s, self._replica.due_s)
+        return min((at_s for at_s in dues if at_s is not None), default=None)
+
+    @property
+    def committed_batch(self) -> int:
+        """As the master, the number of the latest batch that followers can fetch; otherwise 0."""
+        return self._replica.version.number if self.table.is_writable else 0
+
+    @property
+    def warnings(self) -> tuple[str, ...]:
+        """What operators should know about the table."""
+        notice = self._notice if self._clock.now < self._notice_s + NOTICE_S else ""
+        return tuple(filter(None, (self.table.problem, notice)))
+
+    @property
+    def may_exit(self) -> bool:
+        """Whether the cluster would keep its quorum as well as it can if this agent exited now."""
+        if not self.is_departing or self._election.master is None:
+            return True
+        is_voter = self._quorum.voters & self._local.bit != 0
+        return self._batch is None and not (is_voter and self._quorum.should_shrink(self._away))
+
+    def count_voters(self) -> None:
+        """Bring the quorum up to date with the table and the roster."""
+        record = self._replica.records.get(VOTERS_KEY)
+        self._quorum.update(record if isinstance(record, VoterRecord) else None)
+
+    def advance(self, present: Mask, away: Mask, *, is_tick: bool) -> None:
+        """Act on the result of the election, before the orchestration acts.
+
+        Args:
+            present: the reachable hosts, including this one.
+            away: the hosts that are absent or are shutting down.
+        """
+        self._present = present
+        self._away = away
+        led = self._election.vote if self._election.leads else None
+        if led != self._led:
+            self._led = led
+            self._step_down()
+            if led is not None:
+                self._begin_epoch(led)
+        if self._epoch is not None:
+            self._lead(self._epoch)
+        elif led is None:
+            self._follow(is_tick)
+        self._save()
+
+    @abstractmethod
+    def flush(self, *, may_change_voters: bool) -> None:
+        """Begin a batch with the queued writes, unless a batch is in flight."""
+
+    def finish_write(self, *, is_saved: bool) -> None:
+        """Take the outcome of `SaveTable`."""
+        self._replica.finish_write(is_saved=is_saved)
+        self._report()
+        self._save()
+
+    def receive(self, peer: Address, message: TableMessage) -> None:
+        """Handle a message of a peer that may send it."""
+        match message:
+            case TableState():
+                self._take_state(peer, message)
+            case TableFetch(epoch, version):
+                is_served = self.table.is_writable or self._has_batch or epoch.address == peer.name
+                if is_served and epoch == self._replica.promise:
+                    self._send(peer.name, TableUpdate(epoch, self._replica.since(version)))
+            case TableUpdate(epoch, batch) if epoch == self._epoch:
+                is_newer = batch.version > self._replica.version and self._replica.fits(batch)
+                if is_newer and self._batch is None and not self.table.is_writable:
+                    self._adopt(batch)
+            case TableUpdate(epoch, batch):
+                if self._accept(peer, epoch):
+                    self._catch_up(epoch, batch.version, batch)
+            case TableProbe(epoch, version):
+                if self._accept(peer, epoch):
+                    self._reported = None
+                    self._catch_up(epoch, version, None)
+        self._save()
+
+    # --- as a follower ---------------------------------------------------------------------
+
+    @property
+    def _is_director(self) -> bool:
+        return self._quorum.directors & self._local.bit != 0
+
+    @property
+    def _has_batch(self) -> bool:
+        """Whether this agent is the master and its copy has a batch of its own epoch."""
+        return self._epoch is not None and self._replica.version.is_of(self._epoch)
+
+    def _accept(self, peer: Address, epoch: Vote) -> bool:
+        """Promise the epoch of a master, or send it the promise that prevents this."""
+        vote = self._election.vote
+        if epoch.address != peer.name or (vote is not None and vote.address != peer.name):
+            return False
+        if self._replica.accept(epoch):
+            return True
+        self._send_state(peer.name)
+        return False
+
+    def _has(self, epoch: Vote, batch_number: int) -> bool:
+        version = self._replica.version
+        return version.is_of(epoch) and version.number >= batch_number
+
+    def _catch_up(self, epoch: Vote, version: Version | None, batch: Batch | None) -> None:
+        if version is None or not version.is_of(epoch) or self._has(epoch, version.number):
+            return
+        if batch is not None and self._replica.fits(batch):
+            self._adopt(batch)
+        else:
+            self._fetch(epoch.address, epoch)
+
+    def _follow(self, is_tick: bool) -> None:
+        master, epoch = self._election.master, self._election.vote
+        table, replica, now = self.table, self._replica, self._clock.now
+        table.problem = ""
+        if master is None or master.beat is None or epoch is None:
+            table.is_current = False
+            self._waiting_s = now
+            return
+        self._quorum.is_forced = False
+        is_accepted = replica.accept(epoch)
+        committed = master.beat.table_batch
+        table.is_current = self._has(epoch, committed)
+        if table.is_current or not committed:
+            self._waiting_s = now
+        elif is_accepted:
+            self._fetch(master.name, epoch)
+        if now >= self._waiting_s + LAG_S:
+            table.problem = (
+                f"this host has not received the latest assignment table from the master, "
+                f"{master.name}. Hint: check the network between the two hosts"
+            )
+        if not is_tick:
+            return
+        if not is_accepted and not self._is_director:
+            replica.promise = epoch  # no master relies on the promise of a host that has no vote
+        elif not is_accepted or self._quorum.lacks(self._local, replica.saved.disk):
+            self._send_state(master.name)
+
+    def _fetch(self, source: str, epoch: Vote) -> None:
+        if self._clock.now >= self._fetched_s + SLOW_RETRY_S:
+            self._fetched_s = self._clock.now
+            self._send(source, TableFetch(epoch, self._replica.version))
+
+    def _adopt(self, batch: Batch) -> None:
+        """Apply a batch that this agent did not write."""
+        self._replica.append(batch)
+        if batch.base is None:
+            self.table.load(batch.records)
+        else:
+            self.table.apply(batch.records)
+        self._fetched_s = NEVER
+        self.count_voters()
+
+    def _save(self) -> None:
+        self._replica.save()
+        self._report()
+
+    def _report(self) -> None:
+        """Tell the master what is on the disk, if that has changed."""
+        saved = self._replica.saved
+        if saved is self._reported or saved.promise is None:
+            return
+        self._reported = saved
+        if saved.promise == self._epoch:
+            self._take_state(self._local, saved)
+        elif saved.promise == self._replica.promise:
+            self._send_state(saved.promise.address)
+
+    def _send_state(self, master: str) -> None:
+        if self._is_director and self._addresses.peer(master) is not None:
+            self._send(master, self._replica.saved)
+
+    def _send(self, address: str | None, message: TableMessage) -> None:
+        if not self._addresses.is_alone:
+            self._outbox.emit(SendTableMessage(address, message))
+
+    # --- as the master ---------------------------------------------------------------------
+
+    @abstractmethod
+    def _lead(self, epoch: Vote) -> None:
+        """Load the table, or repeat what has had no response."""
+
+    @abstractmethod
+    def _take_acknowledgement(self, epoch: Vote, host: Address, state: TableState) -> None:
+        """Handle the state of a director that has promised our epoch."""
+
+    def _begin_epoch(self, epoch: Vote) -> None:
+        self._epoch = epoch
+        self._fetched_s = NEVER
+        self._retry_s = self._clock.now
+        if self._replica.accept(epoch):
+            self._reported = None
+            self._save()
+        else:
+            assert self._replica.promise is not None, "only a promise rejects an epoch"
+            self._give_up(self._replica.promise.epoch)
+
+    def _step_down(self) -> None:
+        batch = self._batch
+        self.table.step_down()
+        self.table.is_current = False
+        self.table.problem = ""
+        if batch is not None and batch.version == self._replica.version:
+            self.table.apply(batch.records)  # as on a follower, the next master decides its fate
+        self._reset()
+
+    def _give_up(self, other_epoch: int) -> None:
+        """End our epoch. If this agent remains the master, it continues in a higher one."""
+        assert self._epoch is not None, "only a master has an epoch to give up"
+        self._election.exceed(max(other_epoch, self._epoch.epoch + 1))
+        self._step_down()
+
+    def _take_state(self, host: Address, state: TableState) -> None:
+        epoch = self._epoch
+        if epoch is None or state.promise is None:
+            return
+        if state.promise == epoch:
+            if not self.table.is_writable:
+                self._answers[host] = state
+                self._answered |= host.bit
+            self._take_acknowledgement(epoch, host, state)
+        elif state.promise.epoch >= epoch.epoch:
+            self._give_up(state.promise.epoch)
+
+    @property
+    def _is_overdue(self) -> bool:
+        return self._clock.now >= self._waiting_s + PATIENCE_S
+
+    @property
+    def _awaits_directors(self) -> bool:
+        """Whether a reachable director has not reported its table, and may still do so."""
+        return (
+            not self._is_overdue and self._present & self._quorum.directors & ~self._answered != 0
+        )
+
+    def _is_retry_due(self) -> bool:
+        """Return whether a request must be repeated now, and if so schedule the next retry."""
+        if self._retry_s is None or self._clock.now < self._retry_s:
+            return False
+        self._retry_s = self._clock.now + (SLOW_RETRY_S if self._is_overdue else RETRY_S)
+        return True
+
+    def _fetch_newest(self, epoch: Vote, hosts: Mask) -> bool:
+        """Fetch the newest table of these hosts; return False if ours is as new."""
+        found = [(s.version, host) for host, s in self._answers.items() if host.bit & hosts]
+        version, host = max(found, default=(NO_VERSION, self._local))
+        if version <= self._replica.version:
+            return False
+        self._fetch(host.name, epoch)
+        return True
+
+    def _next_version(self, epoch: Vote) -> Version:
+        self._batch_count += 1
+        return Version(epoch.epoch, self._batch_count, epoch.address, epoch.boot)
+
+    def _commit(self) -> None:
+        """Record that the batch in flight is durable."""
+        assert self._batch is not None, "no batch is in flight"
+        if self.table.is_writable:
+            self.table.commit_batch()
+        else:
+            self.table.apply(self._batch.records)
+        self.table.is_writable = True
+        self.table.is_current = True
+        self.table.problem = ""
+        self._batch = None
+        self._retry_s = None
+        self._answers = {}
+
+    def _warn(self, reason: str, notice: str) -> None:
+        self._outbox.note(reason, level="warn")
+        self._notice = notice
+        self._notice_s = self._clock.now

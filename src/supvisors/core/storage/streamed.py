@@ -1,0 +1,152 @@
+"""The store of NATS mode, which appends the batches to a JetStream stream by compare-and-set.
+
+Every director also keeps a copy, from which the master restores a stream that was deleted.
+See docs/internals/storage.md.
+"""
+
+from __future__ import annotations
+
+from typing import Final
+
+from supvisors.core.inputs import TableStreamLost, TableStreamRead, TableStreamWritten
+from supvisors.core.messages import (
+    NO_VERSION,
+    Batch,
+    TableProbe,
+    TableState,
+    TableUpdate,
+    Version,
+    Vote,
+)
+from supvisors.core.outputs import ReadTableStream, WriteTableStream
+from supvisors.core.state.address import Address
+from supvisors.core.storage.store import PATIENCE_S, RETRY_S, Store
+
+#: The stream is replaced by one snapshot when it has this many messages.
+STREAM_LENGTH_MAX: Final = 1000
+
+
+class StreamStore(Store):
+    """Commits a batch when JetStream has acknowledged it. One operation runs at a time."""
+
+    _operation_count = 0
+
+    def _reset(self) -> None:
+        super()._reset()
+        self._operation: int | None = None
+        #: the last message of the stream, or None if the stream must be read first
+        self._sequence: int | None = None
+        self._length = 0
+        self._stored = NO_VERSION
+        self._error = ""
+
+    def flush(self, *, may_change_voters: bool) -> None:
+        epoch = self._epoch
+        if epoch is None or self._batch is not None or not self.table.is_writable:
+            return
+        records = self.table.begin_batch()
+        if records or self._stored != self._replica.version:
+            self._batch = Batch(self._replica.version, self._next_version(epoch), records)
+            self._waiting_s = self._clock.now
+            self._operate()
+
+    def take(self, result: TableStreamRead | TableStreamWritten | TableStreamLost) -> None:
+        """Handle the outcome of an operation, or the news that the stream was deleted."""
+        epoch = self._epoch
+        if isinstance(result, TableStreamLost):
+            if self.table.is_writable and self._batch is None:
+                self._sequence = None
+                self._stored = NO_VERSION
+            return
+        if epoch is None or result.number != self._operation:
+            return
+        self._operation = None
+        self._sequence = result.sequence
+        self._error = result.error
+        self._retry_s = self._clock.now + (RETRY_S if result.error else 0.0)
+        if result.sequence is None:
+            return
+        self._length = result.length
+        if isinstance(result, TableStreamRead):
+            self._take_stored(epoch, result.batch)
+        else:
+            self._finish(epoch, was_empty=self._stored < self._replica.version)
+
+    def _take_stored(self, epoch: Vote, stored: Batch | None) -> None:
+        self._stored = stored.version if stored is not None else NO_VERSION
+        if self._batch is not None and self._stored == self._batch.version:
+            self._finish(epoch, was_empty=False)  # only the response to the write was lost
+        elif self._stored.epoch >= epoch.epoch and not self._stored.is_of(epoch):
+            self._give_up(self._stored.epoch)
+        elif not self.table.is_writable:
+            self._batch = None  # the previous master may have committed more since our last read
+            if stored is not None and stored.version > self._replica.version:
+                if self._replica.fits(stored):
+                    self._adopt(stored)
+                else:
+                    self._sequence = None
+
+    def _finish(self, epoch: Vote, *, was_empty: bool) -> None:
+        batch = self._batch
+        assert batch is not None, "only a batch is written"
+        if was_empty:
+            self._warn(
+                "the assignment table was missing in JetStream, and was restored",
+                "the assignment table was missing or outdated in JetStream, and was restored from "
+                "a director's copy. Hint: check why the NATS servers lost their data",
+            )
+        self._stored = batch.version
+        self._replica.append(batch)
+        self._commit()
+        self._send(None, TableUpdate(epoch, batch))
+
+    def _take_acknowledgement(self, epoch: Vote, host: Address, state: TableState) -> None:
+        """Ignore it, because the directors' copies are only needed to restore the stream."""
+
+    def _lead(self, epoch: Vote) -> None:
+        if self._batch is None and self.table.is_writable:
+            return
+        if self._is_overdue:
+            self.table.problem = (
+                "no new starts or stops are made, because the assignment table cannot be stored in "
+                f"JetStream ({self._error or 'no response yet'}). Running programs are not "
+                "affected. Hint: check the NATS servers, their disks and this host's permissions"
+            )
+        is_due = self._is_retry_due()
+        if self._operation is not None:
+            return
+        if self._batch is None and self._sequence is not None:
+            self._prepare(epoch, is_due)
+        elif is_due:
+            self._operate()
+
+    def _prepare(self, epoch: Vote, is_due: bool) -> None:
+        """Propose the stream's table, or the newest copy if the stream has lost it."""
+        if self._is_outdated(self._stored):
+            if is_due:
+                self._send(None, TableProbe(epoch))
+            if self._awaits_directors or self._fetch_newest(epoch, self._present):
+                return
+        self._batch = Batch(self._replica.version, self._next_version(epoch))
+        self._operate()
+
+    def _is_outdated(self, stored: Version) -> bool:
+        return stored == NO_VERSION or stored < self._replica.version
+
+    def _operate(self) -> None:
+        """Read the stream if its end is not known, and otherwise write the batch in flight."""
+        self._operation_count += 1
+        self._operation = self._operation_count
+        self._retry_s = self._clock.now + PATIENCE_S
+        batch, replica = self._batch, self._replica
+        if batch is None or self._sequence is None:
+            self._outbox.emit(ReadTableStream(self._operation, replica.version))
+            return
+        if self._is_outdated(self._stored) or self._stored != batch.base or self._is_long:
+            records = replica.records | {record.key: record for record in batch.records}
+            batch = Batch(None, batch.version, tuple(records.values()))
+        self._outbox.emit(WriteTableStream(self._operation, self._sequence, batch))
+
+    @property
+    def _is_long(self) -> bool:
+        return self._length >= STREAM_LENGTH_MAX

@@ -1,0 +1,186 @@
+"""The file that holds this host's copy of the assignment table, and the thread that writes it.
+
+The file has a header, one snapshot, and the batches that were appended since. The header gives a
+length that is known to be synced. Invalid data after that length is an interrupted write, which was
+never acknowledged. Invalid or missing data before it means that the file is damaged.
+"""
+
+from __future__ import annotations
+
+import contextlib
+import os
+import queue
+import struct
+import threading
+import time
+from collections.abc import Callable, Iterator
+from dataclasses import replace
+from typing import Final
+
+from supvisors.core.messages import Batch, SavedTable
+from supvisors.core.plausibility import is_count
+from supvisors.shared.files import read_whole
+from supvisors.state.table_format import TableFormatError, decode_saved, encode_saved
+from supvisors.system.atomic_file import make_directory, sync_directory, write_file
+from supvisors.system.log import Log
+
+FILE_NAME: Final = "table.bin"
+DAMAGED_NAME: Final = f"{FILE_NAME}.damaged"
+FILE_BYTES_MAX: Final = 256 * 1024 * 1024
+#: A write that takes longer than this causes a warning.
+SLOW_S: Final = 2.0
+#: How long the warning about a damaged file is shown.
+NOTICE_S: Final = 600.0
+
+_MAGIC: Final = b"svtable1"
+_HEADER: Final = struct.Struct(">8sQ")
+_LENGTH: Final = struct.Struct(">I")
+
+
+class TableFile:
+    """Reads and writes the file, and blocks until the disk has finished."""
+
+    def __init__(self, state_dir: str) -> None:
+        self._directory = state_dir
+        self.path = os.path.join(state_dir, FILE_NAME)
+        self._length = 0
+
+    def load(self) -> SavedTable:
+        """Return the table, which is empty if there is no file.
+
+        Raises:
+            OSError: the file cannot be read.
+            TableFormatError: it is damaged.
+        """
+        try:
+            data = read_whole(self.path, FILE_BYTES_MAX)
+        except (FileNotFoundError, NotADirectoryError):
+            return SavedTable(is_lost=os.path.lexists(os.path.join(self._directory, DAMAGED_NAME)))
+        writes = list(_writes_in(data))
+        if not writes or writes[0].table.base is not None:
+            raise TableFormatError("it has no snapshot")
+        last = writes[-1]
+        if last.promise is not None and not is_count(last.promise.epoch, time.time_ns()):
+            raise TableFormatError("its epoch is too high")
+        records = {record.key: record for each in writes for record in each.table.records}
+        return replace(last, table=Batch(None, last.table.version, tuple(records.values())))
+
+    def set_aside(self) -> None:
+        """Rename a damaged file, or raise `OSError`."""
+        os.replace(self.path, os.path.join(self._directory, DAMAGED_NAME))
+        sync_directory(self._directory)
+
+    def write(self, saved: SavedTable) -> None:
+        """Replace the file by a snapshot, or append a batch to the snapshot that was written last.
+
+        Raises:
+            OSError: the write failed, and the next one must be a snapshot.
+        """
+        payload = encode_saved(saved)
+        frame = _LENGTH.pack(len(payload)) + payload
+        if saved.table.base is None:
+            self._length = _HEADER.size + len(frame)
+            make_directory(self._directory)
+            write_file(self.path, _HEADER.pack(_MAGIC, self._length) + frame)
+            return
+        with open(os.open(self.path, os.O_WRONLY | os.O_NOFOLLOW | os.O_CLOEXEC), "wb") as stream:
+            stream.seek(self._length)
+            stream.write(frame)
+            stream.flush()
+            os.fdatasync(stream.fileno())
+            self._length += len(frame)
+            # The header needs no sync of its own, because its previous length is also true.
+            stream.seek(0)
+            stream.write(_HEADER.pack(_MAGIC, self._length))
+
+
+def _writes_in(data: bytes) -> Iterator[SavedTable]:
+    if len(data) < _HEADER.size or not data.startswith(_MAGIC):
+        raise TableFormatError("its header is invalid")
+    _, synced_length = _HEADER.unpack_from(data)
+    offset = _HEADER.size
+    with contextlib.suppress(TableFormatError, struct.error):
+        while offset < len(data):
+            start = offset + _LENGTH.size
+            end = start + _LENGTH.unpack_from(data, offset)[0]
+            if end > len(data):
+                break
+            yield decode_saved(data[start:end])
+            offset = end
+    if offset < synced_length:
+        raise TableFormatError(f"only {offset} of {synced_length} bytes are intact")
+
+
+class TableWriter:
+    """Writes the table in a thread, so that the event loop never waits for the disk.
+
+    Args:
+        done: is called in that thread after each write, with whether it succeeded.
+    """
+
+    def __init__(self, state_dir: str, log: Log, done: Callable[[bool], object]) -> None:
+        self._file = TableFile(state_dir)
+        self._log = log
+        self._done = done
+        self._queue: queue.SimpleQueue[SavedTable] = queue.SimpleQueue()
+        self._writing_s: float | None = None
+        self._failure = ""
+        self._damage = ""
+        self._damaged_s = 0.0
+        threading.Thread(target=self._run, name="table", daemon=True).start()
+
+    def load(self) -> SavedTable:
+        """Return the saved table. A file that cannot be read is set aside."""
+        try:
+            return self._file.load()
+        except (OSError, TableFormatError) as error:
+            cause = error.strerror if isinstance(error, OSError) else str(error)
+        outcome = f"was renamed to {DAMAGED_NAME}"
+        try:
+            self._file.set_aside()
+        except OSError:
+            outcome = "is ignored"
+        self._damage = (
+            f"{self._file.path} is damaged ({cause}) and {outcome}. The assignment table is "
+            "fetched again from the other hosts, if there are any. Hint: check the disk"
+        )
+        self._damaged_s = time.monotonic()
+        self._log.write("error", "state", [("why", self._damage)])
+        return SavedTable(is_lost=True)
+
+    def save(self, saved: SavedTable) -> None:
+        """Begin a write."""
+        self._writing_s = time.monotonic()
+        self._queue.put(saved)
+
+    def warnings(self) -> list[str]:
+        """Return what is wrong with the file."""
+        now_s, writing_s = time.monotonic(), self._writing_s
+        found = [self._failure, self._damage if now_s < self._damaged_s + NOTICE_S else ""]
+        if writing_s is not None and now_s > writing_s + SLOW_S:
+            found.append(
+                f"the disk has not finished writing {self._file.path}, so this host cannot store "
+                "new assignments. Hint: check the disk"
+            )
+        return list(filter(None, found))
+
+    def _run(self) -> None:
+        while True:
+            saved = self._queue.get()
+            failure = ""
+            try:
+                self._file.write(saved)
+            except OSError as error:
+                failure = (
+                    f"{self._file.path} cannot be written ({error.strerror}), so this host cannot "
+                    "store new assignments. Hint: make sure that the disk is not full and that the "
+                    "agent's user can write to this directory"
+                )
+            if failure and failure != self._failure:
+                self._log.write("error", "state", [("why", failure)])
+            self._failure = failure
+            self._writing_s = None
+            try:
+                self._done(not failure)
+            except RuntimeError:  # the event loop has been closed
+                return

@@ -1,0 +1,139 @@
+"""Converts the assignment table to bytes and back, for the disk, the bus and JetStream.
+
+The bytes are JSON, compressed because the records of a large table repeat each other.
+"""
+
+from __future__ import annotations
+
+import zlib
+from collections import defaultdict
+from typing import Any, Final, TypeVar, get_args
+
+import msgspec
+
+from supvisors.core.messages import (
+    Batch,
+    SavedTable,
+    TableFetch,
+    TableMessage,
+    TableProbe,
+    TableState,
+    TableUpdate,
+    Version,
+    Vote,
+)
+from supvisors.core.records import TableRecord
+
+#: The longest JSON that is accepted, which is enough for about 400,000 records.
+JSON_BYTES_MAX: Final = 256 * 1024 * 1024
+
+_KINDS: Final = {kind.__name__: kind for kind in get_args(TableRecord)}
+_DECODERS: Final[dict[str, msgspec.json.Decoder[Any]]] = {
+    name: msgspec.json.Decoder(list[kind])  # type: ignore[valid-type]
+    for name, kind in _KINDS.items()
+}
+
+Form = TypeVar("Form")
+
+
+class TableFormatError(Exception):
+    """The bytes are damaged, or were not written by this module. The text quotes no record."""
+
+
+class _Batch(msgspec.Struct):
+    base: Version | None
+    version: Version
+    #: lists of records, by the name of their class
+    records: dict[str, msgspec.Raw]
+
+
+class _Saved(msgspec.Struct):
+    disk: str
+    promise: Vote | None
+    table: _Batch
+    is_lost: bool
+
+
+class _Message(msgspec.Struct, omit_defaults=True):
+    probe: TableProbe | None = None
+    state: TableState | None = None
+    fetch: TableFetch | None = None
+    update: tuple[Vote, _Batch] | None = None
+
+
+def encode_batch(batch: Batch) -> bytes:
+    """Return the bytes of a batch."""
+    return _pack(_form_of(batch))
+
+
+def decode_batch(data: bytes) -> Batch:
+    """Return a batch, or raise `TableFormatError`."""
+    return _batch_of(_unpack(data, _Batch))
+
+
+def encode_saved(saved: SavedTable) -> bytes:
+    """Return the bytes of one write to the disk."""
+    return _pack(_Saved(saved.disk, saved.promise, _form_of(saved.table), saved.is_lost))
+
+
+def decode_saved(data: bytes) -> SavedTable:
+    """Return one write to the disk, or raise `TableFormatError`."""
+    form = _unpack(data, _Saved)
+    return SavedTable(form.disk, form.promise, _batch_of(form.table), form.is_lost)
+
+
+def encode_message(message: TableMessage) -> bytes:
+    """Return the bytes of a message."""
+    match message:
+        case TableProbe():
+            return _pack(_Message(probe=message))
+        case TableState():
+            return _pack(_Message(state=message))
+        case TableFetch():
+            return _pack(_Message(fetch=message))
+        case TableUpdate(epoch, batch):
+            return _pack(_Message(update=(epoch, _form_of(batch))))
+
+
+def decode_message(data: bytes, json_bytes_max: int = JSON_BYTES_MAX) -> TableMessage:
+    """Return a message, or raise `TableFormatError`."""
+    form = _unpack(data, _Message, json_bytes_max)
+    if form.update is not None:
+        return TableUpdate(form.update[0], _batch_of(form.update[1]))
+    message = form.probe or form.state or form.fetch
+    if message is None:
+        raise TableFormatError("the message is of no known type")
+    return message
+
+
+def _form_of(batch: Batch) -> _Batch:
+    groups: defaultdict[str, list[TableRecord]] = defaultdict(list)
+    for record in batch.records:
+        groups[type(record).__name__].append(record)
+    records = {name: msgspec.Raw(msgspec.json.encode(group)) for name, group in groups.items()}
+    return _Batch(batch.base, batch.version, records)
+
+
+def _batch_of(form: _Batch) -> Batch:
+    try:
+        groups = [_DECODERS[name].decode(group) for name, group in form.records.items()]
+    except (KeyError, msgspec.MsgspecError, UnicodeError, RecursionError):
+        raise TableFormatError("a record is invalid or of an unknown type") from None
+    return Batch(form.base, form.version, tuple(record for group in groups for record in group))
+
+
+def _pack(form: msgspec.Struct) -> bytes:
+    return zlib.compress(msgspec.json.encode(form), 1)
+
+
+def _unpack(data: bytes, kind: type[Form], json_bytes_max: int = JSON_BYTES_MAX) -> Form:
+    stream = zlib.decompressobj()
+    try:
+        text = stream.decompress(data, json_bytes_max)
+        if not stream.eof:
+            raise TableFormatError("the data is incomplete or too long")
+        return msgspec.json.decode(text, type=kind)
+    except zlib.error:
+        raise TableFormatError("the data is corrupt") from None
+    except (msgspec.MsgspecError, UnicodeError, RecursionError):
+        raise TableFormatError("the data has an unknown format") from None
