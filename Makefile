@@ -23,7 +23,7 @@ PARALLEL := $(BIN)/pytest --numprocesses $(shell expr 2 \* $(CORES) + 1) \
 TEST := $(BIN)/python -m tests.runner
 
 .DEFAULT_GOAL := help
-.PHONY: help demo check form types fast setup test test-python test-java test-cpp test-interop test-browser test-netns test-tools test-extended test-supervisor-4.2 smoke-conda coverage lint-workflows docs page screenshots live live-long scenarios events-long soak fuzz chaos sim bench thousand lock lock-java fmt dist deb test-package fuzz-java fuzz-cpp changelog-draft changelog clean
+.PHONY: help demo check form types fast setup test test-python test-java test-cpp test-interop test-browser test-netns test-tools test-extended test-supervisor-4.2 smoke-conda coverage lint-workflows docs page screenshots live live-long scenarios events-long soak fuzz chaos sim model bench thousand lock lock-java fmt dist deb test-package fuzz-java fuzz-cpp changelog-draft changelog clean
 
 help:  ## list the targets
 	@awk -F ':.*## ' '/^[a-z0-9.-]+:.*## / { printf "  make %-19s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
@@ -139,13 +139,15 @@ scenarios: $(DEV) setup-net  ## run all fault scenarios of the orchestration, in
 events-long: $(DEV)  ## send 200,000 events to slow clients, with 100 restarts and kills
 	SUPVISORS_EVENTS_LONG=1 $(BIN)/pytest tests/publisher/test_events.py tests/journal/test_killed.py $(ARGS)
 
-soak: $(DEV)  ## run the endurance tests of the event publisher and its clients (20 minutes)
+soak: $(DEV)  ## run the endurance tests of the event publisher and of self-fencing (35 minutes)
 	@sh $(SETUP) go
 	@sh $(SETUP) zmq41
 	@sh $(SETUP) http
 	SUPVISORS_SOAK=1 $(BIN)/pytest -rP tests/soak tests/live/test_synchronised.py \
 	  tests/clients/test_five_hosts.py tests/sim/test_collapse.py tests/web/test_readers.py \
-	  tests/golden/test_exploration.py $(ARGS)
+	  tests/sim/test_self_fence.py tests/live/orchestration/test_self_fence.py \
+	  tests/golden/test_exploration.py tests/sim/test_replacement.py tests/sim/test_seeds.py \
+	  tests/sim/test_reload.py $(ARGS)
 
 fuzz: $(DEV)  ## fuzz every external input: SECONDS=600 ARGS="--doors rules"
 	$(BIN)/python -m tests.fuzz --seconds $(or $(SECONDS),60) $(ARGS)
@@ -183,6 +185,9 @@ chaos: $(DEV)  ## inject random faults into five real hosts (needs root): SECOND
 sim: $(DEV)  ## simulate clusters and list failures by property: SEEDS=300, or one seed: SEED=7 TRACE=1
 	@$(BIN)/python -m tests.sim $(if $(SEED),--seed $(SEED) $(if $(TRACE),--trace),\
 	  --seeds $(or $(SEEDS),100)) $(ARGS)
+
+model:  ## model-check the replication of the assignment table (needs spin and a C compiler)
+	@sh tests/model/check.sh
 
 bench: $(DEV)  ## run the benchmarks that the documentation quotes
 	$(BIN)/python bench/run.py $(ARGS)

@@ -55,10 +55,12 @@ nav:
       - docs/http-api.md
       - docs/xml-rpc.md
       - docs/glossary.md
+      - docs/guarantees.md
       - docs/known-issues.md
   - Explanation:
       - docs/concepts.md
       - docs/applications.md
+      - docs/self-fencing.md
       - SECURITY.md
       - bench/README.md
   - Development:
@@ -66,7 +68,9 @@ nav:
       - ARCHITECTURE.md
       - docs/internals/tests.md
       - docs/internals/checker.md
+      - docs/internals/reconciler.md
       - docs/internals/semantics.md
+      - docs/internals/storage.md
       - docs/internals/agent-protocol.md
       - docs/internals/supervisor.md
       - docs/internals/door.md

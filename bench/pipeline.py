@@ -19,8 +19,9 @@ from typing import Any
 
 from bench.table import row
 from supvisors.plugin.guard import Guard
-from supvisors.plugin.tap.ring import RecordRing
+from supvisors.plugin.tap.ring import TAP_VERSION, RecordRing
 from supvisors.plugin.tap.server import StreamOrigin, TapListener
+from supvisors.shared.run_directory import SOCKET_NAME
 from tests.ports import free_port
 
 PROCESSES = 500
@@ -49,6 +50,10 @@ class SyntheticTap:
                 "pid": 0,
                 "event_ns": 0,
                 "exit": None,
+                "cause": "",
+                "restarts": 0,
+                "again": False,
+                "timing": [1, 3, 10],
             }
             for n, state in enumerate(self._states)
         ]
@@ -67,7 +72,10 @@ class SyntheticTap:
             "expected": True,
             "pid": n + 1,
             "exit": None,
-            "was": [was, True, 0, 0, None],
+            "cause": "",
+            "restarts": 0,
+            "again": False,
+            "was": [was, True, 0, 0, None, "", 0, False],
         }
         self.ring.append("event", record)
 
@@ -96,7 +104,7 @@ def _pipeline(events: int) -> tuple[float, float]:
         agents: list[subprocess.Popen[str]] = []
         hello = {
             "type": "hello",
-            "v": 1,
+            "v": TAP_VERSION,
             "boot": "0123456789abcdef",
             "supervisord_pid": os.getpid(),
             "identifier": "alpha",
@@ -104,16 +112,16 @@ def _pipeline(events: int) -> tuple[float, float]:
             "options": {"address_list": "alpha", "event_port": str(port)},
             "problems": {},
         }
-        path = f"{directory}/tap.sock"
         listener = TapListener(
             Guard(),
-            path,
+            f"{directory}/run",
             lambda pid: pid == agents[0].pid,
             StreamOrigin("0123456789abcdef", lambda: hello, tap),
             lambda _commands, _line: None,
             lambda: None,
         )
         listener.open(sockets, os.getuid())
+        path = os.path.join(listener.directory, SOCKET_NAME)
         agents.append(_start([sys.executable, "-m", "supvisors.agent"], SUPVISORS_TAP=path))
         sink = _start([sys.executable, str(HERE / "sink.py"), str(port), str(events)])
         try:

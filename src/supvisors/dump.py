@@ -1,8 +1,8 @@
 """Writes and reads the input of `reconcile()` as TOML, for bug reports and golden tests.
 
 The keys are the field names of the classes in `core/reconciler/model.py`. A dump omits default
-values, and the names that a slot's records would repeat. It also omits extra arguments, which may
-contain passwords and which decide nothing.
+values, and the names that a slot's records would repeat. It also omits extra arguments and spawn
+errors, which may contain passwords and which decide nothing.
 """
 
 from __future__ import annotations
@@ -20,6 +20,7 @@ from supvisors.core.reconciler.model import Application, Cluster, Slot
 
 #: These get one line for each of their entries.
 _EXPANDED: Final = frozenset({"hosts", "desired", "reports", "assignment"})
+_SENSITIVE: Final = frozenset({"arguments", "error"})
 
 
 class DumpError(ValueError):
@@ -86,7 +87,7 @@ def _fields(record: Any, omit: Collection[str] = ()) -> dict[str, Any]:
     return {
         field.name: _plain(value)
         for field in dataclasses.fields(record)
-        if field.name != "arguments"
+        if field.name not in _SENSITIVE
         and field.name not in omit
         and (value := getattr(record, field.name)) != field.default
         and (value or field.default_factory is dataclasses.MISSING)

@@ -162,6 +162,7 @@ BY_AUTORESTART: Final = "supervisord: autorestart"
 BY_SHUTDOWN: Final = "supervisord: shutdown"
 BY_RELOAD: Final = "supervisord: reload"
 BY_SURVIVAL: Final = "supervisord: it outlived the supervisord that started it"
+BY_SELF_FENCE: Final = "self_fence: the host has no lease from the master"
 BY_COMMAND: Final = "operator: a command of Supervisor"
 BY_LOCAL_COMMAND: Final = "operator: a command of Supervisor, for its host alone"
 
@@ -299,8 +300,8 @@ class ApplicationRule:
             automatically.
         stop_sequence: rank of its stop, None when that is the start rank.
         starting_strategy: how addresses are chosen, None when the option of that name says it.
-        starting_failure_strategy, running_failure_strategy: for those of its processes whose
-            own rule says nothing.
+        starting_failure_strategy, running_failure_strategy, self_fence: for those of its processes
+            whose own rule says nothing.
     """
 
     start_sequence: int = 0
@@ -308,6 +309,7 @@ class ApplicationRule:
     starting_strategy: StartingStrategy | None = None
     starting_failure_strategy: StartingFailureStrategy = StartingFailureStrategy.ABORT
     running_failure_strategy: RunningFailureStrategy = RunningFailureStrategy.CONTINUE
+    self_fence: int = 0
 
     @property
     def stop_rank(self) -> int:
@@ -329,6 +331,7 @@ class ProcessRule:
         wait_exit: its start is done when it has exited as expected.
         starting_failure_strategy, running_failure_strategy: its own, else its application's.
         extra_args: the hosts that may add arguments, None when that follows from the options.
+        self_fence: for how many seconds it may run without contact to the master; 0 for no limit.
     """
 
     required: bool = False
@@ -341,6 +344,7 @@ class ProcessRule:
     starting_failure_strategy: StartingFailureStrategy = StartingFailureStrategy.ABORT
     running_failure_strategy: RunningFailureStrategy = RunningFailureStrategy.CONTINUE
     extra_args: ExtraArgs | None = None
+    self_fence: int = 0
 
     @property
     def stop_rank(self) -> int:

@@ -40,6 +40,8 @@ class Phase(StrEnum):
     START_FAILED = "start_failed"
     #: By Supervisor's own stop command.
     STOPPED_LOCALLY = "stopped_locally"
+    #: The same, by a caller that may not change the desired state of the cluster.
+    STOPPED_UNTRUSTED = "stopped_untrusted"
     #: By a command of an agent.
     STOPPED_BY_COMMAND = "stopped_by_command"
     #: An update or a reload replaced the program. This also replaces CRASHED and START_FAILED.
@@ -63,6 +65,8 @@ ACTIVE_PHASES: Final = frozenset({Phase.PENDING, Phase.STARTING, Phase.RUNNING})
 CONCLUDED_PHASES: Final = frozenset({Phase.PENDING, Phase.CANCELLED, Phase.LOST})
 #: How many programs one host may report.
 REPORTS_MAX: Final = 100_000
+#: The longest `self_fence`.
+SELF_FENCE_MAX_S: Final = 3600
 
 
 @dataclass(frozen=True, slots=True)
@@ -74,11 +78,14 @@ class Run:
         generation: that of the start command. For a manual start it is a new hybrid timestamp, or
             0 if the caller may not change the desired state. For `autostart` it is 0.
         round: that of the start command, otherwise 0.
-        is_alive: a process of the run exists, or Supervisor is about to spawn one. With
-            `stopasgroup` or `killasgroup`, every member of the process group counts.
+        is_alive: a process of the run exists, or Supervisor is about to spawn one. After a stop
+            or crash of a managed program with `stopasgroup` or `killasgroup`, every member of the
+            process group counts.
         has_started: it has been RUNNING.
         stopped_at: for STOPPED_LOCALLY, the hybrid timestamp of the stop, otherwise 0.
         error: for START_FAILED, Supervisor's explanation. It is only displayed.
+        self_fence_s: that of the start command. It never changes, so that the host and every master
+            agree on it whatever rules they have.
     """
 
     incarnation: str
@@ -91,6 +98,7 @@ class Run:
     has_started: bool = False
     stopped_at: int = 0
     error: str = ""
+    self_fence_s: int = 0
 
 
 @dataclass(frozen=True, slots=True)
@@ -120,6 +128,7 @@ class RunCommand:
     - It names the current incarnation, and `run_id` exceeds `highest_run_id`.
     - No run of the program is alive, and supervisord is not shutting down or reloading.
     - The program is not disabled, and `generation` exceeds `Instruction.stopped_at`.
+    - If `self_fence_s` is above 0, it equals that of the instruction, and the host has a lease.
 
     Commands may therefore be late, lost or repeated.
     """
@@ -128,6 +137,7 @@ class RunCommand:
     run_id: int
     generation: int = 0
     round: int = 0
+    self_fence_s: int = 0
 
 
 @dataclass(frozen=True, slots=True)
@@ -139,7 +149,7 @@ class Instruction:
             instruction of their own.
         stopped_at: the timestamp of a stop that is in force, otherwise 0. It prevents `autostart`.
         is_disabled: nothing may start or restart the program.
-        assigned_to: another host on which this single-instance program is assigned, otherwise ''.
+        assigned_to: another host to which this single-instance program is assigned, otherwise ''.
             `supervisorctl start all` and `restart all` skip such a program.
         is_stopped_elsewhere: `supervisorctl stop` has stopped this single-instance program on
             another host. It prevents `autostart`.
@@ -148,6 +158,7 @@ class Instruction:
             `autorestart` says, because a failure strategy for the application must act on it.
         is_managed: the rules manage the program. Only then is its last run saved for the next
             incarnation, and only then does a local stop prevent a later `autostart`.
+        self_fence_s: the rule's `self_fence`. Above 0, only the master may start the program.
     """
 
     namespec: str
@@ -158,6 +169,7 @@ class Instruction:
     arguments: str = ""
     reports_crashes: bool = False
     is_managed: bool = False
+    self_fence_s: int = 0
 
 
 @dataclass(frozen=True, slots=True)

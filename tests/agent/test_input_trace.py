@@ -59,7 +59,10 @@ def lines(path: str) -> list[dict[str, object]]:
 @pytest.mark.parametrize(
     ("input_", "fields"),
     [
-        (Started(), {"fences": [], "intents": [], "told": {}, "absences": [], "roster": []}),
+        (
+            Started(),
+            {"fences": [], "desired": [], "told": {}, "absences": [], "roster": [], "table": None},
+        ),
         (
             RulesRead(SiteRules(), "d1"),
             {"rules": {"file": "", "applications": {}}, "digest": "d1", "reload": ""},
@@ -100,6 +103,7 @@ def lines(path: str) -> list[dict[str, object]]:
                 "restarts": 0,
                 "again": False,
                 "number": 5,
+                "report": None,
             },
         ),
     ],

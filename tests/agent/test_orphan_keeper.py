@@ -17,7 +17,7 @@ from supvisors.agent.orphan_keeper import OrphanKeeper
 from supvisors.core.inputs import PeerSnapshot, ProcessChanged, ReportsChanged, SupervisordDied
 from supvisors.model import ProcessInfo, Timing
 from supvisors.model import ProcessState as S
-from supvisors.runs import Phase, RunCommand
+from supvisors.runs import Instruction, Instructions, Phase, RunCommand
 from supvisors.shared.process_roll import RollEntry, start_time
 from supvisors.system.log import Log
 
@@ -80,7 +80,8 @@ Roll({str(self.roll)!r}, ({"".join(f"{entry!r}, " for entry in self.entries)})).
         writer = subprocess.Popen([sys.executable, "-c", code])
         assert writer.wait() == 0
         told = PeerSnapshot("b", 7, tuple(self.infos), tap_number=5)
-        keeper = OrphanKeeper("alpha", told, self.told.append, self.end, Log())
+        managed = Instructions(programs=(Instruction("g:managed", is_managed=True),))
+        keeper = OrphanKeeper("alpha", told, self.told.append, self.end, Log(), managed)
         keeper.begin(str(self.roll), writer.pid if is_ours else 1)
         return keeper
 
@@ -197,6 +198,22 @@ def test_a_stop_is_supervisords_own(play: Play) -> None:
         assert it.running["stubborn"].wait() == -signal.SIGKILL
         assert isinstance(it.told[-1], ProcessChanged)
         assert it.told[-1].cause == "an operator"
+
+    play(story)
+
+
+def test_a_stop_waits_for_the_process_group_of_a_managed_program_only(play: Play) -> None:
+    async def story(it: Orphans) -> None:
+        names = ("unmanaged", "managed")
+        children = [int(it.spawn(name, LEADER, killasgroup=True, stopwaitsecs=1)) for name in names]
+        keeper = it.keep()
+        for name in names:
+            await keeper.do("stop", namespec=f"g:{name}")
+        await it.until(it.ended.is_set)
+        survivors = [pid for pid in children if start_time(pid) is not None]
+        for pid in survivors:
+            os.kill(pid, signal.SIGKILL)
+        assert survivors == children[:1]
 
     play(story)
 

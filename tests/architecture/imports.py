@@ -57,28 +57,31 @@ ALLOWED = {
     "runs": _allow(standard=PURE),
     "shared": _allow("runs"),
     "config": _allow("model shared", standard=PURE | {"hashlib", "shlex", "urllib"}),
-    "rules": _allow("model config", "lxml", PURE | {"hashlib", "importlib"}),
+    "rules": _allow("model config runs", "lxml", PURE | {"hashlib", "importlib"}),
     "core.records": _core(""),
     "core.messages": _core("model core.records"),
     "core.reconciler": _core("model core.records"),
     "core.rulebook": _core("model"),
-    "core.inputs": _core("model core.messages core.rulebook"),
-    "core.outputs": _core("model core.messages core.inputs"),
+    "core.inputs": _core("model core.records core.messages core.rulebook"),
+    "core.outputs": _core("model core.records core.messages core.inputs"),
     "core.clock": _core(""),
-    "core.plausibility": _core("core.messages core.clock"),
+    "core.plausibility": _core("core.records core.messages core.clock"),
     "core.refusals": _core("model"),
     "core.outbox": _core("core.outputs"),
     "core.state": _core("model core.messages core.rulebook core.inputs core.clock"),
-    "core.view": _core("model core.messages core.state"),
+    "core.view": _core("model core.messages core.reconciler core.state"),
     "core.publication": _core(
         "model core.messages core.rulebook core.outputs core.outbox core.state"
     ),
     "core.shared": _core("core.clock core.outbox core.state core.publication"),
     "core.storage": _core(_CORE_BASE),
     "core.cluster": _core(f"{_CORE_BASE} core.storage"),
-    "core.orchestration": _core(f"{_CORE_BASE} core.view core.cluster"),
-    "core.operators": _core(f"{_CORE_BASE} core.cluster core.orchestration"),
-    "core.ingest": _core(f"{_CORE_BASE} core.cluster core.orchestration.plan_log"),
+    "core.orchestration": _core(
+        f"{_CORE_BASE} core.view core.cluster core.storage core.reconciler core.rulebook "
+        "core.plausibility"
+    ),
+    "core.operators": _core(f"{_CORE_BASE} core.cluster core.orchestration core.reconciler"),
+    "core.ingest": _core(f"{_CORE_BASE} core.cluster"),
     "core": _core("model"),
     "dump": _allow("core.reconciler", "msgspec", PURE | {"tomllib"}),
     "wire": _allow("utils model", "msgspec", PURE),
@@ -86,14 +89,13 @@ ALLOWED = {
     "system": _allow("api config shared", "psutil"),
     "keys": _allow("shared system", "zmq"),
     "state": _allow(
-        "core.records "
-        "api config core.inputs core.messages core.outputs core.plausibility keys runs shared "
-        "system",
+        "api config core.inputs core.messages core.outputs core.plausibility core.records keys "
+        "runs shared system",
         "msgspec",
     ),
     "bus": _allow(
-        "core.records state.table_format "
-        "core.inputs core.messages core.outputs core.plausibility keys model runs system",
+        "core.inputs core.messages core.outputs core.plausibility core.records keys model runs "
+        "state.table_format system",
         "msgspec nats zmq",
     ),
     "journal": _allow("bus core.messages core.outputs model system wire", "msgspec"),
@@ -103,7 +105,7 @@ ALLOWED = {
     "relay": _allow(
         "api bus core.messages core.outputs core.view journal model system wire", "msgspec"
     ),
-    "commands": _allow("api core journal model wire", "msgspec"),
+    "commands": _allow("api core dump journal model wire", "msgspec"),
     "plugin": _allow("runs shared", "supervisor"),
     "supervisorctl": _allow("shared", "supervisor"),
     "agent": _allow(

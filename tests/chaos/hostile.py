@@ -4,7 +4,8 @@
 
 The first NAME is its own. It sends valid heartbeats, so that the other hosts accept it. In between
 it sends well-formed envelopes with arbitrary values, claims to be the master, issues commands,
-replays the messages of other hosts, and forges reports about them. It uses only the bus.
+writes to the assignment table, replays the messages of other hosts, and forges reports about them.
+It uses only the bus.
 """
 
 from __future__ import annotations
@@ -40,13 +41,28 @@ from supvisors.core.inputs import (
     HeartbeatReceived,
     PeerSnapshot,
     ProcessChanged,
+    ReportsChanged,
     SnapshotReceived,
     StreamGap,
     StreamRecordReceived,
 )
-from supvisors.core.messages import Call, Fence, Heartbeat, Intent, Request, Verb, Vote
+from supvisors.core.messages import (
+    Batch,
+    Call,
+    Fence,
+    Heartbeat,
+    Request,
+    TableProbe,
+    TableState,
+    TableUpdate,
+    Verb,
+    Version,
+    Vote,
+)
+from supvisors.core.records import Cause, CauseKind, DesiredState
 from supvisors.keys import KeyStore
 from supvisors.model import ProcessState, SupvisorsState
+from supvisors.runs import Origin, Phase, ProgramReport, Run, RunCommand
 from supvisors.system.log import Log
 from tests.chaos.workload import APPLICATIONS, PROGRAMS, STOPPED_PROGRAM
 from tests.contract.anything import EXTREMES, Anything
@@ -98,6 +114,8 @@ class Hostile:
         self._any = Anything(self._random, self._words, EXTREMES, lambda part: part)
         self._received: deque[BusFact] = deque(maxlen=300)
         self._heartbeats: dict[str, HeartbeatReceived] = {}
+        #: The incarnation of each host's supervisord, which a command for a run must name.
+        self._supervisords: dict[str, str] = {}
         self._number = self._seq = 0
         context, log = zmq.Context[Any](), Log()
         log.set_level("error")
@@ -136,6 +154,8 @@ class Hostile:
             if before is None or before.incarnation != fact.incarnation:
                 self._words.append(fact.incarnation)
                 self._mesh.fetch(fact.address, fact.incarnation, whole=False)
+        elif isinstance(fact, SnapshotReceived):
+            self._supervisords[fact.address] = fact.peer_list.tap_boot
         elif isinstance(fact, StreamGap):
             self._mesh.fetch(fact.address, fact.incarnation, whole=False)
 
@@ -198,11 +218,20 @@ class Hostile:
             self._heartbeat(), state=state, leads=True, vote=vote, obeyed=epoch, follows=False
         )
         self._mesh.tick(replace(beat, fences=fences if self._random.random() < 0.5 else ()))
+        self._write_table(vote)
         peer = self._peer()
         ticked = self._heartbeats.get(peer)
         if ticked is None:
             return
-        verbs: tuple[Verb, ...] = ("start", "start", "stop", "restart", "shutdown", "request")
+        verbs: tuple[Verb, ...] = (
+            "start",
+            "stop",
+            "cancel",
+            "restart",
+            "shutdown",
+            "request",
+            "desired",
+        )
         verb = self._random.choice(verbs)
         name = self._random.choice((STOPPED_PROGRAM, *PROGRAMS))
         request = Request("shutdown") if verb == "request" else None
@@ -212,7 +241,33 @@ class Hostile:
         call = Call(
             identity, verb, name, argument, leader, ticked.incarnation, ticked.beat.number, 9
         )
-        self._mesh.call(peer, replace(call, request=request, cause="an operator"))
+        desired = (self._desired_state(),) if verb == "desired" else ()
+        call = replace(call, request=request, desired=desired, cause="an operator")
+        if verb in ("start", "stop", "cancel") and peer in self._supervisords:
+            run = RunCommand(self._supervisords[peer], self._random.randint(1, 9), time.time_ns())
+            call = replace(call, run=self._random.choice((run, None)))
+        self._mesh.call(peer, call)
+
+    def _write_table(self, vote: Vote) -> None:
+        """Ask for a promise, replace the whole table, or claim to have a newer one."""
+        version = Version(vote.epoch, 1, vote.address, vote.boot)
+        messages = (
+            TableProbe(vote),
+            TableUpdate(vote, Batch(None, version, (self._desired_state(),))),
+            TableState(vote, version, self._boot),
+        )
+        self._mesh.send_table(self._peer(), self._random.choice(messages))
+
+    def _desired_state(self) -> DesiredState:
+        """Return a record that would start the stopped program, or stop or disable another."""
+        cause = Cause(time.time_ns(), CauseKind.START, f"{self._random.choice(self._names)}#1")
+        name = self._random.choice(tuple(PROGRAMS))
+        records = (
+            DesiredState(STOPPED_PROGRAM, start=cause),
+            DesiredState(name, stop=replace(cause, kind=CauseKind.STOP)),
+            DesiredState(name, disable=replace(cause, kind=CauseKind.DISABLE)),
+        )
+        return self._random.choice(records)
 
     def _replay(self) -> None:
         """Replay a message of another host, under that host's incarnation or its own."""
@@ -228,13 +283,12 @@ class Hostile:
                 self._request(CallEnvelope(call))
 
     def _forge_reports(self) -> None:
-        """Send forged process events and intents, about itself and about other hosts.
+        """Send forged process events, runs and desired state, about itself and about other hosts.
 
-        It does not claim to run a managed program itself. The other hosts would have to accept
-        that, because only an agent can know what runs on its host.
+        It reports no run of a managed program on its own host. The other hosts would have to
+        accept that, because only an agent can know what runs on its host.
         """
         group, _, name = self._random.choice((STOPPED_PROGRAM, *PROGRAMS)).partition(":")
-        address = self._random.choice((self._own.name, self._peer()))
         state = self._random.choice((ProcessState.RUNNING, ProcessState.STOPPED))
         self._seq += 1
         now_ns = time.time_ns()
@@ -244,8 +298,20 @@ class Hostile:
             cause="an operator",
             number=self._seq,
         )
-        intent = Intent("process", f"{group}:{name}", "disabled", now_ns, address, "an operator")
-        forgeries = (change, replace(change, address=self._peer(), group=group), intent)
+        peer = self._peer()
+        boot = self._supervisords.get(peer, "tap")
+        run = Run(boot, self._seq, Origin.MANUAL, now_ns, 0, Phase.STOPPED_LOCALLY, False)
+        run = self._random.choice(
+            (replace(run, stopped_at=now_ns), replace(run, phase=Phase.CRASHED))
+        )
+        forgeries = (
+            change,
+            replace(change, address=peer, group=group),
+            ReportsChanged(
+                peer, boot, self._seq, (ProgramReport(f"{group}:{name}", self._seq, run),)
+            ),
+            self._desired_state(),
+        )
         forgery = self._random.choice(forgeries)
         self._codec.forge = lambda envelope: (
             replace(envelope, record=forgery) if isinstance(envelope, RecordEnvelope) else envelope

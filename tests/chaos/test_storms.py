@@ -1,6 +1,6 @@
 """A failover and one fixed storm on five real hosts, with a hostile sixth member.
 
-The faults avoid those in docs/known-issues.md. `make chaos` generates random ones.
+`make chaos` generates random storms.
 """
 
 from __future__ import annotations

@@ -83,8 +83,7 @@ class Layout:
         directors = f"directors = {', '.join(self.directors)}\n"
         consoles = f"consoles = {', '.join(self.hosts[3:])}\n"
         if self.is_hostile:
-            quorum = len(self.hosts) // 2 + 1
-            return f"{OPTIONS}{directors}quorum = {quorum}\nsynchro_timeout = 5\n"
+            return f"{OPTIONS}{directors}synchro_timeout = 5\n"
         if self.engine is Engine.STAR:
             return f"{OPTIONS}{directors}{consoles}cluster = star\n"
         return OPTIONS + consoles if self.engine is Engine.NATS else OPTIONS

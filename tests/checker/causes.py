@@ -242,6 +242,11 @@ class Causes:
                 boot_s = self._cluster.timeline.next_boot(run.host, run.end_s)
                 is_free = may_move or slot.ready_s(run) > run.end_s
                 yield cause if is_free else self._cause(Kind.REPLACEMENT, boot_s, run)
+            elif run.ending is Ending.FENCED:
+                # A program that may not move starts again only when the fault is over.
+                faults = self._cluster.history.faults
+                ends_s = [f.end_s for f in faults if f.start_s <= run.stopping_s <= f.end_s]
+                yield self._cause(Kind.REPLACEMENT, min(ends_s, default=run.end_s), run)
             elif run.ending is Ending.CRASHED:
                 for update_s in updates_s(self._cluster, run)[:1]:
                     yield self._cause(Kind.REPLACEMENT, update_s, run)

@@ -50,8 +50,10 @@ def failures_of(cluster: Cluster, slot: Slot) -> Iterator[Failure]:
             conciliations(cluster, slot, run)
         ):
             yield Failure(slot, run, run.stopping_s, is_loss=False)
+        if run.ending is Ending.FENCED:
+            yield Failure(slot, run, run.stopping_s, is_loss=True)
         for lost_s in _losses_s(cluster, run):
-            had_ended = run.end_s < lost_s and run.ending not in HOST_ENDINGS
+            had_ended = run.end_s < lost_s and run.ending not in (*HOST_ENDINGS, Ending.FENCED)
             yield Failure(slot, run, lost_s, True, Exemption.UNREPORTED_END if had_ended else None)
 
 

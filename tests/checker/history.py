@@ -181,6 +181,8 @@ class Ending(Enum):
     UPDATED = auto()
     SHUT_DOWN = auto()
     POWER_LOST = auto()
+    #: Stopped by its own host because of `self_fence`.
+    FENCED = auto()
 
 
 @dataclass(eq=False)

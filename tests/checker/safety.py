@@ -38,6 +38,17 @@ def check_causes(cluster: Cluster, causes: Causes, report: Report) -> None:
             violation = Violation(Property.CAUSE, "stop", run.stopping_s, detail)
             report.add(violation, partition(cluster, run.stopping_s, run.host))
     _check_other_programs(cluster, report)
+    _check_fences(cluster, report)
+
+
+def _check_fences(cluster: Cluster, report: Report) -> None:
+    """Check that a host fences only the programs with `self_fence`, and only after a fault."""
+    for run in (run for run in cluster.history.runs if run.ending is Ending.FENCED):
+        rule = cluster.configuration.programs.get(run.program)
+        at_s = run.stopping_s
+        if rule is None or not rule.self_fence or cluster.timeline.is_calm(at_s, at_s):
+            detail = f"{run} was fenced without a cause"
+            report.add(Violation(Property.CAUSE, "stop", at_s, detail))
 
 
 def _uncaused_start(slot: Slot, run: Run) -> Violation:
@@ -85,6 +96,8 @@ def check_one_copy(cluster: Cluster, report: Report) -> None:
 
 
 def _duplicate_exemption(cluster: Cluster, slot: Slot, first: Run, run: Run) -> Exemption | None:
+    if slot.rule.self_fence:
+        return None
     # The master's command may have been on its way when the operator started the first copy.
     known_s = cluster.reported_s(first, first.start_s) + cluster.deadlines.message_s
     if cluster.is_manual(slot, run) or (cluster.is_manual(slot, first) and run.start_s < known_s):

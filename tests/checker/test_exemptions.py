@@ -26,6 +26,25 @@ def test_manual_start_may_add_a_copy_but_the_master_may_not_add_to_it() -> None:
     assert history.violations() == {"one-copy/duplicate"}
 
 
+def fenced(end_s: float, self_fence: int = 20, fault_s: float = 100) -> Builder:
+    history = Builder({DB: rule(self_fence=self_fence)})
+    history.run(DB, "alpha", 1, end_s, Ending.FENCED)
+    history.fault(FaultKind.UNREACHABLE, "alpha", fault_s, fault_s + 60)
+    history.declare_lost("alpha", fault_s + 5)
+    history.run(DB, "beta", 140)
+    return history
+
+
+def test_partition_does_not_excuse_a_second_copy_of_a_self_fenced_program() -> None:
+    assert fenced(121).exemptions() == set()
+    assert fenced(141).violations() == {"one-copy/duplicate"}
+
+
+def test_fenced_stop_needs_both_the_rule_and_a_fault() -> None:
+    assert fenced(121, self_fence=0).violations() == {"cause/stop"}
+    assert fenced(121, fault_s=130).violations() == {"cause/stop"}
+
+
 def replaced(kind: FaultKind, *, is_declared: bool, start_s: float = 106) -> Builder:
     history = Builder({DB: rule()})
     history.run(DB, "alpha", 1)

@@ -340,26 +340,10 @@ def test_autostart_that_is_written_is_shown(tmp_path: Path) -> None:
     ]
 
 
-def test_an_autorestart_that_acts_before_the_rules(tmp_path: Path) -> None:
-    def about_web(strategy: str) -> list[tuple[str, str]]:
-        rule = f"<running_failure_strategy>{strategy}</running_failure_strategy>"
-        rules = f'<application name="shop"><program name="web">{rule}</program></application>'
-        return [each for each in rules_findings(tmp_path, rules) if "program:web" in each[1]]
-
-    assert about_web("RESTART_APPLICATION") == [
-        (
-            "warning",
-            "supervisord.conf:10: [program:web]: the rules specify RESTART_APPLICATION when this "
-            "program fails, but supervisord restarts the program itself, so the rule applies "
-            "only after supervisord has given up. Set autorestart = false to apply the rule on "
-            "the first failure.",
-        )
-    ]
-    assert about_web("RESTART_PROCESS") == []
-    about_web("STOP_APPLICATION")
-    conf = WITH_RULES.replace("command = x\n", "command = x\nautorestart = false\n", 1)
-    found = findings(write(tmp_path, conf))
-    assert not [line for _, line in found if "program:web" in line]
+def test_autorestart_causes_no_warning_with_a_strategy_for_the_application(tmp_path: Path) -> None:
+    rule = "<running_failure_strategy>RESTART_APPLICATION</running_failure_strategy>"
+    rules = f'<application name="shop"><program name="web">{rule}</program></application>'
+    assert [each for each in rules_findings(tmp_path, rules) if "program:web" in each[1]] == []
 
 
 def test_rules_for_what_is_not_there_are_warned_of(tmp_path: Path) -> None:

@@ -88,6 +88,9 @@ def test_an_order_is_one_call(
     [
         (start, {"name": "web", "extra_args": "-v"}, "--args applies to processes.*'web:\\*'"),
         (start, {"name": "web", "here": True}, "--here applies to processes"),
+        (stop, {"name": "web", "address": "beta"}, "--address applies to processes"),
+        (start, {"name": "web:db", "address": "beta", "here": True}, "--address cannot be"),
+        (restart, {"name": "web:db", "address": "beta", "rolling": 1}, "--address cannot be"),
         (start, {"name": "web:db", "here": True, "strategy": "0"}, "--here cannot be combined"),
         (
             restart,

@@ -34,6 +34,7 @@ DB: dict[str, Any] = {
     "wait_exit": True,
     "expected_loading": 0,
     "extra_args": "all",
+    "self_fence": 0,
     "starting_failure_strategy": "ABORT",
     "running_failure_strategy": "CONTINUE",
 }

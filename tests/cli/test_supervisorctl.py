@@ -110,6 +110,7 @@ def run(server: Server, line: str, interactive: bool = False) -> tuple[str, int]
         ("sfence beta", ("fence", "beta"), "beta: fenced"),
         ("sunfence beta", ("unfence", "beta"), "beta: unfenced"),
         ("sabsent beta", ("absent", "beta"), "beta: absent"),
+        ("srecover_quorum", ("recover_quorum",), "the reachable directors are taking over"),
         ("sreload_rules", ("reload_rules",), "rules reloaded"),
         ("srestart", ("restart",), "restarting"),
         ("sshutdown", ("shutdown",), "shutting down"),

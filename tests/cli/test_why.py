@@ -32,12 +32,14 @@ WHY: dict[str, Any] = {
         "starting_failure_strategy": "ABORT",
         "running_failure_strategy": "RESTART_PROCESS",
         "extra_args": "all",
+        "self_fence": 30,
     },
     "arguments": "",
     "wanted": "auto",
     "wanted_by": "",
     "wanted_why": "",
     "decided": "no address fits",
+    "slots": [],
     "places": [
         {"address": "alpha", "refused": "is drained"},
         {"address": "beta", "refused": ""},
@@ -122,7 +124,7 @@ def test_why_a_process_is_as_it_is(tmp_path: Path, capsys: pytest.CaptureFixture
         "decided no address fits",
         "restarts 2",
         "rule start_sequence 1, stop_sequence 3, addresses alpha beta, required, "
-        "expected_loading 40, running_failure_strategy RESTART_PROCESS",
+        "expected_loading 40, running_failure_strategy RESTART_PROCESS, self_fence 30",
         "",
         "HOST CAN IT START THERE?",
         "alpha no: alpha is drained",
@@ -131,6 +133,23 @@ def test_why_a_process_is_as_it_is(tmp_path: Path, capsys: pytest.CaptureFixture
         "WHEN HOST FROM TO WHY",
         "2026-01-31 12:00:00.000+00:00 alpha STOPPED",
         "2026-01-31 12:00:00.007+00:00 alpha STOPPED STARTING rule of web, rank 1",
+    ]
+
+
+def test_why_shows_each_slot_with_its_hint(
+    tmp_path: Path, capsys: pytest.CaptureFixture[str]
+) -> None:
+    slots = [
+        {"replica": "alpha", "state": "stopped_by_operator", "why": "by hand", "hint": "start it"},
+        {"replica": "beta", "state": "unschedulable", "why": "no address fits", "hint": ""},
+    ]
+    with serving(Stub(why={**WHY, "slots": slots}), tmp_path) as conf:
+        why("web:db", conf=conf)
+    assert lines(capsys.readouterr().out)[2:6] == [
+        "state alpha: stopped by operator: by hand",
+        "hint start it",
+        "state beta: unschedulable: no address fits",
+        "restarts 2",
     ]
 
 

@@ -10,6 +10,7 @@ from typing import Any, Final
 
 from supvisors.commands import CommandContext, Strategies
 from supvisors.core import ClusterView
+from supvisors.core.reconciler.model import Cluster
 from supvisors.core.rulebook import NO_RULES, RuleBook
 from supvisors.core.view import Why
 from supvisors.model import (
@@ -65,6 +66,7 @@ def see(
         view.addresses,
         lambda name: [each for each in view.infos if each.info.namespec == name],
         lambda _name: why,
+        lambda _request: (Cluster({}), ()),
         rules,
         lambda _t: (),
         strategies,

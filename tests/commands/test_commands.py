@@ -15,7 +15,8 @@ from supervisor.xmlrpc import Faults
 from supvisors.commands import API_VERSION, COMMANDS, CommandRejectedError, Immediate, perform
 from supvisors.core import ClusterView
 from supvisors.core.inputs import SetAbsence, SetFence
-from supvisors.core.messages import Absence, Fence, Intent, PlanStatus
+from supvisors.core.messages import Absence, Fence
+from supvisors.core.view import Intent, PlanStatus
 from supvisors.model import AddressState, AddressStatus
 from supvisors.plugin.rpc.interface import SupvisorsRPCInterface
 from supvisors.wire import body_as_dict

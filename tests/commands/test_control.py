@@ -9,9 +9,10 @@ import pytest
 from supervisor.xmlrpc import Faults
 
 from supvisors.commands import CommandContext, CommandRejectedError, Deferred, Strategies, perform
-from supvisors.core.inputs import DirectCommand, Input, MasterRequest, RemoteQuery, SetIntent
-from supvisors.core.messages import Intent, PlanStatus, Request
+from supvisors.core.inputs import DirectCommand, Input, MasterRequest, RemoteQuery
+from supvisors.core.messages import Request
 from supvisors.core.state.process import ProcessOnAddress
+from supvisors.core.view import Intent, PlanStatus
 from supvisors.model import (
     ApplicationRule,
     ConciliationStrategy,
@@ -110,19 +111,19 @@ def plea(verb: Any, *names: str, wait: bool = True, **wanted: Any) -> MasterRequ
             SIGHT,
             "stop_process",
             ["web:*", True],
-            DirectCommand(5, "stop", ("web:web_1", "web:web_2")),
+            plea("stop_process", "web:web_1", "web:web_2"),
         ),
         (
             SIGHT,
             "stop_process",
-            ["cron", False],
-            DirectCommand(5, "stop", ("cron:cron",), wait=False),
+            ["web:web_2", False],
+            plea("stop_process", "web:web_2", wait=False),
         ),
         (
             of(SIGHT, infos=knows("web:web_1")),
             "start_args",
             ["web:web_1", "-v", True],
-            DirectCommand(5, "start", ("web:web_1",), "-v"),
+            DirectCommand(5, ("web:web_1",), "-v"),
         ),
         (
             CONFLICT,
@@ -138,26 +139,28 @@ def plea(verb: Any, *names: str, wait: bool = True, **wanted: Any) -> MasterRequ
             disabled("beta", wanted="drained", kind="address"),
             "undrain",
             ["beta"],
-            SetIntent(5, "address", ("beta",), "auto"),
+            plea("undrain", "beta"),
         ),
         (
             SIGHT,
             "disable",
             ["web:*"],
-            SetIntent(5, "process", ("web:web_1", "web:web_2"), "disabled"),
+            plea("disable", "web:web_1", "web:web_2"),
         ),
         (
             disabled("web:web_2"),
             "enable",
             ["web:*"],
-            SetIntent(5, "process", ("web:web_2",), "auto"),
+            plea("enable", "web:web_2"),
         ),
         (
-            disabled("web:web_2", wanted="stopped"),
-            "enable",
-            ["web:web_2"],
-            SetIntent(5, "process", ("web:web_2",), "auto"),
+            SIGHT,
+            "restart_on_host",
+            ["web:*", "alpha", "-v", False],
+            plea("restart_process", "web:web_1", argument="-v", address="alpha", wait=False),
         ),
+        (SIGHT, "move_process", ["web:*", "beta", True], plea("move", "web:web_1", address="beta")),
+        (CONFLICT, "keep_copy", ["web:*", "beta", True], plea("keep", "web:web_1", address="beta")),
         (SIGHT, "reload_rules", [], plea("reload_rules", wait=False)),
         (
             SIGHT,
@@ -254,6 +257,10 @@ OF_MASTER: list[tuple[str, list[object]]] = [
     ("start_process", ["", "web:web_1", "", True]),
     ("restart_process", ["", "web:web_1", "", True]),
     ("rolling_restart", ["web:*", 1, True]),
+    ("start_on_host", ["web:web_2", "beta", "", True]),
+    ("restart_on_host", ["web:web_1", "alpha", "", True]),
+    ("move_process", ["web:web_1", "beta", True]),
+    ("keep_copy", ["web:web_1", "alpha", True]),
     ("conciliate", ["STOP"]),
     ("drain", ["beta", True]),
     ("restart", []),
@@ -265,6 +272,9 @@ STARTING = {
     "start_process",
     "restart_process",
     "rolling_restart",
+    "start_on_host",
+    "restart_on_host",
+    "move_process",
     "drain",
 }
 
@@ -280,9 +290,8 @@ def test_an_application_is_stopped_without_a_master_too() -> None:
     wait = perform(NO_MASTER, "stop_application", ["web", True])
     assert isinstance(wait, Deferred)
     order = wait.order(7)
-    assert isinstance(order, DirectCommand)
-    assert order.verb == "stop"
-    assert "web:web_1" in order.namespecs
+    assert isinstance(order, MasterRequest)
+    assert order.wanted == Request("stop_process", ("web:web_1", "web:web_2"))
 
 
 @pytest.mark.parametrize(("name", "params"), [r for r in OF_MASTER if r[0] != "stop_application"])
@@ -307,7 +316,7 @@ def test_what_starts_something_needs_a_quorum(name: str, params: list[object]) -
         fault, text = refusal(sight, name, *params)
         assert fault == "FAILED"
         assert text.startswith("no quorum: 1 of 2 addresses are RUNNING and 2 are needed")
-        assert "lower the 'quorum' option" in text
+        assert "bring the missing hosts back" in text
     else:
         assert isinstance(perform(sight, name, params), Deferred)
 
@@ -316,6 +325,7 @@ def test_what_starts_something_needs_a_quorum(name: str, params: list[object]) -
 def test_what_acts_directly_needs_neither(sight: CommandContext) -> None:
     assert asked_for(sight, "stop_process", "web:web_1", True)
     assert asked_for(of(sight, infos=knows("web:web_1")), "start_args", "web:web_1", "", True)
+    assert asked_for(of(sight, infos=knows("web:web_1")), "stop_on_host", "web:*", "alpha", True)
     assert asked_for(sight, "disable", "web:web_1")
 
 
@@ -335,6 +345,13 @@ UNRANKED = see(VIEW, FixedRules(applications={"web": ApplicationRule()}))
             ["", "wep", True],
             "BAD_NAME",
             "no application is named 'wep'; known: cron, web",
+        ),
+        (
+            SIGHT,
+            "stop_process",
+            ["cron", True],
+            "NOT_RUNNING",
+            "cron:cron is not running on any host: there is nothing to stop",
         ),
         (SIGHT, "start_application", ["", "cron", True], "FAILED", UNMANAGED),
         (SIGHT, "stop_application", ["cron", True], "FAILED", UNMANAGED),
@@ -389,8 +406,8 @@ UNRANKED = see(VIEW, FixedRules(applications={"web": ApplicationRule()}))
             "start_args",
             ["web:web_1", "", True],
             "BAD_NAME",
-            "web:web_1 is not configured on this host (alpha). Hint: run the command on a host "
-            "that has the program",
+            "web:web_1 is not configured on this host (alpha). Hint: name a host that has the "
+            "program, with 'supvisors start web:web_1 --address HOST'",
         ),
         (
             disabled("web:web_1"),
@@ -486,11 +503,11 @@ UNRANKED = see(VIEW, FixedRules(applications={"web": ApplicationRule()}))
             "no host is named 'omega'; known: alpha, beta",
         ),
         (
-            SIGHT,
+            disabled("web:web_1", wanted="stopped"),
             "enable",
             ["web:web_1"],
             "FAILED",
-            "web:web_1 is neither disabled nor stopped by an operator: there is nothing to enable",
+            "web:web_1 is not disabled: there is nothing to enable",
         ),
         (
             disabled("web:web_1"),

@@ -8,8 +8,8 @@ from typing import Any
 import pytest
 
 from supvisors.commands import perform
-from supvisors.core.messages import Intent
 from supvisors.core.state.process import ProcessOnAddress
+from supvisors.core.view import Intent
 from supvisors.model import BY_SURVIVAL, USUAL_TIMING, ProcessInfo, ProcessState
 from supvisors.rules import parse_rules
 from tests.commands.contexts import ALPHA, BETA, VIEW, see

@@ -9,9 +9,9 @@ from typing import Any
 import pytest
 
 from supvisors.commands import CommandRejectedError, perform
-from supvisors.core.messages import Intent
+from supvisors.core.reconciler.model import State
 from supvisors.core.state.process import LostHostState, ProcessOnAddress
-from supvisors.core.view import Why
+from supvisors.core.view import Intent, SlotStatus, Why
 from supvisors.model import (
     AddressMarker,
     AddressState,
@@ -40,6 +40,7 @@ RULE = ProcessRule(
     wait_exit=True,
     starting_failure_strategy=StartingFailureStrategy.STOP,
     running_failure_strategy=RunningFailureStrategy.RESTART_PROCESS,
+    self_fence=30,
 )
 APPLICATION_RULE = ApplicationRule(1, 7, StartingStrategy.LESS_LOADED)
 SIGHT = see(
@@ -60,6 +61,7 @@ RULE_WORDS = {
     "starting_failure_strategy": "STOP",
     "running_failure_strategy": "RESTART_PROCESS",
     "extra_args": "all",
+    "self_fence": 30,
 }
 APPLICATION_WORDS = {
     "start_sequence": 1,
@@ -67,6 +69,7 @@ APPLICATION_WORDS = {
     "starting_strategy": "LESS_LOADED",
     "starting_failure_strategy": "ABORT",
     "running_failure_strategy": "CONTINUE",
+    "self_fence": 0,
 }
 
 
@@ -92,6 +95,7 @@ def test_what_no_rule_names_has_what_holds_by_default() -> None:
         "starting_strategy": "CONFIG",
         "starting_failure_strategy": "ABORT",
         "running_failure_strategy": "CONTINUE",
+        "self_fence": 0,
     }
 
 
@@ -178,6 +182,7 @@ WHY = Why(
         Transition(5 * MS, "alpha", None, ProcessState.STARTING, "rank 1"),
         Transition(7 * MS, "alpha", ProcessState.STARTING, ProcessState.RUNNING, ""),
     ),
+    slots=(SlotStatus("beta", State.FAILED, "crashed", "it crashed", "start it"),),
 )
 
 
@@ -198,6 +203,15 @@ def test_why_a_process_is_as_it_is() -> None:
         "wanted_why": "an operator, request 3",
         "arguments": "",
         "decided": "no address fits",
+        "slots": [
+            {
+                "replica": "beta",
+                "state": "failed",
+                "reason": "crashed",
+                "why": "it crashed",
+                "hint": "start it",
+            }
+        ],
         "places": [
             {"address": "alpha", "refused": "has it already"},
             {"address": "beta", "refused": ""},

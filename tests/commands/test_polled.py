@@ -28,6 +28,7 @@ def test_no_view_is_made(name: str) -> None:
         core.addresses(),
         core.infos,
         core.why,
+        lambda _request: pytest.fail("a snapshot was taken"),
         NO_RULES,
         lambda _: (),
         STRATEGIES,

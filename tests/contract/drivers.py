@@ -16,7 +16,7 @@ from typing import Any, Protocol, TypeVar
 
 import zmq
 
-from supvisors.bus import Answered, Bus, Interest, LocalAgent
+from supvisors.bus import Answered, Bus, HubFact, Interest, LocalAgent
 from supvisors.bus.codec import (
     Answer,
     Codec,
@@ -38,8 +38,6 @@ from supvisors.bus.zmq.sockets import BusPortInUseError
 from supvisors.bus.zmq.transport import ZmqTransport
 from supvisors.core.inputs import (
     BusFact,
-    HubLink,
-    LeaseResult,
     PeerSnapshot,
     ProcessChanged,
     SnapshotReceived,
@@ -84,7 +82,7 @@ class Agent:
         self.run = run
         #: who has made which request, and the way to answer it
         self.requests: list[tuple[str, bytes, Answered]] = []
-        self.hub_facts: list[HubLink | LeaseResult] = []
+        self.hub_facts: list[HubFact] = []
         self._beats = 0
 
     def local(self, boot: str, interest: Interest) -> LocalAgent:

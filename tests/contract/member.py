@@ -27,6 +27,7 @@ from supvisors.bus.codec import (
     RecordsReply,
     SnapshotReply,
     StreamRequest,
+    TablePart,
 )
 from supvisors.bus.session import BusSession
 from supvisors.core.inputs import (
@@ -37,7 +38,7 @@ from supvisors.core.inputs import (
     ProcessChanged,
     TapRecord,
 )
-from supvisors.core.messages import Call, Heartbeat, Intent, Request
+from supvisors.core.messages import Call, Heartbeat, Request
 from supvisors.core.outputs import AppendRecord as Told
 from supvisors.core.outputs import (
     EventGap,
@@ -50,6 +51,7 @@ from supvisors.core.outputs import (
     SendHeartbeat,
 )
 from supvisors.core.outputs import SendCall as Ask_
+from supvisors.core.records import DesiredState
 from supvisors.model import ProcessEvent, ProcessInfo, ProcessRule, ProcessState
 from supvisors.wire.dialect1 import decode, encode
 from supvisors.wire.dialect2 import VERSION, Meta, Number
@@ -159,8 +161,8 @@ class Member:
         if isinstance(part, Call):
             cause = f"operator {NAME}#1: {part.verb}"
             return replace(part, request=None, namespec=f"{group}:{name}", cause=cause)
-        if isinstance(part, Intent):
-            return replace(part, by=NAME)
+        if isinstance(part, DesiredState):
+            return replace(part, name=self._chance.choice((group, f"{group}:{name}", part.name)))
         if isinstance(part, Request):
             names: tuple[str, ...] = (NAME,) if part.verb == "drain" else (f"{group}:{name}",)
             names = (group,) if part.verb.endswith("application") else names
@@ -229,6 +231,12 @@ class Member:
             self.dropped[str(error)] = self.dropped.get(str(error), 0) + 1
             self._seq -= isinstance(envelope, RecordEnvelope)
             return []
+        if isinstance(said, TablePart):
+            self._why_not = ""
+            facts = self._session.take_table_part(NAME, said, self._now_ms)
+            if self._why_not:
+                self.dropped[self._why_not] = self.dropped.get(self._why_not, 0) + 1
+            return facts
         if isinstance(said, Directed):
             return [self._session.take_directed(NAME, said)]
         if isinstance(said, HeartbeatEnvelope | RecordEnvelope):

@@ -19,6 +19,7 @@ from supvisors.bus.codec import (
     RecordsReply,
     SnapshotReply,
     StreamRequest,
+    TablePart,
 )
 from supvisors.bus.validation import CODE_MAX, NUMBER_MAX, PUBLISHED_MAX
 from supvisors.core.inputs import (
@@ -40,19 +41,17 @@ from supvisors.core.messages import (
     Heartbeat,
     HostLost,
     HostRecovered,
-    Intent,
+    Location,
     Past,
     PastEvent,
     PastWanted,
-    PlanStatus,
     Request,
     RequestVerb,
     RosterEntry,
-    StateOverride,
     Verb,
     Vote,
-    Wanted,
 )
+from supvisors.core.records import Cause, CauseKind, DesiredState
 from supvisors.model import (
     PID_STATES,
     ExitFacts,
@@ -148,6 +147,12 @@ _changes = st.builds(
     st.booleans(),
     _published,
 ).map(_as_told)
+_causes = st.builds(
+    Cause, _counts, st.sampled_from(CauseKind), _texts, at_a_time=_counts, arguments=_texts
+)
+_endings = st.builds(
+    Ending, st.sampled_from(["restart", "shutdown"]), st.builds(Cause, _counts, request=_words)
+)
 _beats = st.builds(
     Heartbeat,
     number=_counts,
@@ -163,45 +168,39 @@ _beats = st.builds(
     digests=st.builds(Digests, _texts, _texts, _texts),
     leaving=_leavings,
     grace_s=_counts,
-    ending=st.none() | st.builds(Ending, st.sampled_from(["restart", "shutdown"]), _words, _words),
+    ending=st.none() | _endings,
+    table_batch=_counts,
+    lease_s=_counts,
 )
 
 
-_intents = st.builds(
-    Intent,
-    st.sampled_from(["process", "address"]),
-    _words,
-    st.sampled_from(get_args(Wanted)),
-    _counts,
-    _words,
-    _texts,
+_desired = st.builds(
+    DesiredState, _words, st.just("") | _words, _causes, _causes, arguments=_causes
 )
-_plans = st.builds(
-    PlanStatus,
-    _words,
-    st.sampled_from(["start", "stop"]),
-    _texts,
-    _few(_texts),
-    _few(_texts),
-    _texts,
-    st.booleans(),
-    _texts,
-    _texts,
-)
-_decided = st.builds(StateOverride, _words, st.none() | _states, _texts, _counts, _texts)
+_locations = st.builds(Location, _words, _words, _counts)
 
 
 def _request(verb: RequestVerb) -> st.SearchStrategy[Request]:
     """Return requests of a verb: of one, of some or of no names."""
     if verb == "add_address":
         return st.just(Request(verb, ("beta",), entry=RosterEntry("beta", 1, "beta", 65001)))
-    is_one = verb.endswith("application") or verb in ("drain", "remove_address")
-    most = 1 if is_one else 3 if "process" in verb or "rolling" in verb else 0
+    is_one = verb.endswith("application") or verb in ("drain", "undrain", "remove_address")
+    needs_host = verb in ("move", "keep")
+    is_many = needs_host or "process" in verb or verb in ("rolling_restart", "enable", "disable")
+    most = 1 if is_one else 3 if is_many else 0
     names = st.lists(_words, min_size=min(1, most), max_size=most).map(tuple)
     is_conciliation = verb == "conciliate"
     strategies = ["USER", "STOP"] if is_conciliation else ["", "CONFIG", "LESS_LOADED"]
     return st.builds(
-        Request, st.just(verb), names, st.sampled_from(strategies), _texts, _counts, _texts
+        Request,
+        st.just(verb),
+        names,
+        st.sampled_from(strategies),
+        _texts,
+        _counts,
+        _texts,
+        address=_words if needs_host else _texts,
+        operator=_texts,
     )
 
 
@@ -211,7 +210,7 @@ _requests = _request_verbs.flatmap(_request)
 
 def _call(verb: Verb) -> st.SearchStrategy[Call]:
     """Return calls of a verb: with a request where it is one, with a master where it needs one."""
-    is_led = verb in ("read_rules", "restart", "shutdown")
+    is_led = verb in ("read_rules", "restart", "shutdown", "confirm", "renew")
     has_run = verb in ("start", "stop")
     votes = st.builds(Vote, _counts, _words, _words)
     return st.builds(
@@ -226,7 +225,7 @@ def _call(verb: Verb) -> st.SearchStrategy[Call]:
         _counts,
         _texts,
         _requests if verb == "request" else st.none(),
-        _few(_intents),
+        _few(_desired),
         _commands if verb == "cancel" else st.none() | _commands if has_run else st.none(),
     )
 
@@ -240,14 +239,12 @@ def records() -> st.SearchStrategy[StreamRecord]:
         _changes,
         st.builds(ReportsChanged, _words, _words, _published, _reports),
         st.builds(GroupAdded, _words, _words, _published, _names, _processes),
-        st.builds(GroupRemoved, _words, _words, _published, _names, st.lists(_names).map(tuple)),
+        st.builds(GroupRemoved, _words, _words, _published, _names, _reports),
         st.builds(GroupsReset, _words, _words, _published, _processes, _reports),
         st.builds(SupervisordLeaving, _words, _words, _published, _modes),
         _lost,
         st.builds(HostRecovered, _words),
-        _intents,
-        _plans,
-        _decided,
+        _desired,
     )
 
 
@@ -279,10 +276,10 @@ def envelopes() -> st.SearchStrategy[Envelope]:
         _processes,
         _few(_lost),
         _few(_changes),
-        _few(_intents),
-        _few(_plans),
-        _few(_decided),
+        _few(_desired),
         _published,
+        locations=_few(_locations),
+        timestamp=_counts,
     )
     return st.one_of(
         st.builds(HeartbeatEnvelope, _words, _counts, _published, _beats),
@@ -292,6 +289,7 @@ def envelopes() -> st.SearchStrategy[Envelope]:
         st.builds(SnapshotReply, _counts, _words, _words, _counts, lists),
         st.builds(NothingYet, _counts, _words),
         st.builds(CallEnvelope, _calls),
+        st.builds(TablePart, _counts, st.integers(0, 2), st.just(3), st.binary(max_size=8)),
         st.builds(PastRequest, st.builds(PastWanted, _counts, _words, _words, _counts)),
         st.builds(PastReply, _pasts()),
         st.builds(CallResultEnvelope, st.builds(CallResult, _words, _texts, _texts, _texts)),

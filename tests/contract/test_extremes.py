@@ -23,38 +23,54 @@ from supvisors.bus.codec import (
     RelayRequest,
     SnapshotReply,
     StreamRequest,
+    TablePart,
 )
 from supvisors.bus.validation import NUMBER_MAX
 from supvisors.core.inputs import (
     GroupAdded,
     GroupRemoved,
     GroupsReset,
+    MasterRequest,
     ProcessChanged,
+    ReportsChanged,
     SetFence,
-    SetIntent,
     StreamRecord,
     SupervisordLeaving,
 )
 from supvisors.core.messages import (
     Absence,
+    Batch,
     Call,
     CallResult,
+    Ending,
     Fence,
     HostLost,
-    Intent,
+    Location,
     Past,
     PastEvent,
     PastWanted,
-    PlanRemainder,
-    PlanStatus,
-    RemainingStep,
     Request,
     RosterEntry,
-    StateOverride,
+    TableFetch,
+    TableMessage,
+    TableProbe,
+    TableState,
+    TableUpdate,
+    Version,
     Vote,
+)
+from supvisors.core.records import (
+    ApplicationRecord,
+    Assignment,
+    Cause,
+    ClusterRecord,
+    DesiredState,
+    RunRecord,
 )
 from supvisors.model import ExitFacts, ProcessEvent, ProcessInfo
 from supvisors.model import ProcessState as S
+from supvisors.runs import Origin, Phase, ProgramReport, Run, RunCommand
+from supvisors.state.table_format import encode_message
 from tests.contract.member import BOOT, NAME, Member
 
 EXTREMES: Final = (-NUMBER_MAX - 1, 0, 2**31, 2**53 - 1, NUMBER_MAX)
@@ -64,22 +80,27 @@ Field = tuple[str, str]
 
 def samples() -> list[Any]:
     """Return valid envelopes that have every integer: a snapshot, and those that may follow it."""
-    peer = Member(0).site.peers[NAME]
+    site = Member(0).site
+    peer = site.peers[NAME]
     snapshot = peer.fetched().peer_list
     head = (NAME, snapshot.tap_boot, snapshot.tap_seq + 1)
     end = ExitFacts(1, 9, 5)
     infos = (ProcessInfo("shop", "web", S.RUNNING, pid=7, event_ns=1, exit=end),)
-    rest = PlanRemainder((RemainingStep("start", ("shop:web",), 1),), (("shop:load", NAME, 1),))
+    run = Run(snapshot.tap_boot, 3, Origin.MANUAL, 1, phase=Phase.RUNNING, has_started=True)
+    running = (ProgramReport("shop:web", 3, run),)
+    stopped = replace(run, phase=Phase.STOPPED_LOCALLY, is_alive=False, stopped_at=1)
+    ended = (ProgramReport("shop:each", 3, stopped),)
     records: tuple[StreamRecord, ...] = (
         ProcessChanged(*head, 1, "shop", "web", S.EXITED, exit=end, number=1),
+        ProcessChanged(*head, 1, "shop", "web", S.RUNNING, pid=7, number=1, report=running[0]),
+        ReportsChanged(*head, running),
+        ReportsChanged(*head, ended),
         GroupAdded(*head, "shop", infos),
-        GroupRemoved(*head, "shop"),
-        GroupsReset(*head, ()),
+        GroupRemoved(*head, "shop", ended),
+        GroupsReset(*head, (), ended),
         SupervisordLeaving(*head, "reload"),
         HostLost("beta", BOOT, 1, 1, ()),
-        Intent("process", "shop:web", "stopped", 1, NAME),
-        PlanStatus("plan", "start", heard=(("beta", BOOT, 1),), rest=rest),
-        StateOverride("shop:web", S.FATAL, "why", 1, NAME),
+        DesiredState("shop:web", stop=Cause(1)),
     )
     beat = replace(
         peer.beat,
@@ -89,24 +110,53 @@ def samples() -> list[Any]:
         absences=(Absence("alpha", True, 1, NAME),),
         roster=(0, 0),
         endpoint=("localhost", 7000),
+        ending=Ending("restart", Cause(1, request=f"{NAME}#1")),
+        lease_s=10,
     )
+    command = RunCommand(site.taps["alpha"].boot, 3)
     entry = RosterEntry("delta", 3, "localhost", 7000, "", 2, NAME)
+    location = Location("shop:web", NAME, stopped_at=1)
     request = Request("rolling_restart", ("shop:web",), by=f"{NAME}#1")
     event = PastEvent(1, ProcessEvent("shop", "web", S.RUNNING, True, 1, 7, NAME))
     return [
         SnapshotReply(1, NAME, BOOT, 0, snapshot),
         SnapshotReply(1, NAME, BOOT, 0, replace(snapshot, roster=(entry,))),
+        SnapshotReply(1, NAME, BOOT, 0, replace(snapshot, locations=(location,))),
         HeartbeatEnvelope(BOOT, 0, 1, beat),
         *(RecordEnvelope(BOOT, 1, record) for record in records),
         StreamRequest(1, "alpha", BOOT, 0),
         RecordsReply(1, NAME, BOOT, 0, records[:1]),
         NothingYet(1, NAME),
         CallEnvelope(Call("1", "request", "", "", None, BOOT, 2, 5, request=request)),
+        CallEnvelope(
+            Call("1", "start", "shop:web", "", None, BOOT, 2, 5, f"operator {NAME}#1", run=command)
+        ),
+        CallEnvelope(Call("1", "renew", "", "", Vote(1, NAME, BOOT), BOOT, 2, 5)),
         CallResultEnvelope(CallResult("1")),
         PastRequest(PastWanted(1, "alpha", BOOT, 0)),
         PastReply(Past(1, NAME, ((BOOT, 1),), (event,))),
         RelayRequest(1, msgspec.Raw(b"{}")),
         RelayReply(1, msgspec.Raw(b"{}")),
+        TablePart(1, 0, 1, encode_message(TableState())),
+        *table_messages(),
+    ]
+
+
+def table_messages() -> list[TableMessage]:
+    """Return valid table messages that have every integer."""
+    master = Vote(1, "alpha", BOOT)
+    rival = Vote(2, NAME, BOOT)
+    version = Version(2, 1, NAME, BOOT)
+    records = (
+        Assignment("shop:web", "", RunRecord(NAME, "tap-1", 1)),
+        ApplicationRecord("shop"),
+        ClusterRecord(),
+    )
+    return [
+        TableProbe(rival, version),
+        TableState(master, Version(1, 1, "alpha", BOOT), "disk"),
+        TableFetch(master, version),
+        *(TableUpdate(rival, Batch(None, version, (record,))) for record in records),
     ]
 
 
@@ -126,17 +176,19 @@ def integers(kind: Any, field: Field = ("", "")) -> Iterator[Field]:
         yield from integers(hint, (kind.__name__, name))
 
 
-def bent(value: Any, field: Field = ("", "")) -> Iterator[tuple[Field, Any]]:
+def bent(
+    value: Any, field: Field = ("", ""), extremes: tuple[int, ...] = EXTREMES
+) -> Iterator[tuple[Field, Any]]:
     """Yield a value again and again, each time with one of its integers at one extreme."""
     if type(value) is int:
-        yield from ((field, extreme) for extreme in EXTREMES)
+        yield from ((field, extreme) for extreme in extremes)
     elif isinstance(value, tuple) and value:
-        for found, last in bent(value[-1], field):  # tuples of several types end in their integer
+        for found, last in bent(value[-1], field, extremes):  # mixed tuples end in their integer
             yield found, (*value[:-1], last)
     kind: Any = type(value)
     parts = {name: getattr(value, name) for name in fields_of(kind)}
     for name, part in parts.items():
-        for found, other in bent(part, (kind.__name__, name)):
+        for found, other in bent(part, (kind.__name__, name), extremes):
             yield found, kind(**parts | {name: other})
 
 
@@ -148,12 +200,15 @@ def after(envelope: Any) -> Member:
     member = Member(0)
     if not isinstance(envelope, SnapshotReply):
         member.say(SAMPLES[0])
+    if isinstance(envelope, TableMessage):
+        envelope = TablePart(1, 0, 1, encode_message(envelope))
     member.say(envelope)
     return member
 
 
 def test_the_samples_have_every_integer() -> None:
-    assert {field for sample in SAMPLES for field, _ in bent(sample)} == set(integers(Envelope))
+    expected = {*integers(Envelope), *integers(TableMessage)}
+    assert {field for sample in SAMPLES for field, _ in bent(sample)} == expected
 
 
 @pytest.mark.parametrize("sample", SAMPLES, ids=lambda s: type(getattr(s, "record", s)).__name__)
@@ -165,5 +220,22 @@ def test_no_extreme_does_harm(sample: Any) -> None:
         member.rest(5)  # until the statuses of addresses are published again
         # these count on from the highest numbers that are known
         member.turn(SetFence("beta", fenced=False))
-        member.turn(SetIntent(1, "process", ("shop:web",), "disabled"))
+        member.turn(MasterRequest(1, Request("disable", ("shop:web",))))
         member.rest(1)
+
+
+def test_extreme_numbers_of_runs_and_commands_are_rejected_and_counted() -> None:
+    """No later run or command could exceed such a number."""
+    kinds = ("Run", "RunCommand", "ProgramReport", "Location")
+    member = Member(0)
+    checked = set()
+    for sample in SAMPLES:
+        if isinstance(sample, TableMessage):
+            continue
+        for field, envelope in bent(sample, extremes=(-1, NUMBER_MAX)):
+            if field[0] in kinds or field == ("Cause", "timestamp"):
+                member.dropped.clear()
+                member.say(envelope)
+                assert sum(member.dropped.values()) == 1, (field, envelope)
+                checked.add(field[0])
+    assert checked == {*kinds, "Cause"}

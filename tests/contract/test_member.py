@@ -15,7 +15,6 @@ from supvisors.core.messages import (
     Absence,
     Call,
     Fence,
-    Intent,
     Past,
     PastEvent,
     Request,
@@ -23,6 +22,7 @@ from supvisors.core.messages import (
     Vote,
 )
 from supvisors.core.plausibility import WAIT_MAX_S
+from supvisors.core.records import Cause, CauseKind, DesiredState
 from supvisors.model import ExitFacts, ProcessEvent, ProcessState
 from tests.contract.member import BOOT, NAME, Member
 from tests.core.stage import LOCAL
@@ -87,9 +87,9 @@ def test_what_is_kept_of_every_event_is_short(fields: dict[str, Any]) -> None:
 
 def test_a_wish_of_the_far_future_does_not_deafen_to_later_ones() -> None:
     member = Member(0)
-    wish = Intent("process", "shop:web", "stopped", NUMBER_MAX, NAME)
+    wish = DesiredState("shop:web", stop=Cause(NUMBER_MAX))
     member.say(RecordEnvelope(BOOT, 1, wish))
-    call = Call("gamma-1", "intend", "", "", None, BOOT, 1, 5, intents=(wish,))
+    call = Call("gamma-1", "desired", "", "", None, BOOT, 1, 5, desired=(wish,))
     member.say(CallEnvelope(replace(call, beat=1)))
     assert member.dropped == {TOO_FAR: 2}
     assert member.site.core.view().intents == () or all(
@@ -103,10 +103,6 @@ def call(verb: Verb, by: str, **fields: Any) -> CallEnvelope:
     return CallEnvelope(replace(Call("1", verb, "shop:web", "", None, BOOT, 2, 5, cause), **fields))
 
 
-def wish(by: str) -> Intent:
-    return Intent("process", "shop:web", "stopped", 10**9, by)
-
-
 @pytest.mark.parametrize(
     "say",
     [
@@ -114,12 +110,10 @@ def wish(by: str) -> Intent:
         lambda by: call("start", by, argument="--other"),
         lambda by: call("stop", NAME, leader=Vote(1, by, BOOT)),
         lambda by: call("request", NAME, request=Request("shutdown", by=f"{by}#1")),
-        lambda by: call("intend", NAME, intents=(wish(by),)),
-        lambda by: RecordEnvelope(BOOT, 1, wish(by)),
     ],
-    ids=["stop", "start", "as master", "request", "intend", "wish"],
+    ids=["stop", "start", "as master", "request"],
 )
-def test_nothing_is_ordered_or_wished_in_the_name_of_another(say: Callable[[str], Any]) -> None:
+def test_nothing_is_ordered_in_the_name_of_another(say: Callable[[str], Any]) -> None:
     for by, dropped in ((LOCAL, {NOT_ITS_OWN: 1}), ("beta", {NOT_ITS_OWN: 1}), (NAME, {})):
         member = Member(0)
         member.say(say(by))
@@ -129,7 +123,8 @@ def test_nothing_is_ordered_or_wished_in_the_name_of_another(say: Callable[[str]
 def test_what_it_keeps_of_others_may_name_them() -> None:
     member = Member(0)
     member.beat(fences=(Fence("delta", 0, fenced=True, by="beta"),))
-    told = replace(member.site.peers[NAME].fetched().peer_list, intents=(wish("beta"),))
+    stop = DesiredState("shop:web", stop=Cause(10**9, CauseKind.STOP, "beta#1"))
+    told = replace(member.site.peers[NAME].fetched().peer_list, desired=(stop,))
     member.say(SnapshotReply(1, NAME, BOOT, 0, told))
     assert member.dropped == {}
     assert [intent.by for intent in member.site.core.view().intents] == ["beta"]

@@ -7,8 +7,9 @@ import time
 import pytest
 
 from supvisors.bus.validation import NUMBER_MAX
-from supvisors.core.messages import Absence, Fence, Intent
+from supvisors.core.messages import Absence, Fence
 from supvisors.core.plausibility import CENTURY_NS, DAY_NS, are_plausible, is_count, is_stamp
+from supvisors.core.records import Cause, DesiredState
 
 NOW_NS = time.time_ns()
 
@@ -33,8 +34,8 @@ def test_above_the_highest_there_is_room_a_moment_later() -> None:
     [
         Fence("beta", NUMBER_MAX, fenced=True),
         Absence("beta", absent=True, stamp=NUMBER_MAX, by="gamma"),
-        Intent("process", "shop:web", "stopped", NUMBER_MAX, "gamma"),
+        DesiredState("shop:web", move=Cause(NUMBER_MAX)),
     ],
 )
-def test_a_register_that_no_other_could_follow(register: Fence | Absence | Intent) -> None:
+def test_a_register_that_no_other_could_follow(register: Fence | Absence | DesiredState) -> None:
     assert not are_plausible((register,), NOW_NS)

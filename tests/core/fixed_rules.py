@@ -6,6 +6,9 @@ from collections.abc import Mapping
 
 from supvisors.model import ApplicationRule, ProcessRule
 
+_DEFAULT_APPLICATION = ApplicationRule()
+_DEFAULT_PROCESS = ProcessRule()
+
 
 class FixedRules:
     """Rules by name.
@@ -29,7 +32,7 @@ class FixedRules:
         return application in self._applications
 
     def application(self, name: str) -> ApplicationRule:
-        return self._applications.get(name, ApplicationRule())
+        return self._applications.get(name, _DEFAULT_APPLICATION)
 
     def process(self, application: str, name: str) -> ProcessRule:
-        return self._processes.get(f"{application}:{name}", ProcessRule())
+        return self._processes.get(f"{application}:{name}", _DEFAULT_PROCESS)

@@ -39,7 +39,14 @@ from supvisors.core.messages import (
     Vote,
 )
 from supvisors.core.outputs import AppendRecord, Output, RunLocal, SendCall, SendHeartbeat
-from supvisors.model import ApplicationRule, ProcessInfo, ProcessRule, ProcessState, SupvisorsState
+from supvisors.model import (
+    ApplicationRule,
+    ProcessInfo,
+    ProcessRule,
+    ProcessState,
+    RunningFailureStrategy,
+    SupvisorsState,
+)
 from supvisors.runs import RunCommand
 from tests.core.stage import acknowledgements
 from tests.core.taps import Tap
@@ -66,7 +73,8 @@ class AllManaged:
     """Rules by which every program is started, once or on every host."""
 
     def __init__(self, single: bool) -> None:
-        self._rule = ProcessRule(start_sequence=1, single=single)
+        strategy = RunningFailureStrategy.RESTART_PROCESS
+        self._rule = ProcessRule(start_sequence=1, single=single, running_failure_strategy=strategy)
 
     def is_managed(self, application: str) -> bool:
         return True
@@ -84,15 +92,31 @@ class LargeSite:
     Args:
         probe: is given every step that is worth a look.
         is_same: all hosts run the same programs; else each has its own.
+        group: returns the application of a host's n-th program.
+        is_running: the programs run already; else `deploy` lets the rules start them.
+        director_count: how many hosts are directors, or 0 for all.
     """
 
-    def __init__(self, size: int, probe: Probe, *, is_same: bool = False) -> None:
+    def __init__(
+        self,
+        size: int,
+        probe: Probe,
+        *,
+        is_same: bool = False,
+        group: Callable[[str, int], str] = lambda _host, number: f"app{number % 5}",
+        is_running: bool = True,
+        director_count: int = 0,
+    ) -> None:
+        self._group = group
+        self._voter_count = director_count or size
+        self._state = ProcessState.RUNNING if is_running else ProcessState.STOPPED
+        self._orders: deque[tuple[str, str, str, str, RunCommand | None]] = deque()
         self.names = [f"host{n:04}" for n in range(size)]
         self._probe, self._is_same = probe, is_same
         self.core = Core(
             self.names,
             self.names[0],
-            CoreOptions(quorum=None, is_batched=True),
+            CoreOptions(quorum=None, directors=self.names[:director_count], is_batched=True),
             rules=AllManaged(single=not is_same),
             incarnation=BOOT,
             digests=DIGESTS,
@@ -129,8 +153,11 @@ class LargeSite:
             )
             fact = SnapshotReceived(name, BOOT, listed)
             self._probe("list", partial(self._decide, fact))
+        if self._state is ProcessState.STOPPED:
+            return
         for _ in range(6):  # a master declares no loss before it had the quorum for so long
             self._second()
+            self._settle()
         assert self.said.leads
         assert self.said.state is SupvisorsState.OPERATION
 
@@ -166,12 +193,54 @@ class LargeSite:
         The step is one order, with its answer and the changes of its process.
         """
         request = Request("restart_application", ("app0",))
-        orders, count = deque(_orders(self._handle(MasterRequest(1, request, wait=False)))), 0
-        while orders:
-            count += 1
-            self.most_orders = max(self.most_orders, len(orders))
-            orders += _orders(self._probe("order", partial(self._obey, *orders.popleft())))
-        return count
+        self._handle(MasterRequest(1, request, wait=False))
+        return self._obey_all()
+
+    def deploy(self) -> int:
+        """Let the rules start everything; return how many orders that took."""
+        for _ in range(2):
+            self._second()
+        return self._obey_all()
+
+    def crash(self) -> int:
+        """Let a process of a peer crash and be repaired; return how many orders that took."""
+        host = self.names[1]
+        group, name = self._process(host, 1)
+        change = self._taps[host].change(
+            group, name, ProcessState.EXITED, wall_ns=WALL_MS * 1_000_000, expected=False
+        )
+        self._handle(StreamRecordReceived(host, BOOT, change))
+        return self._obey_all()
+
+    def autorestart(self) -> None:
+        """Let Supervisor restart a process of a peer, which needs no decision."""
+        host = self.names[1]
+        group, name = self._process(host, 2)
+        for state in (ProcessState.EXITED, ProcessState.STARTING, ProcessState.RUNNING):
+            again = state is ProcessState.EXITED
+            change = self._taps[host].change(group, name, state, pid=1, again=again)
+            self._handle(StreamRecordReceived(host, BOOT, change))
+            self._settle()
+
+    def _obey_all(self) -> int:
+        """Let all waiting orders be done together, as under load, until none is left."""
+        call_ids = set()  # a call that is repeated under its ID is still one order
+        self._settle()
+        while self._orders:
+            self.most_orders = max(self.most_orders, len(self._orders))
+            for _ in range(len(self._orders)):
+                order = self._orders.popleft()
+                call_ids.add(order[1])
+                self._probe("order", partial(self._obey, *order))
+            self._settle()
+        return len(call_ids)
+
+    def _settle(self) -> None:
+        """Let the master take all turns that are due, and its batches be committed."""
+        self.commit()
+        while (due_s := self.core.deadline()) is not None and due_s <= self._now:
+            self._handle(Wake())
+            self.commit()
 
     def _obey(
         self, host: str, call_id: str, verb: str, namespec: str, run: RunCommand | None
@@ -227,7 +296,7 @@ class LargeSite:
         outputs: list[Output] = []
         while self._states:
             state = self._states.popleft()
-            for name in self._beating:
+            for name in self._beating[: self._voter_count - 1]:
                 outputs += self._handle(TableMessageReceived(name, state))
         return outputs
 
@@ -238,6 +307,7 @@ class LargeSite:
         outputs = self.core.handle(self._now, input_)
         self.core.deadline()  # an agent asks after every turn
         self._states += acknowledgements(outputs)
+        self._orders += _orders(outputs)
         if outputs and isinstance(outputs[-1], SendHeartbeat):
             self.said = outputs[-1].beat
         return outputs
@@ -250,8 +320,9 @@ class LargeSite:
         return HeartbeatReceived(name, ms, ms, BOOT, replace(self._beat, number=self._number))
 
     def _infos(self, host: str) -> tuple[ProcessInfo, ...]:
+        is_running = self._state is ProcessState.RUNNING
         return tuple(
-            ProcessInfo(*self._process(host, n), ProcessState.RUNNING, pid=n + 1, event_ns=1)
+            ProcessInfo(*self._process(host, n), self._state, pid=(n + 1) * is_running, event_ns=1)
             for n in range(PROCESSES)
         )
 
@@ -261,7 +332,7 @@ class LargeSite:
         return self._taps[host].change(group, name, state, wall_ns=wall_ns, pid=1)
 
     def _process(self, host: str, number: int) -> tuple[str, str]:
-        return f"app{number % 5}", f"p{number}" if self._is_same else f"{host}-{number}"
+        return self._group(host, number), f"p{number}" if self._is_same else f"{host}-{number}"
 
 
 def _orders(outputs: list[Output]) -> Iterator[tuple[str, str, str, str, RunCommand | None]]:

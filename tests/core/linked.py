@@ -6,7 +6,7 @@ Holds: `Linked`, the site; `Node`, one host of it.
 from __future__ import annotations
 
 from collections import deque
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field, replace
 
 from supvisors.bus.validation import check_list
@@ -36,9 +36,9 @@ from supvisors.core.outputs import (
     SendHeartbeat,
     SendTableMessage,
 )
-from supvisors.model import ProcessRule, Topology
+from supvisors.model import ApplicationRule, ProcessInfo, ProcessRule, ProcessState, Topology
 from tests.core.fixed_rules import FixedRules
-from tests.core.taps import Tap, tap
+from tests.core.taps import Tap
 
 #: As long as the ZeroMQ engine still talks with a removed address.
 FAREWELL_S = 5
@@ -75,11 +75,25 @@ class Node:
 
 
 class Linked:
-    """A site that has begun with these hosts, and has a master. `shop:web` is managed."""
+    """A site that has begun with these hosts, and has a master.
 
-    def __init__(self, *names: str, directors: Sequence[str] = (), is_star: bool = False) -> None:
+    Args:
+        rules: by namespec; every host has these programs. By default `shop:web`, without a rank.
+    """
+
+    def __init__(
+        self,
+        *names: str,
+        directors: Sequence[str] = (),
+        is_star: bool = False,
+        consoles: Sequence[str] = (),
+        rules: Mapping[str, ProcessRule] | None = None,
+    ) -> None:
+        self._rules = rules or {"shop:web": ProcessRule()}
+        self._consoles = consoles
         self.now = 0.0
         self.nodes: dict[str, Node] = {}
+        self.done: list[str] = []
         self._directors = directors
         self._topology = Topology.STAR if is_star else Topology.MESH
         self._queue: deque[tuple[str, Input]] = deque()
@@ -95,15 +109,22 @@ class Linked:
             known = (name, *self._directors)
             roster = tuple(entry(e.name, e.slot) for e in roster if e.name in known)
         names, boot = [each.name for each in roster], f"{name}-{self.now}"
-        options = CoreOptions(quorum=None, directors=self._directors, topology=self._topology)
-        rules = FixedRules({"shop:web": ProcessRule()})
+        options = CoreOptions(
+            quorum=None, directors=self._directors, topology=self._topology, consoles=self._consoles
+        )
+        rules = FixedRules(self._rules, {"shop": ApplicationRule(1)})
         core = Core(
             names, name, options, rules=rules, incarnation=boot, digests=Digests(" ".join(names))
         )
-        own = before.tap if before is not None else tap(name, web="STOPPED")
+        own = before.tap if before is not None else self._new_tap(name)
         self.nodes[name] = Node(core, own, boot, roster)
         self.turn(name, Started(roster=roster))
         self.turn(name, own.loaded())
+
+    def _new_tap(self, name: str) -> Tap:
+        parts = (namespec.partition(":") for namespec in self._rules)
+        known = {(g, n): ProcessInfo(g, n, ProcessState.STOPPED) for g, _, n in parts}
+        return Tap(name, known=known, wall_ns=lambda: self._ms * 1_000_000)
 
     def seconds(self, count: int) -> None:
         """Let seconds pass."""

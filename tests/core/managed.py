@@ -14,13 +14,15 @@ from supvisors.core.inputs import (
     Input,
     LocalResult,
     MasterRequest,
-    SetIntent,
     Started,
+    TapRecord,
+    Wake,
 )
-from supvisors.core.messages import CallResult, Heartbeat, Request, RequestVerb, Vote, Wanted
+from supvisors.core.messages import CallResult, Heartbeat, Request, RequestVerb, Vote
 from supvisors.core.outputs import CompleteRequest, InstructPlugin, Output, RunLocal, SendCall
-from supvisors.core.view import Why
+from supvisors.core.view import Wanted, Why
 from supvisors.model import (
+    BY_COMMAND,
     ApplicationRule,
     ApplicationStatus,
     ExitFacts,
@@ -30,7 +32,7 @@ from supvisors.model import (
     ProcessStatus,
     SupvisorsState,
 )
-from supvisors.runs import RunCommand
+from supvisors.runs import Instructions, RunCommand
 from tests.core.fixed_rules import FixedRules
 from tests.core.stage import LOCAL, Peer, Stage
 from tests.core.taps import Tap
@@ -97,7 +99,11 @@ class Managed(Stage):
         book = FixedRules(rules, {**ranked, **(applications or {})})
         names = (*rules, *plain)
         self.taps = {
-            address: Tap(address, known=_known(names, address, only or {}))
+            address: Tap(
+                address,
+                known=_known(names, address, only or {}),
+                wall_ns=lambda: round(self.now * 1e9),
+            )
             for address in (LOCAL, *peers)
         }
         beat = Heartbeat(0, SupvisorsState.OPERATION, ready=True, heard=(LOCAL,))
@@ -130,19 +136,32 @@ class Managed(Stage):
         assert self.core.view().master == LOCAL
 
     def turn(self, input_: Input) -> list[Output]:
+        """Handle an input, and then the wake-ups that are due at once."""
         outputs = super().turn(input_)
+        wake_count = 0
+        while (due_s := self.core.deadline()) is not None and due_s <= self.now:
+            wake_count += 1
+            assert wake_count < 1000, "the core keeps asking for a wake-up at once"
+            outputs = outputs + super().turn(Wake())
         for output in outputs:
             if isinstance(output, RunLocal):
                 told = (output.verb, output.namespec, LOCAL, output.call_id)
                 self._direct_commands.append(Told(*told, output.cause, output.argument, output.run))
             elif isinstance(output, InstructPlugin):
-                self.taps[LOCAL].runs.instruct(output.instructions)
+                self._instruct(output.instructions)
             elif isinstance(output, SendCall) and output.call.call_id not in self._asked:
                 call = output.call
                 self._asked.add(call.call_id)  # a peer does it once, however often it is asked
                 where = (call.verb, call.namespec, output.address, call.call_id)
                 self._direct_commands.append(Told(*where, call.cause, call.argument, call.run))
         return outputs
+
+    def _instruct(self, instructions: Instructions) -> None:
+        """Instruct the local plugin. Of the peers' agents, only the hybrid clocks are modelled."""
+        self.taps[LOCAL].runs.instruct(instructions)
+        for peer in self.peers.values():
+            if peer.beats:
+                peer.tap.runs.instruct(Instructions(instructions.timestamp))
 
     # --- what supervisords do --------------------------------------------------------------
 
@@ -168,6 +187,12 @@ class Managed(Stage):
     def drop_orders(self) -> None:
         """Let the network lose what is ordered, and each repetition of it."""
         self._direct_commands.clear()
+
+    def obey_unanswered(self) -> None:
+        """Let the first order be done, and its answer be lost."""
+        told = self._direct_commands.pop(0)
+        assert self.taps[told.address].command(told.verb, told.namespec, told.run)
+        self._change_states(told)
 
     def pending(self) -> list[str]:
         """Return the orders that were not obeyed yet, in words."""
@@ -200,7 +225,7 @@ class Managed(Stage):
         elif acts:
             self._change_states(told)
         if (record := tap.changed_reports()) is not None:
-            self.turn(record if told.address == LOCAL else self.peers[told.address].got(record))
+            self.hear(told.address, record)
 
     def _change_states(self, told: Told) -> None:
         states = WELL[told.verb]
@@ -233,7 +258,41 @@ class Managed(Stage):
                 again=again,
                 exit_facts=exit_facts,
             )
-            self.turn(change if address == LOCAL else self.peers[address].got(change))
+            self.hear(address, change)
+
+    def hear(self, address: str, record: TapRecord) -> None:
+        """Deliver a record of a supervisord."""
+        self.turn(record if address == LOCAL else self.peers[address].got(record))
+
+    def remove_group(self, address: str, group: str = "shop") -> None:
+        """Stop a group and remove it, as the first half of `supervisorctl update` does."""
+        tap = self.taps[address]
+        for info in list(tap.known.values()):
+            if info.group == group and info.state is S.RUNNING:
+                tap.runs.stop_locally(info.namespec, "update")
+                self.tell(info.namespec, address, S.STOPPING, S.STOPPED, cause=BY_COMMAND)
+        self.hear(address, tap.remove(group, caller="update"))
+
+    def update(self, address: str, names: Sequence[str], group: str = "shop") -> None:
+        """Run `supervisorctl update` for a group that has these programs from now on."""
+        self.remove_group(address, group)
+        infos = [ProcessInfo(group, name, S.STOPPED) for name in names]
+        self.hear(address, self.taps[address].add(group, infos))
+
+    def come_back(self, address: str, boot: str = "b2") -> None:
+        """Let a host come back with a new supervisord, which has started nothing."""
+        peer = self.peers[address]
+        peer.tap.reboot(boot)
+        peer.boot = boot
+        peer.number = 0
+        self.reconnect(address)
+        self.seconds(2)
+
+    def reconnect(self, address: str) -> None:
+        """Let a host be heard again, with whatever it runs."""
+        self.peers[address].beats = True
+        self.seconds(1)
+        self.turn(self.peers[address].fetched())
 
     def lose(self, address: str) -> None:
         """Let a host be lost, and all that its silence brings about happen."""
@@ -250,18 +309,23 @@ class Managed(Stage):
         wait: bool = True,
         k: int = 1,
         argument: str = "",
+        address: str = "",
     ) -> int:
         """Let an operator want something of the master; return the request."""
         self._request += 1
-        wanted = Request(verb, names, strategy, argument, k)
+        wanted = Request(verb, names, strategy, argument, k, address=address)
         self.turn(MasterRequest(self._request, wanted, wait))
         return self._request
 
     def wish(self, wanted: Wanted, *names: str) -> None:
-        """Let an operator set registers of processes, or of an address."""
-        self._request += 1
-        kind = "address" if wanted == "drained" or names[0] in self.taps else "process"
-        self.turn(SetIntent(self._request, kind, names, wanted))  # type: ignore[arg-type]
+        """Let an operator stop, disable or enable processes, or drain or undrain a host."""
+        verbs: dict[Wanted, RequestVerb] = {
+            "auto": "undrain" if names[0] in self.taps else "enable",
+            "stopped": "stop_process",
+            "disabled": "disable",
+            "drained": "drain",
+        }
+        self.ask_master(verbs[wanted], *names)
 
     def response(self, request: int) -> CompleteRequest | None:
         """Return what an operator was told, None while he waits."""

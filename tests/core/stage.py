@@ -73,6 +73,7 @@ class Peer:
     def fetched(self, **fields: Any) -> SnapshotReceived:
         known = tuple(self.tap.known.values())
         listed = PeerSnapshot(self.tap.boot, self.tap.seq, known, tap_number=self.tap.number)
+        listed = replace(listed, reports=self.tap.runs.reports(), leaving=self.tap.runs.leaving)
         return SnapshotReceived(self.name, self.boot, replace(listed, **fields))
 
     def got(self, record: StreamRecord) -> StreamRecordReceived:
@@ -159,7 +160,7 @@ def shared_of(*peers: str) -> Shared:
     """Return the shared value of a core of alpha, for a test of one part alone."""
     addresses, outbox = AddressTable((LOCAL, *peers), LOCAL), Outbox()
     processes = ProcessTable(addresses, NO_RULES)
-    publisher = StatusPublisher(processes, outbox, lambda _process: False)
+    publisher = StatusPublisher(processes, outbox)
     return Shared(addresses, processes, publisher, outbox, Clock())
 
 

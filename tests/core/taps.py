@@ -28,6 +28,7 @@ from supvisors.core.inputs import (
     StreamRecordReceived,
     SupervisordLeaving,
     TapRecord,
+    Wake,
 )
 from supvisors.core.messages import Heartbeat
 from supvisors.core.outputs import LogEntry, Output, Publish
@@ -69,10 +70,11 @@ class Tap:
     known: dict[tuple[str, str], ProcessInfo] = field(default_factory=dict)
     wall_ns: Callable[[], int] = field(default=lambda: 0, compare=False)
     is_connected: Callable[[], bool] = field(default=lambda: True, compare=False)
+    monotonic_s: Callable[[], float] = field(default=lambda: 0.0, compare=False)
     runs: RunTracker = field(init=False, compare=False)
 
     def __post_init__(self) -> None:
-        self.runs = RunTracker(self.boot, self.wall_ns, self.is_connected)
+        self.runs = RunTracker(self.boot, self.wall_ns, self.is_connected, self.monotonic_s)
         for info in self.known.values():
             self.track(info)
         self.runs.take_changes()
@@ -189,14 +191,14 @@ class Tap:
         self.known |= {(info.group, info.name): info for info in added}
         return GroupAdded(self.address, self.boot, self.next(), group, added)
 
-    def remove(self, group: str, *stopped: str, caller: Hashable = None) -> GroupRemoved:
+    def remove(self, group: str, *, caller: Hashable = None) -> GroupRemoved:
         names = [info.namespec for info in self.known.values() if info.group == group]
         self.runs.remove(names, caller)
         for name in names:
             self.runs.gone(name)
         self._forget(group)
         reports = self.runs.take_changes()
-        return GroupRemoved(self.address, self.boot, self.next(), group, stopped, reports)
+        return GroupRemoved(self.address, self.boot, self.next(), group, reports)
 
     def reset(self, infos: Iterable[ProcessInfo]) -> GroupsReset:
         self.known = {(info.group, info.name): info for info in infos}
@@ -211,6 +213,14 @@ class Tap:
         for name in self.runs.leave(mode):
             self.runs.gone(name)
         return SupervisordLeaving(self.address, self.boot, self.next(), mode)
+
+    def reboot(self, boot: str) -> None:
+        """Become a new supervisord that has the same programs and has started none."""
+        self.boot = boot
+        self.seq = 0
+        self.number = 0
+        self.known = {key: ProcessInfo(*key, ProcessState.STOPPED) for key in self.known}
+        self.runs = RunTracker(boot, self.wall_ns, self.is_connected)
 
     def _forget(self, group: str) -> None:
         self.known = {key: info for key, info in self.known.items() if key[0] != group}
@@ -251,6 +261,7 @@ def started(
     for each in taps:
         core.handle(0.0, heard(listed[0], each.beat()))
         core.handle(0.0, heard(listed[0], each.loaded()))
+    core.handle(0.0, Wake())
     return core
 
 

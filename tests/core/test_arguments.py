@@ -8,9 +8,10 @@ import pytest
 
 from supvisors.core import Policy
 from supvisors.core.inputs import CallReceived, DirectCommand
-from supvisors.core.messages import Call, Intent, RequestVerb
-from supvisors.core.outputs import PersistIntents, RunLocal, SendCallResult
-from supvisors.model import BY_COMMAND, ExtraArgs, ProcessInfo, RunningFailureStrategy
+from supvisors.core.messages import Call, RequestVerb
+from supvisors.core.outputs import RunLocal, SendCallResult
+from supvisors.core.records import Cause, CauseKind, DesiredState
+from supvisors.model import BY_COMMAND, ExtraArgs, RunningFailureStrategy
 from supvisors.model import ProcessState as S
 from tests.core.managed import Managed, ranks
 from tests.core.stage import LOCAL, of
@@ -89,7 +90,7 @@ def test_a_stop_ends_them(it: Managed, ends: str) -> None:
         case "stop_application":
             it.ask_master("stop_application", "shop")
         case "stop":
-            it.turn(DirectCommand(100, "stop", (WEB,)))
+            it.wish("stopped", WEB)
         case _:
             it.tell(WEB, LOCAL, S.STOPPING, S.STOPPED, cause=BY_COMMAND)
     it.obey()
@@ -100,7 +101,7 @@ def test_a_stop_ends_them(it: Managed, ends: str) -> None:
 
 def test_a_stop_of_what_is_disabled_ends_them_too(it: Managed) -> None:
     it.wish("disabled", WEB)
-    it.turn(DirectCommand(100, "stop", (WEB,)))
+    it.wish("stopped", WEB)
     it.obey()
     it.wish("auto", WEB)
     it.ask_master("start_application", "shop")
@@ -117,9 +118,9 @@ def test_while_it_is_disabled_it_has_them(it: Managed) -> None:
 
 
 def test_a_start_on_this_host_gives_them(it: Managed) -> None:
-    it.turn(DirectCommand(100, "stop", (WEB,)))
+    it.wish("stopped", WEB)
     it.obey()
-    it.turn(DirectCommand(101, "start", (WEB,), "-v"))
+    it.turn(DirectCommand(101, (WEB,), "-v"))
     it.obey()
     it.ask_master("restart_application", "shop")
     it.obey()
@@ -136,9 +137,7 @@ def test_a_plain_start_has_none(it: Managed) -> None:
 
 def test_an_update_that_stops_it_is_no_stop(it: Managed) -> None:
     it.seconds(1)  # so that its last start was seen
-    it.tell(WEB, LOCAL, S.STOPPING, S.STOPPED, cause=BY_COMMAND)
-    it.turn(it.taps[LOCAL].remove("shop", "web"))
-    it.turn(it.taps[LOCAL].add("shop", [ProcessInfo("shop", "web", S.STOPPED)]))
+    it.update(LOCAL, ["web"])
     it.seconds(2)
     it.obey()
     assert starts(it)[2:] == [GIVEN]
@@ -149,7 +148,7 @@ def test_what_no_rule_names_has_them_too(it: Managed) -> None:
     it.obey()
     it.ask_master("restart_process", TOOL)
     it.obey()
-    it.turn(DirectCommand(100, "stop", (TOOL,)))
+    it.wish("stopped", TOOL)
     it.obey()
     it.ask_master("start_process", TOOL)
     it.obey()
@@ -157,8 +156,9 @@ def test_what_no_rule_names_has_them_too(it: Managed) -> None:
 
 
 def test_they_are_kept_over_a_restart_of_everything(it: Managed) -> None:
-    (kept,) = [each for each in of(PersistIntents, it.outputs)[-1].intents if each.name == WEB]
-    assert (kept.wanted, kept.argument) == ("auto", GIVEN)
+    kept = it.core.table.stored[DesiredState(WEB).key]
+    assert isinstance(kept, DesiredState)
+    assert kept.arguments.arguments == GIVEN
 
 
 # --- who may add them ------------------------------------------------------------------------
@@ -209,8 +209,8 @@ def test_nor_does_the_master_take_them(allowed: ExtraArgs) -> None:
 
 def test_nor_are_they_smuggled_in_as_a_wish() -> None:
     it = shut(ExtraArgs.LOCAL)
-    wish = Intent("process", WEB, "started", 10**18, "gamma", "so", "--other")
-    it.turn(it.peers["gamma"].got(wish))
+    cause = Cause(10**10, CauseKind.START, arguments="--other")
+    it.turn(it.peers["gamma"].got(DesiredState(WEB, start=cause, arguments=cause)))
     it.ask_master("restart_process", WEB)
     it.obey()
     assert starts(it) == ["", ""]
@@ -218,12 +218,10 @@ def test_nor_are_they_smuggled_in_as_a_wish() -> None:
 
 def test_those_given_on_a_host_hold_there_and_go_nowhere_else() -> None:
     it = shut(ExtraArgs.LOCAL)
-    it.turn(DirectCommand(100, "stop", (WEB,)))
+    it.wish("stopped", WEB)
     it.obey()
-    it.turn(DirectCommand(101, "start", (WEB,), "-v"))
+    it.turn(DirectCommand(101, (WEB,), "-v"))
     it.obey()
-    wish = Intent("process", WEB, "started", 10**18, "beta", "a start by the next master")
-    it.turn(it.peers["beta"].got(wish))
     it.tell(WEB, LOCAL, S.EXITED, expected=False)
     it.obey()
     assert starts(it)[1:] == ["-v", "-v"]

@@ -8,9 +8,7 @@ import pytest
 
 from supvisors.core import Policy
 from supvisors.core.messages import RequestVerb
-from supvisors.core.outputs import CompleteRequest
 from supvisors.model import (
-    BY_AUTORESTART,
     ConciliationStrategy,
     ProcessRule,
     RunningFailureStrategy,
@@ -31,14 +29,6 @@ def crashed(rules: dict[str, ProcessRule] | None = None, name: str = WEB) -> Man
     return it
 
 
-def comes_back(it: Managed, name: str = WEB) -> list[str]:
-    """Let supervisord start it again; return what was ordered then."""
-    it.tell(name, LOCAL, S.STARTING, cause=BY_AUTORESTART)
-    if not it.pending():
-        it.tell(name, LOCAL, S.RUNNING, cause=BY_AUTORESTART)
-    return it.obey()
-
-
 STOP_WEB, STOP_DB = f"stop {WEB} at alpha", f"stop {DB} at alpha"
 START_DB, START_WEB = f"start {DB} at alpha", f"start {WEB} at alpha"
 
@@ -52,14 +42,13 @@ START_DB, START_WEB = f"start {DB} at alpha", f"start {WEB} at alpha"
         ("rolling_restart", WEB, [STOP_WEB, START_WEB]),
         ("start_process", WEB, []),
         ("start_application", "shop", []),
-        ("drain", LOCAL, [STOP_DB, f"start {DB} at beta", STOP_WEB, f"start {WEB} at beta"]),
+        ("drain", LOCAL, [STOP_WEB, STOP_DB, f"start {DB} at beta", f"start {WEB} at beta"]),
     ],
 )
 def test_what_is_asked_for_concerns_it_too(verb: RequestVerb, name: str, orders: list[str]) -> None:
     it = crashed()
     request = it.ask_master(verb, name)
-    before = it.obey()
-    assert before + comes_back(it) == orders
+    assert it.live(2) == orders
     response = it.response(request)
     assert response is not None
     assert response.fault in ("", "ALREADY_STARTED")
@@ -67,22 +56,12 @@ def test_what_is_asked_for_concerns_it_too(verb: RequestVerb, name: str, orders:
         assert it.where(WEB) == ()
 
 
-def test_a_stop_is_over_when_it_does_not_come_back_after_all() -> None:
-    it = crashed(ranks(web=1))
-    request = it.ask_master("stop_application", "shop")
-    assert it.obey() == []
-    assert it.response(request) is None
-    it.tell(WEB, LOCAL, S.EXITED, expected=False)
-    assert it.response(request) == CompleteRequest(request)
-
-
 @pytest.mark.parametrize("verb", ["restart", "shutdown"])
 def test_the_end_of_everything_stops_it_in_its_turn(verb: RequestVerb) -> None:
     it = crashed()
     it.ask_master(verb)
     it.seconds(1)
-    assert it.obey() == []
-    assert comes_back(it)[:2] == [STOP_WEB, STOP_DB]
+    assert it.obey()[:2] == [STOP_WEB, STOP_DB]
 
 
 @pytest.mark.parametrize(
@@ -93,13 +72,11 @@ def test_the_end_of_everything_stops_it_in_its_turn(verb: RequestVerb) -> None:
     ],
 )
 def test_a_failure_beside_it_stops_it(strategy: RunningFailureStrategy, orders: list[str]) -> None:
-    rules = {
-        n: replace(r, running_failure_strategy=strategy) for n, r in ranks(db=1, web=2).items()
-    }
+    rules = ranks(db=1, web=2)
+    rules[DB] = replace(rules[DB], running_failure_strategy=strategy)
     it = crashed(rules)
     it.tell(DB, LOCAL, S.EXITED, expected=False)
-    before = it.live(2)
-    assert before + comes_back(it) == orders
+    assert it.live(2) == orders
 
 
 def test_it_is_still_one_copy_too_many() -> None:
@@ -107,8 +84,7 @@ def test_it_is_still_one_copy_too_many() -> None:
     it.obey()
     it.tell(WEB, LOCAL, S.EXITED, expected=False, again=True)
     it.tell(WEB, "beta", S.STARTING, S.RUNNING)
-    before = it.obey()
-    assert before + comes_back(it) == [f"stop {WEB} at beta", STOP_WEB]
+    assert it.live(2) == [STOP_WEB, f"stop {WEB} at beta"]
 
 
 def test_a_start_that_fails_beside_it_stops_it() -> None:
@@ -120,8 +96,7 @@ def test_a_start_that_fails_beside_it_stops_it() -> None:
     it.obey_first()
     it.answers[WEB] = (S.STARTING, S.BACKOFF, S.FATAL)
     it.tell(DB, LOCAL, S.EXITED, expected=False, again=True)
-    before = it.obey()
-    assert before + comes_back(it, DB) == [START_WEB, STOP_DB]
+    assert it.obey() == [START_WEB, STOP_DB]
 
 
 def test_it_is_lost_with_its_host() -> None:

@@ -8,8 +8,8 @@ from supvisors.core.state import crash_loop
 from supvisors.model import ExitFacts, ProcessInfo
 from supvisors.model import ProcessState as S
 from tests.core.managed import Managed
+from tests.core.orchestration.test_process_diagnosis import WEB, shop, warnings
 from tests.core.stage import LOCAL
-from tests.core.test_process_diagnosis import WEB, shop, warnings
 
 TOOL = "tool:tool"
 

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import random
-from typing import Any
+from contextlib import suppress
 
 import pytest
 
@@ -11,8 +11,8 @@ from supvisors.core import Core, Policy
 from supvisors.core.dry_run import DryRunOutcome, try_loss, try_request
 from supvisors.core.inputs import Input
 from supvisors.core.messages import Request, RequestVerb
+from supvisors.core.orchestration.requests import RequestRejectedError
 from supvisors.core.outputs import Output
-from supvisors.core.rulebook import RuleBook
 from supvisors.model import (
     ApplicationRule,
     ProcessRule,
@@ -20,7 +20,6 @@ from supvisors.model import (
     RunningFailureStrategy,
     StartingStrategy,
 )
-from tests.core.fixed_rules import FixedRules
 from tests.core.managed import Managed
 from tests.sim.faults import storm
 from tests.sim.world import World
@@ -32,10 +31,34 @@ def words(outcome: DryRunOutcome) -> list[str]:
     return [f"{each.verb} {each.namespec} at {each.address}" for each in outcome.orders]
 
 
-@pytest.mark.parametrize("seed", range(40))
-def test_orders_and_losses_go_as_predicted(seed: int) -> None:
-    chance = random.Random(seed)
-    rules = {
+def request(site: Managed, verb: RequestVerb, *names: str) -> None:
+    """Check that a request has the predicted effect."""
+    rejection = ""
+    try:
+        outcome = try_request(site.core.view(), site.core.snapshot, Request(verb, names))
+    except RequestRejectedError as rejected:
+        outcome = DryRunOutcome()
+        rejection = str(rejected)
+    number = site.ask_master(verb, *names)
+    assert site.live(2) == words(outcome)
+    response = site.response(number)
+    assert response is not None
+    assert rejection in ("", response.text)
+    assert bool(response.fault) == bool(rejection or outcome.problems), response.text
+
+
+def lose(site: Managed, name: str, namespecs: list[str]) -> None:
+    """Check that the loss of a host has the predicted effect."""
+    outcome = try_loss(site.core.view(), site.core.snapshot, name)
+    running = [each for each in namespecs if site.where(each)]
+    site.lose(name)
+    assert site.live(5) == words(outcome)
+    # without a quorum the last known place stays shown
+    assert outcome.down == tuple(each for each in running if set(site.where(each)) <= {name})
+
+
+def random_rules(chance: random.Random) -> dict[str, ProcessRule]:
+    return {
         f"shop:p{number}": ProcessRule(
             required=chance.random() < 0.3,
             start_sequence=chance.randint(1, 3),
@@ -46,42 +69,46 @@ def test_orders_and_losses_go_as_predicted(seed: int) -> None:
         )
         for number in range(8)
     }
+
+
+@pytest.mark.parametrize(
+    "seed",
+    [
+        *range(8),
+        *(pytest.param(seed, marks=pytest.mark.long("live-long")) for seed in range(8, 40)),
+    ],
+)
+def test_orders_and_losses_go_as_predicted(seed: int) -> None:
+    chance = random.Random(seed)
+    rules = random_rules(chance)
     applications = {"shop": ApplicationRule(0)}
-    book, policy = FixedRules(rules, applications), Policy(chance.choice(list(StartingStrategy)))
+    policy = Policy(chance.choice(list(StartingStrategy)))
     site = Managed(rules, applications, peers=PEERS, policy=policy, quorum=chance.choice((1, 1, 3)))
     site.answers["shop:p0"] = (ProcessState.STARTING, ProcessState.RUNNING, ProcessState.EXITED)
 
-    def request(verb: RequestVerb, *names: str) -> None:
-        outcome = try_request(site.core.view(), book, policy, Request(verb, names))
-        number = site.ask_master(verb, *names)
-        assert site.live(2) == words(outcome)
-        response = site.response(number)
-        assert response is not None
-        assert response.text == "".join(outcome.problems)
-
-    def lose(name: str) -> None:
-        outcome = try_loss(site.core.view(), book, policy, name)
-        running = [each for each in rules if site.where(each)]
-        site.lose(name)
-        assert site.live(5) == words(outcome)
-        # without a quorum the last known place stays shown
-        assert outcome.down == tuple(each for each in running if set(site.where(each)) <= {name})
-
-    request("start_application", "shop")
-    request("stop_application", "shop")
-    request("start_application", "shop")
+    request(site, "start_application", "shop")
+    request(site, "stop_application", "shop")
+    request(site, "start_application", "shop")
     site.wish("disabled", chance.choice(list(rules)))
-    request("rolling_restart", *rules)
-    request("restart_application", "shop")
-    request("drain", chance.choice(("alpha", *PEERS)))
-    lose("beta")
-    request("start_application", "shop")
-    lose("gamma")
+    request(site, "rolling_restart", *rules)
+    request(site, "restart_application", "shop")
+    request(site, "drain", chance.choice(("alpha", *PEERS)))
+    lose(site, "beta", list(rules))
+    request(site, "start_application", "shop")
+    lose(site, "gamma", list(rules))
 
 
 def test_without_a_director_nothing_is_repaired() -> None:
-    view = Managed({}, directors=["alpha"]).core.view()
-    assert "no director" in try_loss(view, FixedRules({}, {}), Policy(), "alpha").problems[0]
+    core = Managed({}, directors=["alpha"]).core
+    assert "no director" in try_loss(core.view(), core.snapshot, "alpha").problems[0]
+
+
+def test_loss_explains_why_a_program_would_stay_down() -> None:
+    site = Managed({"shop:web": ProcessRule(start_sequence=1, addresses=("beta", "gamma"))})
+    site.obey()
+    outcome = try_loss(site.core.view(), site.core.snapshot, "beta")
+    assert (outcome.orders, outcome.down) == ((), ("shop:web",))
+    assert "running_failure_strategy is CONTINUE (the default)" in outcome.notes[0]
 
 
 @pytest.mark.parametrize("seed", range(1, 4))
@@ -89,21 +116,28 @@ def test_no_state_of_a_stormy_site_breaks_a_dry_run(seed: int) -> None:
     chance, outcomes = random.Random(seed), []
 
     class Curious(Core):
-        def __init__(self, *args: Any, rules: RuleBook, **options: Any) -> None:
-            super().__init__(*args, rules=rules, **options)
-            self.rules = rules
-
         def handle(self, now: float, input_: Input) -> list[Output]:
             outputs = super().handle(now, input_)
             if outputs and chance.random() < 0.02 and (view := self.view()).infos:
-                one, given = chance.choice(view.infos), (view, self.rules, Policy())
-                outcomes.append(try_loss(*given, one.address))
-                outcomes.append(try_request(*given, Request("drain", (one.address,))))
-                outcomes.append(try_request(*given, Request("start_process", (one.info.namespec,))))
-                for verb in ("start_application", "stop_application", "restart_application"):
-                    outcomes.append(try_request(*given, Request(verb, (one.info.group,))))
-                for strategy in ("SENICIDE", "RESTART", "RUNNING_FAILURE"):
-                    outcomes.append(try_request(*given, Request("conciliate", strategy=strategy)))
+                one = chance.choice(view.infos)
+                outcomes.append(try_loss(view, self.snapshot, one.address))
+                verbs: list[RequestVerb] = [
+                    "start_application",
+                    "stop_application",
+                    "restart_application",
+                ]
+                requests = [
+                    Request("drain", (one.address,)),
+                    Request("start_process", (one.info.namespec,)),
+                    *(Request(verb, (one.info.group,)) for verb in verbs),
+                    *(
+                        Request("conciliate", strategy=name)
+                        for name in ("SENICIDE", "RESTART", "RUNNING_FAILURE")
+                    ),
+                ]
+                for request in requests:
+                    with suppress(RequestRejectedError):
+                        outcomes.append(try_request(view, self.snapshot, request))
             return outputs
 
     World(seed, make_core=Curious, plans=storm).run()

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import cProfile
 import statistics
 import sys
 from collections import defaultdict
@@ -11,7 +12,7 @@ from typing import Any
 
 import pytest
 
-from supvisors.core.orchestration.plan_executor import CALLS_MAX
+from supvisors.core.orchestration.sender import CALLS_MAX
 from supvisors.core.outputs import Output
 from tests.core.large import PROCESSES, LargeSite
 
@@ -100,3 +101,40 @@ def test_an_order_of_a_plan_visits_no_more_among_300_hosts_than_among_50(is_same
     (few, _), (many, most_orders) = lines_and_orders(50), lines_and_orders(300)
     assert many <= 1.2 * few
     assert most_orders < CALLS_MAX + (300 if is_same else 1)  # the copies of one go together
+
+
+def _site(size: int, **options: Any) -> LargeSite:
+    return LargeSite(size, lambda _name, step: step(), director_count=3, **options)
+
+
+def _calls(work: Callable[[], object], result: object) -> int:
+    """Return how many functions some work calls, after checking its result."""
+    with cProfile.Profile() as profile:
+        assert work() == result
+    return sum(entry.callcount for entry in profile.getstats())
+
+
+LONG = pytest.mark.long("live-long")
+
+
+@pytest.mark.parametrize("size", [50, pytest.param(1000, marks=LONG)])
+def test_one_change_costs_the_same_in_an_application_of_any_size(size: int) -> None:
+    def costs(host_count: int) -> tuple[int, int]:
+        site = _site(host_count, is_same=True, group=lambda _host, _number: "app")
+        return _calls(site.crash, 1), _calls(site.autorestart, None)
+
+    for few, many in zip(costs(10), costs(size), strict=True):
+        assert many <= 2 * few
+
+
+@pytest.mark.parametrize("size", [20, pytest.param(1000, marks=LONG)])
+@pytest.mark.parametrize("is_one_application", [True, False])
+def test_the_automatic_start_is_linear(size: int, is_one_application: bool) -> None:
+    def group(host: str, number: int) -> str:
+        return "app" if is_one_application else f"{host}-{number % 5}"
+
+    def cost_per_process(host_count: int) -> float:
+        site = _site(host_count, is_same=is_one_application, group=group, is_running=False)
+        return _calls(site.deploy, host_count * PROCESSES) / (host_count * PROCESSES)
+
+    assert cost_per_process(size) <= 1.5 * cost_per_process(5)

@@ -150,6 +150,13 @@ class Step:
     after: ClusterView
 
 
+class TapWithoutRuns(Tap):
+    """Reports no runs, so that the reconciler adds nothing to the statuses that are tested here."""
+
+    def track(self, info: ProcessInfo) -> None:
+        pass
+
+
 @dataclass
 class History:
     """A core of one to three addresses that hears a random history, step by step."""
@@ -185,10 +192,10 @@ class History:
 
 @st.composite
 def histories(draw: st.DrawFn) -> History:
-    taps = []
+    taps: list[Tap] = []
     for address in ADDRESSES[: draw(st.integers(1, 3))]:
         known = {(info.group, info.name): info for info in draw(lists())}
-        taps.append(Tap(address, "a", draw(st.integers(0, 5)), known=known))
+        taps.append(TapWithoutRuns(address, "a", draw(st.integers(0, 5)), known=known))
     return History(taps, draw(rule_books), draw(moves), draw(st.booleans()))
 
 

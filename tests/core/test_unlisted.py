@@ -6,10 +6,12 @@ from dataclasses import replace
 
 import pytest
 
-from supvisors.core.messages import HostLost, Intent, RequestVerb, Vote
+from supvisors.core.messages import HostLost, RequestVerb, Vote
 from supvisors.core.outputs import FetchStream
+from supvisors.core.records import Assignment, RunRecord
 from supvisors.model import ProcessInfo
 from supvisors.model import ProcessState as S
+from supvisors.runs import Phase
 from tests.core.managed import Managed, ranks
 from tests.core.stage import LOCAL, Stage, of, stage
 
@@ -39,14 +41,16 @@ def test_a_joiner_is_told_of_an_agent_that_is_not_silent_yet(says_good_bye: bool
 
 
 def joined(*, heard_once: bool = False) -> Managed:
-    """Return a core with the list of beta, which hears gamma and knows that web was started."""
+    """Return a core with the list of beta, which hears gamma, to which web is assigned."""
     it = Managed(ranks(web=1), waits=True)
+    run = RunRecord("gamma", "b1", 1, generation=1, phase=Phase.RUNNING, has_started=True)
+    it.core.table.apply([Assignment("shop:web", "", run)])
     beta, gamma = it.peers["beta"], it.peers["gamma"]
     beta.beat = replace(beta.beat, heard=(LOCAL, "gamma"), running=(LOCAL, "beta", "gamma"))
     gamma.beats = heard_once
     it.seconds(1)
     gamma.beats = False
-    it.turn(beta.fetched(intents=(Intent("process", "shop:web", "started", 10**9, "beta"),)))
+    it.turn(beta.fetched())
     beta.beat = replace(beta.beat, vote=Vote(1, LOCAL, "1"))
     return it
 
@@ -66,17 +70,16 @@ def test_an_automatic_start_waits_for_a_host_that_only_others_hear() -> None:
     it = joined()
     assert (it.live(30), it.supvisors) == ([], "OPERATION")
     it.peers["gamma"].beats = True
+    it.taps["gamma"].reboot("b2")
     it.meet()
-    assert it.live(2) == ["start shop:web at alpha"]
+    assert it.live(2) == ["start shop:web at gamma"]
 
 
 @pytest.mark.parametrize(
     ("verb", "name"), [("start_process", "shop:web"), ("restart_application", "shop")]
 )
-def test_an_operator_is_told_where_it_may_run(verb: RequestVerb, name: str) -> None:
+def test_no_command_starts_what_may_run_there(verb: RequestVerb, name: str) -> None:
     it = joined()
     it.live(30)
-    response = it.response(it.ask_master(verb, name))
-    assert response is not None
-    assert response.text.startswith("shop:web may be running on gamma, which other hosts can reach")
-    assert it.live(2) == []
+    it.ask_master(verb, name)
+    assert it.live(30) == []

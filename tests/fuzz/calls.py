@@ -24,6 +24,8 @@ from supvisors.commands import (
     Immediate,
     perform,
 )
+from supvisors.core.inputs import Started
+from supvisors.core.messages import RosterEntry
 from supvisors.core.outputs import CompleteRequest
 from supvisors.model import ApplicationRule
 from supvisors.plugin.rpc.access import RpcAccess as HttpDoor
@@ -48,6 +50,7 @@ FITTING: Final[dict[str, tuple[object, ...]]] = {
     "strategy": ("", "CONFIG", "LESS_LOADED", "SENICIDE", 1),
     "extra_args": ("", "-v 'x y'"),
     "address": ("", "beta"),
+    "action": ("start", "stop", "restart", "move", "keep"),
     "channel": ("stdout", "stderr"),
     "length": (1600,),
     "offset": (0, -1600, "4294967296"),
@@ -75,6 +78,10 @@ OTHERS: Final[tuple[object, ...]] = (
     datetime.now(UTC),
 )
 BOOK: Final = FixedRules(RULES, {"shop": ApplicationRule(1)})
+#: An agent starts with an entry for each host, which `remove_address` needs.
+ROSTER: Final = tuple(
+    RosterEntry(name, slot, name, 65001) for slot, name in enumerate(("alpha", "beta", "gamma"))
+)
 #: Calls in one life of the site.
 LIFE: Final = 200
 
@@ -129,7 +136,7 @@ class XmlRpc(Door):
 
     def _begin(self) -> None:
         """Begin with a new site, as its operators find it."""
-        self._site = Managed(RULES, plain=("tool:plain",))
+        self._site = Managed(RULES, plain=("tool:plain",), started=Started(roster=ROSTER))
         self._site.obey()
         self._connection = Supervisord()
         calls = PendingCalls(lambda: "nobody answers", lambda: self._connection)
@@ -144,6 +151,7 @@ class XmlRpc(Door):
             core.addresses(),
             core.infos,
             core.why,
+            core.snapshot,
             BOOK,
             lambda _: (),
             STRATEGIES,

@@ -16,12 +16,12 @@ from pathlib import Path
 from typing import Any, Final, get_args
 
 from supvisors import wire
-from supvisors.bus import Answered, Interest, LocalAgent
+from supvisors.bus import Answered, HubFact, Interest, LocalAgent
 from supvisors.bus.codec import Envelope
 from supvisors.bus.nats.connection import HubOptions
 from supvisors.bus.nats.engine import NatsEngine
 from supvisors.bus.nats.subjects import Subjects
-from supvisors.core.inputs import HubLink, LeaseResult
+from supvisors.core.inputs import LeaseResult
 from supvisors.core.messages import LeaseValue, PastWanted
 from supvisors.core.outputs import ReadLease, WriteLease
 from supvisors.journal.outbox import read_past
@@ -102,7 +102,7 @@ class Hub(Door):
         return word
 
     async def _begin(self) -> None:
-        self._facts: asyncio.Queue[HubLink | LeaseResult] = asyncio.Queue()
+        self._facts: asyncio.Queue[HubFact] = asyncio.Queue()
         self._pongs: asyncio.Queue[None] = asyncio.Queue()
         self._log, interest = Heard(), Interest.DIRECTOR
         agent = LocalAgent(

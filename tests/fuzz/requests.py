@@ -94,7 +94,8 @@ class Requests(Door):
         values = self._values(
             keys if spec is command else [*other.keys, *(p.name for p in other.body)]
         )
-        names = {"name": "alpha", "namespec": "radio"} | self._values(["name", "namespec"])
+        usual = {"name": "alpha", "namespec": "radio", "address": "alpha"}
+        names = usual | self._values(usual)
         path = spec.path.format(
             **{k: quote(str(v), errors="surrogatepass") for k, v in names.items()}
         )

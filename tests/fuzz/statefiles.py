@@ -14,9 +14,10 @@ from typing import Any, Final
 import msgspec
 import zmq
 
-from supvisors.core.messages import Absence, Fence, Intent
+from supvisors.core.messages import Absence, Fence
+from supvisors.core.records import DesiredState
 from supvisors.keys import KeysError, KeyStore
-from supvisors.state.register_file import ABSENCES, FENCES, INTENTS, RegisterKind
+from supvisors.state.register_file import ABSENCES, DESIRED, FENCES, INTENTS, RegisterKind
 from supvisors.state.registers import Registers
 from tests.contract.anything import Anything
 from tests.contract.member import RULES
@@ -24,7 +25,7 @@ from tests.core.managed import Managed
 from tests.fuzz.door import Door, bend
 from tests.journal.harness import Heard
 
-KINDS: Final[tuple[RegisterKind[Any], ...]] = (FENCES, INTENTS, ABSENCES)
+KINDS: Final[tuple[RegisterKind[Any], ...]] = (FENCES, DESIRED, INTENTS, ABSENCES)
 NAMES: Final = ("alpha", "beta", "gamma", "delta", *RULES, "shop:each at gamma", "line\nend")
 
 
@@ -62,8 +63,8 @@ class StateFiles(Door):
     def _begin(self) -> str:
         """Let an agent begin with it, and live for a while."""
         started = Registers(str(self.directory), Heard()).load({})
-        registers: tuple[Fence | Intent | Absence, ...]
-        registers = (*started.fences, *started.intents, *started.absences)
+        registers: tuple[Fence | DesiredState | Absence, ...]
+        registers = (*started.fences, *started.desired, *started.absences)
         site = Managed(RULES, waits=True, started=started)
         site.live(8)
         site.core.view()

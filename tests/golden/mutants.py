@@ -61,6 +61,56 @@ def load(mutant: Mutant) -> Reconcile:
 
 MUTANTS = (
     Mutant(
+        "observe", "self_fence_host_lost", "if record.self_fence_s and host", "if False and host"
+    ),
+    Mutant(
+        "observe",
+        "self_fence_host_lost",
+        "host.renewed_s, cluster.elected_s",
+        "0, cluster.elected_s",
+    ),
+    Mutant(
+        "observe", "self_fence_new_master", "host.renewed_s, cluster.elected_s", "host.renewed_s, 0"
+    ),
+    Mutant("observe", "self_fence_host_lost", " + run.stop_wait_s)", ")"),
+    Mutant("observe", "self_fence_host_lost", ") * FENCE_MARGIN", ")"),
+    Mutant(
+        "observe",
+        "self_fence_follower",
+        "deadline_s is None or cluster",
+        "deadline_s is not None and cluster",
+    ),
+    Mutant(
+        "observe",
+        "self_fence_agent_down",
+        "is_alive and host.state is not HostState.REPORTING",
+        "is_alive and host.state is HostState.LOST",
+    ),
+    Mutant(
+        "observe",
+        "self_fence_shut_down",
+        "if host.state is HostState.SHUT_DOWN else",
+        "if False else",
+    ),
+    Mutant(
+        "observe",
+        "self_fence_agent_down",
+        "FENCED\n        return replace(_end(cluster, record, phase), is_presumed=True)",
+        "FENCED\n        return _end(cluster, record, phase)",
+    ),
+    Mutant("observe", "self_fence_table_lost", "record, run.self_fence_s)", "record, 0)"),
+    Mutant("status", "self_fence_host_lost", "if each.self_fence_s and", "if False and"),
+    Mutant("status", "self_fence_agent_down", " and not run.self_fence_s", ""),
+    Mutant("status", "self_fence_reported", "if run.phase is Phase.FENCED and", "if False and"),
+    Mutant(
+        "reconcile",
+        "self_fence_ordered_failover",
+        " or outcome.status.reason is Reason.FENCING",
+        "",
+    ),
+    Mutant("reconcile", "self_fence_host_lost", "slot.rule.self_fence)", "0)"),
+    Mutant("reconcile", "self_fence_late_host", "if at_s is not None and", "if False and"),
+    Mutant(
         "observe",
         "host_unreachable",
         "host.state in (HostState.LOST, HostState.SHUT_DOWN) and record.is_alive",
@@ -72,7 +122,12 @@ MUTANTS = (
         "Phase.LOST if host.state is HostState.LOST else Phase.SUPERVISORD_EXITED",
         "Phase.LOST",
     ),
-    Mutant("observe", "start_interrupted_by_host_loss", "phase), is_presumed=True)", "phase))"),
+    Mutant(
+        "observe",
+        "start_interrupted_by_host_loss",
+        "EXITED\n        return replace(_end(cluster, record, phase), is_presumed=True)",
+        "EXITED\n        return _end(cluster, record, phase)",
+    ),
     Mutant(
         "observe",
         "host_reboots_whole_application",
@@ -232,7 +287,7 @@ MUTANTS = (
     Mutant(
         "status",
         "start_application_sequence_0",
-        "run is None and not slot.desired.generation",
+        "run is None and not slot.desired.start.timestamp",
         "False",
     ),
     Mutant("status", "stop_overdue_restart", "if run is not None and slot.live_runs:", "if False:"),
@@ -350,16 +405,18 @@ MUTANTS = (
     Mutant(
         "status", "init_job_fails", "is_restarting and not slot.rule.wait_exit", "is_restarting"
     ),
-    Mutant("status", "host_shut_down", " and failed is not Reason.HOST_SHUT_DOWN", ""),
+    Mutant("status", "host_shut_down", " and failed in _REPAIRED", ""),
+    Mutant("status", "untrusted_stop", "if is_rebooted else Reason.STOPPED_UNTRUSTED", ""),
+    Mutant("status", "untrusted_stop_and_reboot", "None if is_rebooted else ", ""),
+    Mutant("rounds", "cluster_end_awaits_job", "and not run.is_alive", ""),
+    Mutant("rounds", "cluster_end_awaits_job", "_is_stopped_with_cluster(run) or ", ""),
     Mutant("status", "host_returns_crash_stays", "return is_restarting and", "return"),
-    Mutant(
-        "status", "host_returns_late_report", "if host.state is HostState.LATE and", "if False and"
-    ),
+    Mutant("status", "host_returns_late_report", "not in (HostState.LATE, ", "not in (None, "),
     Mutant(
         "status",
         "host_returns_without_agent",
-        "if host.state is HostState.UNREACHABLE and",
-        "if False and",
+        "(HostState.LATE, HostState.UNREACHABLE)",
+        "(HostState.LATE,)",
     ),
     Mutant(
         "status",
@@ -531,7 +588,7 @@ MUTANTS = (
     Mutant(
         "rounds",
         "update_of_stopped_program",
-        " and outcome.own_status.state not in _UNWANTED:",
+        " and is_wanted:",
         ":",
     ),
     Mutant("rounds", "host_lost_continue", "is_ended_by_host and is_restarted", "is_ended_by_host"),
@@ -692,8 +749,8 @@ MUTANTS = (
     Mutant(
         "reconcile",
         "drain_unreachable_host",
-        "and cluster.host(run.address).state is HostState.REPORTING\n            and not",
-        "and not",
+        "and outcome.status.reason is not Reason.HOST_UNREACHABLE",
+        "",
     ),
     Mutant(
         "reconcile",

@@ -81,7 +81,12 @@ def _obey(cluster: Cluster, outcome: Outcome) -> Slot:
         run = report.run
         if command.verb == "start" and record.run_id > report.highest_run_id:
             run = Run(
-                record.incarnation, record.run_id, Origin.MASTER, record.generation, record.round
+                record.incarnation,
+                record.run_id,
+                Origin.MASTER,
+                record.generation,
+                record.round,
+                self_fence_s=record.self_fence_s,
             )
         elif command.verb == "stop" and run and run.run_id == record.run_id and run.is_alive:
             run = replace(run, phase=Phase.STOPPED_BY_COMMAND, is_alive=False)

@@ -282,6 +282,8 @@ class World:
     def _check_stop(self, slot: Slot, command: Command) -> None:
         cause = command.run.stop_requested
         assert cause is not None
+        if slot.run is None or slot.run.address != command.run.address:
+            return  # stopping a duplicate takes no slot down
         is_ordered = cause.kind in (CauseKind.STOP_APPLICATION, CauseKind.RESTART_APPLICATION)
         for other in self.slots:
             for host, report in other.reports.items():
@@ -290,8 +292,7 @@ class World:
                 is_reporting = self.hosts[host].state is HostState.REPORTING
                 is_later = other.rule.stop_rank > slot.rule.stop_rank
                 is_old = run.is_alive and run.generation < cause.timestamp
-                is_assigned = slot.run is not None and slot.run.address == command.run.address
-                if is_ordered and is_assigned and is_reporting and is_later and is_old:
+                if is_ordered and is_reporting and is_later and is_old:
                     if other.namespec not in self.named:
                         raise ViolationError(f"order: {slot.namespec} stops too early")
                 elif cause.at_a_time and is_reporting and run.phase is Phase.STARTING:
@@ -412,7 +413,9 @@ class World:
         for name in self.rules:
             tracker.stop_locally(name, "update")
             tracker.gone(name)
-        return bool(tracker.remove(self.rules, "update"))
+        before = [tracker.run(name) for name in self.rules]
+        tracker.remove(self.rules, "update")
+        return before != [tracker.run(name) for name in self.rules]
 
     def drain(self, host: str) -> bool:
         self.timestamp = self.clock

@@ -385,10 +385,16 @@ class Site:
 
     def end_processes(self) -> None:
         """Kill the processes of this site, as one that lost its supervisord must be."""
-        for pid in self.processes():
-            with suppress(ProcessLookupError):
-                os.kill(pid, signal.SIGKILL)
-        wait_for(lambda: not self.processes(), "the processes of the site end")
+
+        def have_ended() -> bool:
+            # A process has no environment during its `exec`, so one look can miss it.
+            found = self.processes()
+            for pid in found:
+                with suppress(ProcessLookupError):
+                    os.kill(pid, signal.SIGKILL)
+            return not found
+
+        wait_for(have_ended, "the processes of the site end")
 
     # --- questions -------------------------------------------------------------------------
 

@@ -35,6 +35,7 @@ from supvisors.core.inputs import (
     LocalTick,
     ProcessChanged,
     ProcessListLoaded,
+    ReportsChanged,
     Started,
     Wake,
 )
@@ -52,6 +53,7 @@ from supvisors.journal.outbox import EventOutbox
 from supvisors.journal.recall import PAGE_EVENTS
 from supvisors.keys import Keys
 from supvisors.model import AddressState, AddressStatus, ProcessEvent, ProcessInfo, ProcessState
+from supvisors.shared.run_tracker import RunTracker
 from supvisors.state.roster_file import first_roster
 from supvisors.system.file_limit import raise_limit
 from supvisors.system.host_facts import host_facts
@@ -103,6 +105,8 @@ class Member:
         self._timer: asyncio.TimerHandle | None = None
         self._silent: set[str] = set()
         self._past: list[PastEvent] = []
+        self._runs = RunTracker(self._boot, time.time_ns)
+        self._seq = 0
         self._outbox: EventOutbox | None = None
         self.verdicts, self.is_dead = 0, False
         incarnation, roster = secrets.token_hex(8), first_roster(settings, ())
@@ -151,14 +155,31 @@ class Member:
 
     def _obey(self, order: RunLocal) -> None:
         self._turn(LocalResult(order.call_id, "", ""))
-        group, _, name = order.namespec.partition(":")
-        for state in _RESTART[2:] if order.verb == "start" else _RESTART[:2]:
-            self._tell(group, name, state)
+        namespec = order.namespec
+        group, _, name = namespec.partition(":")
+        if order.run is None:
+            return
+        if order.verb == "start" and self._runs.start_by_command(namespec, order.run) is None:
+            self._tell(group, name, ProcessState.STARTING)
+            self._runs.running(namespec)
+            self._tell(group, name, ProcessState.RUNNING)
+        elif order.verb == "stop" and self._runs.stop_by_command(namespec, order.run):
+            self._tell(group, name, ProcessState.STOPPING)
+            self._runs.gone(namespec)
+            self._tell(group, name, ProcessState.STOPPED)
+        self._runs.cancel(namespec, order.run)
+        if reports := self._runs.take_changes():
+            self._seq += 1
+            self._turn(ReportsChanged(self.name, self._boot, self._seq, reports))
 
     def _tell(self, group: str, name: str, state: ProcessState) -> None:
         number = self.events + 1
-        source = self.name, self._boot, number, time.time_ns()
-        self._turn(ProcessChanged(*source, group, name, state, pid=number, number=number))
+        self._seq += 1
+        source = self.name, self._boot, self._seq, time.time_ns()
+        report = self._runs.take_change(f"{group}:{name}")
+        self._turn(
+            ProcessChanged(*source, group, name, state, pid=number, number=number, report=report)
+        )
 
     def die(self) -> None:
         """Fall silent without a good-bye."""

@@ -1,7 +1,8 @@
 """One real host among hundreds of peers: real cores and CURVE sockets, in a few processes.
 
 Each peer has the whole address list, and a link to the real host alone. So that host does all the
-work of a member of a full mesh, which would itself need a processor for every twenty hosts.
+work of a member of a full mesh, which would itself need a processor for every twenty hosts. It is
+the only director, because no peer could reach a majority of the others.
 """
 
 from __future__ import annotations
@@ -33,7 +34,7 @@ from supvisors.config import Settings, digests
 from supvisors.core import Core, CoreOptions
 from supvisors.core.inputs import Input, LocalTick, ProcessListLoaded, Started, Wake
 from supvisors.core.messages import Digests
-from supvisors.core.outputs import FetchStream, SendHeartbeat
+from supvisors.core.outputs import FetchStream, SendHeartbeat, SendTableMessage
 from supvisors.keys import Keys, KeyStore
 from supvisors.model import ProcessInfo, ProcessState
 from supvisors.system.file_limit import raise_limit
@@ -61,7 +62,7 @@ def write_mesh(site: Site, size: int, files: int) -> None:
     entries = ", ".join(f"<{name}>127.0.0.1:{free_port(5)}" for name in (LOCAL, *pairs))
     site.write(
         supvisors=f"address_list = {entries}\nevent_port = {site.event_port}\n"
-        "state_dir = %(here)s/state\n"
+        f"state_dir = %(here)s/state\ndirectors = {LOCAL}\n"
     )
     site.prefix = ("prlimit", f"--nofile=1024:{files}")
 
@@ -103,7 +104,7 @@ class Peer:
         self._core = Core(
             [entry.name for entry in settings.addresses],
             name,
-            CoreOptions(quorum=2, is_batched=True),
+            CoreOptions(quorum=None, directors=settings.directors, is_batched=True),
             incarnation=incarnation,
             digests=Digests(*digests(settings), version=__version__),
         )
@@ -134,6 +135,8 @@ class Peer:
                     self._bus.tick(beat)
                 case FetchStream(address, incarnation, whole, None, had):
                     self._bus.fetch(address, incarnation, whole, None, had)
+                case SendTableMessage(address, message):
+                    self._bus.send_table(address, message)
         if self._timer is not None:
             self._timer.cancel()
         if (due_s := self._core.deadline()) is not None:

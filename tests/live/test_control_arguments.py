@@ -2,12 +2,13 @@
 
 from __future__ import annotations
 
-import json
 from pathlib import Path
 from typing import Final
 
 import pytest
 
+from supvisors.core.records import DesiredState
+from supvisors.state.table_file import TableFile
 from tests.live.cluster import Cluster
 from tests.live.harness import wait_for
 from tests.live.managed import managed, pid_of, programs, wait_copies
@@ -38,6 +39,13 @@ def arguments(hosts: Cluster, name: str) -> list[str]:
     return path.read_bytes().decode().rstrip("\0").partition("\0server")[2].split("\0")[1:]
 
 
+def stored_arguments(hosts: Cluster, name: str) -> dict[str, str]:
+    """Return the extra arguments that a host has on its disk, by namespec."""
+    saved = TableFile(str(hosts.sites[name].directory / "state")).load()
+    desired = (each for each in saved.table.records if isinstance(each, DesiredState))
+    return {each.name: each.arguments.arguments for each in desired if each.arguments.arguments}
+
+
 def test_they_outlive_a_restart_and_a_host(tmp_path: Path) -> None:
     written = programs({"app": ("server",)}, {"server": SERVER})
     with managed(tmp_path, RULES, written=written) as hosts:
@@ -52,8 +60,7 @@ def test_they_outlive_a_restart_and_a_host(tmp_path: Path) -> None:
         hosts.kill_host("gamma")
         wait_copies(hosts, "app:server", ["beta"], "alpha", "beta")
         assert arguments(hosts, "beta") == ["-v", "one two"]
-        kept = (hosts.sites["beta"].directory / "state" / "intents.json").read_text()
-        assert [i["argument"] for i in json.loads(kept)["intents"]] == ["-v 'one two'"]
+        assert stored_arguments(hosts, "beta") == {"app:server": "-v 'one two'"}
         assert rpc.stop_process("app:server", True) is True
         assert rpc.start_application("CONFIG", "app", True) is True
         assert arguments(hosts, "beta") == []

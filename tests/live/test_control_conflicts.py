@@ -131,8 +131,9 @@ def user_waits(hosts: Cluster) -> None:
 def stop_and_restart(hosts: Cluster) -> None:
     old = pid_of(hosts, SINGLE, "gamma")
     begin = doubled(hosts, SINGLE, "beta")
-    conciliated(hosts, "RESTART", SINGLE, begin, ["alpha"])
-    assert pid_of(hosts, SINGLE, "alpha") != old
+    conciliated(hosts, "RESTART", SINGLE, begin, ["gamma"])  # its previous host
+    wait_for(lambda: pid_of(hosts, SINGLE, "gamma") not in (0, old), hosts.logs)
+    wait_copies(hosts, SINGLE, ["gamma"])
     begin = doubled(hosts, SINGLE, "beta")
     conciliated(hosts, "STOP", SINGLE, begin, [])
 

@@ -68,7 +68,7 @@ def test_single_programs(tmp_path: Path) -> None:
         hosts.start()
         a_failed_start_tries_the_next_host(hosts)
         a_disabled_program_runs_on(hosts)
-        a_disabled_loader_ends_a_start(hosts)
+        a_disabled_loader_holds_back_a_start(hosts)
         a_lost_program_is_held_down(hosts)
         an_update_restarts_a_program_that_ran_elsewhere(hosts)
 
@@ -76,7 +76,9 @@ def test_single_programs(tmp_path: Path) -> None:
 def a_failed_start_tries_the_next_host(hosts: Cluster) -> None:
     runs(hosts, "shop:web", ["beta"])
     runs(hosts, "shop:db", ["gamma"])
-    assert "since it does not start on alpha (" in hosts.logs()
+    why = str(hosts.sites["gamma"].rpc().supvisors.why("shop:web"))
+    assert "could not start it" in why
+    assert "is not executable" in why
 
 
 def a_disabled_program_runs_on(hosts: Cluster) -> None:
@@ -96,20 +98,19 @@ def a_disabled_program_runs_on(hosts: Cluster) -> None:
     rpc.enable("shop:db")
 
 
-def a_disabled_loader_ends_a_start(hosts: Cluster) -> None:
+def a_disabled_loader_holds_back_a_start(hosts: Cluster) -> None:
     rpc = hosts.sites["alpha"].rpc().supvisors
     with pytest.raises(Fault, match="shop is already running"):
         rpc.start_application("CONFIG", "shop", True)
     assert rpc.stop_application("shop", True) is True
     rpc.disable("shop:loader")
-    with pytest.raises(Fault, match="shop:loader is disabled"):
+    with pytest.raises(Fault, match="shop:loader: it is disabled"):
         rpc.start_application("CONFIG", "shop", True)
-    pause(3)  # the master looks at every tick for programs that are due
+    pause(3)  # time for a wrong start
     runs(hosts, "shop:db", [])
     rpc.enable("shop:loader")
-    assert rpc.stop_application("shop", True) is True  # it is down, and shall stay so
-    assert rpc.start_application("CONFIG", "shop", True) is True
-    runs(hosts, "shop:db", ["gamma"])
+    runs(hosts, "shop:db", ["gamma"])  # the start that was held back continues
+    runs(hosts, "shop:web", ["beta"])
 
 
 def a_lost_program_is_held_down(hosts: Cluster) -> None:

@@ -24,7 +24,7 @@ from tests.live.managed import (
 pytestmark = pytest.mark.slow
 
 #: What of the shop runs, in the order of a rolling restart.
-SHOP: Final = ("basket", "mailer", "pricing", "web_0", "web_1", "web_2")
+SHOP: Final = ("basket", "pricing", "mailer", "web_0", "web_1", "web_2")
 
 
 def test_an_address_is_drained_and_processes_are_restarted(tmp_path: Path) -> None:
@@ -47,7 +47,8 @@ def drained(hosts: Cluster) -> None:
     wait_copies(hosts, "ingest:validator", ["gamma"])
     begin = now()
     rpc = hosts.sites["beta"].rpc().supvisors
-    with pytest.raises(Fault, match=r"decoder_2 stays on gamma: .*alpha is not an address of its"):
+    stays = r"decoder_2: it keeps running on gamma .*alpha is not an address of its rule"
+    with pytest.raises(Fault, match=stays):
         rpc.drain("gamma", True)
     wait_copies(hosts, "ingest:decoder_2", ["gamma"])
     wait_copies(hosts, "ingest:validator", ["beta"])
@@ -120,11 +121,11 @@ def restarted(hosts: Cluster) -> None:
 
 def restarted_until_one_fails(hosts: Cluster) -> None:
     before, begin = shop(hosts), now()
-    with pytest.raises(Fault, match=r"ABNORMAL_TERMINATION.*shop:mailer does not start on"):
+    with pytest.raises(Fault, match=r"ABNORMAL_TERMINATION.*shop:mailer: it does not start on"):
         hosts.sites["gamma"].rpc().supvisors.rolling_restart("shop:*", 1, True)
     after = shop(hosts)
-    assert after["basket"] != before["basket"]
+    assert all(after[name] != before[name] for name in SHOP[:2])
     assert "mailer" not in after
-    assert {name: after[name] for name in SHOP[2:]} == {name: before[name] for name in SHOP[2:]}
+    assert {name: after[name] for name in SHOP[3:]} == {name: before[name] for name in SHOP[3:]}
     heard = wait_changes(hosts, "alpha", begin, [("shop:mailer", before["mailer"][0], "FATAL")])
-    assert {name for name, _, _ in heard} == {"shop:basket", "shop:mailer"}
+    assert {name for name, _, _ in heard} == {"shop:basket", "shop:pricing", "shop:mailer"}

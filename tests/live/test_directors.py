@@ -50,7 +50,7 @@ def test_only_a_director_gives_orders(tmp_path: Path) -> None:
             alpha.start_process("CONFIG", "shop:db", "", True)
         assert beta.start_process("CONFIG", "shop:db", "", True) is True
         wait_copies(hosts, "shop:db", ["gamma"])
-        with pytest.raises(Fault, match=r"gamma accepts commands only from the directors .beta."):
+        with pytest.raises(Fault, match=r"alpha is not a director.*on one of beta"):
             alpha.stop_process("shop:db", True)
         wait_copies(hosts, "shop:db", ["gamma"])
 

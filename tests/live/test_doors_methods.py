@@ -62,6 +62,7 @@ INFORMS: Final = [
     (Call("plan_rolling_restart", ("app:*", 1), "what-if restart app --rolling 1"), "app:base"),
     (Call("plan_drain", ("alpha",), "what-if drain alpha"), "app:base"),
     (Call("plan_loss", ("alpha",), "what-if loss alpha"), "is the master"),
+    (Call("get_dump", (), "debug dump"), "app:base"),
     (Call("get_host_statistics", ("alpha",), "stats alpha --json"), "memory_total_bytes"),
     (Call("get_process_statistics", ("alpha",), "stats alpha"), "app:base"),
 ]
@@ -278,6 +279,10 @@ def test_every_method_is_tried(hosts: Cluster) -> None:
         "get_hooks test_hook open_session get_statistics_history get_warnings get_board".split()
     )
     tried_here |= {"add_address", "remove_address", "invite"}  # tests/live/test_site_roster.py
+    # tests/live/test_one_host.py
+    tried_here |= {"start_on_host", "stop_on_host", "restart_on_host", "plan_on_host"}
+    tried_here |= {"move_process", "keep_copy"}
+    tried_here.add("recover_quorum")  # tests/live/test_recovery.py
     # tests/live/test_fleet.py
     methods -= {
         "get_versions",

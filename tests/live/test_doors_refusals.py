@@ -14,12 +14,12 @@ from tests.live.managed import changes, wait_copies
 
 pytestmark = pytest.mark.slow
 
-IDLE, SLOW, HEAVY, NOBODY = "other:idle", "late:slow", "app:heavy", "no:body"
+IDLE, HEAVY, NOBODY = "other:idle", "app:heavy", "no:body"
 
 
 @pytest.fixture(scope="module")
 def hosts(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Cluster]:
-    """Three hosts; beta is asked, alpha is the master, and a start of `SLOW` is under way.
+    """Three hosts; beta is asked, and alpha is the master.
 
     `IDLE` is held down already, so that a stop of it has nothing to do.
     """
@@ -27,8 +27,6 @@ def hosts(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Cluster]:
         hosts.start()
         wait_copies(hosts, "app:base", ["alpha"])
         assert hosts.sites["beta"].rpc().supvisors.stop_process(IDLE, True)
-        assert hosts.sites["gamma"].rpc().supvisors.start_process("CONFIG", SLOW, "", False)
-        hosts.heard["beta"].wait("process", process_name="slow", statename="STARTING")
         yield hosts
 
 
@@ -57,7 +55,6 @@ NAMES: Final = [
     Call("fence", ("nobody",), "fence nobody"),
     Call("unfence", ("nobody",), "unfence nobody"),
 ]
-_UNDER_WAY: Final = "a conflicting request is in progress"
 REFUSED: Final = [
     *((call, "is named '") for call in NAMES),
     # no such strategy
@@ -65,13 +62,6 @@ REFUSED: Final = [
     (Call("conciliate", ("ANY",), "conciliate ANY"), "'ANY'"),
     # no host fits
     (Call("start_process", ("CONFIG", HEAVY, "", True), f"start {HEAVY}"), "is loaded with 10 %"),
-    # conflicting requests
-    (Call("start_application", ("CONFIG", "late", True), "start late"), _UNDER_WAY),
-    (Call("restart_application", ("CONFIG", "late", True), "restart late"), _UNDER_WAY),
-    (Call("start_process", ("MOST_LOADED", SLOW, "", True), f"start {SLOW}"), _UNDER_WAY),
-    (Call("restart_process", ("CONFIG", SLOW, "", True), f"restart {SLOW}"), _UNDER_WAY),
-    (Call("rolling_restart", (SLOW, 1, True), f"restart {SLOW} --rolling 1"), _UNDER_WAY),
-    (Call("drain", ("alpha", True), "drain alpha"), _UNDER_WAY),
     # nothing to do
     (
         Call("rolling_restart", (IDLE, 1, True), f"restart {IDLE} --rolling 1"),

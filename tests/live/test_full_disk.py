@@ -3,8 +3,10 @@
 from __future__ import annotations
 
 import asyncio
+import json
 from collections.abc import Iterator
 from pathlib import Path
+from xmlrpc.client import Fault
 
 import pytest
 
@@ -47,6 +49,13 @@ def _warnings(site: Site) -> str:
     return "\n".join(site.rpc().supvisors.get_warnings())
 
 
+def _warns(site: Site, text: str) -> bool:
+    try:
+        return text in _warnings(site)
+    except Fault:  # the agent is still starting
+        return False
+
+
 async def _disable(name: str, target: str | Path, token: str | None = None) -> None:
     async with Commands(target, token=token) as commands:
         await commands.disable(name)
@@ -76,7 +85,7 @@ def test_commands_on_a_full_disk_warn_and_are_saved_when_there_is_space(
         asyncio.run(_disable("crash:crash", f"http://127.0.0.1:{host.port}", host.alice.token))
     check = run("status", "--check", "-c", site.conf)
     assert check.returncode == 1
-    assert "intents.json: cannot be written" in check.stdout
+    assert "desired.json: cannot be written" in check.stdout
 
     disk.repair()
     wait_for(lambda: not _warnings(site), lambda: _warnings(site), every_s=0.1)
@@ -92,7 +101,10 @@ def test_an_agent_that_starts_on_a_bad_disk_opens_its_journal_and_log_later(
 ) -> None:
     site = host.site
     getattr(disk, fault)()
-    host.start()
+    site.start(ready=False)
+    # The only voter cannot store assignments, so the cluster does not reach OPERATION.
+    wait_for(lambda: _warns(site, "the assignment table cannot be committed"), every_s=0.1)
+    camera_pid = site.wait_state("camera", "RUNNING")["pid"]
     site.rpc().supervisor.startProcess("radio")
     check = run("status", "--check", "-c", site.conf)
     assert check.returncode == 1
@@ -101,6 +113,9 @@ def test_an_agent_that_starts_on_a_bad_disk_opens_its_journal_and_log_later(
 
     disk.repair()
     wait_for(lambda: not _warnings(site), lambda: _warnings(site), every_s=0.1)
+    site.wait_ready()
+    host.anonymous.wait_ready()
+    assert site.info("camera")["pid"] == camera_pid
     wait_for(
         lambda: b'"radio"' in host.alice.get("history?since=1h&header=event").body,
         "an event from the time of the fault is replayed",
@@ -128,9 +143,12 @@ def test_a_stop_through_any_host_warns_if_that_host_cannot_save_it(tmp_path: Pat
         assert hosts.status("beta")["master"] != "beta"
         wait_for(lambda: hosts.truth()["station:radio"][1] >= {"RUNNING"}, hosts.logs)
         disk.fill()
-        stop = run("stop", "station", "--no-wait", "-c", hosts.sites["beta"].conf)
+        stop = run("stop", "station:radio", "--no-wait", "-c", hosts.sites["beta"].conf)
         assert "applied, but not saved on beta" in stop.stderr
         wait_for(lambda: "at beta" in _warnings(hosts.sites["alpha"]), hosts.logs)
         disk.repair()
         wait_for(lambda: not _warnings(hosts.sites["alpha"]), hosts.logs)
-        assert "stopped" in (disk.path / "state" / "intents.json").read_text()
+        (saved,) = json.loads((disk.path / "state/instructions.json").read_text())["instructions"]
+        assert [each["namespec"] for each in saved["programs"] if each["stopped_at"]] == [
+            "station:radio"
+        ]

@@ -66,7 +66,7 @@ def test_an_interrupted_run_leaves_supervisord_as_it_was(tmp_path: Path, number:
         reading = supervisor_conf.read(str(conf))
         assert reading.complaints == ()
         assert not reading.parser.has_section("rpcinterface:supvisors")
-        assert reading.autostarted == (("program:my--app", "my--app"),)
+        assert list(reading.autostarted) == [("program:my--app", "my--app")]
         assert init(conf, "--example").returncode == 0
         assert not list(directory.rglob(".*.conf.new"))
     assert step >= 10

@@ -6,7 +6,7 @@ from pathlib import Path
 
 import pytest
 
-from supvisors.core.orchestration.plan_executor import CALLS_MAX
+from supvisors.core.reconciler.model import PENDING_MAX
 from tests.live.harness import TIMEOUT_S, wait_for
 from tests.live.large_site import Shape, launched
 from tests.live.members import PROCESSES
@@ -29,7 +29,7 @@ def test_all_members_come_up_and_each_event_arrives_once(tmp_path: Path, is_star
 @pytest.mark.long("live-long")
 def test_rules_start_more_processes_than_orders_may_be_under_way(tmp_path: Path) -> None:
     with launched(tmp_path / "site", Shape(23, is_managed=True)) as site:
-        assert len(site.members) * PROCESSES > 2 * CALLS_MAX
+        assert len(site.members) * PROCESSES > 2 * PENDING_MAX
         site.wait_starts(PROCESSES, TIMEOUT_S)
         site.wait_all(site.is_up, TIMEOUT_S)
         counts = site.order("count")

@@ -149,14 +149,22 @@ def test_a_console_orders_and_a_plain_member_only_asks(site: tuple[Cluster, Call
     assert "(ann by http at desk)" in json.dumps(far.rpc().supvisors.why("shop:db"))
     hosts.sites["desk"].rpc().supvisors.disable("shop:db")
     # the member has to know it by itself: its supervisord refuses without any director
-    saved = hosts.directory / "far/state/intents.json"
-    wait_for(lambda: saved.exists() and '"disabled"' in saved.read_text(), hosts.logs)
+    saved = hosts.directory / "far/state/instructions.json"
+
+    def is_disabled() -> bool:
+        (instructions,) = json.loads(saved.read_text())["instructions"]
+        return any(each["is_disabled"] for each in instructions["programs"])
+
+    wait_for(is_disabled, hosts.logs)
     hosts.status("far")  # an answer of the agent comes behind what it has told its supervisord
     with pytest.raises(Fault, match="shop:db is disabled"):
         far.rpc().supervisor.startProcess("shop:db")
     desk = hosts.sites["desk"].rpc().supvisors
     desk.enable("shop:db")
-    wait_for(lambda: '"disabled"' not in saved.read_text(), hosts.logs)
+    wait_for(lambda: not is_disabled(), hosts.logs)
+    with pytest.raises(Fault, match="shop:db is stopped in the whole cluster"):
+        far.rpc().supervisor.startProcess("shop:db")
+    desk.start_application(0, "shop", True)
     wait_copies(hosts, "shop:db", ["far"])
 
 

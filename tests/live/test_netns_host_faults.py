@@ -20,7 +20,7 @@ from tests.chaos.testbed import Layout
     "kind", [Kind.DISK_FULL, Kind.TEMP_FILES_CLEANED, Kind.PORT_TAKEN, Kind.LATE_ADDRESS]
 )
 def test_the_cluster_recovers_from_a_host_fault_without_an_operator(kind: Kind) -> None:
-    # A stop at a disconnected host is in docs/known-issues.md.
+    # Without its IP address, beta cannot pass a command on to the other hosts.
     asked = "alpha" if kind is Kind.LATE_ADDRESS else "beta"
     storm = Storm(
         seed=1,

@@ -15,7 +15,7 @@ from pathlib import Path
 
 import pytest
 
-from supvisors.core.orchestration.orphans import PATIENCE_S
+from supvisors.core.orchestration.hosts import ABANDONED_AFTER_S
 from tests.live.cluster import EVERY_S, Cluster
 from tests.live.harness import alive, wait_for, wait_program
 from tests.live.managed import managed, programs
@@ -141,7 +141,7 @@ def test_one_that_comes_back_within_a_second_keeps_all(watched: Watched) -> None
     beta.kill()
     beta.launch()
     wait_for(lambda: "takes the process over" in beta.log(), beta.log)
-    is_in_time = time.monotonic() < killed_s + PATIENCE_S
+    is_in_time = time.monotonic() < killed_s + ABANDONED_AFTER_S
     hosts.wait_operation("beta")
     shown = hosts.wait_alike()
     assert set(shown["addresses"].values()) == {"RUNNING"}

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import json
 import os
+import shutil
 import signal
 import textwrap
 from typing import Any
@@ -69,7 +70,7 @@ class Host:
         run = {"incarnation": self.boot, "run_id": run_id, "generation": 10, **fields}
         return self.probe.do(verb, namespec=f"g:{name}", run=run)[0]
 
-    def report(self, name: str) -> dict[str, Any]:
+    def report(self, name: str, group: str = "g") -> dict[str, Any]:
         """Return the latest report of this incarnation, with the fields of its run."""
         found: dict[str, Any] = {}
         seq = 0
@@ -78,17 +79,17 @@ class Host:
                 continue
             seq = max(line["seq"], line.get("reports_seq", 0)) + 1
             for each in (*line.get("reports", ()), line.get("report")):
-                if each and each["namespec"] == f"g:{name}":
+                if each and each["namespec"] == f"{group}:{name}":
                     found = {**each, **(each["run"] or {})}
         return found
 
-    def wait(self, name: str, **fields: Any) -> dict[str, Any]:
+    def wait(self, name: str, group: str = "g", **fields: Any) -> dict[str, Any]:
         wait_for(
-            lambda: fields.items() <= self.report(name).items(),
-            lambda: f"{name} {fields}: {self.report(name)}\n{self.site.log()[-2000:]}",
+            lambda: fields.items() <= self.report(name, group).items(),
+            lambda: f"{name} {fields}: {self.report(name, group)}\n{self.site.log()[-2000:]}",
             timeout_s=20,
         )
-        return self.report(name)
+        return self.report(name, group)
 
     def state(self, name: str) -> str:
         return str(self.site.info(f"g:{name}")["statename"])
@@ -96,9 +97,10 @@ class Host:
     def start_wrapper(self, run_id: int) -> int:
         """Start the wrapper; return the PID of its child, which ignores SIGTERM."""
         rpc = self.site.rpc().supervisor
-        rpc.clearProcessLogs("g:wrapper")
         assert self.command("start", "wrapper", run_id) == ""
-        return int(wait_for(lambda: rpc.readProcessStdoutLog("g:wrapper", 0, 0)).split()[0])
+        # Each run adds one line to the log.
+        pids = wait_for(lambda: rpc.readProcessStdoutLog("g:wrapper", 0, 0).split()[run_id - 1 :])
+        return int(pids[0])
 
 
 def test_commands_and_manual_actions_in_one_incarnation(site: Site, probe: Probe) -> None:
@@ -187,6 +189,40 @@ def check_update_and_reload(host: Host) -> None:
     host.wait("job", phase="completed")
 
 
+INIT_JOB = """
+[program:init]
+command = sh -c "sleep 1000 & echo $!"
+startsecs = 0
+autostart = false
+stopasgroup = true
+stopwaitsecs = 1
+"""
+
+
+def test_children_survive_an_expected_exit_and_any_end_of_an_unmanaged_program(
+    site: Site, probe: Probe
+) -> None:
+    host = Host(site, probe, INIT_JOB)
+    rpc = site.rpc().supervisor
+    unmanaged = {"namespec": "g:wrapper"}
+    init = {"namespec": "init:init", "is_managed": True}
+    host.instruct(unmanaged, init)
+    rpc.startProcess("init", False)
+    site.wait_state("init", "EXITED")
+    children = [int(wait_for(lambda: rpc.readProcessStdoutLog("init", 0, 0)))]
+    host.wait("init", group="init", phase="completed", is_alive=False)
+
+    children.append(host.start_wrapper(1))
+    rpc.stopProcess("g:wrapper")
+    children.append(host.start_wrapper(2))
+    os.kill(site.wait_state("g:wrapper", "RUNNING")["pid"], signal.SIGKILL)
+    host.wait("wrapper", phase="crashed", is_alive=False)
+    assert site.stop() == 0
+    survivors = [pid for pid in children if alive(pid)]
+    site.end_processes()
+    assert survivors == children
+
+
 DASHBOARD = """
 from supervisor import events
 from supervisor.rpcinterface import SupervisorNamespaceRPCInterface
@@ -252,6 +288,8 @@ def test_ended_runs_survive_a_shutdown_but_never_a_later_run(site: Site, probe: 
     host.command("start", "job", 1)
     site.kill()
     site.end_processes()
+    for path in site.tmpdir.iterdir():  # a power cut also takes the runtime directory
+        shutil.rmtree(path)
     host.start()
     assert host.report("job") == {}
     assert host.state("web") == "STOPPED"

@@ -28,7 +28,8 @@ def staging(module_site: Site) -> Site:
     site.wait_state("web", "RUNNING")
     done = run("disable", "web:web", "-c", site.conf, STATE=str(site.directory))
     assert done.returncode == 0, done.stderr
-    wait_for((site.directory / "state/intents.json").exists)
+    saved = site.directory / "state/instructions.json"
+    wait_for(lambda: saved.exists() and "web:web" in saved.read_text())
     return site
 
 
@@ -88,8 +89,8 @@ def test_supervisords_with_one_file_and_one_pid_file_do_not_share_stops(site: Si
     state = site.directory / "supervisord.state"
     state.mkdir(0o700)
     (state / "owner.json").write_text(staging.to_json())
-    stop = {"kind": "process", "name": "web:web", "wanted": "stopped", "stamp": 1, "by": "alpha"}
-    (state / "intents.json").write_text(json.dumps({"v": 1, "intents": [stop]}))
+    saved = {"v": 1, "instructions": [{"programs": [{"namespec": "web:web", "stopped_at": 2}]}]}
+    (state / "instructions.json").write_text(json.dumps(saved))
     site.start(ready=False)
     wait_for(lambda: "this directory belongs to the supervisord of" in site.log(), site.log)
     assert site.info("web")["pid"]

@@ -54,8 +54,9 @@ def test_no_umask_opens_our_files_to_others(site: Site) -> None:
     site.start()
     site.rpc().supvisors.drain("alpha", True)
     state = site.directory / "state"
-    wait_for((state / "intents.json").exists)
-    ours = [state, state / "intents.json", *state.glob("events.db*"), *site.tmpdir.iterdir()]
+    saved = [state / "desired.json", state / "instructions.json"]
+    wait_for(lambda: all(path.exists() for path in saved))
+    ours = [state, *saved, *state.glob("events.db*"), *site.tmpdir.iterdir()]
     assert {
         path.name: oct(path.stat().st_mode) for path in ours if path.stat().st_mode & 0o027
     } == {}

@@ -12,12 +12,10 @@
  * Each -DMUTANT_... removes one rule, and must violate the assertion.
  */
 
-#ifndef EPOCHS
-#define EPOCHS 3
-#endif
-#ifndef BATCHES
-#define BATCHES 5 /* in all epochs together */
-#endif
+/*
+ * The bounds, which `check.sh` sets: EPOCHS, BATCHES in all epochs together, the first VOTERS, and
+ * USED, the disks that take part. If disk 3 does, host 2 may lose its table at any time.
+ */
 #define PER_EPOCH 3
 #define DISKS 4
 
@@ -26,7 +24,7 @@
 #define FIRST(e) (1 + ((e) - 1) * PER_EPOCH)
 #define BIT(n) (1 << (n))
 #define COUNT(m) (((m) & 1) + ((m) >> 1 & 1) + ((m) >> 2 & 1) + ((m) >> 3 & 1))
-#define IS_UP(d) ((d) < 2 || (d) == 2 + is_replaced)
+#define IS_UP(d) (USED & BIT(d) && ((d) < 2 || (d) == 2 + is_replaced))
 
 #ifdef MUTANT_LOST_DISK_COUNTS
 #define AS_VOTERS(m) ((m) | ((m) >> 1 & 4))
@@ -138,7 +136,7 @@ inline next_batch(change) {
     d_step {
         IS_IDLE && master[e].latest < FIRST(e) + PER_EPOCH - 1 && batches < BATCHES &&
             voters[master[e].latest] != change && (voters[master[e].latest] ^ change) < 12 &&
-            (is_replaced || change < 8);
+            (is_replaced || change < 8) && !(change & ~USED);
         previous = master[e].latest;
         propose(e, previous, previous + 1, voters[previous] ^ change)
     }
@@ -170,13 +168,10 @@ end:
 
 init {
     atomic {
-        if
-        :: voters[0] = 7
-        :: voters[0] = 5
-        :: voters[0] = 1
-        fi;
+        voters[0] = VOTERS;
         contains[0] = 1;
         for (i : 1 .. EPOCHS) { run Epoch(i) }
     }
-    d_step { is_replaced = 1; promise[2] = 0; version[2] = 0 }
+    end:
+    d_step { USED & 8; is_replaced = 1; promise[2] = 0; version[2] = 0 }
 }

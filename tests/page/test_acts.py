@@ -57,9 +57,7 @@ def test_a_process_is_stopped_started_restarted_disabled_and_enabled(tab: Tab, s
     assert "disabled" in run("start", "shop:db", "-c", shop.conf).stderr
     for label in ("Enable", "Start"):
         tab.button(label).click()
-        expect(tab.order(f"{label} shop:db")).to_contain_text(
-            re.compile("done|is already running|conflicting")
-        )
+        expect(tab.order(f"{label} shop:db")).to_contain_text("done")
     wait_copies(shop.cluster, "shop:db", ["beta"])
     second = shop.pids("shop:db")
     confirm(tab, "Restart", "shop:db")

@@ -8,6 +8,7 @@ from collections.abc import Iterator
 from itertools import pairwise
 
 import pytest
+from msgspec import structs
 from playwright.sync_api import Browser, BrowserContext, expect
 
 from supvisors.api.roles import Role
@@ -84,6 +85,22 @@ def test_nothing_moves_under_the_pointer_and_an_act_keeps_its_name(
     tab.button("Stop app0:p30").click()
     expect(tab.order("Stop app0:p30")).to_contain_text("rejected")
     assert "namespec=app0:p30" in "".join(log.read_text() for log in agent.directory.glob("door.*"))
+
+
+def test_a_plan_that_stops_announces_no_start(context: BrowserContext) -> None:
+    plan = {
+        "plan_id": "alpha#1",
+        "verb": "stop",
+        "application_name": "shop",
+        "active": ["shop:web"],
+        "waiting": ["shop:db"],
+        "why": "a command",
+    }
+    with synthetic() as agent:
+        agent.board = structs.replace(agent.board, plans=(plan,))
+        agent.start_door()  # a new server asks for the board
+        tab = Tab(context, agent.caller, "plans")
+        expect(tab.main).to_contain_text(re.compile("now: stop shop:web .* · waiting: shop:db"))
 
 
 @pytest.mark.long("live-long")

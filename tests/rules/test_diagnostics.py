@@ -13,7 +13,8 @@ PROGRAM = "application shop, program web"
 RANK = "Use a whole number from -9999 to 9999, for example: <start_sequence>1</start_sequence>."
 OF_PROGRAM = (
     "addresses, instances, required, start_sequence, stop_sequence, wait_exit, expected_loading, "
-    "loading, starting_failure_strategy, running_failure_strategy, extra_args, reference"
+    "loading, starting_failure_strategy, running_failure_strategy, extra_args, "
+    "self_fence, reference"
 )
 ADDRESSES_CURE = (
     "Use host names or aliases separated by commas, * for all hosts, or # to select the host by "

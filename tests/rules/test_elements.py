@@ -49,6 +49,7 @@ OF_A_PROGRAM = [
         for each in RunningFailureStrategy
     ],
     *[("extra_args", each.value, "extra_args", each) for each in ExtraArgs],
+    ("self_fence", "3600", "self_fence", 3600),
 ]
 OF_AN_APPLICATION = [
     ("start_sequence", "2", "start_sequence", 2),
@@ -56,6 +57,7 @@ OF_AN_APPLICATION = [
     *[("starting_strategy", each.name, "starting_strategy", each) for each in StartingStrategy],
     ("starting_failure_strategy", "STOP", "starting_failure_strategy", "STOP"),
     ("running_failure_strategy", "RESTART_PROCESS", "running_failure_strategy", "RESTART_PROCESS"),
+    ("self_fence", "30", "self_fence", 30),
 ]
 
 #: element -> texts that it does not take
@@ -83,6 +85,7 @@ BAD = {
     "starting_failure_strategy": ["", "Stop", "RESTART_PROCESS"],
     "running_failure_strategy": ["", "ABORT", "RESTART PROCESS"],
     "extra_args": ["", "ALL", "remote"],
+    "self_fence": ["", "-1", "3601", "30s"],
     "reference": ["", "small", "two words", "a:b"],
 }
 

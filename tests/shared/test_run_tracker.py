@@ -92,12 +92,22 @@ def test_ending_a_stop_does_not_trigger_a_skipped_autostart() -> None:
     assert runs.autostart(WEB) is Rejection.STALE
 
 
+def test_an_untrusted_stop_does_not_outlive_its_group() -> None:
+    runs = tracker(is_managed=True)
+    runs.autostart(WEB)
+    runs.stop_locally(WEB, caller=1, is_trusted=False)
+    runs.gone(WEB)
+    runs.remove([WEB], caller=2)
+    assert last(runs).phase is Phase.STOPPED_UNTRUSTED
+    assert runs.autostart(WEB) is None
+
+
 @pytest.mark.parametrize("is_managed", [False, True])
 def test_a_separate_stop_outlives_its_group(is_managed: bool) -> None:
     runs = tracker(is_managed=is_managed)
     runs.autostart(WEB)
     runs.stop_locally(WEB, caller=1)
     runs.gone(WEB)
-    assert runs.remove([WEB], caller=2) == []
+    runs.remove([WEB], caller=2)
     assert last(runs).phase is Phase.STOPPED_LOCALLY
     assert runs.autostart(WEB) is (Rejection.STOPPED if is_managed else None)

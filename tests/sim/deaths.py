@@ -201,7 +201,8 @@ class Deaths:
         return ""
 
     def _of(self, agent: Agent) -> Told:
-        return self._told.setdefault(agent.boot, Told())
+        return self._told.get(agent.boot) or self._told.setdefault(agent.boot, Told())
 
     def _said(self, agent: Agent, address: str) -> Said:
-        return self._of(agent).of.setdefault(address, Said(agent.started_s, agent.started_s))
+        of = self._of(agent).of
+        return of.get(address) or of.setdefault(address, Said(agent.started_s, agent.started_s))

@@ -38,7 +38,6 @@ from supvisors.core.messages import (
     Digests,
     Fence,
     Heartbeat,
-    Intent,
     Past,
     PastWanted,
     Vote,
@@ -56,8 +55,8 @@ from supvisors.core.outputs import (
     LeaseOutput,
     Output,
     PersistAbsences,
+    PersistDesiredState,
     PersistFences,
-    PersistIntents,
     Publish,
     ReadLease,
     ReadTableStream,
@@ -72,6 +71,7 @@ from supvisors.core.outputs import (
     WriteLease,
     WriteTableStream,
 )
+from supvisors.core.records import DesiredState
 from supvisors.journal.recall import EventRing
 from supvisors.model import ProcessInfo, Topology
 from tests.checker.history import Configuration, Ending, FaultKind, History
@@ -338,7 +338,7 @@ class Agent:
                 self.bus.join(address)
             case AttendWitnesses(held):
                 self.attended = held
-            case PersistFences() | PersistIntents() | PersistAbsences():
+            case PersistFences() | PersistDesiredState() | PersistAbsences():
                 self.host.keep(output)
             case RunLocal() | InstructPlugin():
                 self.host.perform(self, output)
@@ -487,7 +487,7 @@ class Agent:
         host = self.host
         table = None if host.setting.is_member else host.disk.cached
         self.turn(
-            Started(host.fences, host.intents, host.journal.lives, host.absences, table=table)
+            Started(host.fences, host.desired, host.journal.lives, host.absences, table=table)
         )
         self.tick()
         self.host.connect(self)
@@ -520,7 +520,7 @@ class Host:
     Attributes:
         supervisord, agent: None while there is none.
         truth: every record that any supervisord of this host made, in order.
-        fences, intents, absences: what its agent saved.
+        fences, desired, absences: what its agent saved.
         plugin_files: the files in `state_dir` that its plugin reads.
         journal: the process events that its agents told.
         skew_s: how far its wall clock is ahead.
@@ -551,7 +551,7 @@ class Host:
         self._last_agent: Agent | None = None
         self.truth: list[TapRecord] = []
         self.fences: tuple[Fence, ...] = ()
-        self.intents: tuple[Intent, ...] = ()
+        self.desired: tuple[DesiredState, ...] = ()
         self.plugin_files = PluginFiles()
         self._link_free_s = 0.0
         self.journal = EventRing(JOURNAL_EVENTS)
@@ -578,13 +578,13 @@ class Host:
         """What its wall clock shows."""
         return round((WALL_BEGIN_S + self.scheduler.now_s + self.skew_s) * 1e9)
 
-    def keep(self, registers: PersistFences | PersistIntents | PersistAbsences) -> None:
+    def keep(self, registers: PersistFences | PersistDesiredState | PersistAbsences) -> None:
         """Save what its agent wants saved."""
         match registers:
             case PersistFences(fences):
                 self.fences = fences
-            case PersistIntents(intents):
-                self.intents = intents
+            case PersistDesiredState(records):
+                self.desired = records
             case PersistAbsences(absences):
                 self.absences = absences
 
@@ -629,6 +629,7 @@ class Host:
                 rng=self.rng,
                 schedule=schedule,
                 wall_ns=lambda: self.wall_ns,
+                monotonic_s=lambda: self.monotonic_s,
                 tell=self._told,
                 known=known,
             )
@@ -758,6 +759,8 @@ class Host:
             case "start" | "stop" | "cancel":
                 group, _, name = order.namespec.partition(":")
                 return life.do(order.verb, (group, name), order.cause, order.run)
+            case "renew":
+                life.renew(float(order.argument))
             case "restart":
                 self.stop_supervisord("reload", spare_agent=False)
             case "shutdown":

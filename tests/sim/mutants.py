@@ -11,25 +11,26 @@ from dataclasses import replace
 from operator import attrgetter
 from typing import Any
 
-from supvisors.core import ClusterView, Core
+from supvisors.core import ClusterView, Core, CoreOptions
 from supvisors.core.inputs import (
     DirectCommand,
     Input,
     LocalResult,
     LocalTick,
     MasterRequest,
-    PeerSnapshot,
     ProcessChanged,
+    Started,
 )
-from supvisors.core.messages import HostSets, Intent, PlanStatus, Request
+from supvisors.core.messages import Request, SavedTable
 from supvisors.core.outputs import (
-    AppendRecord,
     CompleteRequest,
+    InstructPlugin,
     Output,
-    PersistIntents,
     RunLocal,
     SendCall,
 )
+from supvisors.core.reconciler.model import Slot
+from supvisors.core.records import NO_CAUSE, RULES
 from supvisors.core.rulebook import RuleBook
 from supvisors.model import ApplicationRule, ProcessRule, ProcessState, RunningFailureStrategy
 
@@ -46,6 +47,58 @@ def without(path: str, result: object = None) -> type[Core]:
             part = attrgetter(owner)(self)
             assert callable(getattr(part, name))
             setattr(part, name, lambda *_args, **_options: result)
+
+    return Mutant
+
+
+def with_slots(change: Callable[[Slot], Slot]) -> type[Core]:
+    """Return a core that gives `reconcile()` a wrong description of every slot."""
+
+    class Mutant(Core):
+        def __init__(self, *args: Any, **options: Any) -> None:
+            super().__init__(*args, **options)
+            slots: Any = self._orchestrator.slots
+            describe = slots.slot
+            slots.slot = lambda *given: change(describe(*given))
+
+    return Mutant
+
+
+def with_desired(**fields: Any) -> type[Core]:
+    """Return a core whose reconciler sees fixed values in some fields of the desired state."""
+    return with_slots(lambda slot: replace(slot, desired=replace(slot.desired, **fields)))
+
+
+def forget_restart_attempts(slot: Slot) -> Slot:
+    """Count every crash as the second one, which is repaired after a short pause."""
+    if slot.assignment is None or slot.assignment.restart_attempts < 2:
+        return slot
+    return replace(slot, assignment=replace(slot.assignment, restart_attempts=1))
+
+
+def ignore_rules_start(slot: Slot) -> Slot:
+    if slot.desired.start != RULES:
+        return slot
+    return replace(slot, desired=replace(slot.desired, start=NO_CAUSE))
+
+
+def hide_replica_hosts(slot: Slot) -> Slot:
+    return replace(slot, candidates=()) if slot.replica else slot
+
+
+def keep_on_previous_host(slot: Slot) -> Slot:
+    if slot.run is None:
+        return slot
+    return replace(slot, candidates=tuple(c for c in slot.candidates if c == slot.run.address))
+
+
+def with_policy(**fields: Any) -> type[Core]:
+    """Return a core that misreads the options for starts and conflicts."""
+
+    class Mutant(Core):
+        def __init__(self, names: Any, local: str, options: CoreOptions, **rest: Any) -> None:
+            policy = replace(options.policy, **fields)
+            super().__init__(names, local, replace(options, policy=policy), **rest)
 
     return Mutant
 
@@ -136,13 +189,15 @@ def is_response(output: Output) -> bool:
     return isinstance(output, CompleteRequest)
 
 
-def is_saved_intent(output: Output) -> bool:
-    return isinstance(output, PersistIntents)
+def is_stop_command(output: Output) -> bool:
+    return isinstance(output, RunLocal) and output.verb == "stop"
 
 
-def is_end_of_plan(output: Output) -> bool:
-    record = output.record if isinstance(output, AppendRecord) else None
-    return isinstance(record, PlanStatus) and record.over
+def clear_instructions(output: Output) -> list[Output]:
+    """Tell the plugin of no stop and no `disable`."""
+    if isinstance(output, InstructPlugin):
+        return [InstructPlugin(replace(output.instructions, programs=()))]
+    return [output]
 
 
 class RepeatsJobs(AddsCalls):
@@ -188,16 +243,20 @@ class AnswersEarly(Core):
         return super().handle(now, input_)
 
 
-class KeepsIntentsToItself(Core):
-    """Sends no intent to its peers."""
+class IgnoresItsDisk(Core):
+    """Starts with an empty table and no desired state."""
 
     def handle(self, now: float, input_: Input) -> list[Output]:
-        outputs = super().handle(now, input_)
-        return [o for o in outputs if not isinstance(getattr(o, "record", None), Intent)]
+        if isinstance(input_, Started):
+            input_ = replace(input_, desired=(), table=input_.table and SavedTable())
+        return super().handle(now, input_)
 
-    def peer_list(self, address: str, had: HostSets | None = None) -> PeerSnapshot | None:
-        snapshot = super().peer_list(address, had)
-        return replace(snapshot, intents=()) if snapshot is not None else None
+
+class IgnoresStops(with_desired(stop=NO_CAUSE)):  # type: ignore[misc]
+    """Neither the reconciler nor the plugin learns of a stop."""
+
+    def handle(self, now: float, input_: Input) -> list[Output]:
+        return [new for old in super().handle(now, input_) for new in clear_instructions(old)]
 
 
 class NeverWarns(Core):

@@ -88,7 +88,7 @@ class Numbers:
             raise InvariantError("numbers have no holes", what)
 
     def _of(self, here: str) -> Told:
-        return self._told.setdefault(here, Told())
+        return self._told.get(here) or self._told.setdefault(here, Told())
 
     def _record(self, source: tuple[str, str, int]) -> ProcessChanged:
         """Return what supervisord did under this number."""

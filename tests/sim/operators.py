@@ -294,6 +294,7 @@ def _context(agent: Agent) -> commands.CommandContext:
         addresses=agent.core.addresses(),
         infos=agent.core.infos,
         why=agent.core.why,
+        snapshot=agent.core.snapshot,
         rules=setting.site.rules,
         history=lambda _since_ms: (),
         strategies=commands.Strategies(

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import gc
 import os
 import traceback
 from collections import Counter
@@ -89,8 +90,14 @@ def run_seed(world: str, seed: int, make_core: type[Core] = Core) -> Outcome:
 
 def run_seeds(world: str, seeds: Sequence[int], jobs: int | None = None) -> dict[int, Outcome]:
     """Run seeds in parallel, by default on all processors."""
-    with ProcessPoolExecutor(jobs or os.cpu_count()) as pool:
+    with ProcessPoolExecutor(jobs or os.cpu_count(), initializer=_collect_garbage_rarely) as pool:
         return dict(zip(seeds, pool.map(partial(run_seed, world), seeds), strict=True))
+
+
+def _collect_garbage_rarely() -> None:
+    """A simulation makes millions of short-lived objects, and hardly any reference cycles."""
+    gc.freeze()
+    gc.set_threshold(50_000)
 
 
 def replay_command(world: str, seed: int) -> str:

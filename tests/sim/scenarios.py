@@ -1,6 +1,6 @@
-"""Scripted simulations of the known issues, including all of `tests/live/orchestration/`.
+"""Scripted simulations of difficult cases, including all of `tests/live/orchestration/`.
 
-They prove that the checker recognises each kind of fault, which random seeds reach only by chance.
+Random seeds reach these only by chance.
 In all of them alpha is the first master, and a program starts on the first host of its rule.
 """
 
@@ -27,6 +27,7 @@ class Scenario:
         programs: how the programs behave that are not plain services.
         manual: the applications with start sequence 0.
         commands: each with its time, its host and its target. They all wait for their result.
+        absent: a host that stays down once the faults have ended.
     """
 
     rules: Mapping[str, ProcessRule]
@@ -35,6 +36,7 @@ class Scenario:
     manual: tuple[str, ...] = ()
     commands: tuple[tuple[float, str, Action, str], ...] = ()
     hosts: int = 3
+    absent: str = ""
 
     def world(self, make_core: type[Core] = Core) -> World:
         """Return the simulation, ready to run."""
@@ -43,7 +45,8 @@ class Scenario:
             [*(f.at_s + f.for_s for f in self.faults), *(c[0] for c in self.commands)]
         )
         lists = dict.fromkeys(names, names)
-        plan = Plan(False, lists, dict.fromkeys(names, 0.0), PeerLimits(), self.faults, heal_s)
+        starts_s = dict.fromkeys(names, 0.0)
+        plan = Plan(False, lists, starts_s, PeerLimits(), self.faults, heal_s, self.absent)
         applications = dict.fromkeys(map(application_of, self.rules))
         site = Site(
             programs={

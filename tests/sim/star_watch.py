@@ -6,7 +6,7 @@ from collections.abc import Mapping
 from dataclasses import dataclass, field
 
 from supvisors.core.inputs import CallReceived, HeartbeatReceived, HubLink, Input
-from supvisors.core.messages import HostLost, PlanStatus, Vote
+from supvisors.core.messages import HostLost, Vote
 from supvisors.core.outputs import (
     AppendRecord,
     Output,
@@ -22,7 +22,8 @@ from tests.sim.hub import Hub
 from tests.sim.invariant import InvariantError
 from tests.sim.operators import Operators
 from tests.sim.scheduler import Scheduler
-from tests.sim.watch import Watch
+from tests.sim.storage import Decision
+from tests.sim.watch import Watch, is_own_decision
 from tests.sim.weather import Weather
 
 
@@ -63,7 +64,6 @@ class StarWatch(Watch):
         self._operators = operators
         self.hub = hub
         self._seen: dict[str, _Seen] = {}
-        self._plans: set[str] = set()
         self._losses: set[HostLost] = set()
 
     def after(self, agent: Agent, input_: Input, outputs: list[Output]) -> None:
@@ -115,21 +115,31 @@ class StarWatch(Watch):
             case SendCall(call=call) if call.leader is not None:
                 self._holds(hub, agent, f"orders {call.verb} {call.namespec}")
             case RunLocal(verb="start" | "stop") if agent.boot in output.call_id:
-                if not self._operators.is_executing_directly(agent, output.namespec):
+                if self._needs_master(agent, output):
                     self._holds(hub, agent, f"orders {output.verb} {output.namespec} of itself")
-            case AppendRecord(PlanStatus() as plan):
-                self._plans_only_with_server(agent, seen, plan)
             case Publish(AddressStatus() as status):
                 self._shows(agent, seen, status)
             case AppendRecord(HostLost() as lost) if lost not in self._losses:
                 self._losses.add(lost)  # a new master repeats the declarations of the previous one
                 self._declares(hub, agent, seen, lost)
 
-    def _plans_only_with_server(self, agent: Agent, seen: _Seen, plan: PlanStatus) -> None:
-        # A plan in progress continues on the master's own host for as long as the lease lasts.
-        if plan.plan_id not in self._plans and seen.linked_s is None:
-            raise InvariantError("without a server no plan begins", f"{agent.host.address}: {plan}")
-        self._plans.add(plan.plan_id)
+    def _needs_master(self, agent: Agent, command: RunLocal) -> bool:
+        supervisord = agent.host.supervisord
+        is_ending = supervisord is not None and supervisord.is_dead and supervisord.leaving
+        return not (
+            (is_ending and command.verb == "stop")  # the agent finishes an interrupted shutdown
+            or is_own_decision(agent, command)
+            or (
+                command.run is None
+                and self._operators.is_executing_directly(agent, command.namespec)
+            )
+        )
+
+    def _is_durable(self, agent: Agent, decision: Decision) -> bool:
+        """With NATS, nothing is decided without a server, because JetStream must store it."""
+        if self.hub is None:
+            return super()._is_durable(agent, decision)
+        return decision in self.hub.table.decisions
 
     def _holds(self, hub: Hub, agent: Agent, deed: str) -> None:
         """Only one agent has written the key last, so that no two pass this at one instant."""
@@ -153,7 +163,7 @@ class StarWatch(Watch):
             raise InvariantError("nobody is judged while the hub is away or just back", what)
 
     def _declares(self, hub: Hub, agent: Agent, seen: _Seen, lost: HostLost) -> None:
-        is_follower = agent.view.master != agent.host.address  # it testifies
+        is_follower = agent.core.statuses().master != agent.host.address  # it testifies
         if is_follower or lost.left or lost.address not in seen.silent_s:
             return
         deed = f"declares {lost.address} lost"

@@ -2,16 +2,34 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
 from dataclasses import replace
-from typing import Final
+from typing import Final, NamedTuple
 
 from supvisors.core.inputs import TableStreamRead, TableStreamWritten
 from supvisors.core.messages import Batch, SavedTable
 from supvisors.core.outputs import ReadTableStream, TableStreamOutput
+from supvisors.core.records import Assignment
 from tests.sim.scheduler import Scheduler
 
 SYNC_S: Final = 0.002
+
+
+class Decision(NamedTuple):
+    """The master's decision to start or to stop a run."""
+
+    verb: str
+    namespec: str
+    host: str
+    incarnation: str
+    run_id: int
+
+
+def _decisions(batch: Batch) -> Iterator[Decision]:
+    for record in batch.records:
+        for run in (record.run, *record.others) if isinstance(record, Assignment) else ():
+            verb = "start" if run.stop_requested is None else "stop"
+            yield Decision(verb, record.key[1], run.address, run.incarnation, run.run_id)
 
 
 def merged(table: Batch, batch: Batch) -> Batch:
@@ -31,6 +49,7 @@ class Disk:
         cached: what survives only a restart of the agent.
         is_full: every write fails.
         sync_s: how long a write takes.
+        decisions: all that have ever been synced.
     """
 
     def __init__(self, scheduler: Scheduler) -> None:
@@ -39,6 +58,7 @@ class Disk:
         self.cached = self.synced
         self.is_full = False
         self.sync_s = SYNC_S
+        self.decisions: set[Decision] = set()
 
     def write(self, saved: SavedTable, done: Callable[[bool], None]) -> None:
         """Write, and call `done` with whether that succeeded."""
@@ -50,6 +70,8 @@ class Disk:
 
         def sync() -> None:
             if self.cached is written:
+                is_next = saved.table.base == self.synced.table.version
+                self.decisions.update(_decisions(saved.table if is_next else written.table))
                 self.synced = written
                 done(True)
 
@@ -66,10 +88,15 @@ class Disk:
 
 
 class Stream:
-    """The stream of the table, which applies each operation at once."""
+    """The stream of the table, which applies each operation at once.
+
+    Attributes:
+        decisions: all that it has ever stored.
+    """
 
     def __init__(self) -> None:
         self.table: Batch | None = None
+        self.decisions: set[Decision] = set()
         self._sequence = 0
         self._length = 0
 
@@ -81,6 +108,7 @@ class Stream:
         if operation.sequence != last:
             return TableStreamWritten(operation.number)
         self.table = merged(self.table or Batch(), operation.batch)
+        self.decisions.update(_decisions(operation.batch))
         self._sequence += 1
         self._length = 1 if operation.batch.base is None else self._length + 1
         return TableStreamWritten(operation.number, self._sequence, self._length)

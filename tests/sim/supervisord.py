@@ -23,12 +23,14 @@ from supvisors.model import (
     BY_AUTOSTART,
     BY_COMMAND,
     BY_RELOAD,
+    BY_SELF_FENCE,
     BY_SHUTDOWN,
     ExitFacts,
     ProcessInfo,
     ProcessState,
 )
 from supvisors.runs import Instructions, ProgramReport, Run, RunCommand
+from supvisors.shared.run_tracker import RunTracker
 from tests.checker.history import Ending, Origin
 from tests.core.taps import Tap
 from tests.sim.recorder import HostRecorder
@@ -38,6 +40,7 @@ from tests.sim.site import Key, Site
 S = ProcessState
 
 #: Records that the ring keeps: few, so that an absent agent is outrun now and then.
+LEASE_POLL_S: Final = 0.1
 RING_LENGTH: Final = 40
 STARTSECS_S: Final = 1.0
 RETRIES: Final = 2
@@ -101,10 +104,13 @@ class Supervisord:
         rng: Random,
         schedule: Callable[[float, Action], None],
         wall_ns: Callable[[], int],
+        monotonic_s: Callable[[], float],
         tell: Callable[[TapRecord], None],
         known: Iterable[ProcessInfo] | None = None,
     ) -> None:
-        self.tap = Tap(address, boot, wall_ns=wall_ns, is_connected=is_connected)
+        self.tap = Tap(
+            address, boot, wall_ns=wall_ns, is_connected=is_connected, monotonic_s=monotonic_s
+        )
         self.runs = self.tap.runs
         self.runs.instruct(files.instructions)
         self.runs.restore(files.ended_runs, files.local_stops)
@@ -112,6 +118,7 @@ class Supervisord:
         for namespec, run in orphans.items():
             self.runs.adopt(namespec, run)
         self._updates = 0
+        self._is_watching_lease = False
         self.leaving: Literal["shutdown", "reload"] | None = None
         self.is_dead = False
         self._rng, self._schedule = rng, schedule
@@ -232,6 +239,7 @@ class Supervisord:
     def do(self, verb: str, key: Key, cause: str, run: RunCommand | None = None) -> str:
         """Perform an agent's `start`, `stop` or `cancel`; return the fault, '' for none."""
         fault = self._do(verb, key, cause, run)
+        self._watch_lease()
         self._publish_reports()
         return fault
 
@@ -254,6 +262,27 @@ class Supervisord:
         if is_repeated:
             return ""
         return "ALREADY_STARTED" if self.runs.is_active(name) else "FAILED"
+
+    def renew(self, since_s: float) -> None:
+        """Perform an agent's `renew`, which the orphan keeper ignores."""
+        if not self.is_dead:
+            self.runs.renew(since_s)
+            self._watch_lease()
+            self._publish_reports()
+
+    def _watch_lease(self) -> None:
+        """Stop the fenced programs, and keep checking while any run depends on the lease."""
+        for name in self.runs.take_fenced():
+            group, _, process = name.partition(":")
+            self._stop_process((group, process), BY_SELF_FENCE, Ending.FENCED)
+
+        def check_again() -> None:
+            self._is_watching_lease = False
+            self._watch_lease()
+
+        if self.runs.fence_due_s is not None and not self._is_watching_lease:
+            self._is_watching_lease = True
+            self._schedule(LEASE_POLL_S, check_again)
 
     def _autostart(self, key: Key) -> None:
         is_possible = key in self._programs and not self.is_dead
@@ -393,9 +422,9 @@ class Supervisord:
         if any(info.state is S.STOPPING for info in infos):
             self._schedule(0.05, partial(self._go_on_with_update, group, stopped, caller))
         elif not any(info.state in (S.STARTING, S.RUNNING, S.BACKOFF) for info in infos):
-            before, names = self._infos(), sorted(name for _, name in stopped)
+            before = self._infos()
             self._forget(group, stopped)
-            self._append(self.tap.remove(group, *names, caller=caller), before)
+            self._append(self.tap.remove(group, caller=caller), before)
             before, added = self._infos(), self._new_infos(group)
             self._append(self.tap.add(group, added), before)
             self._know(added)
@@ -426,6 +455,11 @@ class Supervisord:
     def die(self) -> None:
         """Die alone: what runs goes on, and its agent tells what does not."""
         self.is_dead = True
+        if self.runs.fence_due_s is not None:
+            reports = self.runs.reports()  # the orphan keeper's tracker has no lease
+            self.runs = self.tap.runs = RunTracker(self.tap.boot, self._wall_ns)
+            self.runs.restore(reports)
+            self._watch_lease()
         for key, info in list(self.tap.known.items()):
             if info.state is S.STARTING:
                 self._runs(key)
@@ -441,6 +475,7 @@ class Supervisord:
                 self._schedule_stopped(key)
             elif info.state is S.RUNNING:
                 self._schedule_exit(key)
+        self._watch_lease()
 
     @property
     def idle(self) -> bool:

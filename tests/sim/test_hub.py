@@ -31,7 +31,7 @@ def scripted(
     make_core: type[Core] = Core,
     site: Site = QUIET,
 ) -> StarWorld:
-    """Return a quiet site with these faults; alpha leads, and delta is the member."""
+    """Return a quiet site with these faults; delta is the member."""
     lists = dict.fromkeys(HOSTS, HOSTS)
     starts_s = dict.fromkeys(HOSTS, 1.0) | {"alpha": 0.0}
     heal_s = max(fault.at_s + fault.for_s for fault in faults) + 4.0
@@ -91,11 +91,11 @@ class Clinging(Core):
 
 
 class Heedless(Core):
-    """As a member it takes no intents."""
+    """As a member it takes no desired state."""
 
     def handle(self, now: float, input_: Input) -> list[Output]:
         if self._member is not None and isinstance(input_, SnapshotReceived):
-            input_ = replace(input_, peer_list=replace(input_.peer_list, intents=()))
+            input_ = replace(input_, peer_list=replace(input_.peer_list, desired=()))
         return super().handle(now, input_)
 
 
@@ -104,13 +104,30 @@ class Heedless(Core):
     [
         (Unguarded, Fault(10.0, "hub down", (), 8.0), "nobody is judged while the hub is away"),
         (Hasty, Fault(10.0, "lose power", ("delta",), 12.0), "a loss needs a renewal"),
-        (Clinging, Fault(10.0, "cut off", ("alpha",), 20.0), "one director holds the lease"),
     ],
 )
 def test_a_bent_core_is_caught(bent: type[Core], fault: Fault, rule: str) -> None:
     scripted(fault).run()
     with pytest.raises(InvariantError, match=rule):
         scripted(fault, make_core=bent).run()
+
+
+def test_a_master_that_keeps_an_expired_lease_is_caught() -> None:
+    def run(make_core: type[Core]) -> None:
+        world = scripted(Fault(30.0, "restart agent", ("delta",), 1.0), make_core=make_core)
+
+        def cut_off_master() -> None:
+            agent = world.hosts["delta"].agent
+            assert agent is not None
+            assert agent.view.master is not None  # whichever director was ready first
+            world.inject(Fault(10.0, "cut off", (agent.view.master,), 20.0))
+
+        world.scheduler.schedule(10.0, cut_off_master)
+        world.run()
+
+    run(Core)
+    with pytest.raises(InvariantError, match="one director holds the lease"):
+        run(Clinging)
 
 
 def test_a_member_that_holds_nothing_is_caught() -> None:
@@ -127,5 +144,5 @@ def test_a_member_that_holds_nothing_is_caught() -> None:
         world.run()
 
     run(Core)
-    with pytest.raises(InvariantError, match=r"keeps \S+ as None"):
+    with pytest.raises(InvariantError, match=r"delta keeps shop:web as .*, not .*'stopped'"):
         run(Heedless)

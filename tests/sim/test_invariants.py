@@ -8,10 +8,11 @@ from typing import Any
 
 import pytest
 
-from supvisors.core import ClusterView, Core, CoreOptions
+from supvisors.core import Core, CoreOptions
 from supvisors.core.inputs import HeartbeatReceived, Input, SnapshotReceived
 from supvisors.core.messages import Vote
 from supvisors.core.outputs import Output, Publish, SendHeartbeat
+from supvisors.core.view import Statuses
 from supvisors.model import AddressState, ProcessEvent, ProcessState, ProcessStatus, SupvisorsStatus
 from tests.sim.faults import storm
 from tests.sim.invariant import InvariantError
@@ -68,8 +69,8 @@ class Vain(Core):
         outputs = super().handle(now, input_)
         return [_with_vote(o, self._mine) for o in outputs]
 
-    def view(self) -> ClusterView:
-        return replace(super().view(), master=self._mine.address)
+    def statuses(self) -> Statuses:
+        return super().statuses()._replace(master=self._mine.address)
 
 
 class Fickle(Core):
@@ -83,9 +84,9 @@ class Fickle(Core):
 class Disloyal(Core):
     """It obeys another one than it votes for."""
 
-    def view(self) -> ClusterView:
-        view = super().view()
-        return replace(view, master="omega") if view.master is not None else view
+    def statuses(self) -> Statuses:
+        statuses = super().statuses()
+        return statuses._replace(master="omega") if statuses.master is not None else statuses
 
 
 class Belated(Core):
@@ -99,7 +100,7 @@ class Credulous(Core):
     """A beat of an isolated address stops every process of the system."""
 
     def handle(self, now: float, input_: Input) -> list[Output]:
-        states = {a.address_name: a.state for a in self.view().addresses}
+        states = {a.address_name: a.state for a in self.addresses()}
         outputs = super().handle(now, input_)
         is_beat = isinstance(input_, HeartbeatReceived)
         if is_beat and states[getattr(input_, "address", "")] is AddressState.ISOLATED:

@@ -1,4 +1,4 @@
-"""The simulation rejects every broken core, with a seed that the real core passes."""
+"""The simulation rejects every broken core, in a run that the real core passes."""
 
 from __future__ import annotations
 
@@ -9,11 +9,17 @@ from typing import Final
 import pytest
 
 from supvisors.core import Core
+from supvisors.core.records import NO_CAUSE
+from supvisors.model import ConciliationStrategy, ProcessRule
 from supvisors.model import RunningFailureStrategy as Strategy
+from tests.checker.history import Action
 from tests.checker.report import Property
 from tests.sim import mutants
 from tests.sim.baseline import TEST_SEEDS
-from tests.sim.runs import run_seed
+from tests.sim.faults import Fault
+from tests.sim.runs import run_seed, run_world
+from tests.sim.scenarios import Scenario
+from tests.sim.site import Program
 
 TOPOLOGIES: Final = ("mesh", "star", "nats")
 
@@ -37,12 +43,12 @@ MUTANTS: Final = {
     "moves-continue-programs": Mutant(
         mutants.with_strategy(Strategy.CONTINUE, Strategy.RESTART_PROCESS),
         "cause/start",
-        ("mesh", 58),
+        ("star", 1),
     ),
     "has-no-restart-limit": Mutant(
-        mutants.without("_repair._limiter.is_spent", False), "cause/restart-limit", ("mesh", 52)
+        mutants.with_slots(mutants.forget_restart_attempts), "cause/restart-limit", ("star", 7)
     ),
-    "stops-a-program-unasked": Mutant(mutants.stopping("office:desk"), "cause/stop", ("mesh", 2)),
+    "stops-a-program-unasked": Mutant(mutants.stopping("office:desk"), "cause/stop", ("mesh", 6)),
     "stops-an-unmanaged-program": Mutant(
         mutants.stopping("yard:gate"), "cause/outside-rules", ("mesh", 2)
     ),
@@ -50,34 +56,20 @@ MUTANTS: Final = {
         mutants.with_outputs(mutants.start_here_too), "one-copy/duplicate", ("mesh", 5)
     ),
     "leaves-conflicts-unresolved": Mutant(
-        mutants.without("_repair.conciliate", 1), "one-copy/unresolved", ("mesh", 1)
-    ),
-    "ignores-stops": Mutant(
-        mutants.without("intents.is_held", False), "stop-holds/started", ("nats", 8)
-    ),
-    "saves-no-stop": Mutant(
-        mutants.dropping(mutants.is_saved_intent), "stop-holds/still-running", ("mesh", 247)
-    ),
-    "skips-hosts-that-missed-a-stop": Mutant(
-        mutants.without("_deferred_stops.enforce"), "stop-holds/still-running", ("mesh", 11)
-    ),
-    "repeats-jobs": Mutant(mutants.RepeatsJobs, "job-once/repeated", ("mesh", 2)),
-    "does-not-wait-for-init-jobs": Mutant(
-        mutants.with_rules(lambda rule: replace(rule, wait_exit=False)), "order/start", ("mesh", 2)
-    ),
-    "ignores-required": Mutant(
-        mutants.with_rules(lambda rule: replace(rule, required=False)), "order/start", ("nats", 220)
-    ),
-    "forgets-the-previous-master": Mutant(
-        mutants.without("_executor.take_over"), "order/start", ("mesh", 46)
-    ),
-    "ignores-stop-sequences": Mutant(
-        mutants.with_rules(lambda rule: replace(rule, stop_sequence=1)), "order/stop", ("nats", 6)
-    ),
-    "rolls-everything-at-once": Mutant(
-        mutants.with_requests(lambda request: replace(request, at_a_time=99)),
-        "order/rolling",
+        mutants.with_policy(conciliation=ConciliationStrategy.USER),
+        "one-copy/unresolved",
         ("mesh", 7),
+    ),
+    "ignores-stops": Mutant(mutants.IgnoresStops, "stop-holds/started", ("mesh", 5)),
+    "loses-stop-commands": Mutant(
+        mutants.dropping(mutants.is_stop_command), "stop-holds/still-running", ("mesh", 2)
+    ),
+    "repeats-jobs": Mutant(mutants.RepeatsJobs, "job-once/repeated", ("mesh", 6)),
+    "does-not-wait-for-init-jobs": Mutant(
+        mutants.with_rules(lambda rule: replace(rule, wait_exit=False)), "order/start", ("mesh", 6)
+    ),
+    "ignores-restarts": Mutant(
+        mutants.with_desired(restart=NO_CAUSE), "commands/restart-unfinished", ("star", 2)
     ),
     "answers-early": Mutant(mutants.AnswersEarly, "commands/false-success", ("mesh", 2)),
     "always-reports-failure": Mutant(
@@ -86,22 +78,11 @@ MUTANTS: Final = {
     "never-responds": Mutant(
         mutants.dropping(mutants.is_response), "commands/unanswered", ("mesh", 2)
     ),
-    "has-no-failover": Mutant(
-        mutants.without("_repair.lost"), "convergence/not-failed-over", ("mesh", 10)
-    ),
     "starts-nothing-by-itself": Mutant(
-        mutants.without("_deployment.start", True), "convergence/never-started", ("mesh", 2)
+        mutants.with_slots(mutants.ignore_rules_start), "convergence/never-started", ("mesh", 6)
     ),
     "adds-no-replicas": Mutant(
-        mutants.without("copies.start_lacking"), "convergence/not-failed-over", ("nats", 110)
-    ),
-    "does-not-restart-after-a-crash": Mutant(
-        mutants.without("_repair._restart"), "convergence/not-restarted", ("mesh", 8)
-    ),
-    "ignores-stop-application": Mutant(
-        mutants.with_strategy(Strategy.STOP_APPLICATION, Strategy.CONTINUE),
-        "convergence/strategy-ignored",
-        ("mesh", 231),
+        mutants.with_slots(mutants.hide_replica_hosts), "convergence/never-started", ("mesh", 2)
     ),
     "responds-twice": Mutant(
         mutants.with_outputs(lambda output: [output] * (1 + mutants.is_response(output))),
@@ -109,13 +90,94 @@ MUTANTS: Final = {
         ("mesh", 2),
     ),
     "never-ends-a-plan": Mutant(
-        mutants.dropping(mutants.is_end_of_plan), "invariant/convergence", ("mesh", 5)
+        mutants.without("views._plans.forget"), "invariant/all-that-is-begun-ends", ("mesh", 6)
     ),
-    "keeps-intents-to-itself": Mutant(
-        mutants.KeepsIntentsToItself, "invariant/convergence", ("mesh", 5)
+    "keeps-stops-from-the-plugin": Mutant(
+        mutants.with_outputs(mutants.clear_instructions), "invariant/convergence", ("mesh", 2)
+    ),
+    "sends-before-the-commit": Mutant(
+        mutants.without("_table.is_committed", True),
+        "invariant/a-command-follows-its-commit",
+        ("mesh", 5),
+    ),
+    "sends-before-jetstream-has-stored": Mutant(
+        mutants.without("_table.is_committed", True),
+        "invariant/a-command-follows-its-commit",
+        ("nats", 2),
+    ),
+    "overlooks-changes-of-hosts": Mutant(
+        mutants.without("reconciler.mark_host"),
+        "invariant/the-incremental-result-is-the-plain-one",
+        ("mesh", 5),
     ),
     "never-warns": Mutant(
         mutants.NeverWarns, "invariant/a-warning-names-each-program-that-is-down", ("mesh", 2)
+    ),
+}
+
+
+def rule(*hosts: str, strategy: Strategy = Strategy.RESTART_PROCESS) -> ProcessRule:
+    return ProcessRule(start_sequence=1, addresses=hosts, running_failure_strategy=strategy)
+
+
+CRASH_OF_DB: Final = Fault(30.0, "crash", ("gamma", "shop:db"))
+
+#: The mutants that few seeds reject, each with the failure that it must cause in a scenario.
+SCRIPTED_MUTANTS: Final = {
+    "ignores-required": (
+        mutants.with_rules(lambda rule: replace(rule, required=False)),
+        "order/start",
+        Scenario(
+            rules={
+                "shop:db": replace(rule("gamma"), required=True),
+                "shop:web": replace(rule("beta"), start_sequence=2),
+            },
+            programs={"shop:db": Program(start_failures=1.0)},
+            manual=("shop",),
+            commands=((30.0, "alpha", Action.START_APPLICATION, "shop"),),
+        ),
+    ),
+    "ignores-stop-sequences": (
+        mutants.with_rules(lambda rule: replace(rule, stop_sequence=1)),
+        "order/stop",
+        Scenario(
+            rules={"shop:db": rule("gamma"), "shop:web": replace(rule("beta"), start_sequence=2)},
+            programs={"shop:web": Program(stop_time_s=(4.0, 4.0))},
+            commands=((30.0, "alpha", Action.STOP_APPLICATION, "shop"),),
+        ),
+    ),
+    "rolls-everything-at-once": (
+        mutants.with_requests(lambda request: replace(request, at_a_time=99)),
+        "order/rolling",
+        Scenario(
+            rules={f"shop:web_{number}": rule("gamma") for number in range(4)},
+            commands=((30.0, "alpha", Action.ROLLING_RESTART, "shop:*"),),
+        ),
+    ),
+    "has-no-failover": (
+        mutants.with_slots(mutants.keep_on_previous_host),
+        "convergence/not-failed-over",
+        Scenario(
+            rules={"shop:db": rule("gamma", "beta")},
+            faults=(Fault(30.0, "lose power", ("gamma",), 10.0),),
+            absent="gamma",
+        ),
+    ),
+    "does-not-restart-after-a-crash": (
+        mutants.with_strategy(Strategy.RESTART_PROCESS, Strategy.CONTINUE),
+        "convergence/not-restarted",
+        Scenario(rules={"shop:db": rule("gamma")}, faults=(CRASH_OF_DB,)),
+    ),
+    "ignores-stop-application": (
+        mutants.with_strategy(Strategy.STOP_APPLICATION, Strategy.CONTINUE),
+        "convergence/strategy-ignored",
+        Scenario(
+            rules={
+                "shop:db": rule("gamma", strategy=Strategy.STOP_APPLICATION),
+                "shop:web": rule("beta"),
+            },
+            faults=(CRASH_OF_DB,),
+        ),
     ),
 }
 
@@ -141,5 +203,14 @@ def test_mutant_fails_a_seed_that_the_real_core_passes(name: str) -> None:
     assert first_rejection(MUTANTS[name]) is not None
 
 
+@pytest.mark.parametrize("name", SCRIPTED_MUTANTS)
+def test_mutant_fails_a_scenario_that_the_real_core_passes(name: str) -> None:
+    core, failure, scenario = SCRIPTED_MUTANTS[name]
+    assert run_world(scenario.world()).failures == {}
+    assert failure in run_world(scenario.world(core)).failures
+
+
 def test_every_property_has_a_mutant() -> None:
-    assert {mutant.failure.partition("/")[0] for mutant in MUTANTS.values()} >= set(Property)
+    failures = [mutant.failure for mutant in MUTANTS.values()]
+    failures += [failure for _, failure, _ in SCRIPTED_MUTANTS.values()]
+    assert {failure.partition("/")[0] for failure in failures} >= set(Property)

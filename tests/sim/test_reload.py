@@ -84,7 +84,7 @@ def behind(world: World) -> list[str]:
     "seeds",
     [
         pytest.param(range(1, 9, 2), id="few"),
-        pytest.param(range(9, 33, 2), id="many", marks=pytest.mark.slow),
+        pytest.param(range(9, 33, 2), id="many", marks=pytest.mark.long("soak")),
     ],
 )
 def test_all_hosts_or_none_apply_a_reload(seeds: range) -> None:

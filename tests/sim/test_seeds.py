@@ -32,6 +32,22 @@ def test_scenario_fails_only_as_expected(name: str) -> None:
     )
 
 
+@pytest.mark.slow
+@pytest.mark.parametrize(
+    ("name", "seed"),
+    [
+        ("star", 2),
+        pytest.param("mesh", 25, marks=pytest.mark.long("soak")),
+        pytest.param("nats", 3, marks=pytest.mark.long("soak")),
+    ],
+)
+def test_incremental_result_is_the_plain_one_after_every_step(name: str, seed: int) -> None:
+    world = WORLDS[name](seed)
+    world.watch.equivalence_every = 1
+    outcome = run_world(world)
+    assert not outcome.failures, outcome
+
+
 def test_every_listed_scenario_exists() -> None:
     assert baseline.expected_failures("scenarios").keys() <= SCENARIOS.keys()
 

@@ -1,4 +1,4 @@
-"""Kinds of fault that today's cluster must always survive, and the coverage of the generator."""
+"""Kinds of fault that the cluster must always survive, and the coverage of the generator."""
 
 from __future__ import annotations
 
@@ -13,7 +13,7 @@ from supvisors.model import ApplicationRule, ProcessRule, RunningFailureStrategy
 from tests.checker.history import Ending
 from tests.sim import faults
 from tests.sim.baseline import TEST_SEEDS
-from tests.sim.runs import INVARIANT, WORLDS, run_world
+from tests.sim.runs import WORLDS, run_world
 from tests.sim.site import Program, Site, random_site
 from tests.sim.world import World
 
@@ -45,22 +45,21 @@ INIT_JOBS: Final = Site(
 @pytest.mark.parametrize("seed", SEEDS)
 def test_no_duplicate_when_only_supervisords_die(seed: int) -> None:
     outcome = run_world(World(seed, plans=faults.orphans))
-    assert outcome.properties.isdisjoint({INVARIANT, "one-copy"}), outcome
+    assert not outcome.failures, outcome
 
 
 @pytest.mark.parametrize("seed", SEEDS)
 def test_nothing_moves_when_only_agents_are_down(seed: int) -> None:
     world = World(seed, plans=faults.maintenance)
     outcome = run_world(world)
-    assert outcome.properties.isdisjoint({INVARIANT, "one-copy"}), outcome
+    assert not outcome.failures, outcome
     assert world.history.losses == []
 
 
 @pytest.mark.parametrize("seed", SEEDS)
 def test_programs_wait_for_init_jobs_when_masters_and_hosts_are_lost(seed: int) -> None:
     outcome = run_world(World(seed, plans=faults.successive_losses, site=INIT_JOBS))
-    # The known issue that a failover skips the init job has its own scenario.
-    assert outcome.failures.keys() <= {"job-once/skipped-in-failover"}, outcome
+    assert not outcome.failures, outcome
 
 
 @pytest.mark.parametrize("seed", SEEDS)
@@ -70,7 +69,7 @@ def test_disconnected_host_takes_over_nothing(seed: int) -> None:
     site = replace(site, quorum=None, command_interval_s=0.0)
     world = World(seed, plans=lambda _rng: plan, site=site)
     outcome = run_world(world)
-    assert INVARIANT not in outcome.properties, outcome
+    assert not outcome.failures, outcome
     assert {loss.host for loss in world.history.losses} <= set(plan.faults[0].who)
     assert len(world.watch.masters) == 1
 

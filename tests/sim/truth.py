@@ -12,10 +12,13 @@ from __future__ import annotations
 from collections import Counter
 from collections.abc import Mapping
 from dataclasses import replace
+from itertools import zip_longest
 
 from supvisors.core import ClusterView
-from supvisors.core.cluster.intents import HELD, copy_name
 from supvisors.core.messages import Vote
+from supvisors.core.reconciler.model import Reason, Slot, State
+from supvisors.core.reconciler.observe import is_stopped_by_operator
+from supvisors.core.view import HELD, Why
 from supvisors.model import (
     PRESENT_STATES,
     AddressState,
@@ -27,6 +30,8 @@ from supvisors.model import (
     ProcessStatus,
     SupvisorsState,
 )
+from supvisors.runs import Instruction
+from tests.checker.history import Ending, History
 from tests.core import twin
 from tests.core.taps import Tap
 from tests.sim.host import Agent, Host
@@ -57,7 +62,7 @@ def unfinished(hosts: Mapping[str, Host], operators: Operators) -> list[str]:
     return found
 
 
-def unexplained(hosts: Mapping[str, Host], site: Site) -> list[str]:
+def unexplained(hosts: Mapping[str, Host], site: Site, history: History) -> list[str]:
     """Return the programs that the rules start, that are down, and that no warning names."""
     agents = [host.agent for host in hosts.values() if host.agent is not None]
     master = next((agent for agent in agents if agent.view.master == agent.host.address), None)
@@ -67,17 +72,16 @@ def unexplained(hosts: Mapping[str, Host], site: Site) -> list[str]:
     found = []
     for name, rule in site.process_rules.items():
         why = master.core.why(name)
-        if why is None or why.status.addresses or any(name in each for each in held):
+        if why is None or why.status.addresses or name in held:
             continue
         is_automatic = why.application_rule.start_sequence > 0 and rule.start_sequence > 0
-        is_done = why.status.state is ProcessState.EXITED and why.status.expected_exit
-        is_done = is_done or (rule.wait_exit and why.wanted is not None)
-        if is_automatic and not is_done and not any(name in w for w in master.view.warnings):
+        is_named = any(name in warning for warning in master.view.warnings)
+        if is_automatic and not is_named and not has_completed(history, name):
             found.append(name)
     return found
 
 
-def differences(hosts: Mapping[str, Host], absent: str, site: Site) -> list[str]:
+def differences(hosts: Mapping[str, Host], absent: str, site: Site, history: History) -> list[str]:
     """Return what is not yet as it must be, the first of each kind.
 
     Args:
@@ -94,12 +98,11 @@ def differences(hosts: Mapping[str, Host], absent: str, site: Site) -> list[str]
             agents[name] = host.agent
     views = {name: agent.view for name, agent in agents.items()}
     found = [*_of_addresses(views, absent), *_of_masters(agents, views)]
-    members = [agent for agent in agents.values() if agent.host.setting.is_member]
     views = {name: view for name, view in views.items() if not hosts[name].setting.is_member}
-    found += [line for member in members for line in _of_member(member, views)]
+    found += _of_plugins(agents, director=agents[next(reversed(views))])
     found += _of_conflicts(views, conflicts(hosts, site), site)
-    for name, view in views.items():
-        found += _of_truth(name, agents[name], view, hosts, absent, site)
+    for name in views:
+        found += _of_truth(agents[name], hosts, absent, history)
     found += _of_each_other(views)
     return found
 
@@ -119,17 +122,47 @@ _ABSENT = {AddressState.SILENT, AddressState.ISOLATED}
 _AWAKE = {ProcessState.STARTING, ProcessState.RUNNING, ProcessState.BACKOFF}
 
 
-def _of_member(member: Agent, views: Mapping[str, ClusterView]) -> list[str]:
-    """Return the processes that the disk of a member holds otherwise than the directors want."""
-    (*_, view), host = views.values(), member.host
-    named = [info.namespec for info in _tap_of(host).known.values()]
-    wanted = {i.name: i.wanted for i in view.intents if i.wanted in HELD}
-    kept = {i.name: i.wanted for i in host.intents if i.wanted in HELD}
-    return [
-        f"{host.address} keeps {name} as {kept.get(name)}, and {wanted.get(name)} is wanted"
-        for name in (*named, *(copy_name(each, host.address) for each in named))
-        if kept.get(name) != wanted.get(name)
-    ]
+def _of_plugins(agents: Mapping[str, Agent], director: Agent) -> list[str]:
+    """Return the programs that a plugin treats otherwise than the directors want.
+
+    The plugin's file is all that a host has when it boots without contact to a director.
+    """
+    _, applications = director.core.snapshot()
+    slots = {slot.key[1:]: slot for each in applications if each.is_managed for slot in each.slots}
+    intents = {intent.name: intent.wanted for intent in director.view.intents}
+    found = []
+    for host, agent in agents.items():
+        held = {each.namespec: each for each in agent.host.plugin_files.instructions.programs}
+        for info in _tap_of(agent.host).known.values():
+            name = info.namespec
+            instruction = held.get(name) or held.get(f"{info.group}:*") or Instruction(name)
+            slot = slots.get((name, "")) or slots.get((name, host))
+            kept = _kept(instruction)
+            wanted = _wanted(slot, host) if slot is not None else set()
+            if intents.get(name) == "disabled":
+                wanted.add("disabled")
+            if kept != wanted:
+                found.append(f"{host} keeps {name} as {sorted(kept)}, not {sorted(wanted)}")
+    return found
+
+
+def _kept(instruction: Instruction) -> set[str]:
+    facts = {
+        "stopped": instruction.stopped_at > 0,
+        "disabled": instruction.is_disabled,
+        "stopped elsewhere": instruction.is_stopped_elsewhere and not instruction.stopped_at,
+        f"assigned to {instruction.assigned_to}": instruction.assigned_to != "",
+    }
+    return {fact for fact, holds in facts.items() if holds}
+
+
+def _wanted(slot: Slot, host: str) -> set[str]:
+    facts = {"stopped": slot.desired.is_stopped, "disabled": slot.desired.is_disabled}
+    if slot.run is not None and slot.run.address != host:
+        is_stopped = is_stopped_by_operator(slot, slot.run)
+        facts["stopped elsewhere"] = is_stopped and not slot.desired.is_stopped
+        facts[f"assigned to {slot.run.address}"] = True
+    return {fact for fact, holds in facts.items() if holds}
 
 
 def _of_conflicts(views: Mapping[str, ClusterView], truth: list[str], site: Site) -> list[str]:
@@ -162,18 +195,23 @@ def _of_masters(agents: Mapping[str, Agent], views: Mapping[str, ClusterView]) -
     return []
 
 
-def _of_truth(
-    name: str,
-    agent: Agent,
-    view: ClusterView,
-    hosts: Mapping[str, Host],
-    absent: str,
-    site: Site,
-) -> list[str]:
-    taps = [_tap_of(hosts[address]) for address in hosts[name].setting.addresses]
+def _of_truth(agent: Agent, hosts: Mapping[str, Host], absent: str, history: History) -> list[str]:
+    name = agent.host.address
+    site = agent.host.setting.site
+    view = agent.view
+    taps = [_tap_of(hosts[address]) for address in agent.host.setting.addresses]
     uncertain = set() if not absent else _ever_known(hosts[absent])
     keys = sorted({key for tap in taps for key in tap.known} - uncertain)
-    expected = {key: _expected(agent, key, taps) for key in keys}
+    reported = {key: twin.process_status(key, taps) for key in keys}
+    whys = {
+        ":".join(key): agent.core.why(":".join(key))
+        for key, status in reported.items()
+        if status is not None and not status.addresses and site.rules.is_managed(key[0])
+    }
+    expected = {key: _expected(each, whys.get(":".join(key))) for key, each in reported.items()}
+    done = {namespec for namespec, why in whys.items() if why is not None and _is_shown_done(why)}
+    if untrue := sorted(namespec for namespec in done if not has_completed(history, namespec)):
+        return [f"{name} shows {untrue} as completed"]
     shown = {
         (status.application_name, status.process_name): status
         for status in view.processes
@@ -192,25 +230,32 @@ def _of_truth(
         for name, rule in site.process_rules.items()
         if any(tap.address not in drained for tap in lacks(name, rule, taps))
     }
-    loaded = {i.name for i in view.intents if i.wanted == "started" and _is_loader(i.name, site)}
-    counted = [_counted(status, loaded) for status in statuses]
+    counted = [_counted(status, done) for status in statuses]
     truth = [
         _failing(twin.application_status(group, counted, site.process_rules), failing)
         for group in applications
     ]
-    if list(view.applications) != truth:
-        return [f"{name} shows {view.applications}, the truth is {truth}"]
-    return []
+    return [
+        f"{name} shows {one}, the truth is {other}"
+        for one, other in zip_longest(view.applications, truth)
+        if one != other
+    ]
 
 
-def _is_loader(name: str, site: Site) -> bool:
-    return name in site.process_rules and site.process_rules[name].wait_exit
+def has_completed(history: History, namespec: str) -> bool:
+    """Return whether a supervisord has recorded a completion, and no start has followed it."""
+    runs = [run for run in history.runs if run.program == namespec]
+    return any(run.ending is Ending.COMPLETED and run.end_s >= runs[-1].start_s for run in runs)
 
 
-def _counted(status: ProcessStatus, loaded: set[str]) -> ProcessStatus:
-    """Return a status as its application counts it: a loader that is done has ended."""
+def _is_shown_done(why: Why) -> bool:
+    return any(slot.reason == Reason.COMPLETED for slot in why.slots)
+
+
+def _counted(status: ProcessStatus, done: set[str]) -> ProcessStatus:
+    """Return a status as its application counts it: a job that is done has exited."""
     name = f"{status.application_name}:{status.process_name}"
-    is_done = status.state is ProcessState.STOPPED and name in loaded
+    is_done = status.state is ProcessState.STOPPED and name in done
     return replace(status, state=ProcessState.EXITED) if is_done else status
 
 
@@ -241,15 +286,14 @@ def _failing(status: ApplicationStatus, lacking: Mapping[str, bool]) -> Applicat
     return replace(status, major_failure=major, minor_failure=minor)
 
 
-def _expected(agent: Agent, key: tuple[str, str], taps: list[Tap]) -> ProcessStatus | None:
-    """Return the status of a process; what runs nowhere is FATAL when the master decided so."""
-    status = twin.process_status(key, taps)
-    why = agent.core.why(":".join(key))
-    if status is None or status.addresses or why is None or not why.decided:
+def _expected(status: ProcessStatus | None, why: Why | None) -> ProcessStatus | None:
+    """Return the status of a process. One that is down is FATAL if it cannot be started."""
+    if status is None or why is None:
         return status
-    if why.awaited is not None:  # no word of the master's: it was never begun
-        return status
-    return replace(status, state=ProcessState.FATAL, expected_exit=True)
+    reasons = (Reason.RESTART_LIMIT, Reason.START_FAILED, Reason.START_OVERDUE)
+    if any(slot.state is State.UNSCHEDULABLE or slot.reason in reasons for slot in why.slots):
+        return replace(status, state=ProcessState.FATAL, expected_exit=True)
+    return status
 
 
 def _of_each_other(views: Mapping[str, ClusterView]) -> list[str]:

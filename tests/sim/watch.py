@@ -24,9 +24,10 @@ from supvisors.core.inputs import (
     SnapshotReceived,
     StreamGap,
     StreamRecordReceived,
+    TableSaved,
 )
 from supvisors.core.messages import Vote
-from supvisors.core.outputs import Output, Publish, SendHeartbeat
+from supvisors.core.outputs import Output, Publish, RunLocal, SendCall, SendHeartbeat
 from supvisors.model import (
     PID_STATES,
     AddressState,
@@ -40,19 +41,23 @@ from supvisors.model import (
 )
 from tests.core.twin import Folded
 from tests.sim.deaths import DEAD, SHUT_OUT, Deaths
+from tests.sim.equivalence import check_equivalence, is_reconciled
 from tests.sim.faults import Plan
 from tests.sim.host import Agent, Host
 from tests.sim.invariant import InvariantError
 from tests.sim.numbers import Numbers
 from tests.sim.scheduler import Scheduler
+from tests.sim.storage import Decision
 from tests.sim.weather import Weather
 
 #: How long hosts must be settled before two masters among them are one too many.
 SETTLED_S: Final = 20.0
 #: Ticks in which all who obey a master have said that they follow it into its new epoch.
 FOLLOWED_TICKS: Final = 1.5
-#: The whole view is compared after every turn that publishes, and after every so many others.
-VIEW_EVERY: Final = 25
+#: The statuses are compared after every turn that publishes, and after every so many others.
+STATUSES_EVERY: Final = 25
+#: A turn that changes a process or the table counts as this many towards `Watch.equivalence_every`.
+EVENTFUL_WEIGHT: Final = 10
 
 
 @dataclass
@@ -64,6 +69,7 @@ class Heard:
         gone: applications that had no process left since they were published last.
         obeys: the vote by which it obeys a master, None without one.
         obeyed: the highest mastership that it ever obeyed.
+        unexamined: the weight of the turns since the last full evaluation.
     """
 
     folded: Folded = field(default_factory=Folded)
@@ -72,6 +78,7 @@ class Heard:
     obeys: Vote | None = None
     obeyed: Vote | None = None
     turns: int = 0
+    unexamined: int = 0
     was: AddressState | None = None
 
 
@@ -92,6 +99,8 @@ class Watch:
         self._heard: dict[str, Heard] = {}
         self._restless: dict[tuple[str, str], float] = {}
         self._boots: dict[str, str] = {}
+        #: A full evaluation costs as much as ten turns, so only some tests do it after each.
+        self.equivalence_every = 200
         self.masters: dict[int, Vote] = {}
         self._left_s: dict[Vote, float] = {}
 
@@ -135,10 +144,39 @@ class Watch:
         for output in outputs:
             if isinstance(output, SendHeartbeat):
                 self._said(agent, heard)
+            elif isinstance(output, SendCall | RunLocal):
+                self._is_committed(agent, output)
         heard.turns += 1
-        if bodies or heard.turns % VIEW_EVERY == 0:
+        if bodies or heard.turns % STATUSES_EVERY == 0:
             self._folds_to_view(agent, heard)
+        is_eventful = isinstance(input_, TableSaved) or any(
+            isinstance(body, ProcessEvent) for body in bodies
+        )
+        heard.unexamined += EVENTFUL_WEIGHT if is_eventful else 1
+        if heard.unexamined >= self.equivalence_every and is_reconciled(agent):
+            heard.unexamined = 0
+            check_equivalence(agent)
+            agent.view  # noqa: B018 - an operator may ask at any moment, which must not raise
         self.numbers.after(agent, outputs)
+
+    def _is_committed(self, agent: Agent, output: SendCall | RunLocal) -> None:
+        """Check that a command for a run is sent only once that decision is durable."""
+        host = agent.host.address
+        command = output.call if isinstance(output, SendCall) else output
+        if isinstance(output, SendCall):
+            host = output.address
+        elif agent.boot not in output.call_id or is_own_decision(agent, output):
+            return
+        if command.run is None or command.verb not in ("start", "stop"):
+            return
+        run = command.run
+        decision = Decision(command.verb, command.namespec, host, run.incarnation, run.run_id)
+        if not self._is_durable(agent, decision):
+            raise InvariantError("a command follows its commit", f"{agent.host.address} {decision}")
+
+    def _is_durable(self, agent: Agent, decision: Decision) -> bool:
+        copies = sum(decision in host.disk.decisions for host in self._hosts.values())
+        return copies >= agent.core._coordinator.quorum.size
 
     def _isolated_changes_nothing(self, agent: Agent, input_: Input, bodies: list[Body]) -> None:
         address = getattr(input_, "address", "")
@@ -181,7 +219,7 @@ class Watch:
         heard.next_event[event.address] = at + 1
 
     def _folds_to_view(self, agent: Agent, heard: Heard) -> None:
-        view, folded = agent.view, heard.folded
+        view, folded = agent.core.statuses(), heard.folded
         processes = [
             status
             for _, status in sorted(folded.processes.items())
@@ -205,7 +243,7 @@ class Watch:
 
     def _said(self, agent: Agent, heard: Heard) -> None:
         """Judge whom an agent obeys, at each of its beats."""
-        vote, master = agent.vote, agent.view.master
+        vote, master = agent.vote, agent.core.statuses().master
         if master is not None and (vote is None or vote.address != master):
             what = f"{agent.host.address} obeys {master} and votes for {vote}"
             raise InvariantError("an agent obeys only whom it votes for", what)
@@ -291,7 +329,15 @@ class Watch:
         return self._scheduler.now_s - since_s >= SETTLED_S
 
     def _of(self, agent: Agent) -> Heard:
-        return self._heard.setdefault(agent.boot, Heard())
+        return self._heard.get(agent.boot) or self._heard.setdefault(agent.boot, Heard())
+
+
+def is_own_decision(agent: Agent, command: RunLocal) -> bool:
+    """Return whether an agent stops a program because it knows of its stop, as any host may."""
+    desired = agent.core._orchestrator.desired
+    return command.verb == "stop" and any(
+        desired.get(command.namespec, replica).is_stopped for replica in ("", agent.host.address)
+    )
 
 
 def _is_told_by(record: object, event: ProcessEvent) -> bool:

@@ -14,15 +14,16 @@ from typing import Final
 
 from supvisors.bus.memory import DeliveryRule, Network
 from supvisors.core import Core
-from supvisors.core.inputs import Input, SetFence
+from supvisors.core.inputs import Input, RecoverQuorum, SetFence
 from supvisors.core.messages import HostLost
-from supvisors.core.orchestration.copies import LACKS_S
 from supvisors.core.outputs import AppendRecord, CompleteRequest, Output, Publish
-from supvisors.model import AddressState, AddressStatus
+from supvisors.model import AddressState, AddressStatus, Topology
 from tests.checker import history as recorded
 from tests.checker.check import check
 from tests.checker.report import Report
 from tests.sim.deaths import SHUT_OUT
+from tests.sim.durability import Durability
+from tests.sim.equivalence import check_equivalence, is_reconciled
 from tests.sim.faults import HIDES_ALL, HIDES_HOSTS, Fault, Plan, in_mesh
 from tests.sim.host import Agent, Host, Setting
 from tests.sim.invariant import InvariantError
@@ -54,6 +55,10 @@ SAMPLE_S: Final = 0.25
 #: How far apart the directions of a network are back that was cut.
 SPREAD_S: Final = 0.5
 LIFE_S: Final = 0.4
+#: The time between two test records in the table.
+PROBE_S: Final = 2.0
+#: How long an operator waits for a quorum before running `cluster recover`.
+RECOVER_S: Final = 25.0
 
 
 class World:
@@ -114,6 +119,7 @@ class World:
             may_end_cluster=not self.plan.gentle,
         )
         self.watch = self._make_watch()
+        self.durability = Durability(self.hosts)
         network = Network(self.scheduler.schedule, law)
         network.wall_ms = lambda address: self.hosts[address].wall_ns // 1_000_000
         for name, addresses in self.plan.lists.items():
@@ -163,10 +169,11 @@ class World:
         self._every(SAMPLE_S, self.watch.sample)
         self._every(SAMPLE_S, self.operators.notice_disconnections)
         self._every(LIFE_S, self._live)
+        self._every(PROBE_S, self._probe)
         self._every(LOOK_S, self.witnesses.look)
         if self.site.command_interval_s:
             self.scheduler.schedule(self._pause_s, self._operate)
-        self.scheduler.run(self.plan.heal_s)
+        self._play()
         self._heal()
         self._converge()
         self.settle()
@@ -178,8 +185,15 @@ class World:
             self._inject_final_event()
             self._converge()
             self.settle()
-        if names := unexplained(self.hosts, self.site):
+        for host in self.hosts.values():
+            if host.agent is not None and is_reconciled(host.agent):
+                check_equivalence(host.agent)
+        if names := unexplained(self.hosts, self.site, self.history):
             raise InvariantError("a warning names each program that is down", ", ".join(names))
+
+    def _play(self) -> None:
+        """Run until the faults and the commands end."""
+        self.scheduler.run(self.plan.heal_s)
 
     def _live_hosts(self) -> list[str]:
         return [name for name in self.hosts if name != self.plan.absent]
@@ -194,8 +208,7 @@ class World:
             case "crash":
                 self.inject(Fault(now_s, "crash", (host,)))
             case "host loss":
-                self.plan = replace(self.plan, absent=host)
-                self._abandon(host)
+                self.abandon(host)
 
     def settle(self) -> None:
         """Run until nothing changes and nothing is left to do, or the checker's time is up."""
@@ -234,6 +247,7 @@ class World:
         if self._trace is not None:
             self._trace.turn(now_s, agent.host.address, agent.boot, input_, outputs)
         self.watch.after(agent, input_, outputs)
+        self.durability.after(agent)
         for output in outputs:
             match output:
                 case CompleteRequest():
@@ -257,6 +271,24 @@ class World:
             self.scheduler.schedule(period_s, again)
 
         self.scheduler.schedule(period_s, again)
+
+    def _probe(self) -> None:
+        is_safe = (
+            self.plan.topology is not Topology.MESH
+            or not self.history.configuration.allows_two_masters
+        )
+        if is_safe and not self.is_healed:
+            self.durability.write()
+
+    def _recover(self) -> None:
+        """Recover the quorum if orderly shutdowns had left the abandoned host indispensable."""
+        agents = [host.agent for host in self.hosts.values() if host.agent is not None]
+        for agent in agents:
+            voters = agent.view.voters
+            if agent.view.needs_recovery and self.plan.absent in voters and len(voters) < 3:
+                self.durability.committed.clear()
+                agent.turn(RecoverQuorum())
+                return
 
     def _live(self) -> None:
         host = self._rng.choice(list(self.hosts.values()))
@@ -447,7 +479,7 @@ class World:
             if host.address != self.plan.absent:
                 self._revive(host)
         if self.plan.absent:
-            self._abandon(self.plan.absent)
+            self.abandon(self.plan.absent)
         if self.plan.fences:
             self.scheduler.run(self.scheduler.now_s + UNFENCE_DELAY_S)
             self._unfence()
@@ -456,10 +488,12 @@ class World:
             assert self._fences is not None
             self._fences.end_s = self.scheduler.now_s
 
-    def _abandon(self, host: str) -> None:
+    def abandon(self, host: str) -> None:
         """Cut the power of a host for good."""
+        self.plan = replace(self.plan, absent=host)
         self.hosts[host].abandoned = True
         self.hosts[host].lose_power()
+        self.scheduler.schedule(RECOVER_S, self._recover)
 
     def _revive(self, host: Host) -> None:
         """See to it that a host runs: start what is missing, once it has ended what it ends."""
@@ -519,12 +553,11 @@ class World:
         return unfinished(self.hosts, self.operators) or numbers.missing(self.plan.absent)
 
     def _differences(self) -> list[str]:
-        return differences(self.hosts, self.plan.absent, self.site)
+        return differences(self.hosts, self.plan.absent, self.site, self.history)
 
     def _lasting_differences(self) -> list[str]:
         """Return what differs even after a beat of everybody: then they look whose copies lack."""
         until_s = self.scheduler.now_s + self._relapse_ticks * self.plan.limits.tick_period_s
-        until_s += LACKS_S if self.site.has_rules else 0.0  # a deferred stop takes a copy away
         while (faults := self._differences()) and self.scheduler.now_s < until_s:
             self.scheduler.run(self.scheduler.now_s + 0.1)
         return faults

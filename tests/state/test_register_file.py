@@ -13,9 +13,9 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from supvisors.core.messages import Fence, Intent
+from supvisors.core.messages import Fence
 from supvisors.state.register_file import FENCES as KIND
-from supvisors.state.register_file import FILE_BYTES_MAX, INTENTS, StateError, StateFile
+from supvisors.state.register_file import FILE_BYTES_MAX, StateError, StateFile
 
 FENCES = (Fence("beta", 1, True, "alpha"), Fence("gamma", 2, False, "beta"))
 OTHERS = (Fence("beta", 2, False, "alpha"),)
@@ -75,13 +75,6 @@ def test_the_file_is_plain_json(tmp_path: Path) -> None:
         '{"v":1,"fences":[{"address":"beta","generation":1,"fenced":true,"by":"alpha",'
         '"auto":false}]}\n'
     )
-
-
-def test_wishes_of_an_earlier_release_have_no_arguments(tmp_path: Path) -> None:
-    wish = '{"kind":"process","name":"a:b","wanted":"stopped","stamp":7,"by":"beta","why":"x"}'
-    (tmp_path / "intents.json").write_text(f'{{"v":1,"intents":[{wish}]}}')
-    wishes = StateFile(str(tmp_path), INTENTS).load()
-    assert wishes == (Intent("process", "a:b", "stopped", 7, "beta", "x"),)
 
 
 def test_what_a_later_release_adds_is_passed_over(tmp_path: Path) -> None:

@@ -6,8 +6,9 @@ from pathlib import Path
 
 from supvisors.bus.validation import NUMBER_MAX
 from supvisors.core.inputs import Started
-from supvisors.core.messages import Absence, Fence, Intent
-from supvisors.state.register_file import ABSENCES, FENCES, INTENTS, StateFile
+from supvisors.core.messages import Absence, Fence
+from supvisors.core.records import Cause, DesiredState
+from supvisors.state.register_file import ABSENCES, DESIRED, FENCES, StateFile
 from supvisors.state.registers import Registers
 from supvisors.system.log import Log
 
@@ -15,10 +16,10 @@ from supvisors.system.log import Log
 def test_a_number_that_is_too_far_ahead_is_not_loaded(tmp_path: Path) -> None:
     numbers = (("beta", 1), ("gamma", NUMBER_MAX))
     fences = tuple(Fence(name, number, True, "alpha") for name, number in numbers)
-    intents = tuple(Intent("address", name, "drained", number, "alpha") for name, number in numbers)
+    drains = tuple(DesiredState("", name, stop=Cause(number)) for name, number in numbers)
     absences = tuple(Absence(name, True, number, "alpha") for name, number in numbers)
     StateFile(str(tmp_path), FENCES).save(fences)
-    StateFile(str(tmp_path), INTENTS).save(intents)
+    StateFile(str(tmp_path), DESIRED).save(drains)
     StateFile(str(tmp_path), ABSENCES).save(absences)
     started = Registers(str(tmp_path), Log()).load({})
-    assert started == Started(fences[:1], intents[:1], {}, absences[:1])
+    assert started == Started(fences[:1], drains[:1], {}, absences[:1])

@@ -43,6 +43,7 @@ class SyntheticAgent:
         self.directory, self._journal_bytes = directory, journal_bytes
         self.event_port, self.caller = free_port(), Caller(free_port())
         self.number = self.door_pid = 0
+        self.board = Board("alpha", master="alpha")
         self._processes: list[tuple[str, str, bool, int, int | None]] = []
         self._door = ExitStack()
         self._loop = asyncio.new_event_loop()
@@ -63,7 +64,7 @@ class SyntheticAgent:
         services = DeskServices(
             lambda: "alpha",
             _answer,
-            lambda: BoardUpdate(Board("alpha", master="alpha"), self.event_port),
+            lambda: BoardUpdate(self.board, self.event_port),
             lambda: AgentMetrics(self._processes, self._events.journal_counts()),
             lambda _note: None,
         )

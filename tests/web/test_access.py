@@ -145,4 +145,4 @@ def test_another_site_may_only_link_to_the_page(host: Host) -> None:
 
 @pytest.mark.parametrize("verb", ["disable", "stop", "restart", "rolling-restart"])
 def test_no_caller_shuts_the_doors_of_all_hosts(host: Host, verb: str) -> None:
-    host.alice.post(f"processes/supvisors_http:*/{verb}").refuses(409, "supervisorctl")
+    host.alice.post(f"processes/supvisors_http:*/{verb}").refuses(409, "every host", "--address")

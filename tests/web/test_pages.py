@@ -82,7 +82,7 @@ def test_the_options_are_accepted(tmp_path: Path) -> None:
 @pytest.mark.needs("curl")
 def test_the_shell_lines(host: Host) -> None:
     assert '{"name":"deploy","role":"operate"}' in run_shell(host, "http-server.md")
-    assert "(script by http): stop camera:camera" in run_shell(host, "http-api.md")
+    assert "(script by http): stop_process camera:camera" in run_shell(host, "http-api.md")
 
 
 @pytest.mark.needs("curl")

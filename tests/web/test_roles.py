@@ -13,7 +13,7 @@ from tests.web.harness import PROGRAMS, Answer, Caller, Host
 
 #: Written out, and not read off the table: a wrong row there shall fail here.
 ADMIN = set("fence unfence absent restart shutdown reload_rules test_hook".split())
-ADMIN |= {"add_address", "remove_address", "invite"}
+ADMIN |= {"add_address", "remove_address", "invite", "recover_quorum"}
 ADMIN |= {"check_configuration", "reread_configuration", "update_groups", "get_update"}
 VIEW = {"tail_process", "read_output", "get_hooks"}
 PUBLIC = {"sign_in", "get_openapi", "get_health", "get_readiness"}
@@ -31,10 +31,12 @@ def needed(method: str, name: str) -> str:
 
 def call(caller: Caller, method: str, path: str) -> Answer:
     name = "radio" if re.search("/applications/|/plans/(start|stop|restart)", path) else "alpha"
-    path = path.format(name=name, namespec="camera:camera")
+    path = path.format(name=name, namespec="camera:camera", address="alpha")
     if method == "post":
         return caller.post(path)
     query = "?seconds=600" if path.endswith("happenings") else ""
+    if "/plans/on-host/" in path:
+        query = "?action=restart&address=alpha"
     return caller.call(method.upper(), path + query, Accept="application/json")
 
 

@@ -53,11 +53,17 @@ export function Steps({ run }: { run: DryRun }) {
   );
 }
 
-/** Returns the step that a plan is at, and the starts that follow. */
+/** Returns the step that a plan is at, and the processes that wait for their turn. */
 export function progressText({ verb, active, waiting }: Plan): string {
   void revision.value;
   const now = active.map(
     (name) => `${name} (${processes.peek(name)?.body.statename ?? "removed"})`,
   );
-  return `now: ${verb} ${listed(now)}${waiting.length ? ` · then: start ${listed(waiting)}` : ""}`;
+  // While a plan stops, a process may wait to be stopped or, in a restart, to be started again.
+  const next = verb === "start" ? "then: start" : "waiting:";
+  const parts = [
+    now.length && `now: ${verb} ${listed(now)}`,
+    waiting.length && `${next} ${listed(waiting)}`,
+  ];
+  return parts.filter(Boolean).join(" · ");
 }

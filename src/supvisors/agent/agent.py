@@ -189,8 +189,7 @@ class Agent:
         settings = read_settings(hello, self._log)
         open_log(settings, hello, self._log)
         self._hello = hello
-        state_dir, name = settings.state_dir, settings.local.name
-        self._registers = Registers(state_dir, self._log, name)
+        self._registers = Registers(settings.state_dir, self._log)
         written, found = settings, security_of(settings, hello)  # before `state_dir` is believed
         self._state_lock = lock_state_dir(settings, hello)
         settings, self._roster = read_roster(written, hello, self._registers, self._log)
@@ -420,6 +419,7 @@ class Agent:
             self._core.addresses(),
             self._core.infos,
             self._core.why,
+            self._core.snapshot,
             self._actions.rules,
             self._events.history.since,
             commands.Strategies(
@@ -488,7 +488,9 @@ class Agent:
             self._end.set_result(EXIT_GONE)
             return
         self._stand_in = OrphanWitness(self._hello.boot, self._peers.witnesses.place(), self._log)
-        self._keeper = OrphanKeeper(local, snapshot, self._turn, self._leave, self._log)
+        self._keeper = OrphanKeeper(
+            local, snapshot, self._turn, self._leave, self._log, self._link.instructions
+        )
         self._actions.hand_over(self._keeper)
         self._keeper.begin(self._hello.roll, self._hello.supervisord_pid)
 

@@ -139,6 +139,8 @@ def _arguments(action: RunLocal) -> dict[str, object]:
         arguments["run"] = action.run
     if action.verb == "start":
         arguments["extra_args"] = action.argument
+    elif action.verb == "renew":
+        arguments["since_s"] = float(action.argument)
     elif action.verb == "tail":
         arguments["argument"] = action.argument
     return arguments

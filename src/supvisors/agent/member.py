@@ -23,7 +23,7 @@ from supvisors.api.desk import UNAVAILABLE, Board, DeskAnswer, as_json
 from supvisors.api.table import ROUTED
 from supvisors.bus import Answered
 from supvisors.bus.codec import ASK_BYTES_MAX
-from supvisors.core.operators.forwarding import LIMIT_S
+from supvisors.core.operators.waiting import LIMIT_S
 from supvisors.core.view import DirectorHeard
 from supvisors.relay.follower import FeedFollower
 from supvisors.relay.messages import AwaitCommand, RunCommand, decode

@@ -21,7 +21,15 @@ from typing import Any, Final
 
 from supvisors.agent.tap_frames import DoneFrame
 from supvisors.core.inputs import PeerSnapshot, ProcessChanged, ReportsChanged, SupervisordDied
-from supvisors.model import PRESENT_STATES, ExitFacts, ProcessInfo, ProcessState, namespec
+from supvisors.model import (
+    BY_SELF_FENCE,
+    PRESENT_STATES,
+    ExitFacts,
+    ProcessInfo,
+    ProcessState,
+    namespec,
+)
+from supvisors.runs import Instructions
 from supvisors.shared.process_group import ProcessGroup
 from supvisors.shared.process_roll import PidTableReplacedError, RollEntry, start_time, survivors
 from supvisors.shared.run_tracker import RunTracker
@@ -107,6 +115,7 @@ class OrphanKeeper:
         take: takes what changes, and that supervisord is dead.
         ended: called once: with True when nothing is left, with False when another supervisord has
             taken over.
+        instructions: the plugin's last ones, if any. They say which programs are managed.
     """
 
     def __init__(
@@ -116,6 +125,7 @@ class OrphanKeeper:
         take: Callable[[ProcessChanged | ReportsChanged | SupervisordDied], None],
         ended: Callable[[bool], None],
         log: Log,
+        instructions: Instructions | None = None,
     ) -> None:
         self._address = address
         self._boot, self._seq, self._number = (
@@ -125,6 +135,7 @@ class OrphanKeeper:
         )
         self._infos = {info.namespec: info for info in snapshot.processes}
         self._runs = RunTracker(snapshot.tap_boot, time.time_ns)
+        self._runs.instruct(instructions or Instructions())
         self._runs.restore(snapshot.reports)
         if snapshot.leaving is not None:
             self._runs.leave(snapshot.leaving)
@@ -161,6 +172,7 @@ class OrphanKeeper:
             if report.namespec not in left:
                 self._runs.gave_up(report.namespec)
                 self._runs.gone(report.namespec)
+        self._fence()
         self._publish_reports()
         # last, so that who hears it knows what runs and what does not
         self._take(SupervisordDied())
@@ -168,6 +180,18 @@ class OrphanKeeper:
             "warn", "programs are still running after supervisord died", [("count", len(left))]
         )
         self._look_again()
+
+    def _fence(self) -> None:
+        """Stop the self-fenced programs now, because nothing could if this agent died too."""
+        for name in self._runs.take_fenced():
+            entry = self._orphans[name]
+            try:
+                entry.stop()
+            except OSError as error:
+                facts = [("process", name), ("pid", entry.pid), ("why", error)]
+                self._log.write("critical", "cannot stop a self-fenced program", facts)
+            self._tell(name, ProcessState.STOPPING, entry.pid, cause=BY_SELF_FENCE)
+            self._kill_late(entry)
 
     def _survivors(self, roll: str, supervisord_pid: int) -> Iterable[RollEntry]:
         try:
@@ -287,7 +311,8 @@ class OrphanKeeper:
     def _has_group_members(self, entry: RollEntry) -> bool:
         """Return whether a stop must still wait for the process group of a leader that is gone."""
         name = entry.namespec
-        if not entry.killasgroup or self._infos[name].state is not ProcessState.STOPPING:
+        is_stopping = self._infos[name].state is ProcessState.STOPPING
+        if not (is_stopping and entry.killasgroup and self._runs.instruction(name).is_managed):
             return False
         group = self._groups.pop(name, None) or ProcessGroup(entry.pid)
         if group.has_members():

@@ -150,15 +150,11 @@ class AddedFrame(msgspec.Struct, tag="added"):
 
 
 class RemovedFrame(msgspec.Struct, tag="removed"):
-    """A group went; `was` are its processes as they were told last.
-
-    `stopped` are the names of those that were stopped only to remove it.
-    """
+    """A group went; `was` are its processes as they were told last."""
 
     seq: int
     group: str
     was: list[ProcessFrame]
-    stopped: tuple[str, ...] = ()
     reports: tuple[ProgramReport, ...] = ()
 
 
@@ -269,9 +265,7 @@ def record_input(address: str, boot: str, record: Record) -> TapRecord:
         case AddedFrame():
             return GroupAdded(address, boot, record.seq, record.group, _infos(record.processes))
         case RemovedFrame():
-            return GroupRemoved(
-                address, boot, record.seq, record.group, record.stopped, record.reports
-            )
+            return GroupRemoved(address, boot, record.seq, record.group, record.reports)
         case ResetFrame():
             return GroupsReset(address, boot, record.seq, _infos(record.processes), record.reports)
         case StoppingFrame():

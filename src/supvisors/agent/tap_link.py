@@ -121,7 +121,8 @@ class TapLink:
         self._is_open = False
         self._verbs: dict[int, asyncio.Future[DoneFrame]] = {}
         self._last_verb_id = 0
-        self._instructions: Instructions | None = None
+        #: The last ones that were given to `instruct`.
+        self.instructions: Instructions | None = None
         self._reconnecting: asyncio.Task[None] | None = None
         self._supervisord_pid = os.getppid()
 
@@ -191,12 +192,12 @@ class TapLink:
 
     def instruct(self, instructions: Instructions) -> None:
         """Send instructions to the plugin, now and after each reconnection."""
-        self._instructions = instructions
+        self.instructions = instructions
         self._send_instructions()
 
     def _send_instructions(self) -> None:
-        if self._instructions is not None:
-            self._say({"type": "instructions", "instructions": self._instructions})
+        if self.instructions is not None:
+            self._say({"type": "instructions", "instructions": self.instructions})
 
     def answer(
         self, call_id: int, *, result: object = None, fault: str = "", text: str = ""

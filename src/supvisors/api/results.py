@@ -178,6 +178,7 @@ class _RuleBody(TypedDict):
     stop_sequence: int
     starting_failure_strategy: str
     running_failure_strategy: str
+    self_fence: int
 
 
 class ApplicationRuleBody(_RuleBody):
@@ -224,6 +225,19 @@ TransitionBody = TypedDict(
 )
 
 
+class SlotBody(TypedDict):
+    """The state of a single-instance program, or of its replica on the host `replica`.
+
+    `why` is the fact that decides the state. `hint` is what an operator can do, or empty.
+    """
+
+    replica: str
+    state: str
+    reason: str
+    why: str
+    hint: str
+
+
 class WhyBody(StateBody):
     """The reasons for the state of a process. `arguments` is empty for the role `watch`."""
 
@@ -238,6 +252,7 @@ class WhyBody(StateBody):
     wanted_why: str
     arguments: str
     decided: str
+    slots: list[SlotBody]
     places: list[PlaceBody]
     restarts: int
     transitions: list[TransitionBody]

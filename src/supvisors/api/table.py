@@ -14,7 +14,7 @@ from supvisors.api import results
 from supvisors.api.roles import Role
 
 #: Version of the commands: the first number changes when a command changes or goes.
-API_VERSION: Final = "1.5"
+API_VERSION: Final = "1.6"
 PREFIX: Final = "/api/v1"
 #: Most that one call reads of a log, in bytes.
 OUTPUT_BYTES_MAX: Final = 64 * 1024
@@ -92,6 +92,8 @@ _WHERE = Parameter(
     "The name of a host; leave it empty for the host where the process runs or last ran.",
     "",
 )
+_TARGET = Parameter("address", str, "The name of the host to which the command applies.")
+_ACTION = Parameter("action", str, "`start`, `stop`, `restart`, `move` or `keep`.")
 _CHANNEL = Parameter("channel", str, "`stdout` or `stderr`.", "stdout")
 _LENGTH = Parameter("length", int, "The maximum number of bytes to read.", 1600)
 _OFFSET = Parameter(
@@ -192,6 +194,8 @@ _ROWS: Final = (
     CommandSpec("absent", _ADMIN, "POST /addresses/{name}/absent",
                 "Declare that a host is switched off, so that the quorum does not count it.",
                 (_ADDRESS,)),
+    CommandSpec("recover_quorum", _ADMIN, "POST /recover-quorum",
+                "Continue with the reachable directors after a majority is lost for good."),
     CommandSpec("add_address", _ADMIN, "POST /addresses/{name}/add",
                 "Add a host to the cluster, or replace its public key.",
                 (_ADDRESS, _HOST, _PORT, _KEY)),
@@ -261,6 +265,18 @@ _ROWS: Final = (
     CommandSpec("rolling_restart", _OPERATE, "POST /processes/{namespec}/rolling-restart",
                 "Restart processes in batches, stopping at the first failure.",
                 (_PROCESSES, _AT_A_TIME, _WAIT)),
+    CommandSpec("start_on_host", _OPERATE, "POST /processes/{namespec}/hosts/{address}/start",
+                "Start processes on one host.", (_PROCESSES, _TARGET, _ARGS, _WAIT)),
+    CommandSpec("stop_on_host", _OPERATE, "POST /processes/{namespec}/hosts/{address}/stop",
+                "Stop processes on one host only.", (_PROCESSES, _TARGET, _WAIT)),
+    CommandSpec("restart_on_host", _OPERATE, "POST /processes/{namespec}/hosts/{address}/restart",
+                "Restart processes on one host only.", (_PROCESSES, _TARGET, _ARGS, _WAIT)),
+    CommandSpec("move_process", _OPERATE, "POST /processes/{namespec}/move",
+                "Stop single-instance processes, then start them on the given host.",
+                (_PROCESSES, _TARGET, _WAIT)),
+    CommandSpec("keep_copy", _OPERATE, "POST /processes/{namespec}/keep",
+                "Resolve a conflict by keeping the copy on one host and stopping the others.",
+                (_PROCESSES, _TARGET, _WAIT)),
     CommandSpec("enable", _OPERATE, "POST /processes/{namespec}/enable",
                 "Allow processes to be started again.", (_PROCESSES,)),
     CommandSpec("disable", _OPERATE, "POST /processes/{namespec}/disable",
@@ -278,6 +294,9 @@ _ROWS: Final = (
     CommandSpec("plan_rolling_restart", _WATCH, "GET /plans/rolling-restart/{namespec}",
                 "Preview the steps of a rolling restart, without changing anything.",
                 (_PROCESSES, _AT_A_TIME), results.DryRunBody),
+    CommandSpec("plan_on_host", _WATCH, "GET /plans/on-host/{namespec}",
+                "Preview the steps of a command that names a host, without changing anything.",
+                (_PROCESSES, _ACTION, _TARGET), results.DryRunBody),
     CommandSpec("plan_conciliate", _WATCH, "GET /plans/conciliate",
                 "Preview how conflicts would be resolved, without changing anything.",
                 (_STRATEGY,), results.DryRunBody),
@@ -287,6 +306,8 @@ _ROWS: Final = (
     CommandSpec("plan_loss", _WATCH, "GET /addresses/{name}/loss",
                 "Preview what would happen if a host were lost.",
                 (_ADDRESS,), results.DryRunBody),
+    CommandSpec("get_dump", _WATCH, "GET /debug/dump",
+                "Return the input from which starts and stops are decided, as TOML.", (), str),
     # --- the door
     CommandSpec("get_hooks", _VIEW, "GET /hooks",
                 "Return the notification hooks of this host with their delivery counts.",

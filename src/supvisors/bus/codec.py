@@ -45,13 +45,11 @@ from supvisors.core.messages import (
     HostLost,
     HostRecovered,
     HostSets,
-    Intent,
     Past,
     PastWanted,
-    PlanStatus,
-    StateOverride,
 )
 from supvisors.core.messages import CallResult as CallAnswer
+from supvisors.core.records import DesiredState
 
 #: The bus version. Raise it for a change that agents of the previous release would misinterpret.
 VERSION: Final = 3
@@ -247,9 +245,7 @@ class _AnyRecord(
         "leaving": "SupervisordLeaving",
         "lost": "Lost",
         "found": "Found",
-        "intent": "Intent",
-        "plan": "Plan",
-        "decided": "Decided",
+        "desired": "DesiredState",
     },
 ):
     changed: ProcessChanged | None = None
@@ -260,9 +256,7 @@ class _AnyRecord(
     leaving: SupervisordLeaving | None = None
     lost: HostLost | None = None
     found: HostRecovered | None = None
-    intent: Intent | None = None
-    plan: PlanStatus | None = None
-    decided: StateOverride | None = None
+    desired: DesiredState | None = None
 
 
 class _RecordForm(msgspec.Struct, frozen=True, tag_field="kind", tag="record"):
@@ -322,9 +316,7 @@ _FIELDS: Final = {
     SupervisordLeaving: "leaving",
     HostLost: "lost",
     HostRecovered: "found",
-    Intent: "intent",
-    PlanStatus: "plan",
-    StateOverride: "decided",
+    DesiredState: "desired",
 }
 
 
@@ -421,9 +413,7 @@ def _record(form: _AnyRecord) -> StreamRecord:
             form.leaving,
             form.lost,
             form.found,
-            form.intent,
-            form.plan,
-            form.decided,
+            form.desired,
         )
         if record is not None
     ]

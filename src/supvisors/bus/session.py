@@ -59,11 +59,8 @@ from supvisors.core.messages import (
     HostLost,
     HostRecovered,
     HostSets,
-    Intent,
     Past,
     PastWanted,
-    PlanStatus,
-    StateOverride,
     TableMessage,
 )
 from supvisors.core.plausibility import (
@@ -71,8 +68,10 @@ from supvisors.core.plausibility import (
     are_plausible_reports,
     is_count,
     is_plausible_run,
+    is_stamp,
     is_wait,
 )
+from supvisors.core.records import DesiredState
 
 #: Who sent it is not one of our peers.
 UNKNOWN = ""
@@ -229,7 +228,6 @@ class BusSession:
             roster=None,
             troubles=(),
             witness="",
-            intents_sum=0,
         )
         return self.codec.encode(HeartbeatEnvelope(self._outbox.boot, 0, sent_ms, said))
 
@@ -429,7 +427,7 @@ class BusSession:
 
 def _is_of(address: str, record: StreamRecord) -> bool:
     """Tell whether `address` may tell this record: of others it says what becomes of them."""
-    if isinstance(record, HostLost | HostRecovered | Intent | PlanStatus | StateOverride):
+    if isinstance(record, HostLost | HostRecovered | DesiredState):
         return True
     return record.address == address
 
@@ -438,16 +436,20 @@ def _is_plausible(envelope: Envelope, wall_ns: int) -> bool:
     """Tell whether numbers that only rise leave room above them."""
     match envelope:
         case HeartbeatEnvelope(beat=beat):
+            if beat.ending is not None and not is_stamp(beat.ending.cause.timestamp, wall_ns):
+                return False
             epoch = beat.vote.epoch if beat.vote is not None else 0
             counts = is_count(max(epoch, beat.obeyed), wall_ns) and is_wait(beat.grace_s)
             return counts and are_plausible((*beat.fences, *beat.absences), wall_ns)
         case CallEnvelope(call):
             if call.run is not None and not is_plausible_run(call.run, wall_ns):
                 return False
-            return are_plausible(call.intents, wall_ns) and is_wait(call.timeout_s)
+            return are_plausible(call.desired, wall_ns) and is_wait(call.timeout_s)
         case SnapshotReply(peer_list=peer_list):
             return (
-                are_plausible((*peer_list.intents, *peer_list.roster), wall_ns)
+                are_plausible((*peer_list.desired, *peer_list.roster), wall_ns)
+                and is_stamp(peer_list.timestamp, wall_ns)
+                and all(is_stamp(each.stopped_at, wall_ns) for each in peer_list.locations)
                 and are_plausible_reports(peer_list.reports, wall_ns)
                 and all(_is_plausible_record(record, wall_ns) for record in peer_list.recent)
             )
@@ -464,6 +466,6 @@ def _is_plausible_record(record: StreamRecord, wall_ns: int) -> bool:
             return report is None or are_plausible_reports((report,), wall_ns)
         case ReportsChanged() | GroupRemoved() | GroupsReset():
             return are_plausible_reports(record.reports, wall_ns)
-        case Intent():
+        case DesiredState():
             return are_plausible((record,), wall_ns)
     return True

@@ -30,13 +30,10 @@ from supvisors.core.messages import (
     HostLost,
     HostRecovered,
     HostSets,
-    Intent,
     Past,
     PastWanted,
-    PlanStatus,
     Request,
     RosterEntry,
-    StateOverride,
     TableMessage,
     TableState,
     TableUpdate,
@@ -54,7 +51,14 @@ from supvisors.model import (
     ProcessState,
     StartingStrategy,
 )
-from supvisors.runs import ACTIVE_PHASES, CONCLUDED_PHASES, REPORTS_MAX, ProgramReport, Run
+from supvisors.runs import (
+    ACTIVE_PHASES,
+    CONCLUDED_PHASES,
+    REPORTS_MAX,
+    SELF_FENCE_MAX_S,
+    ProgramReport,
+    Run,
+)
 
 NUMBER_MAX: Final = 2**63 - 1
 #: The bounds of the event interface (wire/README.md): clients refuse a snapshot or a page as a
@@ -79,7 +83,13 @@ _NAMED: Final = {
     "start_process": -1,
     "restart_process": -1,
     "rolling_restart": -1,
+    "stop_process": -1,
+    "move": -1,
+    "keep": -1,
+    "enable": -1,
+    "disable": -1,
     "drain": 1,
+    "undrain": 1,
     "add_address": 1,
     "remove_address": 1,
 }
@@ -125,8 +135,8 @@ def masks(*texts: str) -> None:
 
 def check_beat(beat: Heartbeat) -> None:
     """Refuse a beat that no agent sends."""
-    count(beat.number, beat.grace_s, beat.obeyed, beat.absences_sum, beat.intents, beat.intents_sum)
-    count(beat.table_batch, *beat.roster or ())
+    count(beat.number, beat.grace_s, beat.obeyed, beat.absences_sum, beat.desired_version)
+    count(beat.table_batch, beat.lease_s, *beat.roster or ())
     if beat.endpoint is not None:
         _check_endpoint(*beat.endpoint)
     if beat.heard or beat.running or beat.unknown:
@@ -139,11 +149,8 @@ def check_beat(beat: Heartbeat) -> None:
         count(fence.generation)
         word("the name of a fenced host", fence.address)
     if beat.ending is not None:
-        word(
-            "the request ID or operator of a shutdown or restart",
-            beat.ending.request,
-            beat.ending.by,
-        )
+        word("the request ID of a shutdown or restart", beat.ending.cause.request)
+        count(beat.ending.cause.timestamp, beat.ending.cause.at_a_time)
     for absence in beat.absences:
         count(absence.stamp)
         word(
@@ -164,12 +171,14 @@ def check_call(call: Call) -> None:
         )
     if call.verb in ("restart", "shutdown") and call.leader is None:
         raise InvalidValueError("a restart or shutdown of supervisord must come from the master")
+    if call.verb in ("confirm", "renew") and call.leader is None:
+        raise InvalidValueError("a call about a lease must come from the master")
     if call.verb == "read_rules" and (call.leader is None or not call.argument):
         raise InvalidValueError("a rules reload must come from the master and have an ID")
     if call.request is not None:
         _check_request(call.request)
-    for intent in call.intents:
-        check_intent(intent)
+    for record in call.desired:
+        check_desired(record)
     _check_run_command(call)
     count(call.beat, call.timeout_s)
     if call.leader is not None:
@@ -186,6 +195,7 @@ def _check_run_command(call: Call) -> None:
     _check_namespec(call.namespec)  # the host repeats it in its report
     word("the incarnation of a run", call.run.incarnation)
     count(call.run.run_id, call.run.generation, call.run.round)
+    count(call.run.self_fence_s, most=SELF_FENCE_MAX_S)
 
 
 def _check_request(request: Request) -> None:
@@ -198,6 +208,8 @@ def _check_request(request: Request) -> None:
     known = ConciliationStrategy if request.verb == "conciliate" else StartingStrategy
     if request.strategy not in {each.value for each in known} | {""}:
         raise InvalidValueError(f"unknown strategy for {request.verb}")
+    if request.verb in ("move", "keep") and not request.address:
+        raise InvalidValueError(f"{request.verb} without a host")
     if request.verb == "conciliate" and not request.strategy:
         raise InvalidValueError("conciliate without a strategy")
     if (request.verb == "add_address") != (request.entry is not None):
@@ -245,22 +257,20 @@ def check_list(peer_list: PeerSnapshot) -> None:
     count(peer_list.reports_seq, most=PUBLISHED_MAX)
     for change in peer_list.recent:
         check_record(change)
-    said: tuple[StreamRecord, ...] = (*peer_list.lost, *peer_list.silent, *peer_list.intents)
-    for record in (*said, *peer_list.plans, *peer_list.left_plans, *peer_list.decided):
+    count(peer_list.timestamp)
+    for location in peer_list.locations:
+        word("the program or host of a location", location.namespec, location.address)
+        count(location.stopped_at)
+    said: tuple[StreamRecord, ...] = (*peer_list.lost, *peer_list.silent, *peer_list.desired)
+    for record in said:
         check_record(record)
 
 
 def check_record(record: StreamRecord) -> None:
     """Refuse a record that no agent sends."""
     match record:
-        case Intent():
-            check_intent(record)
-        case PlanStatus():
-            word("the plan ID", record.plan_id)
-            _check_rest(record)
-        case StateOverride():
-            word("the name of a process whose state is overridden", record.namespec)
-            count(record.after_ns)
+        case DesiredState():
+            check_desired(record)
         case HostLost():
             word("the host name in a state update", record.address)
             count(record.beat, record.at_ns)
@@ -272,23 +282,12 @@ def check_record(record: StreamRecord) -> None:
             _check_tap_record(record)
 
 
-def _check_rest(plan: PlanStatus) -> None:
-    """Refuse what no master could go on with."""
-    rest = plan.rest
-    if rest is None:
-        return
-    if not rest.steps:
-        raise InvalidValueError(f"plan {plan.plan_id} is unfinished but has no steps left")
-    for step in rest.steps:
-        word("a process name in a plan", *step.names)
-    count(rest.begun, *(at_ns for _, _, at_ns in rest.known))
-
-
-def check_intent(intent: Intent) -> None:
-    """Refuse a register that no agent writes."""
-    word("the target or the user of an operator's request", intent.name, intent.by)
-    word("the host name in an operator's request", intent.at or intent.by)
-    count(intent.stamp, intent.begun)
+def check_desired(record: DesiredState) -> None:
+    """Refuse desired state that no agent writes."""
+    scope = [each for each in (record.name, record.address) if each]
+    word("the target of an operator's command", *(scope or [""]))
+    for cause in record.causes:
+        count(cause.timestamp, cause.at_a_time)
 
 
 def check_wanted(wanted: PastWanted) -> None:
@@ -354,7 +353,8 @@ def _check_table_record(record: TableRecord) -> None:
         case Assignment():
             word("the process name in an assignment", record.namespec)
             for run in (record.run, *record.others):
-                count(run.run_id, run.generation, run.round, run.ended_at)
+                count(run.run_id, run.generation, run.round, run.ended_at, run.stop_wait_s)
+                count(run.self_fence_s, most=SELF_FENCE_MAX_S)
         case DesiredState():
             count(record.timestamp)
         case VoterRecord():
@@ -387,8 +387,8 @@ def _check_tap_record(record: TapRecord) -> None:
         case GroupAdded(group=group, processes=processes):
             name("a group name", group)
             _check_processes(processes)
-        case GroupRemoved(group=group, stopped=stopped):
-            name("a group or process name", group, *stopped)
+        case GroupRemoved(group=group):
+            name("a group name", group)
             _check_reports(record.reports)
         case GroupsReset(processes=processes):
             _check_processes(processes)
@@ -414,6 +414,7 @@ def _check_reports(reports: Sequence[ProgramReport]) -> None:
 def _check_run(run: Run) -> None:
     word("the incarnation of a run", run.incarnation)
     count(run.run_id, run.generation, run.round, run.stopped_at)
+    count(run.self_fence_s, most=SELF_FENCE_MAX_S)
     text(run.error)
     if run.phase in CONCLUDED_PHASES:
         raise InvalidValueError(f"a host reports a run as {run.phase}, which only the master may")

@@ -51,10 +51,9 @@ GROUPS: Final = {
         "start": CommandRow("commands.control", "Start programs or applications."),
         "stop": CommandRow("commands.control", "Stop programs or applications."),
         "restart": CommandRow("commands.control", "Restart programs or applications."),
+        "move": CommandRow("commands.control", "Move a program to another host."),
         "disable": CommandRow("commands.programs", "Prevent a program from being started."),
-        "enable": CommandRow(
-            "commands.programs", "Allow a disabled or stopped program to start again."
-        ),
+        "enable": CommandRow("commands.programs", "Allow a disabled program to start again."),
     },
     "Troubleshoot": {
         "tail": CommandRow(
@@ -77,6 +76,7 @@ GROUPS: Final = {
         "conciliate": CommandRow(
             "commands.conflicts", "Resolve conflicts by stopping duplicate copies of programs."
         ),
+        "debug": CommandRow("commands.debug", "Collect information for a bug report."),
     },
     "Manage hosts": {
         "cluster": CommandRow(

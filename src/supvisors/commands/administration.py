@@ -9,8 +9,7 @@ from __future__ import annotations
 from supvisors.commands import control, lookup
 from supvisors.commands.context import CommandContext, CommandRejectedError, Deferred, Immediate
 from supvisors.core import ClusterView
-from supvisors.core.cluster.intents import HELD
-from supvisors.core.inputs import MasterRequest, SetAbsence, SetFence, SetIntent
+from supvisors.core.inputs import MasterRequest, RecoverQuorum, SetAbsence, SetFence
 from supvisors.core.messages import Request
 from supvisors.model import AddressState
 
@@ -18,15 +17,17 @@ from supvisors.model import AddressState
 
 
 def enable(context: CommandContext, named: str) -> Deferred:
-    """Let processes be started again that were disabled, or stopped by an operator."""
+    """Let processes be started again that were disabled."""
     names = tuple(map(lookup.name_of, lookup.processes(context.view, named)))
-    held = tuple(name for name in names if lookup.wanted(context.view, "process", name) in HELD)
+    held = tuple(
+        name for name in names if lookup.wanted(context.view, "process", name) == "disabled"
+    )
     if not held:
         raise CommandRejectedError(
             "FAILED",
-            f"{named} is neither disabled nor stopped by an operator: there is nothing to enable",
+            f"{named} is not disabled: there is nothing to enable",
         )
-    return Deferred(lambda request: SetIntent(request, "process", held, "auto"))
+    return Deferred(lambda request: MasterRequest(request, Request("enable", held)))
 
 
 def disable(context: CommandContext, named: str) -> Deferred:
@@ -39,7 +40,7 @@ def disable(context: CommandContext, named: str) -> Deferred:
             "FAILED",
             f"{named} is already disabled. Hint: run 'supvisors enable {named}' to undo that",
         )
-    return Deferred(lambda request: SetIntent(request, "process", enabled, "disabled"))
+    return Deferred(lambda request: MasterRequest(request, Request("disable", enabled)))
 
 
 # --- rules ---------------------------------------------------------------------------------
@@ -77,7 +78,7 @@ def undrain(context: CommandContext, name: str) -> Deferred:
     lookup.check_address(context.addresses, name)
     if lookup.wanted(context.view, "address", name) != "drained":
         raise CommandRejectedError("FAILED", f"{name} is not drained: there is nothing to undo")
-    return Deferred(lambda request: SetIntent(request, "address", (name,), "auto"))
+    return Deferred(lambda request: MasterRequest(request, Request("undrain", (name,))))
 
 
 def fence(context: CommandContext, name: str) -> Immediate:
@@ -116,6 +117,22 @@ def absent(context: CommandContext, name: str) -> Immediate:
             f"{name} is already marked as absent: the mark is removed when the host comes back",
         )
     return Immediate(SetAbsence(name), _done)
+
+
+def recover_quorum(context: CommandContext) -> Immediate:
+    """Make the reachable directors the only voters."""
+    view = context.view
+    if view.needs_recovery:
+        return Immediate(RecoverQuorum(), _done)
+    if view.master is not None:
+        cause = f"{view.master} is the master"
+        fix = f"if 'supvisors status' says that it cannot commit, run this command on {view.master}"
+    else:
+        cause = "it has a quorum, is still waiting for the other hosts, or is not a director"
+        fix = "run 'supvisors status' to see why there is no master"
+    raise CommandRejectedError(
+        "FAILED", f"{view.local} cannot recover the quorum, because {cause}. Hint: {fix}"
+    )
 
 
 def _done(_view: ClusterView) -> bool:

@@ -12,13 +12,13 @@ from functools import cached_property
 from typing import Protocol
 
 from supvisors.core import ClusterView
+from supvisors.core.dry_run import TakeSnapshot
 from supvisors.core.inputs import (
     DirectCommand,
     Input,
     MasterRequest,
     RemoteQuery,
     RequestId,
-    SetIntent,
 )
 from supvisors.core.messages import RosterEntry
 from supvisors.core.rulebook import RuleBook
@@ -74,6 +74,7 @@ class CommandContext:
         make_view: its cost grows with the processes. Commands that a page polls do without it.
         infos: namespec -> the reports of the addresses on that process.
         why: namespec -> all that is known of a process, None for one that is not known.
+        snapshot: see `Core.snapshot`. Call it only in a `Computation`, because it is slow.
         rules: those in force.
         history: POSIX time in ms -> what happened since.
         stream: the identity of this agent's publisher.
@@ -84,6 +85,7 @@ class CommandContext:
     addresses: Sequence[AddressStatus]
     infos: Callable[[str], Sequence[ProcessOnAddress]]
     why: Callable[[str], Why | None]
+    snapshot: TakeSnapshot
     rules: RuleBook
     history: Callable[[int], Sequence[HistoryEntry]]
     strategies: Strategies
@@ -118,7 +120,7 @@ class Deferred:
         answer: makes the caller's result of the core's; it may raise `CommandRejectedError`.
     """
 
-    order: Callable[[RequestId], DirectCommand | MasterRequest | SetIntent | RemoteQuery]
+    order: Callable[[RequestId], DirectCommand | MasterRequest | RemoteQuery]
     answer: Callable[[str], object] = lambda _result: True
 
 
@@ -134,7 +136,8 @@ class Computation:
     """The result of a command that computes for long, so that the agent's loop must not wait.
 
     Attributes:
-        work: pure; returns values that JSON has, or raises `CommandRejectedError`.
+        work: runs on a forked copy of the agent. It returns values that JSON has, or raises
+            `CommandRejectedError`.
     """
 
     work: Callable[[], object]

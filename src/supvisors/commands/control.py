@@ -14,10 +14,9 @@ from typing import Any, Final
 from supvisors.commands import lookup
 from supvisors.commands.context import CommandContext, CommandRejectedError, Deferred
 from supvisors.core import refusals
-from supvisors.core.cluster.intents import HELD
 from supvisors.core.inputs import DirectCommand, MasterRequest
 from supvisors.core.messages import Request, RequestVerb
-from supvisors.model import ConciliationStrategy, ProcessStatus, StartingStrategy
+from supvisors.model import AddressState, ConciliationStrategy, ProcessStatus, StartingStrategy
 
 #: The programs that the plugin adds.
 AGENT: Final = "supvisors:supvisors"
@@ -38,11 +37,11 @@ def start_args(context: CommandContext, named: str, extra_args: str, wait: bool)
     if missing:
         raise CommandRejectedError(
             "BAD_NAME",
-            f"{missing[0]} is not configured on this host ({view.local}). Hint: run the command on "
-            "a host that has the program",
+            f"{missing[0]} is not configured on this host ({view.local}). Hint: name a host that "
+            f"has the program, with 'supvisors start {missing[0]} --address HOST'",
         )
     _check_args(context, meant, extra_args, is_here=True)
-    return Deferred(lambda request: DirectCommand(request, "start", meant, extra_args, wait))
+    return Deferred(lambda request: DirectCommand(request, meant, extra_args, wait))
 
 
 def start_process(
@@ -78,7 +77,10 @@ def stop_process(context: CommandContext, named: str, wait: bool) -> Deferred:
     """Stop processes on every address where they run."""
     meant = _names(lookup.processes(context.view, named))
     _check_others(meant)
-    return Deferred(lambda request: DirectCommand(request, "stop", meant, wait=wait))
+    if not any(_is_present(context, name) or _may_start(context, name) for name in meant):
+        text = f"{', '.join(meant)} is not running on any host: there is nothing to stop"
+        raise CommandRejectedError("NOT_RUNNING", text)
+    return _request("stop_process", wait, names=meant)
 
 
 def rolling_restart(context: CommandContext, named: str, at_a_time: int, wait: bool) -> Deferred:
@@ -97,6 +99,103 @@ def rolling_restart(context: CommandContext, named: str, at_a_time: int, wait: b
         )
     _check_start(context)
     return _request("rolling_restart", wait, names=tuple(running), at_a_time=at_a_time)
+
+
+# --- the copy on one host ------------------------------------------------------------------
+
+
+def start_on_host(
+    context: CommandContext, named: str, address: str, extra_args: str, wait: bool
+) -> Deferred:
+    """Start processes on one host."""
+    meant = _startable(context, named)
+    _check_on_host(context, meant, address, extra_args)
+    return _request("start_process", wait, names=meant, argument=extra_args, address=address)
+
+
+def restart_on_host(
+    context: CommandContext, named: str, address: str, extra_args: str, wait: bool
+) -> Deferred:
+    """Restart the copy of a process on one host, or the processes of a group that run there."""
+    meant = _startable(context, named)
+    _check_on_host(context, meant, address, extra_args)
+    if lookup.is_group(named):
+        there = _names([s for s in lookup.processes(context.view, named) if address in s.addresses])
+        meant = tuple(name for name in meant if name in there) or _only_one(named, meant, address)
+    return _request("restart_process", wait, names=meant, argument=extra_args, address=address)
+
+
+def stop_on_host(context: CommandContext, named: str, address: str, wait: bool) -> Deferred:
+    """Stop the copies of processes on one host. A replica also stays stopped if it is down."""
+    statuses = lookup.processes(context.view, named)
+    lookup.check_address(context.addresses, address)
+    _check_no_agent(_names(statuses))
+    (state,) = (each.state for each in context.addresses if each.address_name == address)
+    is_reachable = state is AddressState.RUNNING
+    if is_reachable:
+        statuses = [s for s in statuses if _is_configured(context, lookup.name_of(s), address)]
+    if not statuses:
+        text = f"{named} is not configured on {address}. Hint: see 'supvisors facts {named}'"
+        raise CommandRejectedError("FAILED", text)
+    meant = _names([s for s in statuses if address in s.addresses or _has_replicas(context, s)])
+    if meant:
+        return _request("stop_process", wait, names=meant, address=address)
+    if is_reachable:
+        raise CommandRejectedError("NOT_RUNNING", f"{named} is not running on {address}")
+    text = (
+        f"{named} cannot be stopped on {address}, because that host is {state.name}. Hint: run "
+        "'supvisors status' to see why"
+    )
+    raise CommandRejectedError("FAILED", text)
+
+
+def move_process(context: CommandContext, named: str, address: str, wait: bool) -> Deferred:
+    """Move a single-instance process, or those of a group that run, to a host."""
+    statuses = lookup.processes(context.view, named)
+    movable = [s for s in statuses if s.addresses and not _has_replicas(context, s)]
+    meant = _names(movable or statuses)  # the master explains why these cannot be moved
+    _check_on_host(context, meant, address, "")
+    return _request("move", wait, names=meant, address=address)
+
+
+def keep_copy(context: CommandContext, named: str, address: str, wait: bool) -> Deferred:
+    """Resolve the conflicts of some processes by stopping their copies on all other hosts."""
+    names = _names(lookup.processes(context.view, named))
+    lookup.check_address(context.addresses, address)
+    meant = tuple(name for name in names if name in context.view.conflicts)
+    if not meant:
+        raise CommandRejectedError("FAILED", refusals.not_in_conflict(named))
+    lookup.check_master(context.view)
+    return _request("keep", wait, names=meant, address=address)
+
+
+def _check_on_host(
+    context: CommandContext, meant: Sequence[str], address: str, extra_args: str
+) -> None:
+    lookup.check_address(context.addresses, address)
+    _check_no_agent(meant)
+    _check_args(context, meant, extra_args)
+    _check_start(context)
+
+
+def _only_one(named: str, meant: tuple[str, ...], address: str) -> tuple[str, ...]:
+    """Return the process of a group of one, which counts as named, or reject a larger group."""
+    if len(meant) == 1:
+        return meant
+    raise CommandRejectedError(
+        "NOT_RUNNING",
+        f"no enabled process of {named} is running on {address}. Hint: run 'supvisors start "
+        f"{named} --address {address}'",
+    )
+
+
+def _is_configured(context: CommandContext, name: str, address: str) -> bool:
+    return any(each.address == address for each in context.infos(name))
+
+
+def _has_replicas(context: CommandContext, status: ProcessStatus) -> bool:
+    rule = context.rules.process(status.application_name, status.process_name)
+    return context.rules.is_managed(status.application_name) and not rule.single
 
 
 # --- applications --------------------------------------------------------------------------
@@ -127,7 +226,7 @@ def stop_application(context: CommandContext, name: str, wait: bool) -> Deferred
     _check_managed(context, name)
     is_planned = any(plan.application == name for plan in context.view.plans)
     meant = _names(_members(context, name))
-    is_held = all(lookup.wanted(context.view, "process", each) in HELD for each in meant)
+    is_held = all(lookup.wanted(context.view, "process", each) == "stopped" for each in meant)
     runs = any(status.addresses for status in _members(context, name))
     if not is_planned and not runs and is_held:
         raise CommandRejectedError(
@@ -135,7 +234,7 @@ def stop_application(context: CommandContext, name: str, wait: bool) -> Deferred
             f"no process of {name} is running or due to start: there is nothing to stop",
         )
     if context.view.master is None:  # stops go on without one, at once and not by rank
-        return Deferred(lambda request: DirectCommand(request, "stop", meant, wait=wait))
+        return _request("stop_process", wait, names=meant)
     lookup.check_master(context.view)
     return _request("stop_application", wait, names=(name,))
 
@@ -234,8 +333,8 @@ def check_no_door(meant: Sequence[str]) -> None:
     """Refuse to shut the doors of all hosts with one word: the hooks would fall silent too."""
     if DOOR in meant:
         cure = (
-            "use supervisorctl on one host instead, or remove http_port from that host's "
-            "configuration"
+            f"name one host, as in 'supvisors stop {DOOR} --address HOST', or remove http_port "
+            "from that host's configuration"
         )
         raise CommandRejectedError(
             "FAILED",
@@ -246,6 +345,10 @@ def check_no_door(meant: Sequence[str]) -> None:
 def _check_others(meant: Sequence[str]) -> None:
     """Refuse to stop the agents: none could answer, and nobody would start them again."""
     check_no_door(meant)
+    _check_no_agent(meant)
+
+
+def _check_no_agent(meant: Sequence[str]) -> None:
     if AGENT in meant:
         raise CommandRejectedError(
             "FAILED",
@@ -253,6 +356,14 @@ def _check_others(meant: Sequence[str]) -> None:
             f"stop {AGENT}' or 'supvisors restart {AGENT}' on the host itself, or use "
             "supervisorctl on that host",
         )
+
+
+def _may_start(context: CommandContext, name: str) -> bool:
+    """Return whether a process that is down could start, so that a stop changes something."""
+    if any(name in plan.active or name in plan.waiting for plan in context.view.plans):
+        return True
+    is_managed = context.rules.is_managed(name.partition(":")[0])
+    return is_managed and lookup.wanted(context.view, "process", name) != "stopped"
 
 
 def _is_present(context: CommandContext, name: str) -> bool:

@@ -10,9 +10,9 @@ from supvisors.api.results import CopiesBody, CopyBody
 from supvisors.commands.clocks import clock_offsets_ms, local_date_ms
 from supvisors.commands.context import CommandContext
 from supvisors.commands.control import AGENT, DOOR
-from supvisors.core.cluster.intents import HELD, copy_name
-from supvisors.core.orchestration.placement import allowed
+from supvisors.core.reconciler.placement import allowed
 from supvisors.core.state.process import ProcessOnAddress
+from supvisors.core.view import HELD, copy_name
 from supvisors.model import BY_SURVIVAL, PRESENT_STATES, AddressState, ProcessState
 
 #: A process with more copies is only counted, which keeps the status of a large cluster small.

@@ -15,7 +15,7 @@ from supvisors.commands.clocks import clock_offsets_ms, local_date_ms
 from supvisors.commands.context import CommandContext
 from supvisors.commands.rules_info import of_application, of_process
 from supvisors.core.state.process import ProcessOnAddress
-from supvisors.core.view import Why
+from supvisors.core.view import SlotStatus, Why
 from supvisors.model import ExitFacts, Transition
 
 _NO_EXIT = ExitFacts()
@@ -38,7 +38,9 @@ def why(context: CommandContext, named: str) -> object:
         "rule": of_process(found.rule, context.strategies),
         "application_rule": of_application(found.application_rule, context.strategies),
         **_wish(found),
+        "arguments": found.arguments,
         "decided": found.decided,
+        "slots": [_slot(each) for each in found.slots],
         "places": [{"address": address, "refused": no} for address, no in found.places],
         "restarts": found.restarts,
         "transitions": [_transition(each, clocks) for each in found.transitions],
@@ -46,15 +48,24 @@ def why(context: CommandContext, named: str) -> object:
 
 
 def _wish(found: Why) -> dict[str, object]:
-    """Return the register of a process; nobody wrote it where `by` is ''."""
+    """Return the latest command in force for a process; `wanted_by` is '' without one."""
     intent = found.wanted
     if intent is None:
-        return {"wanted": "auto", "wanted_by": "", "wanted_why": "", "arguments": ""}
+        return {"wanted": "auto", "wanted_by": "", "wanted_why": ""}
     return {
         "wanted": intent.wanted,
         "wanted_by": intent.by,
         "wanted_why": intent.why,
-        "arguments": intent.argument if intent.wanted != "stopped" else "",
+    }
+
+
+def _slot(slot: SlotStatus) -> dict[str, str]:
+    return {
+        "replica": slot.replica,
+        "state": slot.state.value,
+        "reason": slot.reason,
+        "why": slot.text,
+        "hint": slot.hint,
     }
 
 

@@ -14,7 +14,7 @@ from typing import Final, TypeVar
 from supvisors.commands.context import CommandContext, CommandRejectedError
 from supvisors.core import ClusterView
 from supvisors.core.cluster.system_state import ENDING
-from supvisors.core.messages import Intent, Wanted
+from supvisors.core.view import Intent, Wanted
 from supvisors.model import (
     AddressStatus,
     ApplicationStatus,
@@ -174,7 +174,8 @@ def check_quorum(view: ClusterView) -> None:
         raise CommandRejectedError(
             "FAILED",
             _why(view, "no quorum", ": too few hosts are RUNNING (see 'supvisors status')")
-            + ". Hint: bring the missing hosts back, or lower the 'quorum' option; 'supvisors "
+            + ". Hint: bring the missing hosts back, or run "
+            "'supvisors cluster recover' if they are lost for good; 'supvisors "
             "start --here' (start_args) can still start a process on this host",
         )
 

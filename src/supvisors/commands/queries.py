@@ -20,7 +20,7 @@ from supvisors.commands.clocks import NS_PER_MS
 from supvisors.commands.context import CommandContext
 from supvisors.commands.copies import copies
 from supvisors.core import ClusterView
-from supvisors.core.messages import Intent, PlanStatus, Wanted
+from supvisors.core.view import Intent, PlanStatus, Wanted
 from supvisors.model import (
     ConciliationStrategy,
     ExitFacts,

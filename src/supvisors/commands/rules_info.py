@@ -46,6 +46,7 @@ def of_application(rule: ApplicationRule, strategies: Strategies) -> dict[str, o
         "starting_strategy": (rule.starting_strategy or strategies.starting).name,
         "starting_failure_strategy": rule.starting_failure_strategy.name,
         "running_failure_strategy": rule.running_failure_strategy.name,
+        "self_fence": rule.self_fence,
     }
 
 
@@ -63,4 +64,5 @@ def of_process(rule: ProcessRule, strategies: Strategies) -> dict[str, object]:
         "starting_failure_strategy": rule.starting_failure_strategy.name,
         "running_failure_strategy": rule.running_failure_strategy.name,
         "extra_args": (rule.extra_args or strategies.extra_args).value,
+        "self_fence": rule.self_fence,
     }

@@ -13,9 +13,10 @@ from functools import partial
 
 from supvisors.commands import administration, control, lookup
 from supvisors.commands.context import CommandContext, CommandRejectedError, Computation, Deferred
-from supvisors.core import Policy
-from supvisors.core.dry_run import DryRunOutcome, try_loss, try_request, try_stop
-from supvisors.core.inputs import DirectCommand, MasterRequest
+from supvisors.core.dry_run import DryRunOutcome, try_loss, try_request
+from supvisors.core.inputs import MasterRequest
+from supvisors.core.orchestration.requests import RequestRejectedError
+from supvisors.dump import Dump, write_dump
 from supvisors.model import AddressState
 
 
@@ -44,6 +45,21 @@ def plan_rolling_restart(context: CommandContext, named: str, at_a_time: int) ->
     return _later(context, partial(control.rolling_restart, context, named, at_a_time))
 
 
+def plan_on_host(context: CommandContext, named: str, action: str, address: str) -> Computation:
+    """Return the commands that would follow from an action on the copy on one host."""
+    actions: dict[str, Callable[..., Deferred]] = {
+        "start": partial(control.start_on_host, extra_args=""),
+        "stop": control.stop_on_host,
+        "restart": partial(control.restart_on_host, extra_args=""),
+        "move": control.move_process,
+        "keep": control.keep_copy,
+    }
+    if action not in actions:
+        text = f"unknown action '{action}'. Hint: choose one of {', '.join(actions)}"
+        raise CommandRejectedError("BAD_ARGUMENTS", text)
+    return _later(context, partial(actions[action], context, named, address))
+
+
 def plan_conciliate(context: CommandContext, strategy: str | int) -> Computation:
     """Return the orders that would resolve all conflicts."""
     return Computation(partial(_tried, context, control.conciliate(context, strategy)))
@@ -70,36 +86,36 @@ def plan_loss(context: CommandContext, name: str) -> Computation:
         if name == view.master
         else []
     )
-    return Computation(
-        lambda: _body(context, try_loss(view, context.rules, _policy(context), name), *notes)
-    )
+    return Computation(lambda: _body(context, try_loss(view, context.snapshot, name), *notes))
+
+
+def dump(context: CommandContext) -> Computation:
+    """Return the input of `reconcile()` as text."""
+
+    def work() -> str:
+        cluster, applications = context.snapshot(None)
+        return write_dump(Dump(cluster, tuple(applications)))
+
+    return Computation(work)
 
 
 def _later(context: CommandContext, command: Callable[..., Deferred]) -> Computation:
-    _ = context.view  # of this instant: the work runs later, in another process
     return Computation(lambda: _tried(context, command(wait=False)))
 
 
 def _tried(context: CommandContext, command: Deferred) -> object:
     order = command.order(0)
-    if isinstance(order, DirectCommand):
-        return _body(context, try_stop(context.view, order.namespecs))
-    assert isinstance(order, MasterRequest), "only the master makes plans"
-    outcome = try_request(context.view, context.rules, _policy(context), order.wanted)
-    if outcome.fault:
-        raise CommandRejectedError(outcome.fault, *outcome.problems)
-    return _body(context, outcome)
-
-
-def _policy(context: CommandContext) -> Policy:
-    strategies = context.strategies
-    return Policy(strategies.starting, strategies.conciliation, strategies.extra_args)
+    assert isinstance(order, MasterRequest), "only requests to the master have dry runs"
+    try:
+        return _body(context, try_request(context.view, context.snapshot, order.wanted))
+    except RequestRejectedError as rejected:
+        raise CommandRejectedError(rejected.fault, str(rejected)) from None
 
 
 def _body(context: CommandContext, outcome: DryRunOutcome, *notes: str) -> object:
     view = context.view
     doubts = [
-        f"this prediction ignores a start or stop that is in progress: {plan.why}"
+        f"this prediction includes a start or stop that is in progress: {plan.why}"
         for plan in view.plans
     ]
     if len({digest for _, digest in view.rules}) > 1:
@@ -110,5 +126,5 @@ def _body(context: CommandContext, outcome: DryRunOutcome, *notes: str) -> objec
         "orders": [asdict(order) for order in outcome.orders],
         "down": list(outcome.down),
         "problems": list(outcome.problems),
-        "notes": [*notes, *doubts],
+        "notes": [*notes, *outcome.notes, *doubts],
     }

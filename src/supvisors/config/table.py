@@ -300,12 +300,12 @@ OPTIONS: Final = (
         "quorum",
         integer_kind(1, 1000, 1),
         None,
-        "Number of connected hosts needed to elect a master.",
-        default_text="a majority of the hosts, or 1 if there are fewer than three",
+        "Number of directors needed for a master and its decisions.",
+        default_text="a majority of the directors; 1 in NATS mode or a mesh with fewer than three",
         details=(
             "After a [network partition](applications.md#when-the-network-fails), a side with "
-            "fewer hosts than this number has no master. The default does not count hosts that "
-            "were shut down on purpose."
+            "fewer directors than this number has no master. If `directors` is not set, every host "
+            "is a director. The default does not count hosts that were shut down on purpose."
         ),
     ),
     Option(

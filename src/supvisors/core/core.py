@@ -10,20 +10,17 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 from dataclasses import dataclass, field, replace
-from functools import partial
 from typing import Final, TypeGuard
 
 from supvisors.core.clock import Clock
 from supvisors.core.cluster.coordinator import Coordinator, Mastership
-from supvisors.core.cluster.intent_scope import has_loaded
-from supvisors.core.cluster.intents import Intents
 from supvisors.core.cluster.membership import PeerLimits
 from supvisors.core.cluster.peer_rpc import MANY_CALLS
 from supvisors.core.cluster.roster import Roster
 from supvisors.core.cluster.system_state import LEAVING, StateTrigger
 from supvisors.core.ingest.event_sequencer import EventSequencer
 from supvisors.core.ingest.local_tap import LocalTap
-from supvisors.core.ingest.member_intents import MemberIntents
+from supvisors.core.ingest.member_state import MemberState
 from supvisors.core.ingest.peer_streams import PeerStreams
 from supvisors.core.ingest.process_changes import ProcessChangeHandler
 from supvisors.core.inputs import (
@@ -34,7 +31,6 @@ from supvisors.core.inputs import (
     DirectCommand,
     ExtraArgsChanged,
     GroupAdded,
-    GroupRemoved,
     GroupsReset,
     HeartbeatReceived,
     HubLink,
@@ -53,7 +49,6 @@ from supvisors.core.inputs import (
     RulesRead,
     SetAbsence,
     SetFence,
-    SetIntent,
     SnapshotReceived,
     Started,
     StreamRecordReceived,
@@ -66,11 +61,12 @@ from supvisors.core.inputs import (
     Wake,
     WitnessReport,
 )
-from supvisors.core.messages import CallResult, Digests, HostLost, HostSets, Intent
+from supvisors.core.messages import CallResult, Digests, HostLost, HostSets, Request
 from supvisors.core.orchestrator import Orchestrator, Policy
 from supvisors.core.outbox import Outbox
 from supvisors.core.outputs import Output, Publish
 from supvisors.core.publication import StatusPublisher
+from supvisors.core.reconciler.model import Application, Cluster
 from supvisors.core.report import SelfReport
 from supvisors.core.rulebook import NO_RULES, RuleBook
 from supvisors.core.shared import Shared
@@ -82,7 +78,7 @@ from supvisors.core.storage.replicated import ReplicatedStore
 from supvisors.core.storage.streamed import StreamStore
 from supvisors.core.storage.table import Table
 from supvisors.core.turn import Turn
-from supvisors.core.view import ClusterView, DirectorHeard, Why
+from supvisors.core.view import ClusterView, DirectorHeard, Statuses, Why
 from supvisors.model import AddressStatus, Topology
 
 #: Time between two publications of the unchanged status of an address.
@@ -151,11 +147,7 @@ class Core:
     ) -> None:
         self._addresses, self._outbox, self._clock = AddressTable(names, local), Outbox(), Clock()
         processes = ProcessTable(self._addresses, rules)
-        has_members, extra_args = options.topology is not Topology.MESH, options.policy.extra_args
-        intents = Intents(local, processes, self._outbox, extra_args, has_members=has_members)
-        self._publisher = StatusPublisher(
-            processes, self._outbox, partial(has_loaded, intents=intents)
-        )
+        self._publisher = StatusPublisher(processes, self._outbox)
         shared = Shared(self._addresses, processes, self._publisher, self._outbox, self._clock)
         self._coordinator = coordinator = Coordinator(
             shared,
@@ -166,18 +158,17 @@ class Core:
             self._host_lost,
         )
         self._orchestrator = orchestrator = Orchestrator(
-            shared, coordinator, intents, options.policy, digests.rules
+            shared, coordinator, options.policy, digests.rules, witness
         )
         self._sequencer = EventSequencer(
             shared, coordinator.membership.judges, has_stream=coordinator.lease is not None
         )
-        changes = ProcessChangeHandler(shared, self._sequencer, orchestrator.process_watch)
+        changes = ProcessChangeHandler(shared, self._sequencer, orchestrator)
         self._streams = PeerStreams(
             shared,
             coordinator,
             changes,
-            orchestrator.intent_exchange,
-            orchestrator.plans,
+            orchestrator.desired,
             options.limits,
         )
         self._tap = LocalTap(shared, coordinator.membership, changes)
@@ -185,7 +176,7 @@ class Core:
             shared, coordinator, self._tap, orchestrator, witness, options.endpoint
         )
         is_member = coordinator.directors.is_member
-        self._member = MemberIntents(shared, coordinator, intents) if is_member else None
+        self._member = MemberState(shared, coordinator, orchestrator.desired) if is_member else None
         self._turn = Turn(
             shared, coordinator, self._sequencer, orchestrator, self._tap, self._report
         )
@@ -254,10 +245,7 @@ class Core:
     def _is_of_a_flood(self, input_: Input) -> TypeGuard[_Flood]:
         """Tell whether an input is one of many, from each of which hardly anything follows."""
         if isinstance(input_, StreamRecordReceived):
-            record = input_.record
-            if isinstance(record, Intent):  # the master writes one for each start
-                return record.wanted == "started" and not self._coordinator.leadership.leads
-            return isinstance(record, ProcessChanged)
+            return isinstance(input_.record, ProcessChanged)
         if isinstance(input_, CallResultReceived):  # one of the last answers ends in a decision
             return not input_.answer.fault and self._coordinator.calls.load > MANY_CALLS
         return isinstance(input_, ProcessChanged)
@@ -267,16 +255,15 @@ class Core:
             self._tap.hear(change)
         else:
             self._hear_peer(change)
-        if self._orchestrator.is_stirred:
+        # The events go out first; `deadline` then asks for a turn in which to reconcile.
+        self._orchestrator.respond()
+        if not self._is_batched and self._orchestrator.has_work:
             self._settle()
-        else:
-            self._orchestrator.respond()
 
     def _take_if_unchanged(self, received: HeartbeatReceived) -> bool:
         peer = self._addresses.peer(received.address)
         if peer is None:
             return False
-        self._orchestrator.intent_exchange.comparison.hear(peer, received.beat.intents_sum)
         return self._membership.take_if_unchanged(peer, received)
 
     def _take(self, now: float, input_: Input) -> None:
@@ -289,7 +276,7 @@ class Core:
                 self._agent_leaves(now, ends or self._tap.leaving == "shutdown")
             case SetFence() | SetAbsence() | ExtraArgsChanged() | RecoverQuorum():
                 self._order(input_)
-            case DirectCommand() | MasterRequest() | SetIntent() | RemoteQuery():
+            case DirectCommand() | MasterRequest() | RemoteQuery():
                 self._orchestrator.take(input_)
             case RulesRead():
                 self._report.take_rules(input_)
@@ -348,6 +335,10 @@ class Core:
         """Return all that is known now. The cost grows with the number of processes."""
         return self._report.view()
 
+    def statuses(self) -> Statuses:
+        """Return the part of `view()` that needs no diagnosis, at a fraction of the cost."""
+        return self._report.statuses()
+
     def addresses(self) -> tuple[AddressStatus, ...]:
         """Return `view().addresses`, without the cost of a view."""
         return self._report.addresses()
@@ -362,7 +353,16 @@ class Core:
 
     def why(self, named: str) -> Why | None:
         """Return all that is known of a process, by its namespec; None when nobody knows it."""
-        return self._orchestrator.why(named)
+        return self._orchestrator.views.why(named)
+
+    def snapshot(self, request: Request | None = None) -> tuple[Cluster, list[Application]]:
+        """Return the master's input of `reconcile()`, as it would be after a request if given.
+
+        Raises:
+            RequestRejectedError: the master would reject the request.
+        """
+        records = self._orchestrator.translate(request) if request is not None else []
+        return self._orchestrator.snapshot(records)
 
     # --- the agent and its time ------------------------------------------------------------
 
@@ -375,13 +375,13 @@ class Core:
         if self._coordinator.topology is Topology.HUB:
             self._membership.link(HubLink(is_up=False))
         self._membership.start(started.fences)
-        self._orchestrator.intents.load(started.intents)
+        self._orchestrator.desired.load(started.desired)
         self._sequencer.load(started.told)
         self._coordinator.absences.load(started.absences)
 
     def _order(self, order: SetFence | SetAbsence | ExtraArgsChanged | RecoverQuorum) -> None:
         if isinstance(order, ExtraArgsChanged):
-            self._orchestrator.intents.limit_arguments(order.extra_args)
+            self._orchestrator.desired.limit_arguments(order.extra_args)
         elif isinstance(order, RecoverQuorum):
             store = self._coordinator.store
             assert isinstance(store, ReplicatedStore), "NATS mode has no voters to recover"
@@ -436,7 +436,6 @@ class Core:
         self._clock.set_date(tick.local_ms)
         self._coordinator.absences.be_there(self._clock.wall_ns)
         self._tap.beat(tick)
-        self._orchestrator.intents.save()
         (self._member or self._streams).tick()
 
     def _hear(self, said: ProcessListLoaded | TapRecord | SupervisordDied | LocalResult) -> None:
@@ -452,12 +451,10 @@ class Core:
         ):
             self._member.invalidate()
         match said:
-            case GroupRemoved():
-                self._orchestrator.process_watch.group_removed(said)
             case GroupsReset():
                 self._system_state.move(StateTrigger.RELOADED)
             case SupervisordDied() if self._tap.leaving is not None:
-                self._orchestrator.orphans.finish(self._local)
+                self._orchestrator.stop_orphans()
             case SupervisordLeaving(mode=mode) if self._addresses.is_alone:
                 self._system_state.move(LEAVING[mode])
 
@@ -498,6 +495,7 @@ class Core:
         if peer is None:
             self._hear_stranger(fact)
             return
+        self._coordinator.changed |= peer.bit
         match fact:
             case HeartbeatReceived() if self._member is not None:
                 self._membership.beat(peer, fact)
@@ -521,5 +519,5 @@ class Core:
             case _:
                 self._streams.hear(peer, fact, self._coordinator.leadership.leads)
 
-    def _host_lost(self, address: Address, lost: HostLost, processes: list[Process]) -> None:
-        self._orchestrator.host_lost(address, lost, processes)
+    def _host_lost(self, address: Address, _lost: HostLost, _processes: list[Process]) -> None:
+        self._coordinator.changed |= address.bit

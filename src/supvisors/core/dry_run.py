@@ -1,48 +1,48 @@
-"""Dry runs: the master's own parts decide on a copy of the state, and no order is performed.
+"""Dry runs: `reconcile()` is repeated on a snapshot, with hosts that execute every command.
 
-Must not touch: the living core; a dry run knows only a `ClusterView`.
-Invariants: every start and stop succeeds, and all take equally long.
-Tests: tests/core/test_dry_run.py.
+Every start and stop succeeds, and all take equally long.
 """
 
 from __future__ import annotations
 
-from collections.abc import Collection, Iterator
-from dataclasses import dataclass
-from functools import partial
+from collections.abc import Callable, Iterator, Sequence
+from dataclasses import dataclass, replace
+from typing import Final
 
-from supvisors.core.clock import NS_PER_MS, Clock
-from supvisors.core.cluster.coordinator import Coordinator, Mastership
-from supvisors.core.cluster.failure_detector import FailureDetector
-from supvisors.core.cluster.intent_scope import has_loaded
-from supvisors.core.cluster.intents import Intents
-from supvisors.core.cluster.membership import PeerLimits
-from supvisors.core.cluster.roster import Roster
-from supvisors.core.inputs import ProcessChanged, ProcessListLoaded
-from supvisors.core.messages import CallResult, Digests, HostLost, PlanStatus, Request
-from supvisors.core.orchestration.placement import Placer
-from supvisors.core.orchestration.plan_executor import PlanExecutor
-from supvisors.core.orchestration.plan_log import PlanLog
-from supvisors.core.orchestration.repair import Repair
-from supvisors.core.orchestration.requests import Requests
-from supvisors.core.orchestration.vanished_runs import VanishedRuns
-from supvisors.core.orchestrator import Policy
-from supvisors.core.outbox import Outbox
-from supvisors.core.outputs import AppendRecord, RunLocal, SendCall
-from supvisors.core.publication import StatusPublisher
-from supvisors.core.rulebook import RuleBook
-from supvisors.core.shared import Shared
-from supvisors.core.state.address import Address, AddressTrigger
-from supvisors.core.state.address_table import AddressTable
-from supvisors.core.state.process import Process
-from supvisors.core.state.process_table import ProcessTable
+from supvisors.core import refusals
+from supvisors.core.messages import Request
+from supvisors.core.orchestration import explain
+from supvisors.core.reconciler.model import (
+    IN_PROGRESS,
+    Application,
+    Cluster,
+    Host,
+    HostState,
+    Outcome,
+    Reason,
+    Slot,
+    State,
+    Status,
+)
+from supvisors.core.reconciler.reconcile import reconcile
+from supvisors.core.reconciler.rounds import EVACUATIONS
+from supvisors.core.records import CauseKind
 from supvisors.core.view import ClusterView
-from supvisors.model import AddressState, ConciliationStrategy, ProcessInfo, ProcessState, namespec
+from supvisors.model import AddressState, ConciliationStrategy, namespec
+from supvisors.runs import ACTIVE_PHASES, Origin, Phase, ProgramReport, Run
+
+#: Returns the input of `reconcile()` after a request, if one is given; see `Core.snapshot`.
+TakeSnapshot = Callable[[Request | None], tuple[Cluster, Sequence[Application]]]
+
+_REQUEST_ID: Final = "dry-run"
+#: The limits on pending runs only pace the starts, so a dry run never reaches them.
+_UNTHROTTLED: Final = -(2**62)
+_FAILURES: Final = frozenset({State.FAILED, State.UNSCHEDULABLE, State.BLOCKED})
 
 
 @dataclass(frozen=True, slots=True)
 class PlannedOrder:
-    """An order that the master would give. Orders of one `step` go out together."""
+    """A command that the master would send. Those of one `step` are sent together."""
 
     step: int
     verb: str
@@ -52,187 +52,270 @@ class PlannedOrder:
 
 @dataclass(frozen=True, slots=True)
 class DryRunOutcome:
-    """The end of a dry run.
+    """The result of a dry run.
 
     Attributes:
-        down: namespecs of the processes that run now, and would run nowhere.
-        problems: the faults of the plans, in words.
-        fault: the name of the master's refusal, whose words are the only problem; '' for none.
+        down: the namespecs of the processes that run now, and would run nowhere.
+        problems: what could not be done, and why.
+        notes: why the rules would leave a process down.
     """
 
     orders: tuple[PlannedOrder, ...] = ()
     down: tuple[str, ...] = ()
     problems: tuple[str, ...] = ()
-    fault: str = ""
+    notes: tuple[str, ...] = ()
 
 
-def try_request(
-    view: ClusterView, rules: RuleBook, policy: Policy, request: Request
-) -> DryRunOutcome:
-    """Return what the master would make of an operator's request."""
-    return _Copy(view, rules, policy, frozenset(request.names)).take(request)
+def try_request(view: ClusterView, snapshot: TakeSnapshot, request: Request) -> DryRunOutcome:
+    """Return what would follow from an operator's request.
+
+    Raises:
+        RequestRejectedError: the master would reject it.
+    """
+    if request.verb == "conciliate":
+        cluster, applications = snapshot(None)
+        cluster = replace(cluster, conciliation_strategy=ConciliationStrategy(request.strategy))
+        simulation = _Simulation(cluster, applications)
+        return simulation.run(lambda status: status.cause.kind is CauseKind.CONFLICT)
+    simulation = _Simulation(*snapshot(replace(request, by=_REQUEST_ID)))
+    if request.verb == "stop_process":
+        return _stop_at_once(view, request)
+    if request.verb == "restart_process" and request.address and request.names[0] in view.conflicts:
+        orders = (
+            PlannedOrder(step, verb, name, request.address)
+            for step, verb in ((1, "stop"), (2, "start"))
+            for name in request.names
+        )
+        return DryRunOutcome(tuple(orders))
+    outcome = simulation.run(lambda status: status.cause.request == _REQUEST_ID)
+    left = (_left_out(request, slot) for slot in simulation.managed_slots())
+    return replace(outcome, problems=(*outcome.problems, *dict.fromkeys(filter(None, left))))
 
 
-def try_stop(view: ClusterView, namespecs: Collection[str]) -> DryRunOutcome:
-    """Return the orders of a stop that needs no master: all copies end at once."""
-    meant = frozenset(namespecs)
-    orders = tuple(
-        PlannedOrder(1, "stop", name, address)
-        for status in view.processes
-        if (name := namespec(status.application_name, status.process_name)) in meant
-        for address in status.addresses
-    )
-    return DryRunOutcome(orders, tuple(sorted({order.namespec for order in orders})))
+def _left_out(request: Request, slot: Slot) -> str:
+    """Return why a request does not apply to a slot that it concerns, or ''."""
+    if request.verb == "drain":
+        is_there = any(run.address in request.names for run in slot.live_runs)
+        return explain.left_running(slot, is_drain=True) if is_there else ""
+    if slot.namespec not in request.names and slot.namespec.partition(":")[0] not in request.names:
+        return ""
+    is_restart = request.verb in ("restart_application", "restart_process", "rolling_restart")
+    if slot.live_runs:
+        return explain.left_running(slot, is_drain=False) if is_restart else ""
+    is_needed = slot.rule.required and request.verb in ("start_application", "restart_application")
+    return refusals.disabled(slot.namespec) if is_needed and slot.desired.is_disabled else ""
 
 
-def try_loss(view: ClusterView, rules: RuleBook, policy: Policy, name: str) -> DryRunOutcome:
-    """Return what would follow if a RUNNING address lost its power."""
-    there = {
+def _stop_at_once(view: ClusterView, request: Request) -> DryRunOutcome:
+    """Return the stops of named processes, which their hosts execute without the master."""
+    named = frozenset(request.names)
+    orders: list[PlannedOrder] = []
+    down = []
+    for status in view.processes:
+        name = namespec(status.application_name, status.process_name)
+        hosts = [host for host in status.addresses if request.address in ("", host)]
+        if name in named and hosts:
+            orders += (PlannedOrder(1, "stop", name, host) for host in hosts)
+            if len(hosts) == len(status.addresses):
+                down.append(name)
+    return DryRunOutcome(tuple(orders), tuple(sorted(down)))
+
+
+def try_loss(view: ClusterView, snapshot: TakeSnapshot, host: str) -> DryRunOutcome:
+    """Return what would follow if a RUNNING host lost its power."""
+    cluster, applications = snapshot(None)
+    only_there = {
         namespec(status.application_name, status.process_name)
         for status in view.processes
-        if name in status.addresses
+        if status.addresses == (host,)
     }
-    return _Copy(view, rules, policy, there).lose(name, _why_no_master(view, name))
+    only_there -= {s.namespec for each in applications for s in each.slots if s.rule.wait_exit}
+    if problem := _why_no_master(view, host):
+        return DryRunOutcome(down=tuple(sorted(only_there)), problems=(problem,))
+
+    def is_affected(status: Status) -> bool:
+        is_lost = status.reason is Reason.HOST_LOST and status.subject == host
+        return is_lost or (status.cause.address == host and status.reason is not Reason.CRASHED)
+
+    simulation = _Simulation(cluster, applications)
+    simulation.hosts[host] = Host(HostState.LOST, cluster.host(host).incarnation)
+    outcome = simulation.run(is_affected)
+    down = {*outcome.down, *(only_there - simulation.running())}
+    return replace(outcome, down=tuple(sorted(down)))
 
 
 def _why_no_master(view: ClusterView, lost: str) -> str:
     left = {a.address_name for a in view.addresses if a.state is AddressState.RUNNING} - {lost}
-    voter_count = len(left.intersection(view.voters or left))
-    if voter_count < view.quorum and (voter_count or not view.directors):
+    voters = left.intersection(view.voters or left)
+    if view.directors and not voters:
+        return "no failover, because no director (a host that can become master) would be left"
+    if len(voters) < view.quorum:
         return (
             f"no failover, because there would be no quorum: {view.quorum} hosts needed, "
-            f"{voter_count} left"
+            f"{len(voters)} left"
         )
-    if view.directors and left.isdisjoint(view.directors):
-        return "no failover, because no director (a host that can become master) would be left"
     return ""
 
 
-class _CertainDetector(FailureDetector):
-    """A dry run has no doubt about the host that it takes away."""
+class _Simulation:
+    """A master and its hosts, of which only the records exist."""
 
-    def is_certain(self, peer: Address) -> bool:
-        return peer.state is not AddressState.RUNNING
+    def __init__(self, cluster: Cluster, applications: Sequence[Application]) -> None:
+        self.hosts = {
+            name: replace(host, pending=_UNTHROTTLED) for name, host in cluster.hosts.items()
+        }
+        self._cluster = replace(cluster, hosts=self.hosts, pending=_UNTHROTTLED)
+        self._applications = {each.record.name: each for each in applications}
+        self._outcomes: dict[str, Sequence[Outcome]] = {}
+        #: The applications in progress, and whether a drain is moving them.
+        self._busy: dict[str, bool] = {}
+        self._was_running = self.running()
 
-    def unlisted(self) -> Address | None:
-        return None
+    def managed_slots(self) -> Iterator[Slot]:
+        for application in self._applications.values():
+            if application.is_managed:
+                yield from application.slots
 
+    def running(self) -> set[str]:
+        """Return the managed programs that run on some host, except init jobs."""
+        slots = (slot for slot in self.managed_slots() if not slot.rule.wait_exit)
+        return {slot.namespec for slot in slots if self._hosts_of(slot)}
 
-class _Copy:
-    """The parts of a master that make and carry out plans, with obedient supervisords.
+    def run(self, is_affected: Callable[[Status], bool]) -> DryRunOutcome:
+        """Simulate until nothing changes.
 
-    Args:
-        named: unmanaged processes that matter; the others cannot change any decision.
-    """
+        Args:
+            is_affected: tells the statuses that the simulated event has caused from earlier ones.
+        """
+        orders = tuple(self._orders())
+        problems = []
+        notes = []
+        for outcome in (each for outcomes in self._outcomes.values() for each in outcomes):
+            status = outcome.status
+            has_failed = status.state in _FAILURES or status.reason is Reason.NO_HOST_FITS
+            if is_affected(status) and (has_failed or status.state in IN_PROGRESS):
+                text = f"{outcome.slot.namespec}: {explain.explain(self._cluster, outcome)}"
+                if status.reason is Reason.HOST_LOST:
+                    notes.append(text)
+                else:
+                    problems.append(text if has_failed else f"cannot be predicted further: {text}")
+        down = sorted(self._was_running - self.running())
+        return DryRunOutcome(orders, tuple(down), tuple(dict.fromkeys(problems)), tuple(notes))
 
-    def __init__(
-        self, view: ClusterView, rules: RuleBook, policy: Policy, named: Collection[str]
-    ) -> None:
-        addresses = AddressTable([each.address_name for each in view.addresses], view.local)
-        processes, outbox, limits = ProcessTable(addresses, rules), Outbox(), PeerLimits()
-        intents = Intents(view.local, processes, outbox, policy.extra_args)
-        publisher = StatusPublisher(processes, outbox, partial(has_loaded, intents=intents))
-        self._shared = shared = Shared(addresses, processes, publisher, outbox, Clock())
-        parts = Coordinator(
-            shared, "dry", limits, Mastership(), Roster(view.local, Digests()), self._host_lost
-        )
-        self._calls, self._losses = parts.calls, parts.losses
-        detector = _CertainDetector(
-            shared, limits, parts.membership, parts.leadership, parts.losses, parts.witnesses
-        )
-        plans, placer = PlanLog(shared), Placer(shared, intents, policy.starting)
-        self._executor = executor = PlanExecutor(
-            shared, intents, plans, parts.calls, placer, detector, lambda: None
-        )
-        executor.is_paced = False
-        self._repair = Repair(
-            shared, intents, plans, executor, detector, parts.calls.new_id, lambda _names: None
-        )
-        vanished = VanishedRuns(shared, intents, detector)
-        self._requests = Requests(shared, intents, placer, executor, self._repair, vanished)
-        self._date_ns = max((each.info.event_ns for each in view.infos), default=0)
-        self._fill(view, rules, named)
-        intents.merge(view.intents)
-        self._running = [p for p in processes if p.present and not p.rule.wait_exit]
-        self._problems: list[str] = []
-
-    def _fill(self, view: ClusterView, rules: RuleBook, named: Collection[str]) -> None:
-        shared = self._shared
-        shared.clock.set_date(self._date_ns // NS_PER_MS)
-        infos: dict[str, list[ProcessInfo]] = {name: [] for name in shared.addresses.names}
-        for each in view.infos:
-            if rules.is_managed(each.info.group) or each.info.namespec in named:
-                infos[each.address].append(each.info)
-        for status, address in zip(view.addresses, shared.addresses, strict=True):
-            shared.addresses.put(address, status.state)
-            address.date(status.remote_time_ms, status.local_time_ms)
-            address.load(ProcessListLoaded(address.name, "dry", 0, ()))
-            shared.processes.replace(address, infos[address.name])
-        shared.publisher.processes(list(shared.processes))
-
-    def take(self, request: Request) -> DryRunOutcome:
-        taken = self._requests.take(request, self._calls.new_id(), may_act=True)
-        if taken.fault:
-            return DryRunOutcome(problems=(taken.text,), fault=taken.fault)
-        return self._outcome(tuple(self._carry_out()))
-
-    def lose(self, name: str, why_no_master: str) -> DryRunOutcome:
-        address = self._shared.addresses[name]
-        self._shared.addresses.fire(address, AddressTrigger.INACTIVE)
-        self._date_ns += NS_PER_MS
-        self._losses.assume(address, self._date_ns)
-        if why_no_master:
-            self._problems.append(why_no_master)
-            return self._outcome(())
-        return self._outcome(tuple(self._carry_out()))
-
-    def _host_lost(self, address: Address, _lost: HostLost, processes: list[Process]) -> None:
-        for process in processes:
-            self._repair.lost(address, process)
-
-    def _outcome(self, orders: tuple[PlannedOrder, ...]) -> DryRunOutcome:
-        down = sorted(process.namespec for process in self._running if not process.present)
-        return DryRunOutcome(orders, tuple(down), tuple(dict.fromkeys(self._problems)))
-
-    def _carry_out(self) -> Iterator[PlannedOrder]:
+    def _orders(self) -> Iterator[PlannedOrder]:
         step = 1
-        while orders := dict(self._next_orders(step)):
-            for call_id, order in orders.items():
-                self._calls.done(CallResult(call_id))
-                self._obey(order)
-                yield order
-            step += 1
-        if self._executor.due_s is not None:
-            self._problems.append(
-                "the remaining steps cannot be predicted until a process that is starting or "
-                "stopping has finished"
-            )
+        names = list(self._applications)
+        while names:
+            before = dict(self._applications), dict(self._busy)
+            orders = [order for name in names for order in self._reconcile(name, step)]
+            yield from orders
+            step += bool(orders)
+            names = [name for name, outcomes in self._outcomes.items() if _may_change(outcomes)]
+            names += (n for n, each in self._applications.items() if each != before[0][n])
+            names = sorted(set(names))
+            if before == (self._applications, self._busy) and not self._skip_to_deadline():
+                return
 
-    def _next_orders(self, step: int) -> Iterator[tuple[str, PlannedOrder]]:
-        self._executor.advance()
-        self._repair.advance(ConciliationStrategy.USER)
-        for output in self._shared.outbox.take():
-            match output:
-                case RunLocal(call_id, verb, name):
-                    yield call_id, PlannedOrder(step, verb, name, self._shared.addresses.local.name)
-                case SendCall(address, call):
-                    yield call.call_id, PlannedOrder(step, call.verb, call.namespec, address)
-                case AppendRecord(PlanStatus(over=True, text=text, why=why)) if text:
-                    self._problems.append(text if why.startswith("operator") else f"{why}: {text}")
+    def _skip_to_deadline(self) -> bool:
+        outcomes = (each for outcomes in self._outcomes.values() for each in outcomes)
+        deadline_s = min(filter(None, (each.status.deadline_s for each in outcomes)), default=0.0)
+        if deadline_s <= self._cluster.now_s:
+            return False
+        self._cluster = replace(self._cluster, now_s=deadline_s)
+        return True
 
-    def _obey(self, order: PlannedOrder) -> None:
-        shared = self._shared
-        process = shared.processes.find(order.namespec)
-        assert process is not None, "nothing is removed during a dry run"
-        states = [ProcessState.STOPPING, ProcessState.STOPPED]
-        if order.verb == "start":
-            states = [ProcessState.STARTING, ProcessState.RUNNING]
-            states += [ProcessState.EXITED] if process.rule.wait_exit else []
-        for state in states:
-            self._date_ns += NS_PER_MS
-            change = ProcessChanged(
-                order.address, "dry", 0, self._date_ns, process.group, process.name, state
-            )
-            shared.processes.change(shared.addresses[order.address], change)
-            shared.publisher.process(process)
-            self._executor.changed(shared.addresses[order.address], process)
+    def _reconcile(self, name: str, step: int) -> list[PlannedOrder]:
+        """Call `reconcile()` for an application, and let the hosts execute its commands."""
+        application = self._applications[name]
+        earlier = application.earlier_application
+        if earlier in self._outcomes and earlier not in self._busy:
+            earlier = ""
+        moving = next((each for each, moves in self._busy.items() if moves and each != name), "")
+        application = replace(application, earlier_application=earlier, moving_application=moving)
+        result = reconcile(self._cluster, application)
+        self._outcomes[name] = result.outcomes
+        causes = {o.status.cause.kind for o in result.outcomes if o.status.state in IN_PROGRESS}
+        if causes:
+            self._busy[name] = not causes.isdisjoint(EVACUATIONS)
+        else:
+            self._busy.pop(name, None)
+        slots = tuple(map(self._execute, application.slots, result.outcomes))
+        self._applications[name] = replace(
+            self._applications[name], record=result.record, slots=slots
+        )
+        return [
+            PlannedOrder(step, command.verb, outcome.slot.namespec, command.run.address)
+            for outcome in result.outcomes
+            for command in outcome.commands
+            if command.verb != "cancel"
+        ]
+
+    def _execute(self, before: Slot, outcome: Outcome) -> Slot:
+        """Return a slot after its hosts have executed its commands, and update their loadings."""
+        slot = outcome.slot
+        reports = dict(slot.reports)
+        for command in outcome.commands:
+            record = command.run
+            report = reports.get(record.address, ProgramReport(slot.namespec))
+            run = report.run
+            if command.verb == "start":
+                run = Run(
+                    record.incarnation,
+                    record.run_id,
+                    Origin.MASTER,
+                    record.generation,
+                    record.round,
+                )
+            elif command.verb == "stop" and run is not None and run.run_id == record.run_id:
+                run = replace(run, phase=Phase.STOPPED_BY_COMMAND)
+            highest_run_id = max(report.highest_run_id, record.run_id)
+            reports[record.address] = ProgramReport(slot.namespec, highest_run_id, run)
+        for host, report in reports.items():
+            if report.run is not None and (run := _concluded(slot, report.run)) is not report.run:
+                reports[host] = replace(report, run=run)
+        if reports == slot.reports:
+            return slot
+        slot = replace(slot, reports=reports)
+        for sign, hosts in ((-1, self._hosts_of(before)), (1, self._hosts_of(slot))):
+            for host in hosts:
+                loading = self.hosts[host].loading + sign * slot.rule.expected_loading
+                self.hosts[host] = replace(self.hosts[host], loading=loading)
+        return slot
+
+    def _hosts_of(self, slot: Slot) -> set[str]:
+        """Return the hosts on which a slot runs or is about to."""
+        hosts = set()
+        for host, report in slot.reports.items():
+            is_reporting = self._cluster.host(host).state is HostState.REPORTING
+            if is_reporting and report.run is not None and report.run.is_alive:
+                hosts.add(host)
+        for run in slot.live_runs:
+            state = self._cluster.host(run.address).state
+            known = slot.reports.get(run.address)
+            is_unreported = known is None or known.highest_run_id < run.run_id
+            if state in (HostState.LATE, HostState.UNREACHABLE) or (
+                state is HostState.REPORTING and run.phase is Phase.PENDING and is_unreported
+            ):
+                hosts.add(run.address)
+        return hosts
+
+
+def _may_change(outcomes: Sequence[Outcome]) -> bool:
+    """Return whether time or another application can change some outcomes."""
+    return any(
+        each.status.state in IN_PROGRESS
+        or each.status.state is State.OUTDATED
+        or each.status.reason is Reason.NO_HOST_FITS
+        for each in outcomes
+    )
+
+
+def _concluded(slot: Slot, run: Run) -> Run:
+    """Return a run after its start or stop has succeeded."""
+    if run.phase not in ACTIVE_PHASES:
+        return replace(run, is_alive=False) if run.is_alive else run
+    if slot.rule.wait_exit:
+        return replace(run, phase=Phase.COMPLETED, is_alive=False, has_started=True)
+    return (
+        run if run.phase is Phase.RUNNING else replace(run, phase=Phase.RUNNING, has_started=True)
+    )

@@ -23,18 +23,16 @@ from supvisors.core.messages import (
     HostLost,
     HostRecovered,
     HostSets,
-    Intent,
     LeaseValue,
+    Location,
     Past,
-    PlanStatus,
     Request,
     RosterEntry,
     SavedTable,
-    StateOverride,
     TableMessage,
     UpkeepVerb,
-    Wanted,
 )
+from supvisors.core.records import DesiredState
 from supvisors.core.rulebook import RuleBook
 from supvisors.model import ExitFacts, ExtraArgs, ProcessInfo, ProcessState
 from supvisors.runs import ProgramReport
@@ -46,7 +44,7 @@ class Started:
 
     Attributes:
         fences: the fence registers that were saved.
-        intents: the registers of operators' wishes that were saved.
+        desired: the desired state that was saved outside the table.
         told: the process events that the journal has: of each address its lives, the latest
             first, with the number of the last event; empty without a journal.
         absences: the registers of absence that were saved.
@@ -56,7 +54,7 @@ class Started:
     """
 
     fences: tuple[Fence, ...] = ()
-    intents: tuple[Intent, ...] = ()
+    desired: tuple[DesiredState, ...] = ()
     told: Mapping[str, Sequence[tuple[str, int]]] = field(default_factory=dict)
     absences: tuple[Absence, ...] = ()
     roster: tuple[RosterEntry, ...] = ()
@@ -165,7 +163,6 @@ class GroupRemoved:
     """A group left an address's Supervisor configuration.
 
     Attributes:
-        stopped: names of its processes that were stopped only to remove it.
         reports: those that the removal has changed.
     """
 
@@ -173,7 +170,6 @@ class GroupRemoved:
     boot: str
     seq: int
     group: str
-    stopped: tuple[str, ...] = ()
     reports: tuple[ProgramReport, ...] = ()
 
 
@@ -251,13 +247,14 @@ class PeerSnapshot:
         processes: every process of that address.
         lost: what the answering agent knows of hosts that are lost; only the master's counts.
         recent: the last changes up to `tap_seq`, for who knew the list before them.
-        intents: every register that the answering agent knows.
-        plans, decided: its plans under way and its decisions; only the master's count.
+        desired: the records that the responding agent knows and its table lacks. For a member, all
+            records that concern its programs.
         tap_number: number of the last process event that the list includes.
         silent: the same as `lost` of hosts whose supervisord may live without its agent.
-        left_plans: plans of others that the answering agent has heard of, and that are not over.
         left_out: the hosts that `lost` and `silent` lack, None when the asker wanted all at once.
         roster: every entry, if the asker wanted them.
+        locations: for a member, those of its programs that are assigned to other hosts.
+        timestamp: for a member, the highest one that the responding agent knows.
         reports, leaving, reports_seq: as in `ProcessListLoaded`.
     """
 
@@ -266,14 +263,13 @@ class PeerSnapshot:
     processes: tuple[ProcessInfo, ...]
     lost: tuple[HostLost, ...] = ()
     recent: tuple[ProcessChanged, ...] = ()
-    intents: tuple[Intent, ...] = ()
-    plans: tuple[PlanStatus, ...] = ()
-    decided: tuple[StateOverride, ...] = ()
+    desired: tuple[DesiredState, ...] = ()
     tap_number: int = 0
     silent: tuple[HostLost, ...] = ()
-    left_plans: tuple[PlanStatus, ...] = ()
     left_out: HostSets | None = None
     roster: tuple[RosterEntry, ...] = ()
+    locations: tuple[Location, ...] = ()
+    timestamp: int = 0
     reports: tuple[ProgramReport, ...] = ()
     leaving: Literal["shutdown", "reload"] | None = None
     reports_seq: int = 0
@@ -494,7 +490,7 @@ RequestId = int | str
 
 @dataclass(frozen=True, slots=True)
 class DirectCommand:
-    """An operator wants processes started here or stopped everywhere; `CompleteRequest` answers.
+    """An operator starts processes on this host, without the master; `CompleteRequest` answers.
 
     Attributes:
         request: identity of the request.
@@ -505,7 +501,6 @@ class DirectCommand:
     """
 
     request: RequestId
-    verb: Literal["start", "stop"]
     namespecs: tuple[str, ...]
     argument: str = ""
     wait: bool = True
@@ -526,23 +521,6 @@ class MasterRequest:
     request: RequestId
     wanted: Request
     wait: bool = True
-    by: str = ""
-
-
-@dataclass(frozen=True, slots=True)
-class SetIntent:
-    """An operator sets registers: enable, disable, undrain; `CompleteRequest` answers.
-
-    Attributes:
-        request: identity of the request.
-        names: of processes or of one address, as `kind` says; the caller has checked them.
-        by: as in `DirectCommand`.
-    """
-
-    request: RequestId
-    kind: Literal["process", "address"]
-    names: tuple[str, ...]
-    wanted: Wanted
     by: str = ""
 
 
@@ -596,7 +574,7 @@ class LocalResult:
 
 
 #: What an agent's stream consists of.
-StreamRecord = TapRecord | HostLost | HostRecovered | Intent | PlanStatus | StateOverride
+StreamRecord = TapRecord | HostLost | HostRecovered | DesiredState
 BusFact = (
     HeartbeatReceived
     | StreamRecordReceived
@@ -615,7 +593,6 @@ OperatorInput = (
     | ExtraArgsChanged
     | DirectCommand
     | MasterRequest
-    | SetIntent
     | RemoteQuery
     | RulesRead
 )

@@ -10,14 +10,12 @@ from dataclasses import dataclass, field, fields
 from operator import attrgetter
 from typing import Final, Literal
 
-from supvisors.core.records import TableRecord
+from supvisors.core.records import Cause, DesiredState, TableRecord
 from supvisors.model import (
     ExitFacts,
     ProcessEvent,
     ProcessFacts,
     ProcessInfo,
-    ProcessState,
-    StartingStrategy,
     SupvisorsState,
 )
 from supvisors.runs import RunCommand
@@ -148,13 +146,11 @@ class Ending:
     """An operator has everything restarted or shut down.
 
     Attributes:
-        request: identity of the request, as the master took it.
-        by: the author: the entry address and the number of the request there.
+        cause: the request, whose timestamp distinguishes it from earlier ones.
     """
 
     verb: Literal["restart", "shutdown"]
-    request: str
-    by: str
+    cause: Cause
 
 
 @dataclass(frozen=True, slots=True)
@@ -216,12 +212,13 @@ class Heartbeat:
         absences_sum: a checksum of all its registers of absence, 0 without any.
         roster: the highest stamp of its roster and a checksum; both 0 before the first change. None
             in the short heartbeat that members receive.
-        intents: as the master of members, a number that changes when they may lack an intent.
+        desired_version: as the master of members, a number that rises when they must fetch the
+            desired state and the locations of their programs again.
         endpoint: as a member on a hub, its host and its `internal_port`, for its witness.
-        intents_sum: as a director, a checksum of its intents; else 0.
         table_batch: as the master, the number of its latest batch of the table; otherwise 0.
         lacks_quorum: it is a director, and reaches too few voters to be a candidate.
         is_departing: its supervisord is shutting down, and the rest of the cluster is not.
+        lease_s: the shortest `self_fence` of its programs and runs, or 0 if it needs no lease.
     """
 
     number: int
@@ -248,24 +245,20 @@ class Heartbeat:
     peers: PeerSets | None = None
     absences_sum: int = 0
     roster: tuple[int, int] | None = None
-    intents: int = 0
+    desired_version: int = 0
     endpoint: tuple[str, int] | None = None
-    intents_sum: int = 0
     table_batch: int = 0
     lacks_quorum: bool = False
     is_departing: bool = False
+    lease_s: int = 0
 
     def repeats(self, other: Heartbeat) -> bool:
-        """Tell whether it says what another one does, whatever their numbers and `intents_sum`."""
+        """Tell whether it says what another one does, whatever their numbers."""
         return bool(_CONTENT(self) == _CONTENT(other))
 
 
 _CONTENT: Final = attrgetter(
-    *(
-        each.name
-        for each in fields(Heartbeat)
-        if each.name not in ("number", "table_batch", "intents_sum")
-    )
+    *(each.name for each in fields(Heartbeat) if each.name not in ("number", "table_batch"))
 )
 
 
@@ -303,7 +296,7 @@ class HostSets:
     Attributes:
         lost, silent: of `PeerSnapshot.lost`, and of `PeerSnapshot.silent`.
         roster: the asker wants the roster too.
-        member: the asker is this member, and wants only the intents that concern it.
+        member: the asker is this member, and wants only what concerns its programs.
     """
 
     lost: str = ""
@@ -321,37 +314,18 @@ class HostRecovered:
 
 # --- what operators want, and what the master does about it ---------------------------------
 
-#: What is wanted of a process, or, as `drained` and `auto`, of an address.
-#: `auto`: rules decide. `started`: it was started by a plan or an operator. `stopped`: an
-#: operator stopped it, and nothing but an operator starts it again. `disabled`: the same, and
-#: operators are refused until it is enabled.
-Wanted = Literal["auto", "started", "stopped", "disabled", "drained"]
-
 
 @dataclass(frozen=True, slots=True)
-class Intent:
-    """A register: what is wanted of a process or an address. The highest stamp wins, then `by`.
+class Location:
+    """Where a single-instance program is assigned, for the other hosts that have it.
 
     Attributes:
-        kind: of what `name` is the name: a namespec, or an address.
-        stamp: hybrid time: POSIX ns, and above every stamp that its writer had seen.
-        by: address whose agent wrote it.
-        why: in words, for `why`.
-        argument: extra arguments of a process, until it is stopped; see `Intents.argument`.
-        at: the member whose stop by Supervisor's own command the master has adopted, else ''.
-        begun: of `started`, the stamp at which its plan began, and later wishes beat it. Of such a
-            wish that was written again, the same. Else 0.
+        stopped_at: the timestamp at which an operator stopped that run on its host, otherwise 0.
     """
 
-    kind: Literal["process", "address"]
-    name: str
-    wanted: Wanted
-    stamp: int
-    by: str
-    why: str = ""
-    argument: str = ""
-    at: str = ""
-    begun: int = 0
+    namespec: str
+    address: str
+    stopped_at: int = 0
 
 
 @dataclass(frozen=True, slots=True)
@@ -367,16 +341,22 @@ class Checkpoint:
     at_ms: int
 
 
-#: What only a master does.
+#: The requests that reach the master.
 RequestVerb = Literal[
     "start_application",
     "stop_application",
     "restart_application",
     "start_process",
     "restart_process",
+    "stop_process",
     "rolling_restart",
+    "move",
+    "keep",
+    "enable",
+    "disable",
     "conciliate",
     "drain",
+    "undrain",
     "restart",
     "shutdown",
     "reload_rules",
@@ -394,8 +374,10 @@ class Request:
         strategy: name of a starting or conciliation strategy, '' for the one of the rules.
         argument: extra arguments of a start.
         at_a_time: how many processes a rolling restart has down at a time.
-        by: the author, for reasons: the entry address and the number of the request.
+        by: the ID of the request: the host at which it was issued, and its number there.
         entry: of `add_address`, its host, its port and its key.
+        address: the host to which a start, stop, restart, move or keep applies, or '' for any.
+        operator: the name that the operator gave, if any.
     """
 
     verb: RequestVerb
@@ -405,101 +387,8 @@ class Request:
     at_a_time: int = 1
     by: str = ""
     entry: RosterEntry | None = None
-
-
-@dataclass(frozen=True, slots=True)
-class RemainingStep:
-    """One step of a plan that is not over.
-
-    Attributes:
-        names: namespecs.
-        rank: of the rule by which they come together, None for none.
-        where: of some of them, the only addresses that are meant.
-    """
-
-    verb: Literal["start", "stop"]
-    names: tuple[str, ...]
-    rank: int | None = None
-    where: tuple[tuple[str, tuple[str, ...]], ...] = ()
-
-
-@dataclass(frozen=True, slots=True)
-class PlanRemainder:
-    """The rest of a plan, for the master that may have to go on with it.
-
-    Attributes:
-        steps: the one under way, then those to come.
-        known: of each loader under way, what had been heard last when its turn came: namespec,
-            address, date in POSIX ns. Whatever is told of another date came since.
-        strategy, by_hand, is_careful, is_automatic, is_given_up, begun: as in `Plan`.
-        homes: where some of them should start again, by namespec.
-        faults: what went wrong so far, in words.
-    """
-
-    steps: tuple[RemainingStep, ...]
-    known: tuple[tuple[str, str, int], ...] = ()
-    strategy: StartingStrategy | None = None
-    by_hand: bool = False
-    is_careful: bool = False
-    is_automatic: bool = False
-    is_given_up: bool = False
-    homes: tuple[tuple[str, str], ...] = ()
-    faults: tuple[str, ...] = ()
-    begun: int = 0
-
-
-@dataclass(frozen=True, slots=True)
-class PlanStatus:
-    """A record of the master: a plan begins, comes forward, or is over.
-
-    Attributes:
-        plan_id: unique; for a plan that was requested the `call_id` of the request.
-        verb: which way it goes now.
-        application: the application that it starts or stops as a whole, '' for single processes.
-        waiting: namespecs whose turn has not come.
-        active: namespecs of those under way.
-        why: what it is made for.
-        over: it has come to its end: well when `fault` is ''.
-        fault: name of the fault among Supervisor's `Faults`.
-        text: what went wrong.
-        heard: for a finished plan, the last record that the master had applied of each peer that
-            the plan concerned. Each is a name, the boot of its supervisord and a number.
-        rest: what the next master needs to go on with it, None when that makes its own.
-        is_left: of one that is over, only for this master is it so: the next one goes on with it.
-    """
-
-    plan_id: str
-    verb: Literal["start", "stop"]
-    application: str = ""
-    waiting: tuple[str, ...] = ()
-    active: tuple[str, ...] = ()
-    why: str = ""
-    over: bool = False
-    fault: str = ""
-    text: str = ""
-    heard: tuple[tuple[str, str, int], ...] = ()
-    rest: PlanRemainder | None = None
-    is_left: bool = False
-
-
-@dataclass(frozen=True, slots=True)
-class StateOverride:
-    """A record of the master: the state of a process that runs nowhere is this one.
-
-    It counts until anything newer is heard of the process.
-
-    Attributes:
-        namespec: of the process.
-        state: None when the decision is taken back.
-        why: in words: a start that timed out, no address that fits, too many restarts.
-        after_ns, after: date and address of the newest info of the process that the master knew.
-    """
-
-    namespec: str
-    state: ProcessState | None
-    why: str = ""
-    after_ns: int = 0
-    after: str = ""
+    address: str = ""
+    operator: str = ""
 
 
 # --- the assignment table --------------------------------------------------------------------
@@ -658,7 +547,8 @@ class Past:
 UpkeepVerb = Literal["reread", "update", "progress", "versions", "check"]
 #: What a supervisord can be made to do by an agent: the processes, the whole, and the end of
 #: an output of a process. What an agent can be made to do: read its rules anew and hold them, take
-#: a request as the master, keep registers before it answers, measure its host.
+#: a request as the master, merge desired state, measure its host.
+#: For `confirm` and `renew`, see `core/orchestration/host_leases.py`.
 Verb = Literal[
     "start",
     "stop",
@@ -668,8 +558,10 @@ Verb = Literal[
     "tail",
     "read_rules",
     "request",
-    "intend",
+    "desired",
     "statistics",
+    "confirm",
+    "renew",
     UpkeepVerb,
 ]
 
@@ -689,7 +581,7 @@ class Call:
         timeout_s: how long after that beat it may still be done.
         cause: why a process is started or stopped, in words; see `ProcessInfo.cause`.
         request: what is wanted of the master, with the verb `request`.
-        intents: the registers to keep, with the verb `intend`.
+        desired: the records to merge, with the verb `desired`.
         run: the run that a `start`, `stop` or `cancel` refers to. Without it, a start is a manual
             one, and a stop applies to whichever run is active.
     """
@@ -704,7 +596,7 @@ class Call:
     timeout_s: int
     cause: str = ""
     request: Request | None = None
-    intents: tuple[Intent, ...] = ()
+    desired: tuple[DesiredState, ...] = ()
     run: RunCommand | None = None
 
 

@@ -1,51 +1,59 @@
-"""The composition of plans, repairs and operators' commands, and the order in which they act.
+"""Runs `reconcile()` on every change, and connects it to operators, the table and the hosts.
 
-Must not touch: the rules of the parts; the election; membership.
-Invariants: only the master acts by itself, and only while its supervisord stays; when it leads no
-more the next master goes on with its plans, and nobody is told that they are over.
-Tests: tests/core/orchestration/test_deployment.py, tests/stories/, tests/sim/.
+Every agent except a member keeps the outcomes up to date, because it shows them. Only the master
+writes them to the table and sends their commands.
 """
 
 from __future__ import annotations
 
-from dataclasses import dataclass
+from collections.abc import Sequence
+from dataclasses import dataclass, replace
 from typing import Final
 
+from supvisors.core import refusals
 from supvisors.core.cluster.coordinator import Coordinator
-from supvisors.core.cluster.intent_exchange import IntentExchange
-from supvisors.core.cluster.intents import Intents
+from supvisors.core.cluster.desired_state import DesiredStates
+from supvisors.core.cluster.peer_rpc import ignore_result
 from supvisors.core.cluster.system_state import ENDING, StateTrigger
-from supvisors.core.inputs import DirectCommand, MasterRequest, RemoteQuery, RulesRead, SetIntent
-from supvisors.core.messages import Call, CallResult, Ending, HostLost, Request, Vote
-from supvisors.core.operators.direct_commands import DirectCommands
+from supvisors.core.inputs import DirectCommand, MasterRequest, RemoteQuery, RulesRead
+from supvisors.core.messages import Call, Ending, Request, Vote
 from supvisors.core.operators.forwarding import RequestForwarder
 from supvisors.core.operators.rules_reload import RulesReload
-from supvisors.core.orchestration.broken_restarts import BrokenRestarts
-from supvisors.core.orchestration.copies import Copies
-from supvisors.core.orchestration.deferred_stops import DeferredStops
-from supvisors.core.orchestration.deployment import Deployment
-from supvisors.core.orchestration.host_return import HostReturns
-from supvisors.core.orchestration.orphans import OrphanedPrograms
-from supvisors.core.orchestration.placement import Placer
-from supvisors.core.orchestration.plan_executor import PlanExecutor
-from supvisors.core.orchestration.plan_log import PlanLog
-from supvisors.core.orchestration.prerequisites import what_keeps
-from supvisors.core.orchestration.process_watch import ProcessWatch
-from supvisors.core.orchestration.repair import Repair
-from supvisors.core.orchestration.requests import Requests
+from supvisors.core.operators.waiting import WaitingRequests
+from supvisors.core.orchestration.desired_exchange import DesiredExchange
+from supvisors.core.orchestration.host_leases import HostLeases
+from supvisors.core.orchestration.hosts import Hosts
+from supvisors.core.orchestration.incremental import Reconciler
+from supvisors.core.orchestration.instructions import HostInstructions
+from supvisors.core.orchestration.requests import (
+    MASTERLESS,
+    RequestRejectedError,
+    Requests,
+    cause_of,
+)
+from supvisors.core.orchestration.sender import CommandSender
+from supvisors.core.orchestration.slots import Slots, application_of, slot_key
 from supvisors.core.orchestration.system_stop import SystemStop
-from supvisors.core.orchestration.vanished_runs import VanishedRuns
+from supvisors.core.orchestration.views import Views
+from supvisors.core.reconciler.model import Application, Cluster
+from supvisors.core.records import ClusterRecord, DesiredState, Key
 from supvisors.core.shared import Shared
 from supvisors.core.state.address import Address
+from supvisors.core.state.history import remember
 from supvisors.core.state.process import Process
-from supvisors.core.view import Why
-from supvisors.model import ConciliationStrategy, ExtraArgs, StartingStrategy, SupvisorsState
+from supvisors.model import (
+    BY_SHUTDOWN,
+    ConciliationStrategy,
+    ExtraArgs,
+    ProcessInfo,
+    StartingStrategy,
+    SupvisorsState,
+)
 
 _ORDERED: Final = {
     "restart": StateTrigger.RESTART_ORDERED,
     "shutdown": StateTrigger.SHUTDOWN_ORDERED,
 }
-_WORKING: Final = frozenset({SupvisorsState.OPERATION, SupvisorsState.CONCILIATION})
 
 
 @dataclass(frozen=True, slots=True)
@@ -64,287 +72,364 @@ class Policy:
 class Orchestrator:
     """The parts of the core that act on processes.
 
+    Args:
+        probe_secret: of the local supervisord, or '' if it answers no liveness probes.
+
     Attributes:
-        intents, plans: what is wanted, and what the master does about it.
-        intent_exchange: the way of intents from peers, and to members.
-        process_watch: the observer of every change of a process.
-        copies: the programs of which every address has one.
-        orphans: the programs that outlived a supervisord.
-        ending: the operator's request by which everything ends, None without one: ours as the
-            master, else what the master says.
+        ending: the request by which the cluster restarts or shuts down, or None. A follower takes
+            it from the master's heartbeat.
     """
 
     def __init__(
         self,
         shared: Shared,
         coordinator: Coordinator,
-        intents: Intents,
         policy: Policy,
         rules_digest: str,
+        probe_secret: str,
     ) -> None:
-        detector, calls, leadership = (
-            coordinator.detector,
-            coordinator.calls,
-            coordinator.leadership,
+        self._shared = shared
+        self._coordinator = coordinator
+        self._table = coordinator.table
+        self._leadership = coordinator.leadership
+        self._is_member = coordinator.directors.is_member
+        self.desired = DesiredStates(shared, self._table, policy.extra_args)
+        self._exchange = DesiredExchange(shared, coordinator, self.desired, self._table)
+        self._instructions = HostInstructions(shared, coordinator, self.desired)
+        self._hosts = Hosts(shared, coordinator, self.desired, probe_secret)
+        self._leases = HostLeases(shared, coordinator, self._hosts)
+        hosts = self._hosts.by_name
+        self.slots = Slots(
+            shared, coordinator, self.desired, hosts, policy.starting, policy.conciliation
         )
-        self._local, self._processes = shared.addresses.local, shared.processes
-        self._publisher = shared.publisher
-        self._membership, self._enrolment = coordinator.membership, coordinator.enrolment
-        self._leadership, self._policy = leadership, policy
-        self.intents, self.plans = intents, PlanLog(shared)
-        self.intent_exchange = IntentExchange(shared, coordinator.directors, intents, calls)
-        self._placer = Placer(shared, self.intents, policy.starting)
-        self._executor = PlanExecutor(
-            shared, self.intents, self.plans, calls, self._placer, detector, self._leader
-        )
-        self._vanished_runs = VanishedRuns(shared, self.intents, detector)
-        self._broken_restarts = BrokenRestarts(shared, self.intents, self.plans)
-        self._deployment = Deployment(
-            shared, self.intents, self._executor, self._vanished_runs, self._leader, calls.new_id
-        )
-        self._system_stop = SystemStop(shared, self._executor, calls, self._leader)
-        self._repair = Repair(
-            shared,
-            self.intents,
-            self.plans,
-            self._executor,
-            detector,
-            calls.new_id,
-            self._deployment.leave_alone,
-        )
-        self._returns = HostReturns(
-            shared, self.intents, self._placer, self._executor, calls.new_id
-        )
-        self.copies = Copies(
-            shared,
-            self.intents,
-            self.plans,
-            self._placer,
-            self._executor,
-            self._leader,
-            calls.new_id,
-        )
-        self.orphans = OrphanedPrograms(shared, self.intents, self._executor, self._repair, calls)
-        self._deferred_stops = DeferredStops(
-            shared, self.intents, self._placer, self._executor, calls.new_id
-        )
-        self._requests = Requests(
-            shared, self.intents, self._placer, self._executor, self._repair, self._vanished_runs
-        )
-        self._reload = RulesReload(shared, calls, leadership, rules_digest)
+        self.reconciler = Reconciler(shared, self._table, self._hosts, self.slots)
+        self._sender = CommandSender(shared, coordinator, self.desired)
+        self.views = Views(shared, self.desired, self.slots, self.reconciler)
+        self._requests = Requests(shared, self.desired, self.slots, self.reconciler)
+        self._reload = RulesReload(shared, coordinator.calls, self._leadership, rules_digest)
         self._forwarder = RequestForwarder(
-            shared, self.intents, self.plans, calls, self._execute, self._master, self._reload
-        )
-        self._direct_commands = DirectCommands(
-            shared, calls, self.intents, self.plans, self._forwarder
-        )
-        self.process_watch = ProcessWatch(
             shared,
-            self.intents,
-            self.plans,
-            self._repair,
-            self._deployment.recovery,
-            self._executor,
+            coordinator,
+            desired=self.desired,
+            requests=self._requests,
+            waiting=WaitingRequests(shared, coordinator, self.desired, self.slots, self.reconciler),
+            reload=self._reload,
+            execute=self._execute,
         )
-        self._addresses = shared.addresses
+        self._system_stop = SystemStop(shared, coordinator.calls, self._own_epoch)
         self.ending: Ending | None = None
+        self._epoch: Vote | None = None
         self._led: Vote | None = None
-        self._state = SupvisorsState.INITIALIZATION
-        self._may_act = True
-        self._acts = self._repairs = False
-        self._seen = self._news
+        #: In the epoch that this agent leads, it knows the hosts well enough to act.
+        self._has_taken_over = False
+
+    @property
+    def has_work(self) -> bool:
+        """Whether a change is waiting to be reconciled."""
+        return not self.reconciler.is_up_to_date or self._table.has_changes
 
     @property
     def due_s(self) -> float | None:
-        """When a turn is wanted, None for never."""
-        dues = [
-            self._direct_commands.due_s,
-            self._forwarder.due_s,
-            self.plans.due_s,
-            self._reload.due_s,
-        ]
-        if self._acts:
-            dues.append(self._executor.due_s)
-        if self._repairs:
-            dues += [self._repair.due_s, self.orphans.due_s]
-        return min((at_s for at_s in dues if at_s is not None), default=None)
+        """When a turn is due, or None for never."""
+        if self.has_work:
+            return self._shared.clock.now
+        dues_s = (self._reload.due_s, self.reconciler.due_s, self._sender.due_s)
+        return min((at_s for at_s in dues_s if at_s is not None), default=None)
 
     @property
-    def is_stirred(self) -> bool:
-        """Whether a change of a process has given the master something to do."""
-        return self._led is not None and self._news != self._seen
+    def lease_s(self) -> int:
+        """See `Heartbeat.lease_s`."""
+        return self._instructions.lease_s
 
-    @property
-    def _news(self) -> tuple[int, int, bool]:
-        return self._executor.ended_count, self._repair.failure_count, self._repair.has_conflicts
+    # --- operators and peers ---------------------------------------------------------------
 
-    def host_lost(self, address: Address, lost: HostLost, processes: list[Process]) -> None:
-        """Take note of a lost host, and of the processes that changed with it."""
-        self._returns.lost(address, lost)
-        for process in processes:
-            self._repair.lost(address, process)
-
-    # --- operators -------------------------------------------------------------------------
-
-    def take(
-        self, wanted: DirectCommand | MasterRequest | SetIntent | RemoteQuery | RulesRead
-    ) -> None:
-        """Take what an operator wants."""
-        match wanted:
+    def take(self, asked: DirectCommand | MasterRequest | RemoteQuery | RulesRead) -> None:
+        """Take an operator's request, or new rules."""
+        match asked:
             case DirectCommand():
-                self._direct_commands.take(wanted)
+                self._forwarder.start_here(asked)
             case MasterRequest():
-                self._forwarder.forward(wanted)
-            case SetIntent():
-                self._forwarder.set_intent(wanted)
+                self._reconcile()
+                self._forwarder.forward(asked)
             case RemoteQuery():
-                self._forwarder.query(wanted)
+                self._forwarder.query(asked)
             case RulesRead():
-                self._reload.put_in_force(wanted)
+                self._reload.put_in_force(asked)
+                reports = self._shared.reports
+                for host in self._shared.addresses.names:  # more programs may be managed now
+                    self._exchange.take_reports((name, host) for name in reports.of_host(host))
+                self._mark_all()
 
     def serve(self, call: Call) -> None:
-        """Do a call of a peer that was accepted."""
-        if not self.intent_exchange.take_call(call):
+        """Serve an accepted call of a peer."""
+        if not self._exchange.take_call(call) and not self._leases.take_call(call):
             self._forwarder.serve(call)
 
     def respond(self) -> None:
-        """Respond to operators whose orders have come to their end."""
-        self.intent_exchange.send()
-        self.plans.flush()
-        self._direct_commands.respond()
+        """Note what has changed, and send the responses that are due. Called after every input."""
+        self._collect_changes()
+        self._instructions.advance()
         self._forwarder.respond()
 
-    def why(self, namespec: str) -> Why | None:
-        """Return all that is known of a process, None when nobody knows it."""
-        process = self._processes.find(namespec)
-        if process is None or process.status is None:
-            return None
-        refused = self._placer.place(None, process).refused
-        newest = process.newest_info
-        rule = self._processes.rule_of(process.group)
-        awaited = what_keeps(process, self._processes.members(process.group), self.intents)
-        waits = awaited.words if awaited is not None and rule.start_sequence > 0 else ""
-        return Why(
-            process.status,
-            process.managed,
-            process.rule,
-            rule,
-            self.intents.get("process", namespec),
-            process.decision or waits,
-            tuple((a.name, refused.get(a, "")) for a in self._addresses),
-            newest.restarts if newest is not None else 0,
-            process.history,
-            awaited,
-        )
+    def translate(self, request: Request) -> list[DesiredState]:
+        """Return the records that a request would write; raises `RequestRejectedError`."""
+        return self._requests.translate(request, self.desired.new_timestamp())
 
-    # --- the master's part -----------------------------------------------------------------
+    def snapshot(self, extra: Sequence[DesiredState] = ()) -> tuple[Cluster, list[Application]]:
+        """Return the master's whole input of `reconcile()`, as if `extra` had been written."""
+        hosts = dict(self.slots.hosts)
+        keys: dict[str, dict[Key, None]] = {
+            name: {outcome.slot.key: None for outcome in self.reconciler.of_application(name)}
+            for name in self.reconciler.applications
+        }
+        for record in extra:
+            key = slot_key(record.name, record.address)
+            if not record.name:
+                drain = record.stop if record.is_stopped else None
+                hosts[record.address] = replace(hosts[record.address], drain=drain)
+            elif record.address and self.slots.exists(key, extra):
+                keys.setdefault(application_of(record.name), {})[key] = None
+        timestamp = max([self.desired.timestamp, *(record.timestamp for record in extra)])
+        cluster = replace(self.slots.cluster(may_act=True), hosts=hosts, timestamp=timestamp)
+        return cluster, [
+            self.reconciler.application(name, sorted(keys[name]), extra) for name in sorted(keys)
+        ]
+
+    def _execute(self, request: Request) -> list[DesiredState]:
+        """Carry out a request as the master, and return the records that it has written."""
+        self._reconcile()
+        self._check_can_execute(request)
+        records = []
+        if request.verb == "restart" or request.verb == "shutdown":
+            self.ending = Ending(request.verb, cause_of(request, self.desired.new_timestamp()))
+        elif request.verb == "add_address" or request.verb == "remove_address":
+            if why_not := self._coordinator.enrolment.take(request):
+                raise RequestRejectedError("FAILED", why_not)
+        elif request.verb == "conciliate":
+            self._conciliate(ConciliationStrategy(request.strategy))
+        else:
+            if request.verb == "stop_application" and self._table.problem:
+                # An ordered stop needs commits, but each host can stop its programs by itself.
+                members = self._shared.processes.members(request.names[0])
+                names = tuple(process.namespec for process in members)
+                request = replace(request, verb="stop_process", names=names)
+            records = self.translate(request)
+            self.desired.write(records)
+        return records
+
+    def _check_can_execute(self, request: Request) -> None:
+        if request.verb in MASTERLESS:
+            return
+        state = self._coordinator.system_state.state
+        if state in ENDING or self.ending is not None:
+            text = "the cluster is shutting down or restarting and accepts no more commands"
+            raise RequestRejectedError("SHUTDOWN_STATE", text)
+        if self._coordinator.membership.is_cut_off:
+            raise RequestRejectedError("FAILED", "no NATS server responds. Hint: try again")
+        if request.verb == "stop_application":
+            return
+        if self._table.problem:
+            raise RequestRejectedError("FAILED", f"nothing can be stored: {self._table.problem}")
+        if self._leadership.has_rival:
+            text = "two hosts are both acting as master and are deciding which one remains"
+            raise RequestRejectedError("FAILED", f"{text}. Hint: try again")
+        if state is SupvisorsState.INITIALIZATION:
+            text = "the cluster is still initialising. Hint: try again"
+            raise RequestRejectedError("FAILED", text)
+
+    def _conciliate(self, strategy: ConciliationStrategy) -> None:
+        conflicts = sorted(process.namespec for process in self._shared.processes.conflicts)
+        if not conflicts:
+            raise RequestRejectedError("FAILED", refusals.NO_CONFLICT)
+        if strategy is ConciliationStrategy.USER:
+            raise RequestRejectedError("INCORRECT_PARAMETERS", refusals.USER_STRATEGY)
+        if not self.reconciler.may_act:
+            raise RequestRejectedError("FAILED", "the master is taking over. Hint: try again")
+        for namespec in conflicts:
+            self.reconciler.mark_program(namespec)
+        self._reconcile(strategy)
+
+    def stop_orphans(self) -> None:
+        """Stop what runs here, because supervisord died while it was stopping everything."""
+        local = self._shared.addresses.local
+        for process in self._shared.processes.known_to(local):
+            if local in process.awake:
+                name = process.namespec
+                self._coordinator.calls.ask(
+                    local, "stop", name, "", ignore_result, cause=BY_SHUTDOWN
+                )
+
+    # --- changes of the input --------------------------------------------------------------
+
+    def changed(
+        self, address: Address, process: Process, before: ProcessInfo | None, info: ProcessInfo
+    ) -> None:
+        """Take note of a process event."""
+        remember(process, address, before, info)
+        if process.rule.expected_loading and not self._is_member:
+            self.reconciler.update_load(address.name)
+
+    def listed(self, address: Address, process: Process) -> None:
+        """Take note that a host has added, removed or replaced a program."""
+        if not self._is_member:
+            self.slots.forget_candidates(process.namespec)
+            self.reconciler.mark(self.slots.key_at(process.namespec, address.name))
+            self.reconciler.update_load(address.name)
+
+    def _mark_all(self) -> None:
+        if not self._is_member:
+            self.reconciler.mark_all()
+
+    def _collect_changes(self) -> None:
+        if self._table.has_changes:
+            keys = self._table.take_changes()
+            self._exchange.take_table_changes(keys)
+            for key in keys:
+                self._take_table_change(key)
+        if self._shared.reports.has_changes:
+            changes = self._shared.reports.take_changes()
+            self._exchange.take_reports(changes)
+            local = self._shared.addresses.local.name
+            self._instructions.mark(namespec for namespec, host in changes if host == local)
+            for namespec, host in () if self._is_member else changes:
+                self.reconciler.mark(self.slots.key_at(namespec, host))
+        for record in self.desired.take_changes() if self.desired.has_changes else ():
+            if not self._is_member:
+                self._take_desired_change(record)
+
+    def _take_table_change(self, key: Key) -> None:
+        kind, name, _ = key
+        if kind == "slot":
+            outcome = self.reconciler.get(key)
+            is_known = outcome is not None and outcome.slot.assignment == self._table.get(key)
+            if is_known and self.reconciler.may_act:
+                self._sender.release(key)
+            else:
+                self.reconciler.mark(key)
+        elif kind == "application" and not self.reconciler.may_act:
+            self.reconciler.mark_application(name)
+
+    def _take_desired_change(self, record: DesiredState) -> None:
+        if not record.name:
+            self._coordinator.changed |= self._shared.addresses.mask([record.address])
+        elif record.address:
+            self.reconciler.mark(slot_key(record.name, record.address))
+        elif ":" in record.name:
+            self.reconciler.mark_program(record.name)
+        else:
+            self.reconciler.mark_application(record.name)
+
+    def _lease_s_of(self, address: Address) -> int:
+        if address is self._shared.addresses.local:
+            return self.lease_s
+        return address.beat.lease_s if address.beat is not None else 0
+
+    def _refresh_hosts(self, *, is_tick: bool) -> None:
+        addresses = self._shared.addresses
+        changed = self._coordinator.changed | addresses.local.bit
+        self._coordinator.changed = 0
+        if is_tick and (self._led is not None or self.reconciler.has_slots):
+            changed |= self._hosts.in_transition
+        if self._leadership.obeys != self._epoch or len(self._hosts.by_name) != len(addresses):
+            self._epoch = self._leadership.obeys
+            changed = addresses.all
+        for name in self._hosts.forget_removed():
+            self._leases.forget(name)
+            self.reconciler.mark_host(name)
+        examined = addresses.of(changed & addresses.all)
+        for address in examined:
+            self._leases.take_request(address, self._lease_s_of(address))
+            if self._hosts.refresh(address):
+                self.reconciler.mark_host(address.name)
+        for address in self._hosts.introduce_from_table(changed):
+            for process in self._shared.processes.known_to(address):
+                self.listed(address, process)
+        if self._has_taken_over and self._table.is_writable:
+            self._hosts.write_records(examined)
+
+    # --- a turn ----------------------------------------------------------------------------
 
     def advance(
         self, state: SupvisorsState, *, may_act: bool, stays: bool, is_tick: bool
     ) -> StateTrigger | None:
-        """Do what the master does by itself; return what this means for the Supvisors state.
+        """Reconcile, send what follows, and return what this means for the Supvisors state.
 
         Args:
-            state: the Supvisors state.
             may_act: no other master has been met that may stay in our place.
-            stays: our supervisord does not leave.
-            is_tick: the local address beats: what nothing told us is looked for.
+            stays: our supervisord is neither shutting down nor reloading.
         """
         self._reload.advance()
-        self._state, self._may_act = state, may_act
-        self._seen, self._repairs = self._news, False
-        self._take_office()
-        self._returns.prune()
-        self._deployment.recovery.prune()
-        if is_tick:
-            self.copies.publish_lacking()
-            self._broken_restarts.detect(follows=self._master() not in (None, self._local))
-            self._publisher.recount_loaders()
-        self._acts = self._leader() is not None and stays
-        if not self._acts:
+        self._follow_leadership(state)
+        self._collect_changes()
+        self._exchange.advance(is_tick=is_tick)
+        if self._is_member:
             return None
-        self.intent_exchange.adopt()
-        self._executor.advance()
+        self._refresh_hosts(is_tick=is_tick)
+        self._leases.advance(is_tick=is_tick)
+        self.slots.elected_s = self._leases.elected_s
+        leads = self._led is not None and stays and state is not SupvisorsState.INITIALIZATION
+        acts = leads and may_act and self._table.is_writable and self._take_over()
+        ending = self.ending.cause if self.ending is not None else None
+        if acts != self.reconciler.may_act or ending != self.slots.ending:
+            self.reconciler.may_act = acts
+            self.slots.ending = ending
+            self._sender.clear()
+            self.reconciler.mark_all()
+        self._reconcile()
+        self._sender.send()
+        is_current = self._leadership.master is not None and self._table.is_current
+        self.views.advance(is_current=is_current, is_tick=is_tick)
+        return self._next_state(state) if leads else None
+
+    def _reconcile(self, conciliation: ConciliationStrategy | None = None) -> None:
+        self._collect_changes()
+        self.reconciler.may_act &= self._table.is_writable
+        if changed := self.reconciler.advance(conciliation):
+            self._sender.update(changed)
+            self.views.update(changed)
+
+    def _own_epoch(self) -> Vote | None:
+        return self._leadership.vote if self._leadership.leads else None
+
+    def _follow_leadership(self, state: SupvisorsState) -> None:
+        master = self._leadership.master
+        if master is not None and not self._leadership.leads and master.beat is not None:
+            self.ending = master.beat.ending
+        led = self._own_epoch()
+        if led == self._led:
+            return
+        if self._led is None and state not in ENDING:
+            self.ending = None  # an agent that started meanwhile does not end everything again
+        self._led = led
+        self._has_taken_over = False
+        if self.ending is not None:
+            self._system_stop.step_down(self.ending)
+        self._system_stop.reset()
+
+    def _take_over(self) -> bool:
+        """Return whether a new master has heard enough from the hosts to act."""
+        if self._has_taken_over or self._hosts.awaits_followers:
+            return self._has_taken_over
+        is_cold_start = self._hosts.is_cold_start()
+        if is_cold_start is not None:
+            if is_cold_start:
+                self._table.write(ClusterRecord(self.slots.cluster(may_act=False).cold_starts + 1))
+            self._hosts.write_records(self._shared.addresses)
+            self._has_taken_over = True
+        return self._has_taken_over
+
+    def _next_state(self, state: SupvisorsState) -> StateTrigger | None:
+        reconciler = self.reconciler
+        is_known = reconciler.may_act and reconciler.is_up_to_date
         if state in ENDING:
-            if self.ending is None:  # the master before said so, and no operator
+            if self.ending is None:  # the previous master was ending, but no request has survived
                 return StateTrigger.CALLED_OFF
-            if may_act:
-                self._system_stop.advance(self.ending)
+            has_stopped = is_known and not reconciler.is_stopping and not self._table.has_writes
+            self._system_stop.advance(self.ending, has_stopped=has_stopped)
             return None
         if self.ending is not None:
             return _ORDERED[self.ending.verb]
         if state is SupvisorsState.DEPLOYMENT:
-            is_done = self._deployment.start(may_act=may_act)
-            return StateTrigger.STARTS_DONE if is_done else None
-        return self._work(may_act, is_tick) if state in _WORKING else None
-
-    def _work(self, may_act: bool, is_tick: bool) -> StateTrigger:
-        if may_act:
-            self._returns.advance()  # where it ran, before anybody looks for a place
-        if is_tick:
-            self._vanished_runs.detect(self._broken_restarts.processes)
-        if is_tick or self._deployment.is_starting:
-            self._deployment.start(may_act=may_act)
-        if may_act:
-            if is_tick:
-                self.copies.start_lacking()
-                self._deferred_stops.enforce()
-            self._repairs = True
-            self.orphans.move_due(self._membership.orphaned)
-            self._repair.advance(self._policy.conciliation)
-        return StateTrigger.CONFLICTS if self._repair.has_conflicts else StateTrigger.CONFLICTS_OVER
-
-    def _take_office(self) -> None:
-        """When mastership changes: take over what was under way, and show whose plans count now."""
-        led, master = self._leader(), self._leadership.master
-        is_new = led != self._led
-        if master is not None and master is not self._local and master.beat is not None:
-            self.ending = master.beat.ending
-        if is_new:
-            if self._led is None and self._state not in ENDING:
-                self.ending = None  # who began meanwhile does not end it all once more
-            self._led = led
-            self._executor.drop()
-            self._deployment.reset()
-            self._vanished_runs.reset()
-            self._repair.reset()
-            if self.ending is not None:
-                self._system_stop.step_down(self.ending)
-            self._system_stop.reset()
-            self._returns.reset()
-            self.copies.reset()
-            self.plans.forget_local()
-        vote = self._leadership.vote
-        # who tells of a plan leads; that it does may come here later than the plan
-        is_followed = vote is not None and (led is not None or vote.address != self._local.name)
-        shown = self._addresses.get(vote.address) if vote is not None else None
-        self.plans.heed(shown if is_followed else None, vote.boot if vote else "")
-        if is_new and led is not None:
-            self._executor.take_over(self.plans.left)
-
-    def _leader(self) -> Vote | None:
-        return self._leadership.vote if self._leadership.leads else None
-
-    def _master(self) -> Address | None:
-        return self._leadership.master
-
-    def _execute(self, request: Request, plan_id: str) -> CallResult:
-        if self._state in ENDING or self.ending is not None:
-            return CallResult(
-                plan_id,
-                "SHUTDOWN_STATE",
-                "the cluster is shutting down or restarting and accepts no more commands",
-            )
-        if request.verb == "restart" or request.verb == "shutdown":
-            if self._state is SupvisorsState.INITIALIZATION:
-                return CallResult(
-                    plan_id, "FAILED", "the cluster is still initialising. Hint: try again"
-                )
-            self.ending = Ending(request.verb, plan_id, request.by)
-            return CallResult(plan_id)
-        if self._membership.is_cut_off:
-            return CallResult(plan_id, "FAILED", "no NATS server responds. Hint: try again")
-        if request.verb == "add_address" or request.verb == "remove_address":
-            why_not = self._enrolment.take(request)
-            return CallResult(plan_id, "FAILED" if why_not else "", why_not)
-        return self._requests.take(request, plan_id, may_act=self._may_act)
+            return StateTrigger.STARTS_DONE if is_known and not reconciler.is_starting else None
+        has_conflicts = bool(self._shared.processes.conflicts)
+        return StateTrigger.CONFLICTS if has_conflicts else StateTrigger.CONFLICTS_OVER

@@ -18,7 +18,6 @@ from supvisors.core.messages import (
     Fence,
     Heartbeat,
     HostSets,
-    Intent,
     LeaseValue,
     PastWanted,
     RosterEntry,
@@ -27,6 +26,7 @@ from supvisors.core.messages import (
     Verb,
     Version,
 )
+from supvisors.core.records import DesiredState
 from supvisors.model import Body, ProcessFacts
 from supvisors.runs import Instructions, RunCommand
 
@@ -106,13 +106,10 @@ class PersistFences:
 
 
 @dataclass(frozen=True, slots=True)
-class PersistIntents:
-    """Keep these registers of wishes over restarts, before anything that follows is performed.
+class PersistDesiredState:
+    """Save the desired state that the table lacks, before anything that follows is performed."""
 
-    They are all that count over a restart: `started` is kept as `auto`.
-    """
-
-    intents: tuple[Intent, ...]
+    records: tuple[DesiredState, ...]
 
 
 @dataclass(frozen=True, slots=True)
@@ -335,7 +332,7 @@ class CompleteRequest:
 
 
 EventOutput = Publish | PublishRemoval | EventsBegin | EventGap
-Persist = PersistFences | PersistIntents | PersistAbsences
+Persist = PersistFences | PersistDesiredState | PersistAbsences
 BusOutput = (
     SendHeartbeat
     | AppendRecord

@@ -16,7 +16,8 @@ from collections.abc import Iterable
 from typing import Final
 
 from supvisors.core.clock import NS_PER_S
-from supvisors.core.messages import Absence, Fence, Intent, RosterEntry
+from supvisors.core.messages import Absence, Fence, RosterEntry
+from supvisors.core.records import DesiredState
 from supvisors.runs import ProgramReport, Run, RunCommand
 
 #: How far the clocks of two hosts may be apart for a count, and for a date.
@@ -70,16 +71,19 @@ def are_plausible_reports(reports: Iterable[ProgramReport], wall_ns: int) -> boo
 
 
 def are_plausible(
-    registers: Iterable[Fence | Absence | Intent | RosterEntry], wall_ns: int
+    registers: Iterable[Fence | Absence | DesiredState | RosterEntry], wall_ns: int
 ) -> bool:
     """Tell whether registers leave room for newer ones.
 
     Args:
         wall_ns: now, in POSIX ns.
     """
-    return all(
-        is_count(register.generation, wall_ns)
-        if isinstance(register, Fence)
-        else is_stamp(register.stamp, wall_ns)
-        for register in registers
-    )
+    return all(_is_plausible(register, wall_ns) for register in registers)
+
+
+def _is_plausible(register: Fence | Absence | DesiredState | RosterEntry, wall_ns: int) -> bool:
+    if isinstance(register, Fence):
+        return is_count(register.generation, wall_ns)
+    if isinstance(register, DesiredState):
+        return is_stamp(register.timestamp, wall_ns)
+    return is_stamp(register.stamp, wall_ns)

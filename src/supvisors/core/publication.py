@@ -9,27 +9,18 @@ Tests: tests/core/test_core.py, tests/core/test_properties.py.
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable, Sequence
-from dataclasses import replace
+from collections.abc import Mapping, Sequence
 from functools import lru_cache
 from typing import Final
 
-from supvisors.core.messages import PlanStatus
 from supvisors.core.outbox import Outbox
 from supvisors.core.outputs import Publish, PublishRemoval
 from supvisors.core.rulebook import RuleBook
 from supvisors.core.state.address import Address
-from supvisors.core.state.application_table import ApplicationTable
+from supvisors.core.state.application_table import NO_PROGRESS, ApplicationTable, Progress, share_of
 from supvisors.core.state.process import Process
 from supvisors.core.state.process_table import ProcessTable
-from supvisors.model import (
-    ApplicationState,
-    ApplicationStatus,
-    ProcessFacts,
-    ProcessRule,
-    ProcessState,
-    ProcessStatus,
-)
+from supvisors.model import ApplicationState, ApplicationStatus, ProcessFacts
 
 #: Most processes of a site have the same facts, and whoever keeps their statuses shares them.
 _shared_facts: Final = lru_cache(maxsize=64)(ProcessFacts.of)
@@ -40,18 +31,14 @@ class StatusPublisher:
 
     Args:
         processes: where the statuses of processes and the loadings of addresses come from.
-        has_loaded: tells whether a loader has done its work, whatever its supervisord knows of it.
     """
 
-    def __init__(
-        self, processes: ProcessTable, outbox: Outbox, has_loaded: Callable[[Process], bool]
-    ) -> None:
+    def __init__(self, processes: ProcessTable, outbox: Outbox) -> None:
         self._processes = processes
         self._outbox = outbox
-        self._has_loaded = has_loaded
         self._applications = ApplicationTable()
         self._conflicts: set[str] = set()
-        self._changes = processes.follow()
+        self._progress: dict[str, Progress] = {}
 
     def applications(self) -> list[ApplicationStatus]:
         """Return what clients were told of each application, by name."""
@@ -67,45 +54,23 @@ class StatusPublisher:
         for group in dict.fromkeys([p.group for p in touched if self._process(p)]):
             self._application(group)
 
-    def plan(self, application: str, plan: PlanStatus | None) -> None:
-        """Publish the status of an application if a plan, or its end, changes it.
-
-        Args:
-            application: '' for a plan of single processes, which changes none.
-            plan: how far it has come, None when there is none any more.
-        """
-        if not application:
-            return
-        told = [
-            (process.rule, process.counted)
-            for process in self._processes.members(application)
-            if process.counted is not None
-        ]
-        self._applications.plan(application, plan, told)
-        if self._applications.exists(application):
-            self._application(application)
-
-    def lacking(self, processes: Iterable[Process]) -> None:
-        """Publish the applications that fail, or no more, since these run and lack a copy."""
-        rules: dict[str, list[ProcessRule]] = {}
-        for process in processes:
-            rules.setdefault(process.group, []).append(process.rule)
-        for name in self._applications.lack(rules):
-            self._application(name)
-
-    def recount_loaders(self) -> None:
-        """Publish the applications that fail, or no more, since a wish for a loader changed."""
-        for process in self._processes.find_all(self._changes.take()):
-            if process.rule.wait_exit and process.counted != self._counted(process):
+    def progress(self, changed: Mapping[str, Progress]) -> None:
+        """Publish what changes with the progress and the overrides of programs, by namespec."""
+        for name, progress in changed.items():
+            if progress == NO_PROGRESS:
+                self._progress.pop(name, None)
+            else:
+                self._progress[name] = progress
+        touched = [p for p in self._processes.find_all(changed) if p.status is not None]
+        for process in touched:
+            if not self._process(process):
                 self._count(process)
-                self._application(process.group)
+        for group in dict.fromkeys(process.group for process in touched):
+            self._application(group)
 
     def reread(self, rules: RuleBook) -> None:
         """Let other rules be in force, and publish what changes with them."""
         told = [process for process in self._processes if process.status is not None]
-        for process in told:
-            self._applications.count(process.rule, process.counted, None)
-            process.counted = None
         self._processes.reread(rules)
         for process in told:
             self._count(process)
@@ -145,17 +110,12 @@ class StatusPublisher:
 
     def _count(self, process: Process) -> None:
         """Let its application count a process as it is now."""
-        before, process.counted = process.counted, self._counted(process)
-        self._applications.count(process.rule, before, process.counted)
-
-    def _counted(self, process: Process) -> ProcessStatus | None:
-        """Return the status by which a process counts: a loader that is done has ended."""
-        status = process.status
-        if status is None or not process.infos:
-            return None
-        if status.state is ProcessState.STOPPED and self._has_loaded(process):
-            return replace(status, state=ProcessState.EXITED)
-        return status
+        share = None
+        if process.status is not None and process.infos:
+            progress = self._progress.get(process.namespec, NO_PROGRESS)
+            share = share_of(process.status, process.rule, progress)
+        self._applications.count(process.group, process.counted, share)
+        process.counted = share
 
     def _note_conflict(self, process: Process) -> None:
         is_conflict = process in self._processes.conflicts

@@ -50,6 +50,7 @@ class CauseKind(StrEnum):
     HOST_LOST = "host_lost"
     HOST_RETURNED = "host_returned"
     SUPERVISORD_DIED = "supervisord_died"
+    SELF_FENCE = "self_fence"
     FAILURE_RESTARTS_APPLICATION = "failure_restarts_application"
     FAILURE_STOPS_APPLICATION = "failure_stops_application"
     START_FAILURE_STOPS_APPLICATION = "start_failure_stops_application"
@@ -150,7 +151,14 @@ class DesiredState:
 
     def merge(self, other: DesiredState) -> DesiredState:
         """Return this record with the later value of each field."""
-        return DesiredState(self.name, self.address, *map(max, self.causes, other.causes))
+        return DesiredState(self.name, self.address, *map(_later, self.causes, other.causes))
+
+
+def _later(one: Cause, other: Cause) -> Cause:
+    """Return `max(one, other)`, which is slow because it compares all fields."""
+    if one.timestamp != other.timestamp or one is other:
+        return one if one.timestamp > other.timestamp else other
+    return max(one, other)
 
 
 @dataclass(frozen=True, slots=True)
@@ -164,6 +172,7 @@ class RunRecord:
             later start.
         is_presumed: its host was lost, and has not confirmed the end.
         stop_requested: why the master stops it, or None.
+        stop_wait_s: for a self-fenced run, its `stopwaitsecs`. A new master may have no report.
     """
 
     address: str
@@ -178,6 +187,8 @@ class RunRecord:
     ended_at: int = 0
     is_presumed: bool = False
     stop_requested: Cause | None = None
+    self_fence_s: int = 0
+    stop_wait_s: int = 0
 
     @property
     def is_active(self) -> bool:
@@ -208,6 +219,12 @@ class Assignment:
     @property
     def key(self) -> Key:
         return "slot", self.namespec, self.replica
+
+    @property
+    def timestamp(self) -> int:
+        """The highest timestamp that decides anything about the slot."""
+        runs = (self.run, *self.others)
+        return max(self.halted_at, *(max(run.generation, run.ended_at) for run in runs))
 
 
 @dataclass(frozen=True, slots=True)

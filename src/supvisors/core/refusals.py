@@ -23,6 +23,14 @@ def disabled(named: str) -> str:
     return f"{named} is disabled. Hint: run 'supvisors enable {named}' first"
 
 
+def not_in_conflict(named: str) -> str:
+    """Return why no copy of a process or group can be chosen."""
+    return (
+        f"{named} is not in conflict, so there is no copy to choose. Hint: 'supvisors conflicts' "
+        "lists the conflicts, and 'supvisors move' moves a program"
+    )
+
+
 def extra_arguments(namespec: str, allowed: ExtraArgs, *, is_here: bool = False) -> str:
     """Return why nobody may add arguments to a program, and what to do; '' when one may.
 

@@ -16,13 +16,12 @@ from supvisors.core.ingest.local_tap import LocalTap
 from supvisors.core.inputs import PeerSnapshot, RulesRead
 from supvisors.core.messages import Digests, Heartbeat, HostLost, HostSets, PeerSets
 from supvisors.core.orchestrator import Orchestrator
-from supvisors.core.process_diagnosis import ProcessDiagnosis
 from supvisors.core.shared import Shared
 from supvisors.core.state.address import Address
 from supvisors.core.state.mask import EVERY, Mask, format_mask, lowest, parse_mask
 from supvisors.core.state.process import ProcessOnAddress
 from supvisors.core.state.process_table import reports_on
-from supvisors.core.view import ClusterView, DirectorHeard, LeaseState
+from supvisors.core.view import ClusterView, DirectorHeard, LeaseState, Statuses
 from supvisors.model import AddressState, AddressStatus
 
 #: Lost hosts in one list, and as many silent ones; an asker that lacks more asks again.
@@ -77,7 +76,6 @@ class SelfReport:
         self._coordinator, self._roster, self._endpoint = coordinator, coordinator.roster, endpoint
         self._losses, self._detector = coordinator.losses, coordinator.detector
         self._tap, self._orchestrator, self._witness = tap, orchestrator, witness
-        self._process_diagnosis = ProcessDiagnosis(shared, orchestrator)
         #: the roster's digests; the same with the rules in force; those without their options
         self._compared = self._digests = self._roster.digests
         self._short_digests = replace(self._digests, options=())
@@ -109,7 +107,7 @@ class SelfReport:
         self._write_sets(leads)
         tells_absences = is_long or is_member or not vouched or vouched & ~self._absences.agreeing
         names = self._long_form() if is_long or is_member else _NO_NAMES
-        intents = self._orchestrator.intents
+        has_version = leads and self._directors.has_members
         store = self._coordinator.store
         return Heartbeat(
             number,
@@ -133,13 +131,13 @@ class SelfReport:
             table_batch=store.committed_batch,
             lacks_quorum=self._coordinator.lacks_quorum,
             is_departing=store.is_departing,
+            lease_s=self._orchestrator.lease_s,
             ending=self._orchestrator.ending if leads else None,
             peers=None if is_member else self._sets,
             absences_sum=self._absences.checksum,
             roster=self._roster.mark,
-            intents=intents.version if leads and self._directors.has_members else 0,
+            desired_version=self._orchestrator.desired.version if has_version else 0,
             endpoint=self._endpoint if is_member else None,
-            intents_sum=intents.checksum if self._directors.may(self._local.name) else 0,
         )
 
     def _write_sets(self, leads: bool) -> None:
@@ -180,10 +178,10 @@ class SelfReport:
         if not is_ours and not is_heard:
             return None
         if had is not None and had.member:
-            return self._intents_of(had.member) if is_ours else None
+            return self._for_member(had.member) if is_ours else None
         has_roster = had is not None and had.roster
-        # a large site has megabytes of registers, and none counts from the list of a member
-        is_members = self._directors.has_members and not (is_ours or self._directors.may(address))
+        # the desired state counts only in the snapshot of a director
+        has_desired = self._directors.may(address) and self._directors.may(self._local.name)
         lost, silent, left_out = self._page(known, None if has_roster else had)
         return PeerSnapshot(
             known.stream.boot,
@@ -191,12 +189,9 @@ class SelfReport:
             self._processes.infos_of(known),
             lost,
             tuple(self._tap.recent) if is_ours else (),
-            () if is_members else self._orchestrator.intents.all(),
-            tuple(known.claims.plans.values()),
-            tuple(known.claims.overrides.values()),
+            tuple(self._orchestrator.desired.unstored()) if has_desired else (),
             known.stream.number,
             silent,
-            self._orchestrator.plans.of_others if is_ours else (),
             left_out,
             self._roster.all() if has_roster else (),
             reports=tuple(self._reports.of_host(address).values()),
@@ -204,17 +199,26 @@ class SelfReport:
             reports_seq=known.stream.reports_seq,
         )
 
-    def _intents_of(self, name: str) -> PeerSnapshot | None:
+    def _for_member(self, name: str) -> PeerSnapshot | None:
         """Return what a member is answered, None until its processes are known here.
 
         The numbers say how new the answer is: the member's last record that was heard here, and the
-        version of the intents.
+        version of the desired state.
         """
-        member, intents = self._addresses.peer(name), self._orchestrator.intents
+        member = self._addresses.peer(name)
         if member is None or member.state is not AddressState.RUNNING or member.stream.boot is None:
             return None
-        boot, seq, told = member.stream.boot, member.stream.seq, intents.concerning(member)
-        return PeerSnapshot(boot, seq, (), intents=told, tap_number=intents.version)
+        desired = self._orchestrator.desired
+        records, locations = desired.for_member(member)
+        return PeerSnapshot(
+            member.stream.boot,
+            member.stream.seq,
+            (),
+            desired=records,
+            tap_number=desired.version,
+            locations=locations,
+            timestamp=desired.timestamp,
+        )
 
     def _page(
         self, owner: Address, had: HostSets | None
@@ -237,30 +241,39 @@ class SelfReport:
             HostSets(format_mask(known & ~told), format_mask(silent & ~told_silent)),
         )
 
+    def statuses(self) -> Statuses:
+        """Return the master and the published statuses."""
+        master = self._leadership.master
+        return Statuses(
+            self._system_state.status,
+            master.name if master is not None else None,
+            self.addresses(),
+            tuple(self._publisher.applications()),
+            tuple(each.status for each in self._processes if each.status is not None),
+        )
+
     def view(self) -> ClusterView:
         """Return all that is known. The cost grows with the number of processes."""
         now = self._clock.now
         master, vote = self._leadership.master, self._leadership.vote
         is_member = self._directors.is_member
+        views = self._orchestrator.views
         warnings = diagnose(self._coordinator, self._local, digests=self.digests, now=now)
         return ClusterView(
-            self._system_state.status,
-            master.name if master is not None else None,
-            self.addresses(),
-            tuple(self._publisher.applications()),
-            *self._processes.shown(),
+            *self.statuses(),
+            reports_on(self._processes),
+            tuple(sorted(process.namespec for process in self._processes.conflicts)),
             tuple(sorted(self._membership.dropped.items())),
             (
                 *warnings,
                 *self._coordinator.store.warnings,
-                *self._orchestrator.orphans.warnings(),
-                *(() if is_member else self._process_diagnosis.warnings()),
+                *(views.supervisord_warnings() if is_member else views.warnings()),
             ),
             self._membership.fences.all(),
             vote.epoch if vote is not None else 0,
             self._local.name,
-            self._orchestrator.plans.shown,
-            self._orchestrator.intents.all(),
+            views.plans(),
+            views.intents(),
             master is not None if is_member else self._coordinator.has_quorum,
             self._absences.all(),
             tuple(self._rules()),

@@ -7,8 +7,10 @@ Tests: tests/core/test_core.py.
 from __future__ import annotations
 
 from dataclasses import dataclass
+from typing import Final, Literal, NamedTuple
 
-from supvisors.core.messages import Absence, Fence, Intent, PlanStatus
+from supvisors.core.messages import Absence, Fence
+from supvisors.core.reconciler.model import State
 from supvisors.core.state.process import ProcessOnAddress
 from supvisors.model import (
     AddressStatus,
@@ -20,6 +22,54 @@ from supvisors.model import (
     SupvisorsStatus,
     Transition,
 )
+
+Wanted = Literal["auto", "started", "stopped", "disabled", "drained"]
+#: The intents that keep a process from starting.
+HELD: Final[frozenset[Wanted]] = frozenset({"stopped", "disabled"})
+
+
+def copy_name(namespec: str, address: str) -> str:
+    """Return the name of a replica's intent."""
+    return f"{namespec} at {address}"
+
+
+@dataclass(frozen=True, slots=True)
+class Intent:
+    """The latest command in force for a program, a replica or a host.
+
+    Attributes:
+        name: a namespec, the result of `copy_name`, or a host.
+        stamp: the command's hybrid timestamp, in POSIX ns.
+        by: the host that received the command.
+    """
+
+    kind: Literal["process", "address"]
+    name: str
+    wanted: Wanted
+    stamp: int
+    by: str
+    why: str = ""
+
+
+@dataclass(frozen=True, slots=True)
+class PlanStatus:
+    """The unsettled slots that have the same cause.
+
+    Attributes:
+        plan_id: for a command, its request ID. If the command starts or stops several whole
+            applications, `/APPLICATION` follows.
+        verb: "stop" while any of the slots is stopping.
+        application: the one that is started or stopped as a whole, otherwise ''.
+        waiting: the namespecs whose turn has not come.
+        active: the namespecs that are starting or stopping.
+    """
+
+    plan_id: str
+    verb: Literal["start", "stop"]
+    application: str = ""
+    waiting: tuple[str, ...] = ()
+    active: tuple[str, ...] = ()
+    why: str = ""
 
 
 @dataclass(frozen=True, slots=True)
@@ -50,6 +100,16 @@ class LeaseState:
     age_s: float
 
 
+class Statuses(NamedTuple):
+    """The first fields of `ClusterView`: the master, and what clients have been told."""
+
+    supvisors: SupvisorsStatus
+    master: str | None
+    addresses: tuple[AddressStatus, ...]
+    applications: tuple[ApplicationStatus, ...]
+    processes: tuple[ProcessStatus, ...]
+
+
 @dataclass(frozen=True, slots=True)
 class ClusterView:
     """All that is known at one instant. The statuses are the ones that clients were told.
@@ -66,7 +126,7 @@ class ClusterView:
         epoch: of the vote of this agent, 0 before the first.
         local: the address whose agent this is.
         plans: the plans under way, by id.
-        intents: the registers that are known, by kind and name.
+        intents: the commands in force, by kind and name.
         has_quorum: as many addresses hear each other as a master needs.
         absences: the registers of who is away on purpose, by address.
         rules: of each address that is RUNNING the digest of its rules, '' without any.
@@ -104,20 +164,21 @@ class ClusterView:
 
 
 @dataclass(frozen=True, slots=True)
-class Awaited:
-    """A process that has to run before another one may start.
+class SlotStatus:
+    """The state of a single-instance program, or of one replica.
 
     Attributes:
-        state: why it is not, in a word.
+        replica: the host of a replica, otherwise ''.
+        reason: the value of a `Reason`, or "no_master".
+        text: the deciding fact.
+        hint: what an operator can do about it, or ''.
     """
 
-    namespec: str
-    state: str
-
-    @property
-    def words(self) -> str:
-        """What operators are told of who waits for it."""
-        return f"it waits for {self.namespec}, which is {self.state}"
+    replica: str
+    state: State
+    reason: str
+    text: str
+    hint: str
 
 
 @dataclass(frozen=True, slots=True)
@@ -126,12 +187,13 @@ class Why:
 
     Attributes:
         managed: the rules name its application.
-        wanted: the register of the process, None when nobody wrote one.
-        decided: why the master forced its state, or what an automatic start waits for; else ''.
+        wanted: the latest command in force, or None if only the rules apply.
+        decided: why it is shown as FATAL, or which failure blocks its start; otherwise ''.
         places: each address, and why the process cannot start there, '' when it can.
         restarts: how often it was started again without an operator or a plan.
         transitions: the last ones, oldest first.
-        awaited: what keeps it from its start, None for nothing.
+        slots: by host. An unmanaged program has none unless Supvisors has started it.
+        arguments: the extra arguments of its next start.
     """
 
     status: ProcessStatus
@@ -143,4 +205,5 @@ class Why:
     places: tuple[tuple[str, str], ...]
     restarts: int
     transitions: tuple[Transition, ...]
-    awaited: Awaited | None = None
+    slots: tuple[SlotStatus, ...] = ()
+    arguments: str = ""

@@ -85,9 +85,13 @@ TEXTS: Final[Mapping[str, _Words]] = {
     "master lease released": _Words("master", "", "this host released the master lease", "{why}"),
     # `by` is who says so, and not where the process runs
     "desired state received": _Words("operator", "{name}", "{wanted}", "{why}, reported by {by}"),
+    "command overridden": _Words(
+        "operator", "{name}", "'{command}' has no effect", "overridden by the later '{by}'"
+    ),
     "a plan begins": _Words("plan", "{who}", "{verb} began", "{why}"),
     "a plan has ended": _Words("plan", "{who}", "{verb} finished", "{why}"),
     "a plan has failed": _Words("plan", "{who}", "{verb} has failed", "{text}", is_failure=True),
+    "a plan was overridden": _Words("plan", "{who}", "{verb} was overridden by {text}", "{why}"),
     "process declared FATAL": _Words(
         "plan", "{process}", "was marked FATAL", "{why}", is_failure=True
     ),

@@ -56,6 +56,7 @@ class SupervisorActions:
             "start": self._start,
             "stop": self._stop,
             "cancel": self._cancel,
+            "renew": lambda since_s: self._tracker.renew(float(since_s)),
             "tail": self._tail,
             "restart": self._restart,
             "shutdown": self._shutdown,

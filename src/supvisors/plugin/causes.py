@@ -18,6 +18,7 @@ BY_AUTORESTART = "supervisord: autorestart"
 BY_SHUTDOWN = "supervisord: shutdown"
 BY_RELOAD = "supervisord: reload"
 BY_SURVIVAL = "supervisord: it outlived the supervisord that started it"
+BY_SELF_FENCE = "self_fence: the host has no lease from the master"
 BY_COMMAND = "operator: a command of Supervisor"
 BY_LOCAL_COMMAND = "operator: a command of Supervisor, for its host alone"
 

@@ -17,7 +17,7 @@ from supvisors.rules.diagnostics import Diagnostics, cure_of_name, join
 from supvisors.rules.reader import Declaration, Declarations
 
 #: What a program that is silent about it has of its application.
-_INHERITED = ("starting_failure_strategy", "running_failure_strategy")
+_INHERITED = ("starting_failure_strategy", "running_failure_strategy", "self_fence")
 
 
 def resolve(sheet: Declarations, file: str, said: Diagnostics) -> SiteRules:

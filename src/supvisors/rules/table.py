@@ -23,6 +23,7 @@ from supvisors.model import (
     StartingFailureStrategy,
     StartingStrategy,
 )
+from supvisors.runs import SELF_FENCE_MAX_S
 
 #: Length of a file: far more than any site needs.
 BYTES_MAX: Final = 1024 * 1024
@@ -129,6 +130,7 @@ def _read_name(text: str) -> str:
 
 _RANK = _integer(-RANK_MAX, RANK_MAX, 1)
 _PERCENT = _integer(0, PERCENT_MAX, 25)
+_SELF_FENCE = _integer(0, SELF_FENCE_MAX_S, 30)
 _BOOLEAN = _one_of({"true": True, "false": False}, "true")
 _INSTANCES = _one_of({"one": "one", "each": "each"}, "each")
 _EXTRA_ARGS = _one_of({each.value: each for each in ExtraArgs}, "none")
@@ -152,6 +154,7 @@ OF_APPLICATION: Final = (
     ElementRow("starting_strategy", _STARTING),
     ElementRow("starting_failure_strategy", _STARTING_FAILURE),
     ElementRow("running_failure_strategy", _RUNNING_FAILURE),
+    ElementRow("self_fence", _SELF_FENCE),
 )
 #: Of a model too.
 OF_PROGRAM: Final = (
@@ -166,6 +169,7 @@ OF_PROGRAM: Final = (
     ElementRow("starting_failure_strategy", _STARTING_FAILURE),
     ElementRow("running_failure_strategy", _RUNNING_FAILURE),
     ElementRow("extra_args", _EXTRA_ARGS),
+    ElementRow("self_fence", _SELF_FENCE),
     ElementRow("reference", _REFERENCE),
 )
 #: What an alias holds.

@@ -6,6 +6,7 @@ asks before each start, reports what happens to the processes, and publishes `ta
 
 from __future__ import annotations
 
+import math
 from collections.abc import Callable, Hashable, Iterable
 from dataclasses import replace
 from enum import Enum, auto
@@ -37,6 +38,11 @@ class Rejection(Enum):
     ALIVE = auto()
     DISABLED = auto()
     STOPPED = auto()
+    #: The program is self-fenced, and the start is not the master's.
+    SELF_FENCED = auto()
+    NO_LEASE = auto()
+    #: The master's `self_fence` differs from this host's.
+    OTHER_RULES = auto()
 
 
 class RunTracker:
@@ -45,6 +51,7 @@ class RunTracker:
     Args:
         wall_ns: returns the host's clock in POSIX ns. The clock may be wrong or step back.
         is_connected: returns whether the agent is connected to the plugin.
+        monotonic_s: returns the clock of the lease, which includes suspensions of the machine.
 
     Attributes:
         leaving: why supervisord is stopping all programs, or None if it is not.
@@ -55,6 +62,7 @@ class RunTracker:
         incarnation: str,
         wall_ns: Callable[[], int],
         is_connected: Callable[[], bool] = lambda: True,
+        monotonic_s: Callable[[], float] = lambda: 0.0,
     ) -> None:
         self.incarnation = incarnation
         self.leaving: Literal["shutdown", "reload"] | None = None
@@ -74,6 +82,12 @@ class RunTracker:
         self._restarting: dict[str, Phase] = {}
         #: The programs for which `autostart` is over, until their group is added again.
         self._past_autostart: set[str] = set()
+        self._monotonic_s = monotonic_s
+        #: From when the host's lease counts. A new incarnation has none.
+        self._renewed_s = -math.inf
+        #: The `self_fence_s` of each active run that has one.
+        self._leased: dict[str, int] = {}
+        self._fenced: list[str] = []
 
     # --- reports ---------------------------------------------------------------------------
 
@@ -138,8 +152,17 @@ class RunTracker:
         stopped_at = self.instruction(namespec).stopped_at
         if stopped_at and command.generation <= stopped_at:
             return Rejection.STOPPED
+        if command.self_fence_s not in (0, self.instruction(namespec).self_fence_s):
+            return Rejection.OTHER_RULES
+        if command.self_fence_s and self._has_expired(command.self_fence_s):
+            return Rejection.NO_LEASE
         run = Run(
-            self.incarnation, command.run_id, Origin.MASTER, command.generation, command.round
+            self.incarnation,
+            command.run_id,
+            Origin.MASTER,
+            command.generation,
+            command.round,
+            self_fence_s=command.self_fence_s,
         )
         self._begin(namespec, run)
         return None
@@ -152,6 +175,8 @@ class RunTracker:
         """
         if rejection := self._obstacle(namespec):
             return rejection
+        if self.instruction(namespec).self_fence_s:
+            return Rejection.SELF_FENCED
         overrides = is_trusted and self._may_override_stops
         if not overrides and self.is_stopped(namespec):
             return Rejection.STOPPED
@@ -171,7 +196,9 @@ class RunTracker:
         if rejection := self._obstacle(namespec):
             return rejection
         instruction = self.instruction(namespec)
-        is_stopped_here = instruction.is_managed and namespec in self._local_stops
+        if instruction.self_fence_s:
+            return Rejection.SELF_FENCED
+        is_stopped_here = self._holds_autostart(namespec)
         if is_stopped_here or instruction.is_stopped_elsewhere or self.is_stopped(namespec):
             return Rejection.STOPPED
         self._begin(namespec, self._local_run(namespec, Origin.AUTOSTART))
@@ -179,6 +206,7 @@ class RunTracker:
 
     def respawn(self, namespec: str) -> bool:
         """Return whether `autorestart` or a retry may continue the run; if not, it has ended."""
+        self._fence_expired()
         phase = self._restarting.pop(namespec, None)
         if phase is not None and self.instruction(namespec).is_disabled:
             self._end(namespec, phase)
@@ -211,18 +239,66 @@ class RunTracker:
                 return False
         return self._end(namespec, self._unless_leaving(Phase.STOPPED_BY_COMMAND))
 
-    def stop_locally(self, namespec: str, caller: Hashable = None) -> None:
+    def stop_locally(
+        self, namespec: str, caller: Hashable = None, *, is_trusted: bool = True
+    ) -> None:
         """Record that Supervisor is stopping the process, unless the run has a reason to end.
 
         Args:
             caller: identifies who asked for the stop, for `remove`. None matches no caller.
+            is_trusted: the caller may change the desired state of the cluster.
         """
         if self.leaving is not None:
             self._end(namespec, _LEAVING_PHASES[self.leaving])
         elif self.is_active(namespec):
-            self._end(namespec, Phase.STOPPED_LOCALLY, stopped_at=self._new_timestamp())
+            if is_trusted:
+                self._end(namespec, Phase.STOPPED_LOCALLY, stopped_at=self._new_timestamp())
+            else:
+                self._end(namespec, Phase.STOPPED_UNTRUSTED)
             self._local_stops[namespec] = caller
             self._managed_stops = None
+
+    # --- self-fencing ----------------------------------------------------------------------
+
+    def renew(self, since_s: float) -> None:
+        """Extend the lease, which then counts from the sending of the named heartbeat.
+
+        A run whose time has expired stays fenced. A start that was issued before such a gap must
+        fail too, because the master may have replaced that run, so its ID is used up.
+        """
+        self._fence_expired()
+        expired = [
+            each
+            for each in self._instructions.values()
+            if each.self_fence_s and self._has_expired(each.self_fence_s)
+        ]
+        self._renewed_s = max(self._renewed_s, min(since_s, self._monotonic_s()))
+        for each in expired:
+            if not self._has_expired(each.self_fence_s):
+                report = self.report(each.namespec)
+                self._put(replace(report, highest_run_id=report.highest_run_id + 1))
+
+    @property
+    def fence_due_s(self) -> float | None:
+        """When the next run is fenced unless the lease is renewed, or None if none would be."""
+        return self._renewed_s + min(self._leased.values()) if self._leased else None
+
+    def take_fenced(self) -> list[str]:
+        """Return the programs whose lease has expired. The caller must stop their processes."""
+        self._fence_expired()
+        fenced = self._fenced
+        self._fenced = []
+        return fenced
+
+    def _has_expired(self, self_fence_s: int) -> bool:
+        return self._monotonic_s() >= self._renewed_s + self_fence_s
+
+    def _fence_expired(self) -> None:
+        if self._leased and self._has_expired(min(self._leased.values())):
+            for namespec, self_fence_s in list(self._leased.items()):
+                if self._has_expired(self_fence_s):
+                    self._end(namespec, Phase.FENCED)
+                    self._fenced.append(namespec)
 
     # --- what happens to the process -------------------------------------------------------
 
@@ -266,26 +342,23 @@ class RunTracker:
 
     # --- what happens to supervisord -------------------------------------------------------
 
-    def remove(self, namespecs: Iterable[str], caller: Hashable = None) -> list[str]:
-        """Record the removal of a group; return the programs that were stopped only for it.
+    def remove(self, namespecs: Iterable[str], caller: Hashable = None) -> None:
+        """Record the removal of a group.
 
         Args:
             caller: identifies who removes the group. Its own stops were part of an update.
         """
-        stopped = []
         for namespec in namespecs:
             self._past_autostart.discard(namespec)
             run = self.run(namespec)
             if run is None:
                 continue
             if caller is not None and self._local_stops.get(namespec) == caller:
-                stopped.append(namespec)
                 self._forget_local_stop(namespec)
             elif run.phase not in (*ACTIVE_PHASES, Phase.CRASHED, Phase.START_FAILED):
                 continue
             self._restarting.pop(namespec, None)
             self._update(namespec, phase=Phase.STOPPED_BY_UPDATE, stopped_at=0, error="")
-        return stopped
 
     def leave(self, mode: Literal["shutdown", "reload"]) -> list[str]:
         """Record that supervisord begins to stop everything.
@@ -320,7 +393,7 @@ class RunTracker:
     def local_stops(self) -> frozenset[str]:
         """Return the managed programs that the next incarnation must not `autostart`."""
         if self._managed_stops is None:
-            managed = (name for name in self._local_stops if self.instruction(name).is_managed)
+            managed = (name for name in self._local_stops if self._holds_autostart(name))
             self._managed_stops = frozenset(managed)
         return self._managed_stops
 
@@ -329,7 +402,7 @@ class RunTracker:
         self._local_stops.update(dict.fromkeys(local_stops))
         self._managed_stops = None
         for report in reports:
-            self._reports[report.namespec] = report
+            self._store(report)
             if report.run is not None:
                 self._learn(report.namespec, report.run)
 
@@ -364,6 +437,14 @@ class RunTracker:
         self._learn(namespec, run)
         self._put(ProgramReport(namespec, run.run_id, run))
 
+    def _holds_autostart(self, namespec: str) -> bool:
+        """Return whether a local stop of a program outlasts an update or a reboot."""
+        run = self.run(namespec)
+        is_trusted = run is None or run.phase is not Phase.STOPPED_UNTRUSTED
+        return (
+            is_trusted and namespec in self._local_stops and self.instruction(namespec).is_managed
+        )
+
     def _learn(self, namespec: str, run: Run) -> None:
         self._observe(run.generation, run.stopped_at)
         self._generations[namespec] = max(run.generation, self._generations.get(namespec, 0))
@@ -393,8 +474,16 @@ class RunTracker:
         self._put(ProgramReport(namespec, report.highest_run_id, replace(report.run, **fields)))
 
     def _put(self, report: ProgramReport) -> None:
-        self._reports[report.namespec] = report
+        self._store(report)
         self._changed[report.namespec] = None
+
+    def _store(self, report: ProgramReport) -> None:
+        self._reports[report.namespec] = report
+        run = report.run
+        if run is not None and run.self_fence_s and run.phase in ACTIVE_PHASES:
+            self._leased[report.namespec] = run.self_fence_s
+        else:
+            self._leased.pop(report.namespec, None)
 
     def _observe(self, *timestamps: int) -> None:
         self._timestamp = max(self._timestamp, *timestamps)

@@ -29,17 +29,14 @@ class RegisterSaver(Generic[Register]):
 
     Args:
         state_dir: the option, None without one.
-        address: as in `StateFile`.
 
     Attributes:
         save_count: how often `save` was called.
     """
 
-    def __init__(
-        self, state_dir: str | None, kind: RegisterKind[Register], log: Log, address: str = ""
-    ) -> None:
+    def __init__(self, state_dir: str | None, kind: RegisterKind[Register], log: Log) -> None:
         self._file: StateFile[Register] | None = (
-            StateFile(state_dir, kind, address) if state_dir is not None else None
+            StateFile(state_dir, kind) if state_dir is not None else None
         )
         self._kind: RegisterKind[Register] = kind
         self._log = log
@@ -60,6 +57,14 @@ class RegisterSaver(Generic[Register]):
         except StateError as error:
             self._refused(error)
             return ()
+
+    def set_aside(self, suffix: str) -> None:
+        """Append a suffix to the file's name, so that it is not loaded again."""
+        try:
+            if self._file is not None:
+                self._file.set_aside(suffix)
+        except StateError as error:
+            self._refused(error)
 
     def save(self, registers: tuple[Register, ...], *, waits: bool = True) -> None:
         """Save them if it is possible; if it takes long, some time later.

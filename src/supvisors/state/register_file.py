@@ -1,4 +1,4 @@
-"""The files of the registers that outlive the agent: fences, intents, absences, roster.
+"""The files of the registers that outlive the agent: fences, desired state, absences, roster.
 
 Must not touch: what a register means; what becomes of the agent when the disk refuses
 (`state/background_save.py`).
@@ -13,21 +13,43 @@ from __future__ import annotations
 
 import os
 from dataclasses import dataclass
-from typing import Any, Final, Generic, TypeVar
+from typing import Any, Final, Generic, Literal, TypeVar
 
 import msgspec
 
-from supvisors.core.messages import Absence, Checkpoint, Fence, Intent, RosterEntry
+from supvisors.core.messages import Absence, Checkpoint, Fence, RosterEntry
+from supvisors.core.records import DesiredState
 from supvisors.runs import Instructions
 from supvisors.shared.files import UnreadableFileError, read_whole
 from supvisors.system.atomic_file import make_directory, sync_directory, write_file
 
-Register = TypeVar("Register", Fence, Intent, Absence, RosterEntry, Checkpoint, Instructions)
+
+@dataclass(frozen=True, slots=True)
+class SavedIntent:
+    """An entry of `intents.json`, in which earlier versions saved operators' commands.
+
+    Attributes:
+        name: a host, a namespec, or `NAMESPEC at HOST` for a replica.
+        stamp: a hybrid timestamp.
+        by: the host that took the command.
+    """
+
+    kind: Literal["process", "address"]
+    name: str
+    wanted: Literal["auto", "started", "stopped", "disabled", "drained"]
+    stamp: int
+    by: str
+    argument: str = ""
+
+
+Register = TypeVar(
+    "Register", Fence, DesiredState, SavedIntent, Absence, RosterEntry, Checkpoint, Instructions
+)
 
 #: Of the files; there are only additions.
 VERSION: Final = 1
-#: A longer file is damaged: it has a line for each intent of an operator.
-FILE_BYTES_MAX: Final = 16 * 1024 * 1024
+#: A longer file is damaged: it has about 1 kB for each record of desired state.
+FILE_BYTES_MAX: Final = 64 * 1024 * 1024
 
 
 class StateError(Exception):
@@ -70,12 +92,13 @@ FENCES: Final = RegisterKind(
     "this host no longer knows which hosts are fenced",
     "Run 'supvisors fence ADDRESS' again for each host that should be fenced",
 )
-INTENTS: Final = RegisterKind(
-    "intents",
-    Intent,
+DESIRED: Final = RegisterKind(
+    "desired",
+    DesiredState,
     "this host no longer knows what operators have stopped, disabled or drained",
     "Repeat the stop, disable and drain commands that should still apply",
 )
+INTENTS: Final = RegisterKind("intents", SavedIntent, DESIRED.unknown, DESIRED.cure)
 ABSENCES: Final = RegisterKind(
     "absences",
     Absence,
@@ -110,15 +133,13 @@ class StateFile(Generic[Register]):
 
     Args:
         state_dir: the option; it is made at the first save.
-        address: of this host, for the plugin, which does not know it; '' to leave it out.
 
     Attributes:
         directory: `state_dir`.
     """
 
-    def __init__(self, state_dir: str, kind: RegisterKind[Register], address: str = "") -> None:
+    def __init__(self, state_dir: str, kind: RegisterKind[Register]) -> None:
         self.directory = state_dir
-        self._head = {"v": VERSION, "address": address} if address else {"v": VERSION}
         self._kind: RegisterKind[Register] = kind
         self._path = os.path.join(state_dir, kind.file_name)
 
@@ -152,12 +173,24 @@ class StateFile(Generic[Register]):
         Raises:
             StateError: the disk is full, or refuses for another reason; the last save holds.
         """
-        content = {**self._head, self._kind.name: registers}
+        content = {"v": VERSION, self._kind.name: registers}
         try:
             make_directory(self.directory)
             write_file(self._path, msgspec.json.encode(content) + b"\n")
         except OSError as error:
             raise self._refused("cannot be written", error, "write") from error
+
+    def set_aside(self, suffix: str) -> None:
+        """Append a suffix to the file's name, so that it is not loaded again.
+
+        Raises:
+            StateError: it cannot be renamed.
+        """
+        try:
+            os.replace(self._path, self._path + suffix)
+            sync_directory(self.directory)
+        except OSError as error:
+            raise self._refused("cannot be renamed", error, "write") from error
 
     def _decoded(self, data: bytes) -> tuple[Register, ...]:
         content = msgspec.json.decode(data, type=dict[str, msgspec.Raw])

@@ -1,4 +1,4 @@
-"""All registers of a running agent: fences, intents, absences, roster.
+"""All registers of a running agent: fences, desired state, absences, roster.
 
 Must not touch: files, and what a bad disk does (`state/background_save.py`); what a register means.
 Tests: tests/state/test_background_save.py, tests/live/test_control_wishes.py.
@@ -11,21 +11,23 @@ from collections.abc import Mapping, Sequence
 from typing import Any, TypeVar
 
 from supvisors.core.inputs import Started
-from supvisors.core.messages import Absence, Fence, Intent, RosterEntry
+from supvisors.core.messages import Absence, Fence, RosterEntry
 from supvisors.core.outputs import (
     Persist,
     PersistAbsences,
+    PersistDesiredState,
     PersistFences,
-    PersistIntents,
     RosterChanged,
 )
 from supvisors.core.plausibility import are_plausible
+from supvisors.core.records import DesiredState
 from supvisors.runs import Instructions
 from supvisors.state.background_save import RegisterSaver
-from supvisors.state.register_file import ABSENCES, FENCES, INSTRUCTIONS, INTENTS, ROSTER
+from supvisors.state.intents_import import to_desired_state
+from supvisors.state.register_file import ABSENCES, DESIRED, FENCES, INSTRUCTIONS, INTENTS, ROSTER
 from supvisors.system.log import Log
 
-Register = TypeVar("Register", Fence, Intent, Absence, RosterEntry)
+Register = TypeVar("Register", Fence, DesiredState, Absence, RosterEntry)
 
 
 class Registers:
@@ -33,18 +35,13 @@ class Registers:
 
     Args:
         state_dir: the option, None without one: then nothing does.
-        address: of this host.
     """
 
-    def __init__(
-        self,
-        state_dir: str | None,
-        log: Log,
-        address: str = "",
-    ) -> None:
+    def __init__(self, state_dir: str | None, log: Log) -> None:
         self._log = log
         self._fences = RegisterSaver(state_dir, FENCES, log)
-        self._intents = RegisterSaver(state_dir, INTENTS, log, address)
+        self._intents = RegisterSaver(state_dir, INTENTS, log)
+        self._desired = RegisterSaver(state_dir, DESIRED, log)
         self._absences = RegisterSaver(state_dir, ABSENCES, log)
         self._roster = RegisterSaver(state_dir, ROSTER, log)
         #: No command waits for this file, so it is not among `_savers`.
@@ -52,6 +49,7 @@ class Registers:
         self._savers: tuple[RegisterSaver[Any], ...] = (
             self._fences,
             self._intents,
+            self._desired,
             self._absences,
             self._roster,
         )
@@ -66,9 +64,21 @@ class Registers:
         Args:
             told: as in `Started`.
         """
-        intents = self._believed(self._intents.load())
+        desired = self._import_intents(self._believed(self._desired.load()))
         fences = self._believed(self._fences.load())
-        return Started(fences, intents, told, self._believed(self._absences.load()))
+        return Started(fences, desired, told, self._believed(self._absences.load()))
+
+    def _import_intents(self, saved: tuple[DesiredState, ...]) -> tuple[DesiredState, ...]:
+        """Return the saved records, and those from the file of an earlier version."""
+        intents = self._intents.load()
+        if not intents:
+            return saved
+        imported = self._believed(tuple(to_desired_state(intents)))
+        self._desired.save(saved + imported)
+        if self._desired.is_saved:  # otherwise the next agent imports them again, which is harmless
+            self._intents.set_aside(".imported")
+        self._log.write("info", "imported intents.json", [("entries", len(imported))])
+        return saved + imported
 
     def _believed(self, registers: tuple[Register, ...]) -> tuple[Register, ...]:
         """Leave out those above which no newer one would count."""
@@ -84,8 +94,8 @@ class Registers:
         match output:
             case PersistFences(fences):
                 self._fences.save(fences)
-            case PersistIntents(intents):
-                self._intents.save(intents)
+            case PersistDesiredState(records):
+                self._desired.save(records)
             case PersistAbsences(absences):
                 self._absences.save(absences)
             case RosterChanged(entries):

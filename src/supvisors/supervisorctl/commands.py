@@ -103,11 +103,17 @@ COMMANDS = {
     "splan_rolling_restart": Command(
         "plan_rolling_restart", "Show what a rolling restart would do.", "namespec at_a_time"
     ),
+    "splan_on_host": Command(
+        "plan_on_host",
+        "Show what start, stop, restart, move or keep would do for one host.",
+        "namespec action address",
+    ),
     "splan_conciliate": Command(
         "plan_conciliate", "Show what resolving the conflicts would do.", "conciliation_strategy"
     ),
     "splan_drain": Command("plan_drain", "Show what draining a host would do.", "address"),
     "splan_loss": Command("plan_loss", "Show what would happen if a host were lost.", "address"),
+    "sdump": Command("get_dump", "Print the input from which starts and stops are decided."),
     "shost_stats": Command("get_host_statistics", "Show the resource usage of a host.", "address"),
     "sprocess_stats": Command(
         "get_process_statistics",
@@ -178,6 +184,33 @@ COMMANDS = {
         "namespec at_a_time wait",
         "restarted",
     ),
+    "sstart_on_host": Command(
+        "start_on_host",
+        "Start a process on one host.",
+        "namespec address arguments wait",
+        "started",
+    ),
+    "sstop_on_host": Command(
+        "stop_on_host", "Stop a process on one host only.", "namespec address wait", "stopped"
+    ),
+    "srestart_on_host": Command(
+        "restart_on_host",
+        "Restart a process on one host only.",
+        "namespec address arguments wait",
+        "restarted",
+    ),
+    "smove": Command(
+        "move_process",
+        "Move a single-instance process to a host.",
+        "namespec address wait",
+        "moved",
+    ),
+    "skeep": Command(
+        "keep_copy",
+        "Resolve a conflict by keeping the copy on one host and stopping the others.",
+        "namespec address wait",
+        "conciliated",
+    ),
     "sconciliate": Command(
         "conciliate",
         "Resolve all conflicts with a conciliation strategy.",
@@ -211,6 +244,11 @@ COMMANDS = {
         "Mark a host as switched off, so that the cluster does not wait for it.",
         "address",
         "absent",
+    ),
+    "srecover_quorum": Command(
+        "recover_quorum",
+        "Continue without a majority that is lost for good. Switch the missing hosts off first.",
+        done="the reachable directors are taking over",
     ),
     "sreload_rules": Command(
         "reload_rules", "Reload the rules file on all hosts.", done="rules reloaded"

@@ -30,6 +30,13 @@ OVERLAP_S: Final = 30
 OTHER_AGENT: Final = (
     "-c and --port refer to different agents. Hint: use the values of the same host"
 )
+_ON_HOST: Final = {
+    "start": "start_on_host",
+    "stop": "stop_on_host",
+    "restart": "restart_on_host",
+    "move": "move_process",
+    "keep": "keep_copy",
+}
 _NOT_YET: Final = "the agent has not responded yet"
 _NO_BOARD: Final = BoardBody(
     address="", stream="", rules="", master="", quorum=False,
@@ -86,22 +93,23 @@ class AgentClient:
             raise CommandError(self.problem or _NOT_YET)
         return ask(self._server, method, *params)
 
-    def order(self, verb: str, name: str) -> Future[str]:
-        """Start, stop or restart something. The result is what went wrong, '' for nothing."""
+    def order(self, verb: str, name: str, host: str = "") -> Future[str]:
+        """Send a command, for one host if named. The result is what went wrong, '' for nothing."""
         outcome: Future[str] = Future()
         if refusal := self.refusal:
             outcome.set_result(f"not sent: {refusal}")
             return outcome
         stream = self._reader.stream
         threading.Thread(
-            target=lambda: outcome.set_result(self._carry_out(verb, name, stream)), daemon=True
+            target=lambda: outcome.set_result(self._carry_out(verb, name, host, stream)),
+            daemon=True,
         ).start()
         return outcome
 
     def close(self) -> None:
         self._poller.close()
 
-    def _carry_out(self, verb: str, name: str, stream: str) -> str:
+    def _carry_out(self, verb: str, name: str, host: str, stream: str) -> str:
         assert isinstance(self._server, Server)
         try:
             _board_of(self._server, stream)
@@ -110,6 +118,9 @@ class AgentClient:
         kind, arguments = ("process", [""]) if is_process(name) else ("application", [])
         params = [name] if verb == "stop" else ["", name, *arguments]
         method = f"{verb}_{kind}"
+        if host:
+            method = _ON_HOST[verb]
+            params = [name, host, ""] if verb in ("start", "restart") else [name, host]
         warnings: list[str] = []
         try:
             ask(self._server, method, *params, True, timeout_s=WAIT_TIMEOUT_S, warn=warnings.append)

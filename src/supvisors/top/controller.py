@@ -17,7 +17,7 @@ from supvisors.top.site import SiteModel
 from supvisors.top.tables import Subject
 from supvisors.top.views import RowFilter, views_of
 
-VERBS: Final = {"s": "start", "x": "stop", "r": "restart"}
+VERBS: Final = {"s": "start", "x": "stop", "r": "restart", "m": "move", "c": "keep"}
 FIND_LENGTH_MAX: Final = 200
 _STEPS: Final = {"j": 1, "down": 1, "k": -1, "up": -1, "home": -sys.maxsize, "end": sys.maxsize}
 _PAGES: Final = {"pagedown": 1, "pageup": -1}
@@ -25,11 +25,18 @@ _PAGES: Final = {"pagedown": 1, "pageup": -1}
 
 @dataclass(frozen=True, slots=True)
 class Confirmation:
-    """An order that waits for a yes. The focus begins on Cancel."""
+    """An order that waits for a yes. The focus begins on Cancel.
+
+    Attributes:
+        hosts: the choices, fixed when the question opened; '' is the command without a host.
+        host: the chosen one.
+    """
 
     verb: str
     subject: Subject
     is_on_cancel: bool = True
+    hosts: tuple[str, ...] = ("",)
+    host: str = ""
 
 
 @dataclass(frozen=True, slots=True)
@@ -39,6 +46,7 @@ class GivenOrder:
     verb: str
     name: str
     outcome: Future[str]
+    host: str = ""
 
 
 class Controller:
@@ -98,7 +106,7 @@ class Controller:
                 self._close()
             case "tab" if isinstance(self.panel, TailPanel):
                 self._open(self.panel.other_channel())
-            case "enter" | "l" | "w" | "s" | "x" | "r":
+            case "enter" | "l" | "w" | "s" | "x" | "r" | "m" | "c":
                 self._apply(key, (self.panel or self.view).subject)
 
     def _apply(self, key: str, subject: Subject | None) -> None:
@@ -111,26 +119,49 @@ class Controller:
             self._open(DetailPanel(self.site, subject))
         elif key not in VERBS and subject[0] == "process":
             self._open((TailPanel if key == "l" else WhyPanel)(agent, subject[1]))
-        elif key not in VERBS or subject[0] not in ("process", "application"):
-            self.hint = (
-                f"Select a process{' or an application' if key in VERBS else ''} to use this key"
-            )
-        else:  # a start too: "shop" typed without the slash must start nothing
+        elif subject[0] == "process":  # a start too: "shop" typed without / must start nothing
+            self._ask_about_process(VERBS[key], subject)
+        elif key not in "sxr":
+            self.hint = "Select a process to use this key"
+        elif subject[0] == "application":
             self.confirmation = Confirmation(VERBS[key], subject)
+        else:
+            self.hint = "Select a process or an application to use this key"
+
+    def _ask_about_process(self, verb: str, subject: Subject) -> None:
+        name = subject[1]
+        status = self.site.cluster.processes.get(name)
+        running = tuple(status.addresses) if status is not None else ()
+        idle = tuple(host for host in self.site.cluster.addresses if host not in running)
+        if verb == "keep" and name not in self.site.board["conflicts"]:
+            running = ()
+        choices = {"start": ("", *idle), "move": idle if running else (), "keep": running}
+        if hosts := choices.get(verb, ("", *running)):
+            self.confirmation = Confirmation(verb, subject, hosts=hosts, host=hosts[0])
+        elif verb == "keep":
+            self.hint = f"{name} is not in conflict"
+        else:
+            self.hint = f"Cannot move {name}: it runs on {'every' if running else 'no'} host"
 
     def _answer(self, asked: Confirmation, key: str) -> None:
         if key in ("tab", "shift+tab", "left", "right"):
             self.confirmation = replace(asked, is_on_cancel=not asked.is_on_cancel)
+        elif key in ("j", "down", "k", "up"):
+            index = (asked.hosts.index(asked.host) + _STEPS[key]) % len(asked.hosts)
+            self.confirmation = replace(asked, host=asked.hosts[index])
         elif key in ("y", "n", "q", "enter", "escape"):
             self.confirmation = None
             if key == "y" or (key == "enter" and not asked.is_on_cancel):
-                self._order(asked.verb, asked.subject[1])
+                self._order(asked.verb, asked.subject[1], asked.host)
 
-    def _order(self, verb: str, name: str) -> None:
-        if any((o.verb, o.name) == (verb, name) and not o.outcome.done() for o in self.orders):
+    def _order(self, verb: str, name: str, host: str) -> None:
+        pending = [(o.verb, o.name, o.host) for o in self.orders if not o.outcome.done()]
+        if (verb, name, host) in pending:
             self.hint = f"The {verb} of {name} is already in progress"
         else:
-            self.orders.append(GivenOrder(verb, name, self.site.agent.order(verb, name)))
+            self.orders.append(
+                GivenOrder(verb, name, self.site.agent.order(verb, name, host), host)
+            )
 
     def _edit(self, key: str) -> None:
         if key in ("enter", "down"):

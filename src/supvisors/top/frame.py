@@ -35,7 +35,13 @@ MARGIN_LINES: Final = 5
 #: From this width on a panel stands beside its view.
 SPLIT_WIDTH: Final = 164
 ORDERS_SHOWN_MAX: Final = 3
-_DONE: Final = {"start": "started", "stop": "stopped", "restart": "restarted"}
+_DONE: Final = {
+    "start": "started",
+    "stop": "stopped",
+    "restart": "restarted",
+    "move": "moved",
+    "keep": "kept",
+}
 
 
 def frame(controller: Controller, width: int, height: int) -> list[Line]:
@@ -139,17 +145,25 @@ def _messages(controller: Controller, width: int) -> Iterator[Line]:
 
 
 def _outcome(site: SiteModel, order: GivenOrder) -> Span:
+    where = _where(order.verb, order.host)
+    what = f"{order.verb} of {order.name}{where}"
     if not order.outcome.done():
         plans = [plan_line(plan) for plan in site.board["plans"] if plan_concerns(order.name, plan)]
-        return f"◐ {order.verb} of {order.name} · {'; '.join(plans) or 'in progress'}", BUSY
+        return f"◐ {what} · {'; '.join(plans) or 'in progress'}", BUSY
     if problem := order.outcome.result():
-        return f"✕ {order.verb} of {order.name} · {problem}", BAD
-    return f"✓ {order.name} was {_DONE[order.verb]}", GOOD
+        return f"✕ {what} · {problem}", BAD
+    return f"✓ {order.name} was {_DONE[order.verb]}{where}", GOOD
+
+
+def _where(verb: str, host: str) -> str:
+    return f" {'to' if verb == 'move' else 'on'} {host}" if host else ""
 
 
 def _question(site: SiteModel, asked: Confirmation, width: int) -> Iterator[Line]:
     kind, name = asked.subject
     then = "It stays stopped until an operator starts it." if asked.verb == "stop" else ""
+    if asked.verb == "keep":
+        then = "The other copies will be stopped."
     if kind == "application" and name in site.cluster.applications:
         now = f"Running processes: {site.index.running_in_group[name]:,}."
     elif (status := site.cluster.processes.get(name)) is not None:
@@ -157,7 +171,8 @@ def _question(site: SiteModel, asked: Confirmation, width: int) -> Iterator[Line
         now = f"It is running on {hosts}." if hosts else "It is not running."
     else:
         now, then = "It no longer exists.", ""
-    yield from wrap(f"{asked.verb.capitalize()} {name}?", width, BOLD)
+    question = f"{asked.verb.capitalize()} {name}{_where(asked.verb, asked.host)}?"
+    yield from wrap(question + ("  (↓ ↑ choose a host)" if asked.hosts[1:] else ""), width, BOLD)
     yield from wrap(f"{now} {then}", width)
 
 

@@ -42,6 +42,8 @@ KEYS: Final = (
     ("s", "start (asks for confirmation)"),
     ("x", "stop (asks for confirmation)"),
     ("r", "restart (asks for confirmation)"),
+    ("m", "move a process to another host (asks for confirmation)"),
+    ("c", "keep one copy of a process in conflict (asks for confirmation)"),
     ("?", "show this help"),
     ("Ctrl-Z", "suspend"),
     ("q", "quit"),

@@ -55,9 +55,9 @@ def test_a_host_that_comes_back_alone_knows_who_was_expected() -> None:
     assert it.core.view().master is None
 
 
-def test_who_was_the_last_to_leave_waits_for_nobody() -> None:
+def test_marks_of_absence_alone_do_not_lower_the_quorum() -> None:
     it = started(*SIX[1:])
-    assert it.core.view().master == LOCAL
+    assert it.core.view().master is None
 
 
 def test_hosts_that_were_shut_down_with_this_one_are_waited_for_as_at_any_start() -> None:
@@ -110,7 +110,7 @@ def test_who_comes_back_costs_nobody_the_quorum_before_it_can_count() -> None:
     assert it.state("console1") is A.RUNNING
     assert "master changed" not in reasons(it.outputs)
     it.seconds(10)
-    assert it.core.view().master is None, "it does not hear us: two of four"
+    assert it.core.view().master == LOCAL, "it is no voter until it has the table"
 
 
 def test_who_lives_says_so_when_others_say_that_it_is_absent() -> None:

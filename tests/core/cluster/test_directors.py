@@ -14,15 +14,14 @@ from supvisors.core.messages import (
     CallResult,
     Fence,
     HostLost,
-    Intent,
     Past,
     PastEvent,
     Request,
-    StateOverride,
     Verb,
     Vote,
 )
 from supvisors.core.outputs import FetchStream, RunLocal, SendCall, SendCallResult
+from supvisors.core.records import Cause, DesiredState
 from supvisors.model import ProcessEvent
 from supvisors.model import ProcessState as S
 from tests.core.managed import Managed, ranks
@@ -46,7 +45,7 @@ def call(it: Managed, verb: Verb, **fields: object) -> Call:
     return replace(made, **fields)  # type: ignore[arg-type]
 
 
-@pytest.mark.parametrize("verb", ["start", "stop", "restart", "shutdown", "tail", "intend"])
+@pytest.mark.parametrize("verb", ["start", "stop", "restart", "shutdown", "tail", "desired"])
 def test_whoever_is_no_director_gives_no_order(verb: Verb) -> None:
     it = site(LOCAL, "beta")
     it.forget()
@@ -92,12 +91,13 @@ def test_what_it_says_of_others_does_not_count() -> None:
         absences=(Absence("beta", absent=True, stamp=10**9, by="gamma"),),
     )
     it.seconds(2)
-    it.turn(gamma.got(Intent("process", "shop:web", "stopped", 10**9, "gamma")))
-    it.turn(gamma.got(StateOverride("shop:web", S.FATAL, "so")))
+    disable = DesiredState("shop:web", disable=Cause(10**9))
+    it.turn(gamma.got(disable))
+    it.turn(gamma.fetched(desired=(disable,)))
     it.turn(gamma.got(HostLost("beta", "1", 10**6, 1, ())))
     it.seconds(1)
     assert it.state("beta").name == "RUNNING"
-    assert [i.wanted for i in it.core.view().intents] == ["started"]
+    assert "disabled" not in [i.wanted for i in it.core.view().intents]
     assert it.status("shop:web").state is S.RUNNING
 
 

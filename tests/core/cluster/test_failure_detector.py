@@ -7,8 +7,8 @@ from dataclasses import replace
 from supvisors.core.inputs import WitnessReport
 from supvisors.core.messages import Away, HostLost, Vote
 from supvisors.core.outputs import AppendRecord
+from supvisors.model import BY_COMMAND, ProcessRule, RunningFailureStrategy
 from supvisors.model import AddressState as A
-from supvisors.model import ProcessRule, RunningFailureStrategy
 from supvisors.model import ProcessState as S
 from tests.core.managed import Managed
 from tests.core.stage import LOCAL, of
@@ -24,7 +24,7 @@ def site(*, witness: bool = False) -> Managed:
     it = Managed({"shop:db": RULE}, peers=PEERS)
     it.obey()
     it.tell("shop:db", LOCAL, S.STOPPING, S.STOPPED)
-    it.tell("shop:db", "gamma", S.STARTING, S.RUNNING)
+    it.tell("shop:db", "gamma", S.STARTING, S.RUNNING, cause=BY_COMMAND)
     if witness:
         gamma = it.peers["gamma"]
         gamma.beat = replace(gamma.beat, witness="secret")
@@ -71,17 +71,16 @@ def test_what_was_concluded_without_the_quorum_is_void_when_it_returns() -> None
 
 def test_a_beat_suspends_what_follows_from_a_loss_until_the_list_is_there() -> None:
     it = site()
-    it.mute.add("shop:db")
+    for name in (LOCAL, "beta", "delta"):  # so that it is not restarted at once
+        it.wish("drained", name)
     gamma = it.peers["gamma"]
     gamma.beats = False
-    it.seconds(4)
-    for _ in range(3):  # so that it is not restarted at once
-        it.core._orchestrator._repair._limiter.spend("shop:db", it.now)
-    it.seconds(1)
+    it.seconds(5)
     assert (lost(it), it.pending()) == (["gamma"], [])
     gamma.beats = True
     it.seconds(4)
     assert it.state("gamma") is A.CHECKING
+    it.wish("auto", LOCAL)
     assert it.pending() == []
     it.turn(gamma.fetched())
     it.seconds(20)

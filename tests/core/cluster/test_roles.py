@@ -15,7 +15,6 @@ from supvisors.core.inputs import (
     PeerSnapshot,
     SetAbsence,
     SetFence,
-    SetIntent,
     SnapshotReceived,
     WitnessReport,
 )
@@ -25,24 +24,22 @@ from supvisors.core.messages import (
     Fence,
     HostLost,
     HostSets,
-    Intent,
     Request,
     Vote,
-    Wanted,
 )
 from supvisors.core.outputs import (
     AppendRecord,
     FetchStream,
     Output,
-    PersistIntents,
+    PersistDesiredState,
     ReadLease,
     RunLocal,
     SendCallResult,
     SendHeartbeat,
     WriteLease,
 )
+from supvisors.core.records import Cause, DesiredState
 from supvisors.model import (
-    BY_COMMAND,
     AddressState,
     ApplicationRule,
     ProcessInfo,
@@ -65,13 +62,14 @@ def lost(outputs: list[Output]) -> list[str]:
     return [record.address for record in records if isinstance(record, HostLost)]
 
 
-def tell_intents(stage: RoleStage, *intents: Intent, version: int = 0, behind: int = 0) -> None:
-    told = PeerSnapshot(stage.own.boot, stage.own.seq - behind, (), intents=intents)
+def respond(stage: RoleStage, *records: DesiredState, version: int = 0, behind: int = 0) -> None:
+    told = PeerSnapshot(stage.own.boot, stage.own.seq - behind, (), desired=records)
     stage.turn(SnapshotReceived("beta", "1", replace(told, tap_number=version)))
 
 
-def held(stage: RoleStage) -> dict[str, Wanted]:
-    return {i.name: i.wanted for i in of(PersistIntents, stage.outputs)[-1].intents}
+def saved(stage: RoleStage) -> tuple[DesiredState, ...]:
+    last: PersistDesiredState = of(PersistDesiredState, stage.outputs)[-1]
+    return last.records
 
 
 # --- a member ------------------------------------------------------------------------------
@@ -138,86 +136,65 @@ def test_the_beats_of_and_for_members_are_flat_in_the_size_of_the_site(topology:
     assert (said.heard, said.peers) == (("beta", "gamma", "delta"), None)
 
 
-# --- intents -------------------------------------------------------------------------------
+# --- desired state -------------------------------------------------------------------------
 
 
 @both
-def test_the_master_tells_a_member_the_intents_of_its_own_processes(topology: Topology) -> None:
+def test_the_master_tells_a_member_the_desired_state_of_its_own_processes(
+    topology: Topology,
+) -> None:
     stage = director(topology)
     m0, m1 = stage.peers["m0"], stage.peers["m1"]
     stage.turn(m1.got(m1.tap.add("lab", [ProcessInfo("lab", "probe", ProcessState.STOPPED)])))
-    before = of(SendHeartbeat, stage.seconds(1))[-1].beat.intents
-    stage.turn(SetIntent(1, "process", ("shop:web", "lab:probe"), "disabled"))
-    version = of(SendHeartbeat, stage.seconds(1))[-1].beat.intents
+    before = of(SendHeartbeat, stage.seconds(1))[-1].beat.desired_version
+    stage.turn(MasterRequest(1, Request("disable", ("shop:web", "lab:probe"))))
+    version = of(SendHeartbeat, stage.seconds(1))[-1].beat.desired_version
     assert version > before
     for peer, names in ((m0, ["shop:web"]), (m1, ["lab:probe", "shop:web"])):
         told = stage.core.peer_list(LOCAL, HostSets(member=peer.name))
         assert told is not None
-        assert sorted(intent.name for intent in told.intents) == names
+        assert sorted(record.name for record in told.desired) == names
+        assert told.timestamp == max(record.timestamp for record in told.desired)
         assert (told.processes, told.tap_seq, told.tap_number) == ((), peer.tap.seq, version)
 
 
-@all_three
-def test_directors_keep_the_stop_of_a_members_copy(topology: Topology) -> None:
-    stage = director(topology)
-    stage.turn(
-        stage.peers["beta"].got(Intent("process", "shop:web at m0", "stopped", 5, "beta", ""))
-    )
-    assert held(stage) == ({} if topology is Topology.MESH else {"shop:web at m0": "stopped"})
-
-
-@pytest.mark.parametrize("wanted", ["stopped", "disabled"])
-def test_a_member_asks_until_it_has_the_intents_and_keeps_them(wanted: Wanted) -> None:
+def test_a_member_asks_until_it_has_the_desired_state_and_saves_it() -> None:
     stage = member(HUB)
     stage.elect("beta", 3)
-    stage.say("beta", intents=2)
+    stage.say("beta", desired_version=2)
     assert [asked.had for asked in of(FetchStream, stage.seconds(8))] == [
         HostSets(member=LOCAL)
     ] * 2
-    tell_intents(stage, version=1)  # the answer to an earlier question
+    respond(stage, version=1)  # the answer to an earlier question
     assert len(of(FetchStream, stage.seconds(1))) == 1
-    tell_intents(stage, Intent("process", "shop:web", wanted, 5, "beta", ""), version=2)
-    assert held(stage) == {"shop:web": wanted}
+    stop = DesiredState("shop:web", stop=Cause(5))
+    respond(stage, stop, version=2)
+    assert saved(stage) == (stop,)
     assert of(FetchStream, stage.seconds(10)) == []
 
 
-@pytest.mark.parametrize("older", [(), (Intent("process", "shop:web", "started", 1, "beta"),)])
-def test_a_member_forgets_what_only_a_lost_director_knew(older: tuple[Intent, ...]) -> None:
+def test_a_member_saves_what_a_director_sends_although_the_master_lacks_it() -> None:
     stage = member(HUB)
     stage.elect("beta", 3)
     stage.seconds(2)
     number = of(SendHeartbeat, stage.outputs)[-1].beat.number
-    wish = Intent("process", "shop:web", "disabled", 5, "gamma")
-    call = Call("gamma-1", "intend", "", "", None, "1", number, 5, intents=(wish,))
+    disable = DesiredState("shop:web", disable=Cause(5))
+    call = Call("gamma-1", "desired", "", "", None, "1", number, 5, desired=(disable,))
     stage.turn(CallReceived("gamma", call))
-    assert held(stage) == {"shop:web": "disabled"}
-    tell_intents(stage, *older)
-    assert "disabled" not in held(stage).values()
+    respond(stage)
+    assert saved(stage) == (disable,)
 
 
 def test_a_member_asks_until_the_master_knows_its_new_group() -> None:
     stage = member(HUB)
     stage.elect("beta", 3)
     stage.seconds(2)
-    tell_intents(stage)
+    respond(stage)
     stage.turn(stage.own.add("lab", [ProcessInfo("lab", "probe", ProcessState.STOPPED)]))
     for behind in (1, 0):
         assert len(of(FetchStream, stage.seconds(1))) == 1
-        tell_intents(stage, behind=behind)
+        respond(stage, behind=behind)
     assert of(FetchStream, stage.seconds(10)) == []
-
-
-def test_a_command_of_supervisor_at_a_member_undoes_no_stop_of_the_site() -> None:
-    stage = member(HUB, FixedRules({"shop:web": ProcessRule(start_sequence=1)}))
-    stop = Intent("process", "shop:web", "stopped", 5, "beta", "")
-    stage.elect("beta", 3)
-    stage.seconds(2)
-    tell_intents(stage, stop)
-    stage.turn(stage.own.change("shop", "web", ProcessState.STARTING, cause=BY_COMMAND))
-    assert held(stage) == {"shop:web": "auto"}
-    assert len(of(FetchStream, stage.seconds(1))) == 1
-    tell_intents(stage, stop)
-    assert held(stage) == {"shop:web": "stopped"}
 
 
 # --- who may lead --------------------------------------------------------------------------
@@ -229,10 +206,10 @@ def test_a_command_of_supervisor_at_a_member_undoes_no_stop_of_the_site() -> Non
         (STAR, ["beta"], LOCAL),
         (STAR, ["beta", "gamma"], None),
         (HUB, ["beta", "gamma"], LOCAL),
-        (Topology.MESH, ["beta", "gamma"], LOCAL),
+        (Topology.MESH, ["beta", "gamma"], None),
     ],
 )
-def test_a_star_needs_most_directors(
+def test_only_directors_count_for_the_quorum(
     topology: Topology, silent: list[str], master: str | None
 ) -> None:
     stage = director(topology, 9, quorum=None)
@@ -273,14 +250,18 @@ def test_no_further_rank_begins_while_no_server_answers(verb: str) -> None:
     ranks = {"shop": ApplicationRule(1), "lab": ApplicationRule(2)}
     rule = ProcessRule(start_sequence=1, addresses=(LOCAL,))
     stage = director(HUB, rules=FixedRules({"shop:db": rule, "lab:db": rule}, ranks))
-    state = ProcessState.STOPPED if verb == "start" else ProcessState.RUNNING
     for group in ranks:
-        stage.turn(stage.own.add(group, [ProcessInfo(group, "db", state)]))
+        stage.turn(stage.own.add(group, [ProcessInfo(group, "db", ProcessState.STOPPED)]))
+        if verb == "stop":
+            stage.turn(stage.own.change(group, "db", ProcessState.RUNNING))
     if verb == "stop":
+        stage.seconds(2)
+        stage.forget()
         stage.turn(MasterRequest(1, Request("shutdown"), wait=False))
     stage.seconds(2)
     (first,) = of(RunLocal, stage.outputs)
     stage.turn(DOWN)
+    assert stage.own.command(verb, first.namespec, first.run)
     after = ProcessState.RUNNING if verb == "start" else ProcessState.STOPPED
     stage.turn(stage.own.change(first.namespec.partition(":")[0], "db", after, wall_ns=5))
     stage.seconds(2)
@@ -375,18 +356,18 @@ def test_a_member_whose_witness_answers_is_not_lost(topology: Topology) -> None:
 @both
 def test_a_member_is_absent_until_it_is_back(topology: Topology) -> None:
     stage = director(topology, 3, quorum=None)
-    assert stage.core.view().quorum == 4
+    quorum = stage.core.view().quorum
     stage.hush("m0")
     stage.seconds(7)
     stage.turn(SetAbsence("m0"))
     stage.seconds(1)
-    assert stage.core.view().quorum == 3
+    assert [(a.address, a.absent) for a in stage.core.view().absences] == [("m0", True)]
+    assert stage.core.view().quorum == quorum
     stage.peers["m0"].beats = True
     stage.seconds(1)
     stage.turn(stage.peers["m0"].fetched())
     stage.seconds(2)
     assert [(a.address, a.absent) for a in stage.core.view().absences] == [("m0", False)]
-    assert stage.core.view().quorum == 4
 
 
 @both

@@ -179,6 +179,9 @@ def test_a_lost_host_is_removed() -> None:
     assert "may still be running on gamma" in site.remove("alpha", "gamma")
     site.seconds(30)
     assert site.remove("beta", "gamma") == ""
+    (warning,) = site.view("alpha").warnings
+    assert warning.startswith("shop:web is STOPPED: its host gamma was lost")
+    assert site.ask("alpha", Request("stop_process", ("shop:web",))) == ""
     site.agree("alpha", "beta")
     site.join("beta", "delta")
     site.agree("alpha", "beta", "delta")

@@ -15,8 +15,9 @@ from supvisors.core.inputs import (
     StreamGap,
     StreamRecordReceived,
 )
-from supvisors.core.messages import HostLost, Intent, PastWanted, PlanStatus, StateOverride
+from supvisors.core.messages import HostLost, PastWanted
 from supvisors.core.outputs import AppendRecord, FetchPast, FetchStream, Output, Publish
+from supvisors.core.records import Cause, DesiredState
 from supvisors.model import ProcessEvent
 from supvisors.model import ProcessState as S
 from tests.core.stage import LOCAL, changed, of, stage
@@ -142,17 +143,17 @@ def test_who_fetches_a_peer_here_learns_all_that_it_has_said() -> None:
     """Its stream goes on behind this list: what is not in it would never be heard."""
     it = stage("beta", "gamma")
     beta = it.peers["beta"]
+    for peer in it.peers.values():
+        peer.saves = False  # what the table has is not in the list
     said = (
-        Intent("address", "beta", "drained", 5, "beta", "operator gamma#1: drain beta"),
+        DesiredState("", "beta", stop=Cause(5)),
         HostLost("delta", "1", 3, 5, ()),
-        PlanStatus("beta-1-1", "start", "shop", ("shop:web",), (), "automatic start of shop"),
-        StateOverride("shop:db", S.FATAL, "no address fits"),
     )
     for record in said:
         it.turn(beta.got(record))
     listed = it.core.peer_list("beta")
     assert listed is not None
-    assert (*listed.intents, *listed.lost, *listed.plans, *listed.decided) == said
+    assert (*listed.desired, *listed.lost) == said
 
 
 def test_before_our_list_is_loaded_there_is_nothing_to_answer() -> None:

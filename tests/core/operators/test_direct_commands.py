@@ -5,9 +5,15 @@ from __future__ import annotations
 import pytest
 
 from supvisors.core.cluster.peer_rpc import TIMEOUT_S
-from supvisors.core.inputs import CallResultReceived, DirectCommand, LocalResult, ProcessChanged
-from supvisors.core.messages import CallResult
-from supvisors.core.operators.forwarding import LIMIT_S
+from supvisors.core.inputs import (
+    CallResultReceived,
+    DirectCommand,
+    LocalResult,
+    MasterRequest,
+    ProcessChanged,
+)
+from supvisors.core.messages import CallResult, Request
+from supvisors.core.operators.waiting import LIMIT_S
 from supvisors.core.outputs import CompleteRequest, Output, RunLocal, SendCall
 from supvisors.model import ProcessState as S
 from tests.core.managed import Managed, ranks
@@ -42,8 +48,9 @@ class Site:
     def order(
         self, verb: str, wait: bool, argument: str = ""
     ) -> tuple[list[RunLocal], list[SendCall]]:
-        made = DirectCommand(9, verb, ("shop:web",), argument, wait)  # type: ignore[arg-type]
-        outputs = self.it.turn(made)
+        start = DirectCommand(9, ("shop:web",), argument, wait)
+        stop = MasterRequest(9, Request("stop_process", ("shop:web",)), wait)
+        outputs = self.it.turn(start if verb == "start" else stop)
         return of(RunLocal, outputs), of(SendCall, outputs)
 
     def responses(self) -> list[CompleteRequest]:
@@ -62,29 +69,13 @@ def test_a_stop_goes_wherever_the_process_is() -> None:
     assert ask.call.leader is None
 
 
-def about_to_start_again() -> Site:
-    """Return a site where web has crashed on alpha alone, and Supervisor starts it again soon."""
+def test_a_stop_reaches_what_supervisor_is_about_to_start_again() -> None:
     site = Site()
     site.beta(S.STOPPING)
     site.beta(S.STOPPED)
     site.change(S.EXITED, expected=False, again=True)
-    assert site.order("stop", wait=False) == ([], [])
-    assert site.responses() == []
-    return site
-
-
-def test_a_stop_waits_for_what_supervisor_is_about_to_start_again() -> None:
-    site = about_to_start_again()
-    (do,) = of(RunLocal, site.change(S.STARTING))
-    assert (do.verb, do.namespec) == ("stop", "shop:web")
-    site.it.turn(LocalResult(do.call_id))
-    assert site.responses() == [CompleteRequest(9)]
-
-
-def test_a_stop_is_done_when_supervisor_does_not_start_it_again_after_all() -> None:
-    site = about_to_start_again()
-    assert of(RunLocal, site.change(S.EXITED, expected=False)) == []
-    assert site.responses() == [CompleteRequest(9)]
+    (do,), asks = site.order("stop", wait=False)
+    assert (do.verb, do.namespec, asks) == ("stop", "shop:web", [])
 
 
 def test_without_wait_it_is_answered_when_all_have_taken_it() -> None:
@@ -110,9 +101,9 @@ def test_with_wait_it_is_answered_when_it_is_over_everywhere() -> None:
 def test_a_refusal_of_one_is_the_response() -> None:
     site = Site()
     (do,), (ask,) = site.order("stop", wait=True)
-    site.it.turn(LocalResult(do.call_id, "NOT_RUNNING", "shop:web"))
+    site.it.turn(LocalResult(do.call_id, "FAILED", "shop:web"))
     site.it.turn(CallResultReceived("beta", CallResult(ask.call.call_id)))
-    assert site.responses() == [CompleteRequest(9, "NOT_RUNNING", "shop:web")]
+    assert site.responses() == [CompleteRequest(9, "FAILED", "shop:web")]
 
 
 def test_a_peer_that_does_not_answer_is_named() -> None:
@@ -132,7 +123,7 @@ def test_nothing_to_stop() -> None:
         each(S.STOPPED)
     assert site.order("stop", wait=True) == ([], [])
     (response,) = site.responses()
-    assert response.fault == "NOT_RUNNING"
+    assert response == CompleteRequest(9)
 
 
 def test_a_start_is_local_and_carries_its_arguments() -> None:
@@ -145,7 +136,6 @@ def test_a_start_is_local_and_carries_its_arguments() -> None:
     [
         (S.RUNNING, True, ""),
         (S.EXITED, True, ""),
-        (S.EXITED, False, "ABNORMAL_TERMINATION"),
         (S.FATAL, True, "ABNORMAL_TERMINATION"),
         (S.STOPPED, True, "ABNORMAL_TERMINATION"),
     ],
@@ -187,7 +177,7 @@ def test_a_stop_whose_wish_the_master_does_not_keep_says_so() -> None:
     it.obey()
     it.elect("beta", 5)
     it.seconds(1)
-    it.turn(DirectCommand(50, "stop", ("shop:web",)))
+    it.turn(MasterRequest(50, Request("stop_process", ("shop:web",))))
     it.mute.add("")  # what is asked of the master
     it.obey()
     assert it.response(50) is None
@@ -195,7 +185,7 @@ def test_a_stop_whose_wish_the_master_does_not_keep_says_so() -> None:
     response = it.response(50)
     assert response is not None
     assert response.fault == "FAILED"
-    assert "the process was stopped, but the master did not confirm" in response.text
+    assert "but the master has not confirmed it" in response.text
 
 
 def test_a_stop_is_over_when_a_list_shows_the_next_run() -> None:

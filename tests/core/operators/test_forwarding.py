@@ -12,21 +12,11 @@ from supvisors.core.inputs import (
     CallResultReceived,
     MasterRequest,
     RemoteQuery,
-    SetIntent,
 )
-from supvisors.core.messages import (
-    Call,
-    CallResult,
-    Intent,
-    PlanRemainder,
-    PlanStatus,
-    RemainingStep,
-    Request,
-    Vote,
-)
-from supvisors.core.operators.forwarding import LIMIT_S, UNLED_S
-from supvisors.core.outputs import CompleteRequest, PersistIntents, SendCall, SendCallResult
-from tests.core.managed import Managed, ranks
+from supvisors.core.messages import Call, CallResult, Request, Vote
+from supvisors.core.operators.waiting import LIMIT_S, NO_MASTER_LIMIT_S
+from supvisors.core.outputs import CompleteRequest, PersistDesiredState, SendCall, SendCallResult
+from supvisors.core.records import DesiredState
 from tests.core.stage import LOCAL, Stage, of, stage
 
 START = Request("start_application", ("shop",))
@@ -56,30 +46,11 @@ def ask_master(it: Stage, *, wait: bool = True) -> str:
     return call.call_id
 
 
-def test_who_waits_is_answered_when_the_plan_is_over() -> None:
-    it = follower()
-    plan_id = ask_master(it)
-    it.turn(CallResultReceived("beta", CallResult(plan_id)))
-    it.turn(it.peers["beta"].got(PlanStatus(plan_id, "start", "shop")))
-    assert of(CompleteRequest, it.outputs) == []
-    over = PlanStatus(plan_id, "start", "shop", over=True, fault="ABNORMAL_TERMINATION", text="web")
-    it.turn(it.peers["beta"].got(over))
-    assert of(CompleteRequest, it.outputs) == [CompleteRequest(7, "ABNORMAL_TERMINATION", "web")]
-
-
-def test_the_plan_may_be_over_before_the_answer_comes() -> None:
-    it = follower()
-    plan_id = ask_master(it)
-    it.turn(it.peers["beta"].got(PlanStatus(plan_id, "start", "shop", over=True)))
-    it.turn(CallResultReceived("beta", CallResult(plan_id)))
-    assert of(CompleteRequest, it.outputs) == [CompleteRequest(7)]
-
-
 @pytest.mark.parametrize("wait", [True, False])
 def test_a_refusal_of_the_master_is_the_answer(wait: bool) -> None:
     it = follower()
-    plan_id = ask_master(it, wait=wait)
-    it.turn(CallResultReceived("beta", CallResult(plan_id, "FAILED", "no quorum")))
+    call_id = ask_master(it, wait=wait)
+    it.turn(CallResultReceived("beta", CallResult(call_id, "FAILED", "no quorum")))
     assert of(CompleteRequest, it.outputs) == [CompleteRequest(7, "FAILED", "no quorum")]
 
 
@@ -89,40 +60,23 @@ def test_who_does_not_wait_is_answered_when_it_is_taken() -> None:
     assert of(CompleteRequest, it.outputs) == [CompleteRequest(7)]
 
 
-def test_who_waits_hears_of_the_next_master_how_it_ended() -> None:
+def test_when_no_master_follows_who_waits_is_told() -> None:
     it = follower()
-    plan_id = ask_master(it)
-    it.turn(CallResultReceived("beta", CallResult(plan_id)))
-    plan = PlanStatus(
-        plan_id, "start", "shop", rest=PlanRemainder((RemainingStep("start", ("shop:web",), 1),))
-    )
-    it.turn(it.peers["beta"].got(plan))
-    it.peers["beta"].beats = False
-    it.turn(it.peers["gamma"].got(plan))
+    it.turn(CallResultReceived("beta", CallResult(ask_master(it), result="5")))
     for peer in it.peers.values():
-        vote = Vote(3, "gamma", "1")
-        peer.beat = replace(peer.beat, vote=vote, leads=peer.name == "gamma", obeyed=3)
-    it.seconds(round(UNLED_S) + 5)
+        peer.beats = False
+    it.seconds(round(NO_MASTER_LIMIT_S) - 1)
     assert of(CompleteRequest, it.outputs) == []
-    it.turn(it.peers["gamma"].got(replace(plan, over=True, rest=None)))
-    assert of(CompleteRequest, it.outputs) == [CompleteRequest(7)]
-
-
-def test_when_nobody_goes_on_with_it_who_waits_is_told() -> None:
-    it = follower()
-    it.turn(CallResultReceived("beta", CallResult(ask_master(it))))
-    it.peers["beta"].beats = False
-    it.seconds(round(UNLED_S) + 6)
+    it.seconds(10)
     (response,) = of(CompleteRequest, it.outputs)
     assert response.fault == "FAILED"
-    assert ("beta stopped being the master while executing the command") in response.text
+    assert "this host has had no master for 60 s" in response.text
 
 
 def test_nobody_waits_for_ever() -> None:
     it = follower()
-    plan_id = ask_master(it)
-    it.turn(CallResultReceived("beta", CallResult(plan_id)))
-    it.turn(it.peers["beta"].got(PlanStatus(plan_id, "start", "shop")))
+    call_id = ask_master(it)
+    it.turn(CallResultReceived("beta", CallResult(call_id, result="5")))
     it.seconds(round(LIMIT_S) + 1)
     (response,) = of(CompleteRequest, it.outputs)
     assert "has not finished after" in response.text
@@ -147,49 +101,35 @@ def test_who_is_not_the_master_refuses_a_request() -> None:
     assert "is not the master" in reply.answer.text
 
 
-# --- registers ---------------------------------------------------------------------------------
+# --- desired state -----------------------------------------------------------------------------
 
 
-def test_a_wish_is_kept_here_and_at_the_master_before_it_is_answered() -> None:
+def test_a_disable_is_kept_here_and_at_the_master_before_it_is_answered() -> None:
     it = follower()
-    it.turn(SetIntent(7, "process", ("shop:web",), "disabled"))
-    assert len(of(PersistIntents, it.outputs)) == 1
+    it.turn(MasterRequest(7, Request("disable", ("shop:web",))))
+    (saved,) = of(PersistDesiredState, it.outputs)
+    assert [(each.name, each.is_disabled) for each in saved.records] == [("shop:web", True)]
     address, call = asked(it)
-    assert (address, call.verb, [i.wanted for i in call.intents]) == (
-        "beta",
-        "intend",
-        ["disabled"],
-    )
-    assert [i.why for i in call.intents] == ["operator alpha#7: disable"]
+    assert (address, call.request) == ("beta", Request("disable", ("shop:web",), by="alpha#7"))
     assert of(CompleteRequest, it.outputs) == []
     it.turn(CallResultReceived("beta", CallResult(call.call_id)))
     assert of(CompleteRequest, it.outputs) == [CompleteRequest(7)]
 
 
-def test_the_master_keeps_what_it_is_told_before_it_answers() -> None:
-    it = stage("beta")
+@pytest.mark.parametrize("is_saved", [True, False])
+def test_the_master_answers_only_what_is_committed(is_saved: bool) -> None:
+    it = stage("beta", "gamma")
+    for peer in it.peers.values():
+        peer.saves = is_saved
     number = it.core._coordinator.heartbeats.next_number - 1
-    intents = (Intent("process", "shop:web", "stopped", 9, "beta"),)
-    call = Call("c1", "intend", "", "", None, "1", number, TIMEOUT_S, intents=intents)
-    outputs = it.turn(CallReceived("beta", call))
-    kinds = [
-        type(output) for output in outputs if isinstance(output, PersistIntents | SendCallResult)
-    ]
-    assert kinds == [PersistIntents, SendCallResult]
-    assert it.core.view().intents == intents
-
-
-def test_a_stop_that_crosses_the_end_of_a_start_holds() -> None:
-    """Beta knew of no run to stop, and the master wrote `started` before it heard of the stop."""
-    it = Managed(ranks(web=1))
-    it.obey()
-    (started,) = it.core.view().intents
-    stop = Intent("process", "shop:web", "stopped", started.stamp - 1, "beta", "operator beta#1")
-    it.seconds(1)
-    number = it.core._coordinator.heartbeats.next_number - 1
-    call = Call("c1", "intend", "", "", None, "1", number, TIMEOUT_S, intents=(stop,))
+    request = Request("disable", ("shop:web",))
+    call = Call("c1", "request", "", "", None, "1", number, TIMEOUT_S, request=request)
     it.turn(CallReceived("beta", call))
-    assert it.live(10) == ["stop shop:web at alpha"]
+    assert len(of(SendCallResult, it.outputs)) == is_saved
+    assert (DesiredState("shop:web").key in it.core.table.stored) == is_saved
+    it.seconds(TIMEOUT_S - 1)
+    (reply,) = of(SendCallResult, it.outputs)
+    assert reply.answer.fault == ("" if is_saved else "FAILED")
 
 
 # --- inquiries ---------------------------------------------------------------------------------

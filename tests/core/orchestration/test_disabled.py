@@ -6,7 +6,6 @@ from dataclasses import replace
 
 import pytest
 
-from supvisors.core.inputs import DirectCommand
 from supvisors.core.messages import RequestVerb
 from supvisors.model import ProcessRule, RunningFailureStrategy, StartingFailureStrategy
 from supvisors.model import ProcessState as S
@@ -60,10 +59,7 @@ def test_a_restart_of_several_leaves_and_names_it_too(verb: RequestVerb) -> None
     assert it.obey() == ["stop shop:web at alpha", "start shop:web at alpha"]
     fault, text = told(it, request)
     assert fault == "ABNORMAL_TERMINATION"
-    assert text.startswith(
-        "some processes were not restarted; shop:db was left running on alpha because it is "
-        "disabled"
-    )
+    assert text.startswith("shop:db was left running on alpha because it is disabled")
 
 
 def test_a_drain_leaves_a_disabled_copy_of_each_address() -> None:
@@ -128,8 +124,6 @@ def test_an_earlier_run_of_a_disabled_loader_does_not_count_for_a_new_start() ->
     it.seconds(3)
     it.wish("auto", "shop:load")
     it.seconds(3)
-    assert it.obey() == []
-    it.ask_master("start_application", "shop")
     assert it.obey() == ["start shop:load at alpha", "start shop:web at alpha"]
 
 
@@ -142,31 +136,32 @@ def test_an_automatic_start_stops_there_too_until_it_is_enabled() -> None:
     assert it.pending() == []
     assert it.supvisors == "OPERATION"
     found = [each for each in it.core.view().warnings if each.startswith("shop:web")]
-    assert found == [
-        "shop:web is STOPPED: it waits for shop:db, which is disabled. Hint: run 'supvisors enable "
-        "shop:db', then 'supvisors start shop'"
-    ]
+    assert len(found) == 1
+    assert found[0].startswith("shop:web is STOPPED: it waits for shop:db, which is disabled")
     why = it.core.why("shop:web")
     assert why is not None
-    assert why.decided == "it waits for shop:db, which is disabled"
+    assert why.decided.startswith("it waits for shop:db, which is disabled")
     it.wish("auto", "shop:db")
     it.seconds(2)
     assert it.obey() == ["start shop:db at alpha", "start shop:web at alpha"]
 
 
-@pytest.mark.parametrize("end", ["stop", "crash"])
-def test_what_went_down_starts_when_it_is_enabled(end: str) -> None:
+def test_what_crashed_starts_when_it_is_enabled() -> None:
     it = shop("shop:web")
-    if end == "stop":
-        it.turn(DirectCommand(100, "stop", ("shop:web",)))
-        it.obey()
-    else:
-        it.tell("shop:web", LOCAL, S.EXITED, expected=False)
+    it.tell("shop:web", LOCAL, S.EXITED, expected=False)
     assert it.live(5) == []
     it.wish("auto", "shop:web")
     assert it.live(5) == ["start shop:web at alpha"]
     it.tell("shop:web", LOCAL, S.EXITED, expected=False)
     assert it.live(5) == []  # CONTINUE
+
+
+def test_what_was_stopped_stays_down_when_it_is_enabled() -> None:
+    it = shop("shop:web")
+    it.wish("stopped", "shop:web")
+    it.obey()
+    it.wish("auto", "shop:web")
+    assert it.live(5) == []
 
 
 def test_what_nothing_starts_by_itself_stays_down_when_it_is_enabled() -> None:
@@ -177,7 +172,7 @@ def test_what_nothing_starts_by_itself_stays_down_when_it_is_enabled() -> None:
     it.obey()
     it.ask_master("start_process", "shop:tool")
     it.obey()
-    it.turn(DirectCommand(100, "stop", ("shop:tool",)))
+    it.wish("stopped", "shop:tool")
     it.obey()
     it.wish("disabled", "shop:load", "shop:tool")
     it.wish("auto", "shop:load", "shop:tool")

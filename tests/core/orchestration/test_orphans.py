@@ -66,29 +66,23 @@ def test_it_is_ended_there_and_then_started_elsewhere() -> None:
     orphan(it)
     it.seconds(3)
     assert it.pending() == ["stop shop:web at beta"]
+    it.taps["beta"].runs.stop_by_command("shop:web")
     it.tell("shop:web", "beta", S.STOPPING)
     it.seconds(3)
-    assert it.pending() == ["stop shop:web at beta"], "its end is not known"
-    assert it.obey() == ["stop shop:web at beta", "start shop:web at gamma"]
+    assert it.obey() == ["stop shop:web at beta"], "its end is not known"
+    it.tell("shop:web", "beta", S.STOPPED)
+    assert it.obey() == ["start shop:web at gamma"]
     assert it.where("shop:web") == ("gamma",)
 
 
 @pytest.mark.parametrize(
     ("strategy", "orders"),
     [
-        (F.STOP_APPLICATION, ["stop shop:db at alpha", "stop shop:web at beta"]),
-        (
-            F.RESTART_APPLICATION,
-            [
-                "stop shop:db at alpha",
-                "stop shop:web at beta",
-                "start shop:web at gamma",
-                "start shop:db at alpha",
-            ],
-        ),
+        (F.STOP_APPLICATION, []),
+        (F.RESTART_APPLICATION, ["stop shop:web at beta", "start shop:web at gamma"]),
     ],
 )
-def test_the_strategies_of_a_whole_application(strategy: F, orders: list[str]) -> None:
+def test_a_move_is_no_failure_of_the_application(strategy: F, orders: list[str]) -> None:
     it = site(strategy)
     orphan(it)
     it.seconds(3)
@@ -109,7 +103,7 @@ def test_one_that_cannot_be_ended_is_not_doubled() -> None:
     it.seconds(60)
     assert set(it.obey()) == {"stop shop:web at beta"}
     it.seconds(60)
-    assert it.obey() == []
+    assert set(it.obey()) == {"stop shop:web at beta"}
     assert it.where("shop:web") == ("beta",)
 
 
@@ -147,7 +141,7 @@ def test_an_agent_that_dies_too_leaves_a_lost_host() -> None:
     it.mute.add("shop:web")
     it.lose("beta")
     it.mute.clear()
-    assert it.pending() == ["stop shop:web at beta", "start shop:web at gamma"]
+    assert it.pending() == ["start shop:web at gamma"]
     warnings = it.core.view().warnings
     assert [w[:44] for w in warnings] == ["the supervisord on beta died and its agent i"]
 
@@ -185,8 +179,7 @@ def test_a_start_that_never_began_is_placed_elsewhere() -> None:
     it.refuses["shop:web"] = "FAILED"
     assert it.obey_first() == "start shop:web at beta"
     it.refuses.clear()
-    it.seconds(1)
-    assert it.obey() == ["start shop:web at gamma", "start shop:db at alpha"]
+    assert it.live(1) == ["start shop:web at gamma", "start shop:db at alpha"]
 
 
 def test_a_stop_that_died_with_supervisord_is_ordered_again() -> None:
@@ -212,7 +205,7 @@ def test_a_stop_that_meets_an_automatic_restart_is_ordered_again() -> None:
     assert it.obey() == ["stop shop:web at beta"]
     it.refuses.clear()
     it.tell("shop:web", "beta", S.STARTING)
-    assert it.obey() == ["stop shop:web at beta", "start shop:web at gamma"]
+    assert it.live(1) == ["stop shop:web at beta", "start shop:web at gamma"]
 
 
 def test_an_operator_can_stop_it() -> None:

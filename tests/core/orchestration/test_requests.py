@@ -7,7 +7,6 @@ from typing import Any
 
 import pytest
 
-from supvisors.core.inputs import DirectCommand
 from supvisors.core.messages import RequestVerb
 from supvisors.core.outputs import CompleteRequest, SendCall
 from supvisors.model import ApplicationState, ProcessRule, RunningFailureStrategy
@@ -73,10 +72,7 @@ def test_a_start_that_fails_is_told_to_who_waits(it: Managed) -> None:
     it.obey()
     response = answered(it, request)
     assert response.fault == "ABNORMAL_TERMINATION"
-    gave_up = "(Supervisor gave up: it ended)"
-    assert response.text == (
-        f"shop:web does not start on alpha {gave_up}, beta {gave_up}, gamma {gave_up}"
-    )
+    assert response.text == "shop:web: it does not start on alpha, beta, gamma"
 
 
 def test_a_strategy_of_the_request_goes_before_the_rules(it: Managed) -> None:
@@ -94,7 +90,7 @@ def test_a_strategy_of_the_request_goes_before_the_rules(it: Managed) -> None:
 REFUSALS: list[tuple[RequestVerb, str, str, str]] = [
     ("start_application", "shop", "ALREADY_STARTED", "is already running"),
     ("start_process", "shop:web", "ALREADY_STARTED", "is already running"),
-    ("start_process", "shop:gone", "BAD_NAME", "does not know a process named"),
+    ("start_process", "shop:gone", "BAD_NAME", "no host has a process named"),
     ("rolling_restart", "shop:tool", "NOT_RUNNING", "none of shop:tool is running"),
     ("conciliate", "", "FAILED", "there is no conflict to resolve"),
 ]
@@ -111,13 +107,14 @@ def test_what_is_refused(verb: RequestVerb, name: str, fault: str, text: str) ->
     assert it.pending() == []
 
 
-def test_a_second_request_does_not_overwrite_the_first() -> None:
+def test_a_second_start_joins_the_first() -> None:
     it = Managed(ranks(db=1, web=2))
-    for verb, name in (("start_application", "shop"), ("start_process", "shop:web")):
-        response = answered(it, it.ask_master(verb, name))  # type: ignore[arg-type]
-        assert response.fault == "FAILED"
-        assert "automatic start of shop" in response.text
+    requests = [
+        it.ask_master("start_application", "shop"),
+        it.ask_master("start_process", "shop:web"),
+    ]
     assert it.obey() == ["start shop:db at alpha", "start shop:web at alpha"]
+    assert [answered(it, request).fault for request in requests] == ["", ""]
 
 
 def test_a_stop_ends_the_start_under_way() -> None:
@@ -140,7 +137,7 @@ def test_a_start_that_was_lost_is_not_repeated_after_a_stop() -> None:
     it.ask_master("stop_application", "shop")
     it.forget()
     it.seconds(3)
-    assert of(SendCall, it.outputs) == []
+    assert {each.call.verb for each in of(SendCall, it.outputs)} == {"stop"}
 
 
 def test_where_nothing_fits_a_start_is_refused_and_each_address_says_why(it: Managed) -> None:
@@ -166,7 +163,7 @@ def test_without_a_quorum_nothing_is_started_and_stops_go_on() -> None:
     it.obey()
     it.lose("gamma")
     assert "no master" in answered(it, it.ask_master("restart_process", "shop:db")).text
-    it.turn(DirectCommand(50, "stop", ("shop:db",)))
+    it.wish("stopped", "shop:db")
     assert it.obey() == ["stop shop:db at alpha"]
 
 
@@ -207,7 +204,14 @@ def test_a_stop_that_fails_leaves_nothing_down_that_was_stopped_beside_it() -> N
     it = rolling()
     it.refuses["shop:w0"] = "FAILED"
     request = it.ask_master("rolling_restart", "shop:w0", "shop:w1", "shop:w2", k=2)
-    assert it.obey() == ["stop shop:w0 at alpha", "stop shop:w1 at alpha", "start shop:w1 at alpha"]
+    assert it.obey() == [
+        "stop shop:w0 at alpha",
+        "stop shop:w1 at alpha",
+        "start shop:w1 at alpha",
+        "stop shop:w2 at beta",
+        "start shop:w2 at beta",
+    ]
+    assert set(it.live(25)) == {"stop shop:w0 at alpha"}
     assert answered(it, request).fault == "ABNORMAL_TERMINATION"
 
 
@@ -215,11 +219,7 @@ def test_a_stop_that_fails_leaves_nothing_down_that_was_stopped_beside_it() -> N
 def test_a_stop_that_is_done_without_an_answer_is_followed_by_its_start(verb: RequestVerb) -> None:
     it = rolling()
     request = it.ask_master(verb, "shop:w2")
-    for _ in range(7):
-        it.drop_orders()
-        it.seconds(1)
-    it.drop_orders()
-    it.tell("shop:w2", "beta", S.STOPPING, S.STOPPED)
+    it.obey_unanswered()
     assert it.obey() == ["start shop:w2 at beta"]
     assert answered(it, request).fault == ""
 
@@ -235,9 +235,8 @@ def test_a_stop_that_is_lost_is_not_waited_for_as_long_as_a_stop_may_take() -> N
     for _ in range(11):
         it.drop_orders()
         it.seconds(1)
-    it.drop_orders()
-    it.live(1)
-    assert "did not respond" in answered(it, request).text
+    assert it.live(7)[-2:] == ["stop shop:db at beta", "start shop:db at beta"]
+    assert answered(it, request).fault == ""
 
 
 def test_a_restart_orders_a_stop_that_is_lost_once_more() -> None:
@@ -245,17 +244,6 @@ def test_a_restart_orders_a_stop_that_is_lost_once_more() -> None:
     request = it.ask_master("rolling_restart", "shop:w2")
     it.drop_orders()
     assert it.live(7) == ["stop shop:w2 at beta", "start shop:w2 at beta"]
-    assert answered(it, request).fault == ""
-
-
-def test_a_stop_spoils_no_request_that_is_done_with_its_application() -> None:
-    it = Managed({name: ProcessRule() for name in ("office:mail", "shop:db")})
-    it.answers["office:mail"] = (S.STARTING,)
-    request = it.ask_master("start_process", "shop:db", "office:mail")
-    it.obey()
-    it.ask_master("stop_application", "shop")
-    it.obey()
-    it.tell("office:mail", LOCAL, S.RUNNING)
     assert answered(it, request).fault == ""
 
 
@@ -276,7 +264,8 @@ def test_a_stop_of_one_application_leaves_no_other_one_down(words: tuple[Any, ..
     assert it.where("shop:db") == ()
     assert it.where("office:mail") != ()
     assert answered(it, stop).fault == ""
-    assert "shop:db: ended by operator" in answered(it, restart).text
+    overridden = "shop:db: it was stopped (operator alpha#2: stop_application shop)"
+    assert answered(it, restart).text == ("" if words[0] == "drain" else overridden)
 
 
 def test_a_drain_moves_one_after_the_other() -> None:
@@ -298,7 +287,7 @@ def test_what_fits_nowhere_else_stays_and_the_drain_says_so(it: Managed) -> None
         it.wish("drained", name)
     request = it.ask_master("drain", "alpha")
     assert it.obey() == []
-    assert "shop:web stays on alpha" in answered(it, request).text
+    assert "shop:web: it keeps running on alpha" in answered(it, request).text
     assert it.where("shop:web") == ("alpha",)
 
 
@@ -348,8 +337,6 @@ def test_what_is_down_is_held_down_by_a_stop() -> None:
     response = answered(it, it.ask_master("stop_application", "shop"))
     assert response.fault == ""
     assert [i.wanted for i in it.core.view().intents] == ["stopped", "stopped"]
-    again = answered(it, it.ask_master("stop_application", "shop"))
-    assert (again.fault, "is already stopped" in again.text) == ("NOT_RUNNING", True)
 
 
 def test_what_was_lost_is_held_down_by_a_stop_and_not_repaired() -> None:
@@ -361,14 +348,11 @@ def test_what_was_lost_is_held_down_by_a_stop_and_not_repaired() -> None:
     it = Managed({"shop:web": rule})
     assert it.obey() == ["start shop:web at beta"]
     it.lose("beta")
-    it.turn(DirectCommand(50, "stop", ("shop:web",), wait=True))
-    assert answered(it, 50).fault == ""
+    assert answered(it, it.ask_master("stop_process", "shop:web")).fault == ""
     assert it.why("shop:web").wanted is not None
     it.peers["beta"].beats = True
     it.seconds(10)
     assert it.pending() == []
-    it.turn(DirectCommand(51, "stop", ("shop:web",), wait=True))
-    assert answered(it, 51).fault == "NOT_RUNNING"
 
 
 # --- many copies -------------------------------------------------------------------------------
@@ -419,7 +403,8 @@ def test_a_copy_that_does_not_stop_leaves_no_other_one_down() -> None:
     it = copies(True)
     it.refuses["tool:tool at alpha"] = "FAILED"
     it.ask_master("rolling_restart", "tool:tool", k=2)
-    assert it.obey()[2:] == ["start tool:tool at beta"]
+    assert it.obey()[2] == "start tool:tool at beta"
+    assert it.where("tool:tool") == HOSTS
 
 
 def test_what_runs_without_a_rank_restarts_with_its_application() -> None:
@@ -439,9 +424,9 @@ def test_what_runs_without_a_rank_restarts_with_its_application() -> None:
 def test_a_drain_does_not_overlook_a_start_that_is_on_its_way() -> None:
     it = Managed(ranks(web=1))
     assert it.pending() == ["start shop:web at alpha"]
-    response = it.response(it.ask_master("drain", "alpha"))
-    assert response is not None
-    assert response.text.startswith("a conflicting request is in progress")
+    request = it.ask_master("drain", "alpha")
+    it.live(2)
+    assert (answered(it, request).fault, it.where("shop:web")) == ("", ("beta",))
 
 
 @pytest.mark.parametrize(
@@ -460,4 +445,4 @@ def test_a_restart_that_a_stop_crosses_is_no_success(
     it.wish("stopped", "shop:db")
     it.live(2)
     assert it.where("shop:db") == ()
-    assert "shop:db: an operator stopped it" in str(it.response(request))
+    assert "shop:db: it was stopped (operator alpha#2" in str(it.response(request))

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from supvisors.core.state.application_table import ApplicationTable, is_missing
+from supvisors.core.state.application_table import ApplicationTable, is_missing, share_of
 from supvisors.model import ApplicationState, ApplicationStatus, ProcessRule, ProcessState
 from supvisors.model import ProcessStatus as Status
 
@@ -28,6 +28,13 @@ MISSING = [
 
 def status(name: str, state: str, expected: bool = True) -> Status:
     return Status("shop", name, ProcessState[state], expected)
+
+
+def count(
+    table: ApplicationTable, rule: ProcessRule, before: Status | None, after: Status | None
+) -> None:
+    old, new = (share_of(each, rule) if each else None for each in (before, after))
+    table.count("shop", old, new)
 
 
 @pytest.mark.parametrize(("state", "expected", "optional", "sequenced", "required"), MISSING)
@@ -56,7 +63,7 @@ STATES = [
 def test_state_is_the_first_match(states: list[str], application: str) -> None:
     applications = ApplicationTable()
     for number, state in enumerate(states):
-        applications.count(OPTIONAL, None, status(f"p{number}", state))
+        count(applications, OPTIONAL, None, status(f"p{number}", state))
     settled = applications.refresh("shop")
     assert settled is not None
     assert settled.state.name == application
@@ -82,8 +89,8 @@ def test_only_what_starts_or_runs_can_fail(
     state: str, rule: ProcessRule, major: bool, minor: bool
 ) -> None:
     applications = ApplicationTable()
-    applications.count(OPTIONAL, None, status("web", state))
-    applications.count(rule, None, status("db", "FATAL"))
+    count(applications, OPTIONAL, None, status("web", state))
+    count(applications, rule, None, status("db", "FATAL"))
     settled = applications.refresh("shop")
     assert settled is not None
     assert (settled.major_failure, settled.minor_failure) == (major, minor)
@@ -93,22 +100,22 @@ def test_a_status_is_given_when_it_is_new_or_changed_only() -> None:
     applications = ApplicationTable()
     stopped, running = status("web", "STOPPED"), status("web", "RUNNING")
 
-    applications.count(OPTIONAL, None, stopped)
+    count(applications, OPTIONAL, None, stopped)
     assert applications.refresh("shop") == ApplicationStatus("shop", ApplicationState.STOPPED)
     assert applications.refresh("shop") is None
-    applications.count(OPTIONAL, stopped, running)
+    count(applications, OPTIONAL, stopped, running)
     assert applications.refresh("shop") == ApplicationStatus("shop", ApplicationState.RUNNING)
 
 
 def test_an_application_without_a_process_is_stopped_then_forgotten() -> None:
     applications = ApplicationTable()
     running, fatal = status("web", "RUNNING"), status("db", "FATAL")
-    applications.count(OPTIONAL, None, running)
-    applications.count(REQUIRED, None, fatal)
+    count(applications, OPTIONAL, None, running)
+    count(applications, REQUIRED, None, fatal)
     applications.refresh("shop")
 
-    applications.count(OPTIONAL, running, None)
-    applications.count(REQUIRED, fatal, None)
+    count(applications, OPTIONAL, running, None)
+    count(applications, REQUIRED, fatal, None)
     assert applications.refresh("shop") == ApplicationStatus("shop", ApplicationState.STOPPED)
     assert applications.statuses() == []
 
@@ -116,10 +123,10 @@ def test_an_application_without_a_process_is_stopped_then_forgotten() -> None:
 def test_what_was_forgotten_is_new_when_it_comes_again() -> None:
     applications = ApplicationTable()
     stopped = status("web", "STOPPED")
-    applications.count(OPTIONAL, None, stopped)
+    count(applications, OPTIONAL, None, stopped)
     applications.refresh("shop")
-    applications.count(OPTIONAL, stopped, None)
+    count(applications, OPTIONAL, stopped, None)
     assert applications.refresh("shop") is None
 
-    applications.count(OPTIONAL, None, stopped)
+    count(applications, OPTIONAL, None, stopped)
     assert applications.refresh("shop") == ApplicationStatus("shop", ApplicationState.STOPPED)

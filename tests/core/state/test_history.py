@@ -1,13 +1,13 @@
-"""What became of a process, in words, and whether it failed."""
+"""What became of a process, in words."""
 
 from __future__ import annotations
 
 import pytest
 
 from supvisors.core.state.address import Address
-from supvisors.core.state.history import TRANSITIONS_MAX, has_failed, remember, why
+from supvisors.core.state.history import TRANSITIONS_MAX, remember, why
 from supvisors.core.state.process import Process
-from supvisors.model import BY_AUTORESTART, BY_COMMAND, ExitFacts, ProcessInfo
+from supvisors.model import BY_COMMAND, ExitFacts, ProcessInfo
 from supvisors.model import ProcessState as S
 
 ALPHA = Address("alpha", 0)
@@ -51,30 +51,3 @@ def test_the_last_changes_are_kept_oldest_first() -> None:
     infos = [info(S.RUNNING, event_ns=n) for n in range(TRANSITIONS_MAX + 3)]
     dates = [each.at_ns for each in lived(*infos).history]
     assert dates == list(range(3, TRANSITIONS_MAX + 3))
-
-
-CRASH = info(S.EXITED, expected=False)
-
-
-@pytest.mark.parametrize(
-    ("before", "last", "failed"),
-    [
-        ([S.STARTING, S.RUNNING], CRASH, True),
-        ([S.STARTING, S.RUNNING], info(S.EXITED, expected=False, again=True), False),
-        ([S.STARTING, S.RUNNING], info(S.EXITED), False),
-        ([S.STARTING, S.BACKOFF], info(S.FATAL), False),
-        ([S.STARTING, S.RUNNING, S.STOPPING], info(S.STOPPED), False),
-        ([S.STARTING, S.RUNNING, S.STOPPING, S.STOPPED, S.STARTING], info(S.FATAL), False),
-    ],
-)
-def test_what_is_a_failure(before: list[S], last: ProcessInfo, failed: bool) -> None:
-    process = lived(*map(info, before), last)
-    assert has_failed(process, ALPHA, last) == failed
-
-
-def test_a_crash_that_supervisor_could_not_mend_is_a_failure() -> None:
-    again = info(S.EXITED, expected=False, again=True)
-    retry = info(S.STARTING, cause=BY_AUTORESTART, restarts=1)
-    last = info(S.FATAL, cause=BY_AUTORESTART)
-    process = lived(info(S.STARTING), info(S.RUNNING), again, retry, info(S.BACKOFF), last)
-    assert has_failed(process, ALPHA, last)

@@ -36,7 +36,7 @@ REACTION_S: Final = 15.0
 #: How long a state must last to count as stable.
 STABLE_S: Final = 3.0
 
-Event = Literal["started", "stopping", "exited"]
+Event = Literal["started", "stopping", "exited", "duplicate"]
 
 
 @dataclass(frozen=True)
@@ -46,6 +46,8 @@ class Program:
     Attributes:
         kind: a `server` runs until it is stopped, and a `job` exits with 0. An `init job` is a
             job with the rules `wait_exit` and `required`.
+        autorestart: Supervisor's option, or None for its default.
+        has_wrapper: it runs as the child of a shell, with `stopasgroup`.
     """
 
     namespec: str
@@ -53,7 +55,10 @@ class Program:
     start_sequence: int = 1
     kind: Literal["server", "job", "init job"] = "server"
     failure_strategy: str = "RESTART_PROCESS"
-    autorestart: bool = False
+    autorestart: bool | None = False
+    has_wrapper: bool = False
+    self_fence_s: int = 0
+    stop_wait_s: int = 600
 
     @property
     def application(self) -> str:
@@ -73,16 +78,20 @@ class Program:
               <running_failure_strategy>{self.failure_strategy}</running_failure_strategy>
               <wait_exit>{is_init_job}</wait_exit>
               <required>{is_init_job}</required>
+              <self_fence>{self.self_fence_s}</self_fence>
             </program>"""
 
     def section(self, directory: Path) -> str:
         """Return the program's section of `supervisord.conf`."""
         kind = "server" if self.kind == "server" else "job"
         command = f"{sys.executable} -IS {HERE / 'program.py'} {directory} %(ENV_HOST)s {kind}"
+        if self.has_wrapper:
+            command = f"sh -c '{command}; true'\nstopasgroup = true"
+        autorestart = "" if self.autorestart is None else f"autorestart = {self.autorestart}\n"
         return (
             f"[program:{self.name}]\ncommand = {command}\n"
-            f"autostart = false\nautorestart = {self.autorestart}\n"
-            "startsecs = 0\nstopwaitsecs = 600\n"
+            f"autostart = false\n{autorestart}"
+            f"startsecs = 0\nstopwaitsecs = {self.stop_wait_s}\n"
         )
 
 
@@ -119,6 +128,7 @@ class Scenario:
         application_sequence: int = 1,
         synchro_timeout_s: int = int(TIMEOUT_S),
         namespaces: bool = False,
+        plugin: str = "slow_spawn",
     ) -> None:
         """Configure and boot all hosts, and wait until they have a master.
 
@@ -126,9 +136,10 @@ class Scenario:
             application_sequence: the start sequence of all applications.
             synchro_timeout_s: long by default, so that a slow boot does not change the placement.
             namespaces: give each host a network namespace, which `disconnect` requires.
+            plugin: the module of this directory that every supervisord loads.
         """
         rules = ""
-        sections = "[rpcinterface:slow]\nsupervisor.rpcinterface_factory = slow_spawn:install\n"
+        sections = f"[rpcinterface:{plugin}]\nsupervisor.rpcinterface_factory = {plugin}:install\n"
         for application in dict.fromkeys(program.application for program in programs):
             members = [program for program in programs if program.application == application]
             rules += (
@@ -156,7 +167,7 @@ class Scenario:
         for name, site in self.hosts.sites.items():
             site.environment["HOST"] = name
             (site.directory / "rules.xml").write_text(f"<root>{rules}</root>")
-            shutil.copy(HERE / "slow_spawn.py", site.module_path("slow_spawn.py"))
+            shutil.copy(HERE / f"{plugin}.py", site.module_path(f"{plugin}.py"))
         self.boot(*names)
         self.wait_master()
 
@@ -173,7 +184,16 @@ class Scenario:
 
     def running_on(self, namespec: str) -> list[str]:
         """Return the host of each live copy of a program."""
-        return [run.host for run in self.recorded("started", namespec) if alive(run.pid)]
+        runs = dict.fromkeys(self.recorded("started", namespec))
+        return [run.host for run in runs if self._is_alive(run)]
+
+    def _is_alive(self, run: Run) -> bool:
+        """Check the command line too, because a long scenario outlasts the range of the PIDs."""
+        try:
+            arguments = Path(f"/proc/{run.pid}/cmdline").read_text(errors="replace").split("\0")
+        except OSError:
+            return False
+        return str(self._directory) in arguments and run.host in arguments and alive(run.pid)
 
     # --- commands and faults ---------------------------------------------------------------
 

@@ -7,6 +7,7 @@ Tests: tests/cli/test_conflicts.py.
 from __future__ import annotations
 
 import json
+from functools import partial
 from typing import Annotated, Final
 
 import typer
@@ -14,14 +15,16 @@ import typer
 from supvisors.cli.conf.conf_file import ConfOption
 from supvisors.cli.errors import until_reader_leaves
 from supvisors.cli.remote import server
-from supvisors.cli.remote.invoke import confirm
-from supvisors.cli.remote.names import JsonOption
+from supvisors.cli.remote.invoke import confirm, order
+from supvisors.cli.remote.names import JsonOption, KeepOption, as_namespec, plan_concerns
+from supvisors.cli.remote.targets import connected
 from supvisors.cli.show.tables import open_console, print_table, state_text
 from supvisors.model import ConciliationStrategy, namespec
 
 STRATEGIES: Final = [strategy.name for strategy in ConciliationStrategy]
 CHOICES: Final = """\
-Check which copy is in service, then run 'supvisors conciliate STRATEGY':
+Check which copy is in service, then run 'supvisors conciliate --keep HOST NAME'.
+To resolve all conflicts at once, run 'supvisors conciliate STRATEGY':
   INFANTICIDE      keeps the oldest copy, which undoes a mistaken start
   SENICIDE         keeps the newest copy, and stops the one that ran before
   RESTART          stops all copies and starts one
@@ -60,19 +63,24 @@ def conciliate(
     strategy: Annotated[
         str,
         typer.Argument(
-            metavar="STRATEGY",
+            metavar="STRATEGY|NAME",
             show_default=False,
             help=f"{', '.join(STRATEGIES[:-1])}, or its number from 0. "
-            "The default is conciliation_strategy in [supvisors].",
+            "The default is conciliation_strategy in [supvisors]. "
+            "With --keep, the name of the program.",
             autocompletion=lambda: STRATEGIES[:-1],
         ),
     ] = "",
+    keep: KeepOption = None,
     as_json: JsonOption = False,
     conf: ConfOption = None,
 ) -> None:
     """Resolve conflicts by stopping duplicate copies of programs.
 
-    The strategy applies to all current conflicts. Check first which copy is in service:
+    'supvisors conciliate --keep HOST NAME' resolves the conflict of one program. It keeps the copy
+    on HOST and waits until the other copies have stopped.
+
+    A strategy applies to all current conflicts. Check first which copy is in service:
     'supvisors status' shows the uptimes, and 'supvisors what-if conciliate STRATEGY' shows which
     copies would stop.
 
@@ -89,8 +97,21 @@ def conciliate(
     The age of a copy is the time since its last state change. For a disabled program, RESTART and
     RUNNING_FAILURE keep the oldest copy, because no new copy could be started.
 
-    The command exits as soon as the master has accepted the request.
+    With a strategy, the command exits as soon as the master has accepted the request.
     """
+    if keep is not None:
+        _keep_copy(strategy, keep, as_json, conf)
+        return
     done = server.call(conf, "conciliate", strategy)
     text = "conflicts are being resolved: 'supvisors conflicts' lists those that remain"
     confirm("conciliate", done, text, as_json)
+
+
+def _keep_copy(name: str, host: str, as_json: bool, conf: str | None) -> None:
+    if not name:
+        raise typer.BadParameter("--keep needs a program: supvisors conciliate --keep HOST NAME")
+    with connected(conf, programs=[name], hosts=[host]) as where:
+        params = [as_namespec(name), host]
+        concerns = partial(plan_concerns, name)
+        order(where, "keep_copy", params, concerns=concerns, wait=True, as_json=as_json)
+    confirm("keep_copy", True, f"{name} is now running on {host} only", as_json)

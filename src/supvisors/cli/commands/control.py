@@ -1,4 +1,4 @@
-"""`supvisors start`, `stop` and `restart`.
+"""`supvisors start`, `stop`, `restart` and `move`.
 
 Must not touch: whether something may be started, and where: the agents decide that.
 Tests: tests/cli/test_control.py.
@@ -17,6 +17,8 @@ from supvisors.cli.errors import CommandError, complain
 from supvisors.cli.remote import all_hosts, server
 from supvisors.cli.remote.invoke import PLANS, STATUS, confirm, order, requested
 from supvisors.cli.remote.names import (
+    AddressArgument,
+    AddressOption,
     JsonOption,
     NameArgument,
     NoWaitOption,
@@ -72,6 +74,7 @@ def start(
     strategy: StrategyOption = "",
     extra_args: ArgsOption = "",
     here: HereOption = False,
+    address: AddressOption = None,
     no_wait: NoWaitOption = False,
     as_json: JsonOption = False,
     conf: ConfOption = None,
@@ -85,7 +88,15 @@ def start(
 
     The command waits until the programs are running, and also succeeds if they were already
     running. If a program fails to start, it prints the reason and exits with status 1.
+
+    With --address, the program starts on that host. The command fails if the host is drained or
+    unsuitable, or if the program may run only once and already runs elsewhere.
     """
+    if address is not None:
+        if here or strategy:
+            raise typer.BadParameter("--address cannot be combined with --here or --strategy")
+        _start_on_host(name, address, extra_args, wait=not no_wait, as_json=as_json, conf=conf)
+        return
     if is_own_agent(name) and not (strategy or extra_args):
         carry_out("start", conf, wait=not no_wait, as_json=as_json)
         return
@@ -112,6 +123,28 @@ def start(
         else:
             text = _check_start(where, name, target, here, is_started=is_started, wait=not no_wait)
     confirm(method, True, text, as_json)
+
+
+def _start_on_host(
+    name: str, host: str, extra_args: str, *, wait: bool, as_json: bool, conf: str | None
+) -> None:
+    with connected(conf, programs=[name], hosts=[host]) as where:
+        target = _target(where, name, "--address")
+        text = f"{name} is started on {host}" if wait else requested(f"start of {name} on {host}")
+        params = [target, host, extra_args]
+        concerns = partial(plan_concerns, name)
+        try:
+            order(where, "start_on_host", params, concerns=concerns, wait=wait, as_json=as_json)
+        except CommandError as error:
+            if error.fault != "ALREADY_STARTED":
+                raise
+            if extra_args:
+                hint = f"to apply --args, use 'supvisors restart {name} --address {host}'"
+                raise CommandError(str(error), hint) from error
+            names = expand(where, target)
+            await_running(where, target, names, host=host, wait=wait, is_started=False)
+            text = f"{name} is already running on {host}"
+    confirm("start_on_host", True, text, as_json)
 
 
 def _check_start(
@@ -143,7 +176,7 @@ def _note_idle_hosts(name: str, facts: Facts) -> None:
         complain(
             f"note: {name} is not running on {all_hosts.names(idle)}. The program is not listed "
             "in the rules file, so 'supvisors start' starts it on one host only. Run 'supvisors "
-            f"start {name} --here' on each other host that should run it"
+            f"start {name} --address HOST' for each other host that should run it"
         )
 
 
@@ -153,6 +186,7 @@ def _hosts(facts: Facts, *states: str) -> list[str]:
 
 def stop(
     name: NameArgument,
+    address: AddressOption = None,
     no_wait: NoWaitOption = False,
     as_json: JsonOption = False,
     conf: ConfOption = None,
@@ -161,11 +195,16 @@ def stop(
 
     The programs stop on every host where they run. An application stops in the order of its
     stop_sequence. A program that has rules then stays stopped, even after a host failure or a
-    restart, until you start or enable it. The command also succeeds if the programs were already
+    restart, until you start it. The command also succeeds if the programs were already
     stopped.
+
+    With --address, only the copy on that host stops, and the other copies keep running.
 
     The name 'supvisors' refers to the Supvisors agent, which is stopped on this host only.
     """
+    if address is not None:
+        _stop_on_host(name, address, wait=not no_wait, as_json=as_json, conf=conf)
+        return
     if is_own_agent(name):
         carry_out("stop", conf, wait=not no_wait, as_json=as_json)
         return
@@ -189,10 +228,31 @@ def stop(
     confirm(method, True, text, as_json)
 
 
+def _stop_on_host(name: str, host: str, *, wait: bool, as_json: bool, conf: str | None) -> None:
+    with connected(conf, programs=[name], hosts=[host]) as where:
+        target = _target(where, name, "--address")
+        text = f"{name} is stopped on {host}"
+        if not wait:
+            text = requested(f"stop of {name} on {host}", STATUS)
+        params = [target, host]
+        concerns = partial(plan_concerns, name)
+        try:
+            order(where, "stop_on_host", params, concerns=concerns, wait=wait, as_json=as_json)
+        except CommandError as error:
+            if error.fault != "NOT_RUNNING":
+                raise
+            await_stopped(where, target, wait=wait, host=host)
+            text = f"{name} is not running on {host}"
+            if others := _hosts(server.ask(where, "get_process_facts", target), "RUNNING"):
+                text += f"; it keeps running on {all_hosts.names(others)}"
+    confirm("stop_on_host", True, text, as_json)
+
+
 def restart(
     name: NameArgument,
     strategy: StrategyOption = "",
     extra_args: ArgsOption = "",
+    address: AddressOption = None,
     rolling: Annotated[
         int | None,
         typer.Option(
@@ -209,8 +269,14 @@ def restart(
     """Restart programs or applications.
 
     The programs are stopped and then started again. A program that runs on several hosts is
-    restarted on all of them. Use --rolling to keep the other copies running in the meantime.
+    restarted on all of them. Use --rolling to keep the other copies running in the meantime, or
+    --address to restart only the copy on one host.
     """
+    if address is not None:
+        if strategy or rolling is not None:
+            raise typer.BadParameter("--address cannot be combined with --strategy or --rolling")
+        _restart_on_host(name, address, extra_args, wait=not no_wait, as_json=as_json, conf=conf)
+        return
     if is_own_agent(name) and not (strategy or extra_args):
         carry_out("restart", conf, wait=not no_wait, as_json=as_json)
         return
@@ -232,6 +298,41 @@ def restart(
     confirm(method, True, text, as_json)
 
 
+def _restart_on_host(
+    name: str, host: str, extra_args: str, *, wait: bool, as_json: bool, conf: str | None
+) -> None:
+    with connected(conf, programs=[name], hosts=[host]) as where:
+        params = [_target(where, name, "--address"), host, extra_args]
+        concerns = partial(plan_concerns, name)
+        order(where, "restart_on_host", params, concerns=concerns, wait=wait, as_json=as_json)
+    text = f"{name} is restarted on {host}" if wait else requested(f"restart of {name} on {host}")
+    confirm("restart_on_host", True, text, as_json)
+
+
+def move(
+    name: NameArgument,
+    host: AddressArgument,
+    no_wait: NoWaitOption = False,
+    as_json: JsonOption = False,
+    conf: ConfOption = None,
+) -> None:
+    """Move a program to another host.
+
+    The program is stopped, and then started on HOST. Its rule must allow only one copy. If you name
+    a group, its running programs move one at a time.
+
+    Nothing is stopped if HOST is unknown, drained or unsuitable. If the program fails to start on
+    HOST, it starts on another host that its rule allows, and the command exits with status 1. A
+    moved program still fails over as its rule says.
+    """
+    with connected(conf, programs=[name], hosts=[host]) as where:
+        params = [as_namespec(name), host]
+        concerns = partial(plan_concerns, name)
+        order(where, "move_process", params, concerns=concerns, wait=not no_wait, as_json=as_json)
+    text = requested(f"move of {name} to {host}") if no_wait else f"{name} is running on {host}"
+    confirm("move_process", True, text, as_json)
+
+
 def _check_stop_order(where: Server, name: str, target: str) -> None:
     """Reject the restart of an application if it would ignore the stop order of its rules."""
     if is_process(name) or not is_process(target):
@@ -245,7 +346,7 @@ def _check_stop_order(where: Server, name: str, target: str) -> None:
 
 
 def _target(where: Server, name: str, process_option: str) -> str:
-    """Resolve the name for a start or restart.
+    """Resolve the name for a start or restart, or for a stop on one host.
 
     Args:
         process_option: an option in use that applies only to processes, or ''.

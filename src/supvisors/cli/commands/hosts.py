@@ -75,6 +75,29 @@ def shutdown(yes: YesOption = False, as_json: JsonOption = False, conf: ConfOpti
     _end("shutdown", "shut down", yes, as_json, conf)
 
 
+@cluster.command("recover")
+def recover(yes: YesOption = False, as_json: JsonOption = False, conf: ConfOption = None) -> None:
+    """Restore service after a majority of the voters is lost for good.
+
+    The directors that this host can reach become the only voters, and continue with the newest
+    assignment table that one of them has. Changes that only the lost hosts had stored are lost.
+
+    First make sure that the missing hosts are switched off. If they are only disconnected, both
+    sides will run the programs. Run this command on one director only.
+    """
+    where = server.find_server(conf)
+    if not yes:
+        hosts = server.ask(where, "get_all_addresses_info")
+        missing = [each["address_name"] for each in hosts if each["statename"] != "RUNNING"]
+        ask_user(
+            f"The cluster will continue without {', '.join(missing) or 'the lost copies'}. Recent "
+            "changes may be lost, and programs will run twice if a missing host is still running."
+        )
+    result = server.ask(where, "recover_quorum")
+    text = "the reachable directors are taking over. Hint: see 'supvisors status'"
+    confirm("recover_quorum", result, text, as_json)
+
+
 def _end(method: str, participle: str, yes: bool, as_json: bool, conf: str | None) -> None:
     where = server.find_server(conf)
     if not yes:

@@ -14,10 +14,10 @@ from supvisors.cli.remote.targets import connected
 
 
 def enable(name: NameArgument, as_json: JsonOption = False, conf: ConfOption = None) -> None:
-    """Allow a disabled or stopped program to start again.
+    """Allow a disabled program to start again.
 
-    This undoes 'supvisors disable' and 'supvisors stop'. If the rules start the program
-    automatically, it starts again.
+    This undoes 'supvisors disable', but not 'supvisors stop'. If the program should be running, it
+    starts again.
     """
     with connected(conf, programs=[name]) as where:
         done = server.ask(where, "enable", as_namespec(name))

@@ -37,6 +37,7 @@ _DEFAULTS: Final = {
     "starting_failure_strategy": "ABORT",
     "running_failure_strategy": "CONTINUE",
     "extra_args": "all",
+    "self_fence": 0,
 }
 
 

@@ -14,7 +14,14 @@ from supvisors.api.results import DryRunBody
 from supvisors.cli.conf.conf_file import ConfOption
 from supvisors.cli.errors import CommandError, until_reader_leaves
 from supvisors.cli.remote import server
-from supvisors.cli.remote.names import AddressArgument, JsonOption, NameArgument, as_namespec
+from supvisors.cli.remote.names import (
+    AddressArgument,
+    AddressOption,
+    JsonOption,
+    KeepOption,
+    NameArgument,
+    as_namespec,
+)
 from supvisors.cli.remote.server import Server
 from supvisors.cli.remote.targets import connected, resolve
 from supvisors.cli.show.tables import open_console, print_table
@@ -39,18 +46,32 @@ def start(
     strategy: Annotated[
         str, typer.Option(metavar="STRATEGY", show_default=False, help="See 'supvisors start'.")
     ] = "",
+    address: AddressOption = None,
     as_json: JsonOption = False,
     conf: ConfOption = None,
 ) -> None:
     """Show where and in which order programs would start."""
+    if address is not None:
+        if strategy:
+            raise typer.BadParameter("--address cannot be combined with --strategy")
+        _show(_on_host(conf, name, "start", address, "ALREADY_STARTED"), as_json)
+        return
     with connected(conf, programs=[name]) as where:
         target = resolve(where, name)
         _show(_dry_run(where, "ALREADY_STARTED", "plan_start", target, strategy), as_json)
 
 
 @what_if.command()
-def stop(name: NameArgument, as_json: JsonOption = False, conf: ConfOption = None) -> None:
+def stop(
+    name: NameArgument,
+    address: AddressOption = None,
+    as_json: JsonOption = False,
+    conf: ConfOption = None,
+) -> None:
     """Show in which order programs would stop."""
+    if address is not None:
+        _show(_on_host(conf, name, "stop", address, "NOT_RUNNING"), as_json)
+        return
     with connected(conf, programs=[name]) as where:
         target = resolve(where, name, to_stop=True)
         _show(_dry_run(where, "NOT_RUNNING", "plan_stop", target), as_json)
@@ -65,10 +86,16 @@ def restart(
     rolling: Annotated[
         int | None, typer.Option(min=1, metavar="N", help="Restart N processes at a time.")
     ] = None,
+    address: AddressOption = None,
     as_json: JsonOption = False,
     conf: ConfOption = None,
 ) -> None:
     """Show the stops and starts that a restart would cause."""
+    if address is not None:
+        if strategy or rolling is not None:
+            raise typer.BadParameter("--address cannot be combined with --strategy or --rolling")
+        _show(_on_host(conf, name, "restart", address), as_json)
+        return
     if rolling is not None and strategy:
         raise typer.BadParameter(
             "--rolling cannot be combined with --strategy, because each process stays on its host"
@@ -82,15 +109,27 @@ def restart(
 
 
 @what_if.command()
+def move(
+    name: NameArgument, host: AddressArgument, as_json: JsonOption = False, conf: ConfOption = None
+) -> None:
+    """Show the stops and starts that a move would cause."""
+    _show(_on_host(conf, name, "move", host), as_json)
+
+
+@what_if.command()
 def conciliate(
     strategy: Annotated[
-        str, typer.Argument(metavar="STRATEGY", help="See 'supvisors conciliate'.")
+        str, typer.Argument(metavar="STRATEGY|NAME", help="See 'supvisors conciliate'.")
     ],
+    keep: KeepOption = None,
     as_json: JsonOption = False,
     conf: ConfOption = None,
 ) -> None:
     """Show which copies 'supvisors conciliate' would stop."""
-    _show(server.call(conf, "plan_conciliate", strategy), as_json)
+    if keep is None:
+        _show(server.call(conf, "plan_conciliate", strategy), as_json)
+    else:
+        _show(_on_host(conf, strategy, "keep", keep), as_json)
 
 
 @what_if.command()
@@ -107,12 +146,19 @@ def loss(address: AddressArgument, as_json: JsonOption = False, conf: ConfOption
         _show(server.ask(where, "plan_loss", address), as_json)
 
 
-def _dry_run(where: Server, nothing_to_do: str, method: str, *params: str) -> DryRunBody:
+def _on_host(
+    conf: str | None, name: str, action: str, host: str, nothing_to_do: str | None = None
+) -> DryRunBody:
+    with connected(conf, programs=[name], hosts=[host]) as where:
+        return _dry_run(where, nothing_to_do, "plan_on_host", as_namespec(name), action, host)
+
+
+def _dry_run(where: Server, nothing_to_do: str | None, method: str, *params: str) -> DryRunBody:
     """Return the result of a dry run, or an empty one if it fails with `nothing_to_do`."""
     try:
         found: DryRunBody = server.ask(where, method, *params)
     except CommandError as error:
-        if error.fault != nothing_to_do:
+        if nothing_to_do is None or error.fault != nothing_to_do:
             raise
         return {"orders": [], "down": [], "problems": [], "notes": [str(error)]}
     return found

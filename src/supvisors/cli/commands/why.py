@@ -44,9 +44,10 @@ _WANTED: Final = {
 def why(name: NameArgument, as_json: JsonOption = False, conf: ConfOption = None) -> None:
     """Explain why a program is in its current state.
 
-    The output shows the program's rule, whether an operator has stopped or disabled it, the hosts
-    on which it can and cannot start, and its recent state changes with their causes. For an
-    application, each process is shown in turn; with --json, as a separate object.
+    The output shows the fact that decides its state and how to change it, the program's rule,
+    whether an operator has stopped or disabled it, the hosts on which it can and cannot start, and
+    its recent state changes with their causes. For an application, each process is shown in turn;
+    with --json, as a separate object.
     """
     with connected(conf, programs=[name]) as where:
         reports = [server.ask(where, "why", each) for each in expand(where, name)]
@@ -128,8 +129,13 @@ def why_lines(found: Body) -> Iterator[tuple[str, str]]:
         yield "wanted", f"{_WANTED.get(found['wanted'], found['wanted'])}{by}"
     if found["arguments"]:
         yield "args", found["arguments"]
-    if found["decided"]:
+    if found["decided"] and all(found["decided"] != slot["why"] for slot in found["slots"]):
         yield "decided", found["decided"]
+    for slot in found["slots"]:
+        where = f"{slot['replica']}: " if slot["replica"] else ""
+        yield "state", f"{where}{slot['state'].replace('_', ' ')}: {slot['why']}"
+        if slot["hint"]:
+            yield "hint", slot["hint"]
     yield "restarts", str(found["restarts"])
     managed = (
         rule_words(found["rule"])

@@ -1,6 +1,6 @@
 """Finds the managed programs that would not start again elsewhere after the loss of their host.
 
-The analysis follows `core/orchestration/repair.py`, and tests/live/test_rules_examples.py compares
+The analysis follows `core/reconciler/`, and tests/live/test_rules_examples.py compares
 it with real hosts that are killed. It sees only this host's configuration, so it assumes that the
 other hosts have the same programs.
 """
@@ -261,7 +261,9 @@ class _Application:
             for rule in self.services.values()
         )
         for other in self._rules:
-            if restarts_all and self._is_pinned(other) and self._is_blocked_by(name, other):
+            # An application that is lost as a whole repeats its init jobs with any strategy.
+            is_repeated = restarts_all or self._rules[other].wait_exit
+            if is_repeated and self._is_pinned(other) and self._is_blocked_by(name, other):
                 problem = (
                     f"restarting the application needs the required program {other}, which can "
                     "run on only one host"
@@ -306,5 +308,4 @@ class _Application:
         own_sequence = self._rules[name].start_sequence
         if not rule.required or rule.starting_failure_strategy is StartingFailureStrategy.CONTINUE:
             return False
-        stops_all = rule.starting_failure_strategy is StartingFailureStrategy.STOP
-        return stops_all or own_sequence <= 0 or own_sequence > rule.start_sequence
+        return own_sequence > rule.start_sequence

@@ -15,9 +15,9 @@ from dataclasses import dataclass
 from typing import Final
 
 from supvisors.cli.conf.places import mistake_at, value_of
+from supvisors.cli.conf.self_fence import self_fence_errors
 from supvisors.cli.conf.supervisor_conf import ConfReading
 from supvisors.config import ConfigError, Mistake, Settings, locate_in_files, parse_settings
-from supvisors.model import RunningFailureStrategy
 from supvisors.plugin.config_hook import SECTION, user_problem
 from supvisors.rules import SiteRules, against, load_rules
 from supvisors.shared.releases import stable_path
@@ -30,10 +30,6 @@ from supvisors.system.host_facts import host_facts
 
 #: What the entries of an `address_list` are called, as far as a wrong one says it.
 _NAMES: Final = re.compile(r"(?:^|,)\s*<?([\w.-]+)")
-#: What the rules do to a whole application when one of its programs fails.
-_OF_APPLICATION: Final = frozenset(
-    {RunningFailureStrategy.STOP_APPLICATION, RunningFailureStrategy.RESTART_APPLICATION}
-)
 
 
 @dataclass(frozen=True, slots=True)
@@ -90,7 +86,7 @@ def examine_section(reading: ConfReading) -> SectionFindings:
     )
     ruled = RulesFindings(None, (), ())
     if sound.rules_file is not None:
-        ruled = _ruled(sound.rules_file, reading, _names(reading, sound, wrong))
+        ruled = _ruled(sound.rules_file, reading, _names(reading, sound, wrong), settings)
     # a supervisord that runs as root raises the hard limit to its `minfds`
     limit = max(hard_limit(), reading.minfds)
     has_keys = state_dir.keys is not None or bool(state_dir.faults)
@@ -117,11 +113,14 @@ def examine_rules(file: str, reading: ConfReading | None) -> RulesFindings:
     if reading is None or reading.parser is None:
         return _ruled(file, None, None)
     wrong: set[str] = set()
+    settings: Settings | None = None
     try:
-        sound: Settings | None = settings_of(reading)[0]
+        settings = settings_of(reading)[0]
+        sound: Settings | None = settings
     except ConfigError as error:
         sound, wrong = _sound_part(reading, error)
-    return _ruled(file, reading, _names(reading, sound, wrong) if sound is not None else None)
+    names = _names(reading, sound, wrong) if sound is not None else None
+    return _ruled(file, reading, names, settings)
 
 
 def _names(reading: ConfReading, sound: Settings, wrong: Set[str]) -> list[str] | None:
@@ -209,11 +208,17 @@ def _missing_log_directory(reading: ConfReading, settings: Settings) -> Iterator
         yield mistake_at(reading, SECTION, "logfile", problem, cure, settings.logfile)
 
 
-def _ruled(file: str, reading: ConfReading | None, names: Sequence[str] | None) -> RulesFindings:
+def _ruled(
+    file: str,
+    reading: ConfReading | None,
+    names: Sequence[str] | None,
+    settings: Settings | None = None,
+) -> RulesFindings:
     """Return what a rules file says, and what is wrong there.
 
     Args:
         names: of the addresses, None when they are not known.
+        settings: None if they are unknown or invalid.
     """
     where = locate_in_files(*(reading.files if reading is not None else ()))
     try:
@@ -223,24 +228,22 @@ def _ruled(file: str, reading: ConfReading | None, names: Sequence[str] | None) 
     if reading is None:
         return RulesFindings(rules, (), warnings)
     missed = against(rules, reading.processes, len(names) if names is not None else sys.maxsize)
-    besides = (*_autostarted(reading, rules), *_restarted(reading, rules))
-    return RulesFindings(rules, (), (*warnings, *missed, *besides))
+    errors = self_fence_errors(rules, settings) if settings is not None else ()
+    errors += tuple(_autostarted_without_lease(reading, rules))
+    warnings = (*warnings, *missed, *_autostarted(reading, rules))
+    return RulesFindings(None if errors else rules, errors, warnings)
 
 
-def _restarted(reading: ConfReading, rules: SiteRules) -> Iterator[Mistake]:
-    """Yield where Supervisor acts on a crash before a strategy for the application does."""
-    for (section, group), names in reading.restarted.items():
-        strategies = [rules.process(group, name).running_failure_strategy for name in names]
-        meant = next((each for each in strategies if each in _OF_APPLICATION), None)
-        if rules.is_managed(group) and meant is not None:
-            value = value_of(reading, section, "autorestart")
+def _autostarted_without_lease(reading: ConfReading, rules: SiteRules) -> Iterator[Mistake]:
+    for (section, group), names in reading.autostarted.items():
+        if any(rules.process(group, name).self_fence for name in names):
+            value = value_of(reading, section, "autostart")
             problem = (
-                f"the rules specify {meant.value} when this program fails, but supervisord "
-                "restarts the program itself, so the rule applies only after supervisord has "
-                "given up"
+                "this program has self_fence in the rules, but a new supervisord would start it "
+                "before it has received them"
             )
-            cure = "Set autorestart = false to apply the rule on the first failure"
-            yield mistake_at(reading, section, "autorestart" if value else "", problem, cure, value)
+            option = "autostart" if value else ""
+            yield mistake_at(reading, section, option, problem, "Set autostart = false", value)
 
 
 def _autostarted(reading: ConfReading, rules: SiteRules) -> Iterator[Mistake]:

@@ -67,9 +67,7 @@ class ConfReading:
         collected: the options of `[supvisors]`.
         door: the options that the HTTP door reads, by section.
         processes: names of the processes by the name of their group, ours left out.
-        autostarted: section and group of the programs that supervisord starts by itself.
-        restarted: names of the processes that supervisord starts again when they crash, by
-            section and group.
+        autostarted: names of the processes that supervisord starts by itself, by section and group.
         server_count: number of HTTP servers.
         servers: those that could be made out, as Supervisor keeps them.
         pidfile: where a supervisord that runs says its process id.
@@ -84,8 +82,7 @@ class ConfReading:
     door: dict[str, dict[str, Any]]
     identifier: str
     processes: dict[str, tuple[str, ...]]
-    autostarted: tuple[tuple[str, str], ...]
-    restarted: dict[tuple[str, str], tuple[str, ...]]
+    autostarted: dict[tuple[str, str], tuple[str, ...]]
     server_count: int
     servers: tuple[Mapping[str, Any], ...]
     pidfile: str
@@ -123,8 +120,7 @@ def read(file: str, *, added: str = "") -> ConfReading:
         door=reader.door(),
         identifier=reader.option("identifier", "supervisor"),
         processes=reader.processes(),
-        autostarted=tuple(reader.autostarted),
-        restarted=reader.restarted,
+        autostarted=reader.autostarted,
         server_count=reader.server_count,
         servers=tuple(reader.servers),
         pidfile=normalize_path(reader.option("pidfile", "supervisord.pid")),
@@ -186,8 +182,7 @@ class _Reader(ServerOptions):  # type: ignore[misc]
         self._added = added
         self.parser: Any = None
         self.complaints: list[SupervisorComplaint] = []
-        self.autostarted: dict[tuple[str, str], None] = {}
-        self.restarted: dict[tuple[str, str], tuple[str, ...]] = {}
+        self.autostarted: dict[tuple[str, str], tuple[str, ...]] = {}
         self.server_count = 0
         self.servers: list[Mapping[str, Any]] = []
         self.has_own_program = False
@@ -275,10 +270,8 @@ class _Reader(ServerOptions):  # type: ignore[misc]
     ) -> Any:
         original = super()._processes_from_section
         configs = self._attempt((section,), original, parser, section, group_name, klass)
-        if any(config.autostart for config in configs):
-            self.autostarted[section, group_name] = None
-        if names := tuple(config.name for config in configs if config.autorestart):
-            self.restarted[section, group_name] = names
+        if names := tuple(config.name for config in configs if config.autostart):
+            self.autostarted[section, group_name] = names
         return configs
 
     def server_configs_from_parser(self, parser: Any) -> Any:

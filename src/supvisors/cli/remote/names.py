@@ -214,6 +214,26 @@ AddressArgument = Annotated[
         autocompletion=complete_address,
     ),
 ]
+AddressOption = Annotated[
+    str | None,
+    typer.Option(
+        "--address",
+        metavar="HOST",
+        show_default=False,
+        help="Act only on the copy on this host.",
+        autocompletion=complete_address,
+    ),
+]
+KeepOption = Annotated[
+    str | None,
+    typer.Option(
+        "--keep",
+        metavar="HOST",
+        show_default=False,
+        help="Keep the named program's copy on this host, and stop its other copies.",
+        autocompletion=complete_address,
+    ),
+]
 JsonOption = Annotated[bool, typer.Option("--json", help="Print the result as JSON.")]
 NoWaitOption = Annotated[
     bool, typer.Option("--no-wait", help="Exit as soon as the request is accepted.")

@@ -62,13 +62,17 @@ def await_running(
     raise AssertionError("the polls end with an error")
 
 
-def await_stopped(where: Server, namespec: str, *, wait: bool) -> Facts:
+def await_stopped(where: Server, namespec: str, *, wait: bool, host: str = "") -> Facts:
     """Return the facts of some processes once they are stopped, or stopping if `wait` is false.
+
+    Args:
+        host: the only host to consider, or '' for all.
 
     Raises:
         CommandError: a process is still running, or did not stop in time.
     """
-    for facts, is_settled in _polls(where, namespec):
+    for everything, is_settled in _polls(where, namespec):
+        facts = [each for each in everything if host in ("", each["address"])]
         running = [each for each in facts if each["statename"] in (*_STARTING, "RUNNING")]
         if running and is_settled:
             raise CommandError(_state(running[0]), "run the command again to stop it")

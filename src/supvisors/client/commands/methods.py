@@ -124,6 +124,10 @@ class CommandMethods:
         """Declare that a host is switched off, so that the quorum does not count it."""
         await self._call("absent", name)
 
+    async def recover_quorum(self) -> None:
+        """Continue with the reachable directors after a majority is lost for good."""
+        await self._call("recover_quorum")
+
     async def add_address(self, name: str, host: str, *, port: int = 0, key: str = "") -> None:
         """Add a host to the cluster, or replace its public key."""
         await self._call("add_address", name, host, port, key)
@@ -246,6 +250,30 @@ class CommandMethods:
         """Restart processes in batches, stopping at the first failure."""
         await self._call("rolling_restart", namespec, at_a_time, wait)
 
+    async def start_on_host(
+        self, namespec: str, address: str, *, args: str = "", wait: bool = True
+    ) -> None:
+        """Start processes on one host."""
+        await self._call("start_on_host", namespec, address, args, wait)
+
+    async def stop_on_host(self, namespec: str, address: str, *, wait: bool = True) -> None:
+        """Stop processes on one host only."""
+        await self._call("stop_on_host", namespec, address, wait)
+
+    async def restart_on_host(
+        self, namespec: str, address: str, *, args: str = "", wait: bool = True
+    ) -> None:
+        """Restart processes on one host only."""
+        await self._call("restart_on_host", namespec, address, args, wait)
+
+    async def move_process(self, namespec: str, address: str, *, wait: bool = True) -> None:
+        """Stop single-instance processes, then start them on the given host."""
+        await self._call("move_process", namespec, address, wait)
+
+    async def keep_copy(self, namespec: str, address: str, *, wait: bool = True) -> None:
+        """Resolve a conflict by keeping the copy on one host and stopping the others."""
+        await self._call("keep_copy", namespec, address, wait)
+
     async def enable(self, namespec: str) -> None:
         """Allow processes to be started again."""
         await self._call("enable", namespec)
@@ -274,6 +302,10 @@ class CommandMethods:
             results.DryRunBody, await self._call("plan_rolling_restart", namespec, at_a_time)
         )
 
+    async def plan_on_host(self, namespec: str, action: str, address: str) -> results.DryRunBody:
+        """Preview the steps of a command that names a host, without changing anything."""
+        return cast(results.DryRunBody, await self._call("plan_on_host", namespec, action, address))
+
     async def plan_conciliate(self, *, strategy: str = "") -> results.DryRunBody:
         """Preview how conflicts would be resolved, without changing anything."""
         return cast(results.DryRunBody, await self._call("plan_conciliate", strategy))
@@ -285,6 +317,10 @@ class CommandMethods:
     async def plan_loss(self, name: str) -> results.DryRunBody:
         """Preview what would happen if a host were lost."""
         return cast(results.DryRunBody, await self._call("plan_loss", name))
+
+    async def get_dump(self) -> str:
+        """Return the input from which starts and stops are decided, as TOML."""
+        return cast(str, await self._call("get_dump"))
 
     async def get_hooks(self) -> list[results.HookBody]:
         """Return the notification hooks of this host with their delivery counts."""

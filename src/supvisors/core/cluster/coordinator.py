@@ -52,6 +52,7 @@ class Coordinator:
 
     Attributes:
         lease: None but at a director on a hub.
+        changed: the peers of which anything may have changed since the orchestration cleared this.
         table: this agent's copy of the assignment table, which `store` keeps. A member's is empty.
     """
 
@@ -95,6 +96,7 @@ class Coordinator:
         self.enrolment = Enrolment(
             shared, roster, directors, membership, self.absences, self.losses, self.witnesses
         )
+        self.changed: Mask = 0
         self.calls = PeerCalls(shared, incarnation)
         self.heartbeats = HeartbeatSender(shared.addresses, shared.outbox)
 
@@ -118,6 +120,7 @@ class Coordinator:
         membership = self.membership
         self.store.count_voters()
         changed, has_quorum = membership.take_changed(), self.has_quorum
+        self.changed |= changed
         self.leadership.hear(changed & membership.directors)
         self.leadership.hear_obeyed(changed, membership.directors, membership.usable)
         is_new = self._find_master(membership.usable & membership.directors, has_quorum)

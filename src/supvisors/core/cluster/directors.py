@@ -2,8 +2,7 @@
 
 Must not touch: what is done with what passes.
 Invariants: an address that is no director reports on itself and on the peers that it hears. Its
-orders, fences, verdicts and claims of mastership do not count. Nor do its intents, but those of a
-member are passed on to `intent_exchange.py`.
+orders, fences, verdicts, desired state and claims of mastership do not count.
 Tests: tests/core/cluster/test_directors.py.
 """
 
@@ -18,7 +17,6 @@ from supvisors.core.inputs import (
     Input,
     MasterRequest,
     PastReceived,
-    SetIntent,
     SnapshotReceived,
     StreamRecordReceived,
     TableMessageReceived,
@@ -29,14 +27,12 @@ from supvisors.core.messages import (
     Heartbeat,
     HostLost,
     HostRecovered,
-    Intent,
     Past,
-    PlanStatus,
-    StateOverride,
     TableFetch,
 )
 from supvisors.core.outbox import Outbox
 from supvisors.core.outputs import CompleteRequest, SendCallResult
+from supvisors.core.records import DesiredState
 from supvisors.model import Topology
 
 
@@ -76,6 +72,10 @@ class Directors:
         """Tell whether an address may lead and give orders."""
         return not self.names or address in self.names
 
+    def is_trusted(self, address: str) -> bool:
+        """Return whether a manual start on a host changes the desired state."""
+        return self.may(address) or address in self.consoles
+
     def may_send(self, received: TableMessageReceived) -> bool:
         """Return whether a table message counts. In a mesh, every host may fetch the table."""
         is_fetch = isinstance(received.message, TableFetch) and not self.has_members
@@ -89,9 +89,7 @@ class Directors:
         if not self.names:
             return input_
         match input_:
-            case MasterRequest(request=request) | SetIntent(request=request) if not self.may(
-                self._local
-            ):
+            case MasterRequest(request=request) if not self.may(self._local):
                 text = (
                     f"{self._local} is not a director (a host listed in the 'directors' option), "
                     "so it cannot send commands to other hosts. Hint: "
@@ -106,11 +104,8 @@ class Directors:
                 )
                 self._outbox.emit(SendCallResult(address, CallResult(call.call_id, "FAILED", why)))
                 return Wake()
-            case StreamRecordReceived(record=Intent()) if self.has_members:
-                return input_
             case StreamRecordReceived(
-                address=address,
-                record=HostLost() | HostRecovered() | Intent() | PlanStatus() | StateOverride(),
+                address=address, record=HostLost() | HostRecovered() | DesiredState()
             ):
                 return input_ if self.may(address) else Wake()
             case HeartbeatReceived(address=address, beat=beat) if not self.may(address):
@@ -118,8 +113,7 @@ class Directors:
                     return replace(input_, beat=_of_itself(address, beat))
             case SnapshotReceived(address=address, peer_list=said) if not self.may(address):
                 said = replace(said, lost=(), silent=(), left_out=None, roster=())
-                intents = said.intents if self.has_members else ()
-                said = replace(said, intents=intents, plans=(), decided=(), left_plans=())
+                said = replace(said, desired=(), locations=(), timestamp=0)
                 return replace(input_, peer_list=said)
             case PastReceived(address=address, past=past) if not self._tells_of(
                 address, past.address

@@ -18,8 +18,9 @@ from collections.abc import Callable
 from dataclasses import dataclass, replace
 from typing import Final
 
-from supvisors.core.messages import Call, CallResult, Intent, Request, Verb, Vote
+from supvisors.core.messages import Call, CallResult, Request, Verb, Vote
 from supvisors.core.outputs import RunLocal, SendCall, SendCallResult
+from supvisors.core.records import DesiredState
 from supvisors.core.shared import Shared
 from supvisors.core.state.address import Address
 from supvisors.model import AddressState
@@ -42,8 +43,8 @@ FOREVER_S: Final = float("inf")
 REMEMBERED_MAX: Final = 1000
 #: Beats whose times are remembered.
 BEATS_MAX: Final = 64
-#: Verbs that change nothing. They come many times a second, and fill neither log nor memory.
-READS: Final = frozenset({"tail", "statistics", "progress", "versions"})
+#: Verbs that are harmless to repeat. They are frequent, and fill neither log nor memory.
+READS: Final = frozenset({"tail", "statistics", "progress", "versions", "confirm", "renew"})
 #: Characters of a result in one message, where each may take six of 65,536 bytes; and in all.
 PART_LENGTH: Final = 10_000
 RESULT_LENGTH_MAX: Final = 400_000
@@ -122,6 +123,10 @@ class PeerCalls:
         """Remember when a beat was said: calls are dated by it."""
         self._beats.append((number, self._clock.now))
 
+    def heartbeat_sent_s(self, number: int) -> float:
+        """Return when the heartbeat was sent that an accepted call names."""
+        return dict(self._beats)[number]
+
     # --- what we ask -----------------------------------------------------------------------
 
     def ask(
@@ -135,7 +140,6 @@ class PeerCalls:
         *,
         cause: str = "",
         request: Request | None = None,
-        intents: tuple[Intent, ...] = (),
         run: RunCommand | None = None,
         patience_s: int = TIMEOUT_S,
         is_void: Callable[[], bool] = _never,
@@ -144,7 +148,7 @@ class PeerCalls:
 
         Args:
             leader: the mastership by which it is ordered, None for an operator's order.
-            cause, request, intents, run: as in `Call`.
+            cause, request, run: as in `Call`.
             patience_s: how long the answer may take.
             is_void: tells whether it shall not be repeated any more.
         """
@@ -185,16 +189,20 @@ class PeerCalls:
             TIMEOUT_S,
             cause,
             request,
-            intents,
-            run,
+            run=run,
         )
         pending.again_s = first_s
         self._outbox.emit(SendCall(address.name, pending.call))
 
-    def tell(self, address: Address, intents: tuple[Intent, ...]) -> None:
-        """Send registers to a peer once, and wait for no answer."""
+    def tell(self, address: Address, records: tuple[DesiredState, ...]) -> None:
+        """Send desired state to a peer once, and wait for no answer."""
         boot, beat = address.incarnation, _last_beat(address)
-        call = Call(self.new_id(), "intend", "", "", None, boot, beat, TIMEOUT_S, intents=intents)
+        call = Call(self.new_id(), "desired", "", "", None, boot, beat, TIMEOUT_S, desired=records)
+        self._outbox.emit(SendCall(address.name, call))
+
+    def renew(self, address: Address, leader: Vote, agent_boot: str, beat: int) -> None:
+        """Renew a host's lease from one of its heartbeats. A repetition could name a later one."""
+        call = Call(self.new_id(), "renew", "", "", leader, agent_boot, beat, TIMEOUT_S)
         self._outbox.emit(SendCall(address.name, call))
 
     def new_id(self) -> str:

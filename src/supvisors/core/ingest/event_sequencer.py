@@ -48,6 +48,7 @@ _EXPECTED: Final = frozenset({AddressState.UNKNOWN, AddressState.CHECKING})
 _STOPS: Final = frozenset(
     {
         Phase.STOPPED_LOCALLY,
+        Phase.STOPPED_UNTRUSTED,
         Phase.STOPPED_BY_COMMAND,
         Phase.STOPPED_BY_UPDATE,
         Phase.SUPERVISORD_EXITED,

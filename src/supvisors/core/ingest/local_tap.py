@@ -116,7 +116,7 @@ class LocalTap:
         local.load(loaded)
         self._reports.load(local, loaded, is_same_incarnation=is_same_life)
         self._changes.sequencer.listed(local, loaded.boot, loaded.number)
-        self._changes.load(local, loaded.processes, is_same_life=is_same_life)
+        self._changes.load(local, loaded.processes)
         self._membership.step(local, AddressTrigger.CHECKED)
         self._publisher.loading(local)
 

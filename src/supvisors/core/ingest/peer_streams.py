@@ -11,7 +11,7 @@ from __future__ import annotations
 from typing import assert_never
 
 from supvisors.core.cluster.coordinator import Coordinator
-from supvisors.core.cluster.intent_exchange import IntentExchange
+from supvisors.core.cluster.desired_state import DesiredStates
 from supvisors.core.cluster.membership import PeerLimits
 from supvisors.core.ingest.list_fetches import ListFetches
 from supvisors.core.ingest.process_changes import ProcessChangeHandler
@@ -33,12 +33,9 @@ from supvisors.core.messages import (
     HostLost,
     HostRecovered,
     HostSets,
-    Intent,
-    PlanStatus,
-    StateOverride,
 )
-from supvisors.core.orchestration.plan_log import PlanLog
 from supvisors.core.outputs import FetchStream
+from supvisors.core.records import DesiredState
 from supvisors.core.shared import Shared
 from supvisors.core.state.address import SHUT_OUT, Address, AddressTrigger
 from supvisors.core.state.mask import Mask, format_mask, parse_mask, with_member
@@ -52,16 +49,14 @@ class PeerStreams:
         shared: Shared,
         coordinator: Coordinator,
         changes: ProcessChangeHandler,
-        intents: IntentExchange,
-        plan_log: PlanLog,
+        desired: DesiredStates,
         limits: PeerLimits,
     ) -> None:
         self._membership = coordinator.membership
         self._changes = changes
         self._reports = shared.reports
         self._losses = coordinator.losses
-        self._intents = intents
-        self._plans = plan_log
+        self._desired = desired
         self._addresses = shared.addresses
         self._asked_about: dict[Address, Mask] = {}
         #: the peers that were asked for their lists anew; the bus holds their records back
@@ -130,20 +125,12 @@ class PeerStreams:
             self._lists.want(peer)
 
     def tick(self) -> None:
-        """Ask for what no beat reminds us of: relayed streams, pages, lists that wait, intents."""
+        """Ask for what no beat reminds us of: relayed streams, pages, lists that wait."""
         self._paged = sum(peer.bit for peer in self._addresses.of(self._paged) if peer.is_followed)
         self._lists.advance()
         due = self._membership.relayed | self._paged | self._ahead | self._awaited
         for peer in self._addresses.of(due):
             self.fetch(peer)
-        if not self._directors.is_member:
-            self._compare_intents()
-
-    def _compare_intents(self) -> None:
-        membership = self._membership
-        heard = membership.usable & ~membership.relayed & self._addresses.others
-        if (peer := self._intents.comparison.differing(heard & membership.directors)) is not None:
-            self._lists.want(peer)
 
     def _ask_list(self, peer: Address) -> None:
         is_loaded = peer.stream.loaded_incarnation == peer.incarnation
@@ -189,17 +176,15 @@ class PeerStreams:
         self._enrolment.merge(told.roster)
         if self._addresses.get(peer.name) is None:  # it has removed itself
             return
-        self._intents.director_listed(peer, told.intents)  # else a plan goes on against a stop
+        self._desired.merge(told.desired)
         self._catch_up(peer, told.recent)
         is_same_life = peer.stream.boot == told.tap_boot
         peer.stream.boot, peer.stream.seq, peer.stream.has_hole = told.tap_boot, told.tap_seq, False
         peer.stream.number = told.tap_number
         self._reports.load(peer, told, is_same_incarnation=is_same_life)
-        self._plans.listed(peer, told.plans, told.decided, told.left_plans)
         has_news = self._take_hosts(peer, told, leads)
         is_whole = not self._paged & peer.bit
-        self._changes.load(peer, told.processes, is_same_life=is_same_life)
-        self._intents.member_listed(peer, told.intents)
+        self._changes.load(peer, told.processes)
         peer.stream.loaded_incarnation = fetched.incarnation
         if is_whole:
             self._membership.step(peer, AddressTrigger.CHECKED)
@@ -234,10 +219,8 @@ class PeerStreams:
         match got.record:
             case HostLost() | HostRecovered() as verdict:
                 self._losses.hear(peer, verdict)
-            case Intent() as intent:
-                self._intents.hear(peer, intent)
-            case PlanStatus() | StateOverride() as said:
-                self._plans.hear(peer, said)
+            case DesiredState() as desired:
+                self._desired.merge([desired])
             case record if record.address == peer.name and record.boot == peer.stream.boot:
                 self._record(peer, record)
             case _:

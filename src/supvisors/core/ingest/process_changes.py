@@ -46,12 +46,6 @@ class ProcessObserver(Protocol):
     ) -> None:
         """An address told one change of a process."""
 
-    def replaced(self, address: Address, group: str | None) -> None:
-        """An address is about to tell a group anew, or that it is gone; None for all groups."""
-
-    def rebooted(self, address: Address) -> None:
-        """An address is about to tell the list of another supervisord than before, or its first."""
-
     def listed(self, address: Address, process: Process) -> None:
         """A list of an address told something new of a process."""
 
@@ -71,19 +65,9 @@ class ProcessChangeHandler:
         self._publisher, self._outbox = shared.publisher, shared.outbox
         self._observer = observer
 
-    def load(
-        self, address: Address, infos: Iterable[ProcessInfo], *, is_same_life: bool = False
-    ) -> None:
-        """Take a whole list, true at the position `address.stream`.
-
-        Args:
-            is_same_life: of that supervisord as of the list before: it may have reloaded.
-        """
+    def load(self, address: Address, infos: Iterable[ProcessInfo]) -> None:
+        """Take a whole list, true at the position `address.stream`."""
         listed = tuple(infos)
-        if is_same_life:
-            self._observer.replaced(address, None)
-        else:
-            self._observer.rebooted(address)
         touched = self._processes.replace(address, listed)
         self._outbox.note(
             "process list loaded",
@@ -109,7 +93,6 @@ class ProcessChangeHandler:
                 reason, infos, group = "supervisord has reloaded", record.processes, None
         if group is not None:
             facts.append(("group", group))
-        self._observer.replaced(address, group)
         touched = self._processes.replace(address, infos, group)
         self._outbox.note(reason, *facts, ("seq", record.seq), ("changed", len(touched)))
         self._listed(address, touched)

@@ -1,182 +1,226 @@
-"""Forwards the requests of operators, waits for their outcomes, and serves the calls of peers.
+"""Takes the requests of operators to the master, and serves the calls of peers.
 
-Must not touch: whether a request is done (`core/orchestration/requests.py`).
-Invariants: everything asked has one response; a request is forwarded once, and a caller that waits
-is told how it ended, whichever master brought it to its end; a wish is kept here and at the master
-before it is answered.
-Tests: tests/core/operators/test_forwarding.py, tests/live/.
-
-Source: semantics, section 4 (commands, stored intent).
+Every request gets exactly one response. The master accepts a request once its records are
+committed, and the agent at which the operator asked then waits for the result.
 """
 
 from __future__ import annotations
 
-from collections.abc import Callable, Mapping
+from collections.abc import Callable
 from dataclasses import dataclass, replace
 from functools import partial
-from typing import Final
 
 from supvisors.core import refusals
-from supvisors.core.cluster.intents import Intents
-from supvisors.core.cluster.peer_rpc import CHECK_TIMEOUT_S, TIMEOUT_S, PeerCalls
-from supvisors.core.inputs import DirectCommand, MasterRequest, RemoteQuery, RequestId, SetIntent
-from supvisors.core.messages import Call, CallResult, Intent, Request
+from supvisors.core.cluster.coordinator import Coordinator
+from supvisors.core.cluster.desired_state import DesiredStates
+from supvisors.core.cluster.peer_rpc import CHECK_TIMEOUT_S, TIMEOUT_S
+from supvisors.core.inputs import DirectCommand, MasterRequest, RemoteQuery, RequestId
+from supvisors.core.messages import Call, CallResult, Request
+from supvisors.core.operators.direct_commands import DirectCommands
 from supvisors.core.operators.rules_reload import RulesReload
-from supvisors.core.orchestration.plan_log import PlanLog
+from supvisors.core.operators.waiting import WaitingRequests
+from supvisors.core.orchestration.explain import describe
+from supvisors.core.orchestration.requests import (
+    MASTERLESS,
+    RequestRejectedError,
+    Requests,
+    cause_of,
+)
 from supvisors.core.outputs import CompleteRequest, RunLocal
+from supvisors.core.records import DesiredState
 from supvisors.core.shared import Shared
-from supvisors.core.state.address import Address
 from supvisors.model import AddressState, ExtraArgs
 
-#: The words by which operators set registers.
-_WORDS: Final[Mapping[tuple[str, str], str]] = {
-    ("process", "auto"): "enable",
-    ("process", "disabled"): "disable",
-    ("address", "auto"): "undrain",
-}
-#: How long an operator who waits is kept waiting.
-LIMIT_S: Final = 600.0
-#: How long a plan may be unheard of, or without a master, until nobody seems to go on with it.
-UNLED_S: Final = 15.0
+_Done = Callable[[CallResult], None]
 
 
-def author(entry: Address, asked: DirectCommand | MasterRequest | SetIntent) -> str:
-    """Return how causes name a request: its entry address, its identity there, its operator."""
-    return f"{entry.name}#{asked.request}" + (f" ({asked.by})" if asked.by else "")
+@dataclass(frozen=True, slots=True)
+class _Uncommitted:
+    """A request that this agent has executed as the master, and whose records are on their way."""
 
-
-@dataclass(slots=True)
-class _Waiting:
-    """An operator who waits for a plan.
-
-    Attributes:
-        master: the address that took the request.
-        unled_s: when nobody is expected to go on with it, None while a master does.
-    """
-
-    request: RequestId
-    master: str
+    records: list[DesiredState]
+    done: _Done
     deadline_s: float
-    unled_s: float | None = None
-
-    @property
-    def due_s(self) -> float:
-        return min(self.deadline_s, self.unled_s or self.deadline_s)
 
 
 class RequestForwarder:
-    """The requests of operators that need another agent than this one.
+    """The requests that operators issue at this agent, and those that reach it as the master.
 
     Args:
-        execute: takes a request as the master, or tells why not.
-        master: returns the master that this agent obeys.
-        reload: takes the requests about rules.
+        execute: carries out a request as the master, and returns the records that it has written.
+            It raises `RequestRejectedError`.
     """
 
     def __init__(
         self,
         shared: Shared,
-        intents: Intents,
-        plans: PlanLog,
-        calls: PeerCalls,
-        execute: Callable[[Request, str], CallResult],
-        master: Callable[[], Address | None],
+        coordinator: Coordinator,
+        *,
+        desired: DesiredStates,
+        requests: Requests,
+        waiting: WaitingRequests,
         reload: RulesReload,
+        execute: Callable[[Request], list[DesiredState]],
     ) -> None:
         self._clock = shared.clock
         self._addresses = shared.addresses
         self._local = shared.addresses.local
-        self._intents = intents
-        self._plans = plans
-        self._calls = calls
+        self._processes = shared.processes
         self._outbox = shared.outbox
-        self._execute = execute
-        self._master = master
+        self._calls = coordinator.calls
+        self._leadership = coordinator.leadership
+        self._table = coordinator.table
+        self._desired = desired
+        self._requests = requests
+        self._waiting = waiting
         self._reload = reload
-        self._waiting: dict[str, _Waiting] = {}
-
-    @property
-    def due_s(self) -> float | None:
-        """When `respond` is wanted, None for never."""
-        return min((waiting.due_s for waiting in self._waiting.values()), default=None)
-
-    # --- for the master --------------------------------------------------------------------
-
-    def forward(self, asked: MasterRequest) -> None:
-        """Pass a request on to the master."""
-        master = self._master()
-        if master is None:
-            text = "no master. Hint: run 'supvisors status' to see why, then try again"
-            self._respond(asked.request, CallResult("", "FAILED", text))
-            return
-        wanted = replace(asked.wanted, by=author(self._local, asked))
-        if wanted.verb == "reload_rules":
-            self._reload.order(wanted, master, partial(self._respond, asked.request))
-            return
-        taken = partial(self._answered, asked, master.name, self._clock.now + LIMIT_S)
-        if master is self._local:
-            taken(self._execute(wanted, self._calls.new_id()))
-        else:
-            self._calls.ask(master, "request", "", "", taken, request=wanted)
-
-    def _answered(
-        self, asked: MasterRequest, master: str, deadline_s: float, answer: CallResult
-    ) -> None:
-        ends = asked.wanted.verb in ("restart", "shutdown")
-        if answer.fault or not asked.wait or ends:
-            self._respond(asked.request, answer)
-            return
-        self._waiting[answer.call_id] = _Waiting(asked.request, master, deadline_s)
+        self._execute = execute
+        self._direct = DirectCommands(shared, coordinator.calls, desired)
+        self._uncommitted: list[_Uncommitted] = []
 
     def respond(self) -> None:
-        """Respond to those whose plan is over or is left undone, and to who waited too long."""
-        for plan_id, waiting in list(self._waiting.items()):
-            answer = self._outcome(plan_id, waiting)
-            if answer is not None:
-                del self._waiting[plan_id]
-                self._respond(waiting.request, answer)
+        """Send the responses that are due. Called after every input."""
+        for each in list(self._uncommitted):
+            if all(map(self._desired.is_stored, each.records)):
+                timestamp = min((record.timestamp for record in each.records), default=0)
+                result = CallResult("", result=str(timestamp))
+            elif self._clock.now >= each.deadline_s:
+                why = self._table.problem or "the master has changed. Hint: check 'supvisors plans'"
+                text = f"the command takes effect when it is stored, which is still pending: {why}"
+                result = CallResult("", "FAILED", text)
+            else:
+                continue
+            self._uncommitted.remove(each)
+            each.done(result)
+        self._direct.respond()
+        self._waiting.respond()
 
-    def _outcome(self, plan_id: str, waiting: _Waiting) -> CallResult | None:
-        over = self._plans.ended.get(plan_id)
-        if over is not None:
-            return CallResult(plan_id, over.fault, over.text)
-        if self._master() is not None and self._plans.is_under_way(plan_id):
-            waiting.unled_s = None
-        elif waiting.unled_s is None:
-            waiting.unled_s = self._clock.now + UNLED_S
-        elif self._clock.now >= waiting.unled_s:
-            text = (
-                f"{waiting.master} stopped being the master while executing the command, and no "
-                "other host took the command over. Hint: check 'supvisors status', and repeat the "
-                "command if necessary"
-            )
-            return CallResult(plan_id, "FAILED", text)
-        if self._clock.now >= waiting.deadline_s:
-            text = (
-                f"the command has not finished after {LIMIT_S:.0f} s and is still running: follow "
-                "it with 'supvisors plans'"
-            )
-            return CallResult(plan_id, "FAILED", text)
-        return None
+    # --- at the operator's host ------------------------------------------------------------
 
-    # --- registers -------------------------------------------------------------------------
-
-    def set_intent(self, asked: SetIntent) -> None:
-        """Write registers; answer when the master has them too."""
-        word = _WORDS.get((asked.kind, asked.wanted), asked.wanted)
-        why = f"operator {author(self._local, asked)}: {word}"
-        written = self._intents.write(
-            asked.kind, asked.names, asked.wanted, why, self._clock.wall_ns
+    def start_here(self, command: DirectCommand) -> None:
+        """Start processes on this host, as `supervisorctl start` would."""
+        request = self._signed(Request("start_process", command.namespecs), command)
+        self._direct.send(
+            [(name, self._local) for name in command.namespecs],
+            partial(self._respond, command.request),
+            is_start=True,
+            waits=command.wait,
+            cause=describe(cause_of(request, 0)),
+            arguments=command.argument,
         )
-        self.spread(written, partial(self._respond, asked.request))
 
-    def spread(self, written: tuple[Intent, ...], outcome: Callable[[CallResult], None]) -> None:
-        """Have registers kept by the master before `outcome` is told."""
-        master = self._master()
-        if master is None or master is self._local or not written:
-            outcome(CallResult(""))
+    def forward(self, asked: MasterRequest) -> None:
+        """Have a request carried out."""
+        request = self._signed(asked.wanted, asked)
+        master = self._leadership.master
+        if request.verb in MASTERLESS:
+            self._take_without_master(asked, request)
+        elif master is None:
+            text = "no master. Hint: run 'supvisors status' to see why, then try again"
+            self._respond(asked.request, CallResult("", "FAILED", text))
+        elif request.verb == "reload_rules":
+            self._reload.order(request, master, partial(self._respond, asked.request))
+        else:
+            drained = request.names[0] if request.verb == "drain" else ""
+            applications = self._waiting.applications_on(drained)
+            self._ask_master(request, partial(self._accepted, asked, request, applications))
+
+    def _signed(self, request: Request, asked: DirectCommand | MasterRequest) -> Request:
+        return replace(request, by=f"{self._local.name}#{asked.request}", operator=asked.by)
+
+    def _ask_master(self, request: Request, done: _Done) -> None:
+        master = self._leadership.master
+        if master is None or master is self._local:
+            self._take_as_master(request, done)
+        else:
+            self._calls.ask(master, "request", "", "", done, request=request)
+
+    def _accepted(
+        self, asked: MasterRequest, request: Request, applications: list[str], answer: CallResult
+    ) -> None:
+        timestamp = int(answer.result) if answer.result.isdecimal() else 0
+        if request.verb == "restart_process" and request.address and answer.result == "0":
+            self._restart_duplicates(asked, request)
+        elif answer.fault or not asked.wait or not timestamp:
+            self._respond(asked.request, replace(answer, result=""))
+        else:
+            self._waiting.add(asked.request, request, timestamp, applications)
+
+    def _restart_duplicates(self, asked: MasterRequest, request: Request) -> None:
+        """Restart one host's copies directly, because a stored restart would replace all copies."""
+        targets = [(name, self._addresses[request.address]) for name in request.names]
+        cause = describe(cause_of(request, 0))
+        send = partial(self._direct.send, targets, waits=True, cause=cause)
+        before = list(map(self._desired.of_slot, request.names))
+
+        def finished(result: CallResult) -> None:
+            if asked.wait:
+                self._respond(asked.request, result)
+
+        def stopped(result: CallResult) -> None:
+            if result.fault:
+                finished(result)
+            elif before != list(map(self._desired.of_slot, request.names)):
+                text = (
+                    f"the copy on {request.address} was stopped but not started again, because a "
+                    "later command overrides the restart. Hint: check 'supvisors history'"
+                )
+                finished(CallResult("", "ABNORMAL_TERMINATION", text))
+            else:
+                send(finished, is_start=True, arguments=request.argument)
+
+        send(stopped, is_start=False)
+        if not asked.wait:
+            self._respond(asked.request, CallResult(""))
+
+    def _take_without_master(self, asked: MasterRequest, request: Request) -> None:
+        """Write a request here, so that it acts at once, and then have the master confirm it.
+
+        The master writes it again with a timestamp above all that it knows, and commits it.
+        """
+        timestamp = self._desired.new_timestamp()
+        try:
+            records = self._requests.translate(request, timestamp)
+        except RequestRejectedError as error:
+            self._respond(asked.request, CallResult("", error.fault, str(error)))
             return
-        self._calls.ask(master, "intend", "", "", outcome, intents=written)
+        processes = self._processes.find_all(
+            request.names if request.verb == "stop_process" else ()
+        )
+        direct = [
+            (process.namespec, address)
+            for process in processes
+            if self._requests.is_direct_stop(process, request.address)
+            for address in process.alive
+            if request.address in ("", address.name)
+        ]
+        self._desired.write(records)
+
+        def stopped(confirmation: CallResult, result: CallResult) -> None:
+            is_awaited = asked.wait and request.verb == "stop_process" and records
+            if confirmation.fault == "FAILED" and not result.fault:
+                text = (
+                    f"the command is in force on the hosts that {self._local.name} can reach, but "
+                    f"the master has not confirmed it: {confirmation.text}"
+                )
+                self._respond(asked.request, CallResult("", "FAILED", text))
+            elif result.fault or not is_awaited:
+                self._respond(asked.request, result)
+            else:
+                written = tuple(dict.fromkeys(record.name for record in records))
+                self._waiting.add(asked.request, replace(request, names=written), timestamp, [])
+
+        def confirmed(answer: CallResult) -> None:
+            cause = describe(cause_of(request, timestamp))
+            done = partial(stopped, answer)
+            self._direct.send(direct, done, is_start=False, waits=asked.wait, cause=cause)
+
+        if self._leadership.leads:
+            self._await_commit(records, confirmed)
+        elif self._leadership.master is not None and records:
+            self._ask_master(request, confirmed)
+        else:
+            confirmed(CallResult(""))
 
     # --- queries ---------------------------------------------------------------------------
 
@@ -193,16 +237,13 @@ class RequestForwarder:
             address, query.verb, query.namespec, query.argument, taken, patience_s=patience_s
         )
 
-    # --- what others ask of us -------------------------------------------------------------
+    # --- calls of peers --------------------------------------------------------------------
 
     def serve(self, call: Call) -> None:
-        """Do a call of a peer that was accepted, or have the local supervisord do it."""
+        """Serve an accepted call of a peer, or pass it to the local supervisord."""
         match call.verb:
             case "start":
                 self._start(call)
-            case "intend":
-                self._intents.confirm(call.intents, self._clock.wall_ns)
-                self._calls.done(CallResult(call.call_id))
             case "request":
                 self._take_request(call)
             case "read_rules":
@@ -213,24 +254,38 @@ class RequestForwarder:
 
     def _take_request(self, call: Call) -> None:
         assert call.request is not None, "the bus checks it"
-        if self._master() is not self._local:
+        if not self._leadership.leads:
             text = f"{self._local.name} is not the master. Hint: try again"
             self._calls.done(CallResult(call.call_id, "FAILED", text, not_yet=True))
         elif call.request.verb == "reload_rules":
             self._reload.lead(call.call_id, call.request)
         else:
-            self._calls.done(self._execute(call.request, call.call_id))
+            self._take_as_master(
+                call.request, lambda result: self._calls.done(replace(result, call_id=call.call_id))
+            )
+
+    def _take_as_master(self, request: Request, done: _Done) -> None:
+        try:
+            self._await_commit(self._execute(request), done)
+        except RequestRejectedError as error:
+            done(CallResult("", error.fault, str(error)))
+
+    def _await_commit(self, records: list[DesiredState], done: _Done) -> None:
+        # The response must arrive before the caller gives up.
+        self._uncommitted.append(_Uncommitted(records, done, self._clock.now + TIMEOUT_S / 2))
 
     def _start(self, call: Call) -> None:
         """Start a program with the arguments that were given here, where others may add none."""
-        name, allowed = call.namespec, self._intents.allowed(call.namespec)
-        argument = call.argument if allowed is ExtraArgs.ALL else self._intents.argument(name)
+        name = call.namespec
+        allowed = self._desired.allowed(name)
+        argument = call.argument
+        if allowed is not ExtraArgs.ALL:
+            argument = self._desired.arguments(name, self._local.name)
         if call.argument in ("", argument):
             self._run(call, argument)
         else:
-            self._calls.done(
-                CallResult(call.call_id, "FAILED", refusals.extra_arguments(name, allowed))
-            )
+            text = refusals.extra_arguments(name, allowed)
+            self._calls.done(CallResult(call.call_id, "FAILED", text))
 
     def _run(self, call: Call, argument: str) -> None:
         self._outbox.emit(

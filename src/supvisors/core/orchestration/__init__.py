@@ -1,5 +1,1 @@
-"""Starts, stops and repairs, with their places and their order.
-
-Must not touch: election and failure detection (`core/cluster/`).
-Tests: tests/core/orchestration/, tests/sim/.
-"""
+"""Connects `reconcile()` to the cluster: builds its input, and carries out and shows its result."""

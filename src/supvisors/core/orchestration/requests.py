@@ -1,386 +1,453 @@
-"""Checks a request of an operator against the plans under way, and makes a plan of it.
-
-Must not touch: how a request reached the master (`core/operators/forwarding.py`), how a plan goes
-on.
-Invariants: a request is taken whole or refused with the reason; no plan overwrites another, but
-for a stop, which ends the starts of what it stops; an operator's start clears the wishes that
-forbid it, except `disabled`.
-Tests: tests/core/orchestration/test_requests.py, tests/live/.
-
-Source: semantics, sections 4 (commands), 7 and 8.
-"""
+"""Validates an operator's request as a whole, and translates it into desired state."""
 
 from __future__ import annotations
 
-from collections import deque
-from collections.abc import Callable, Iterable, Iterator
+from collections.abc import Callable, Iterator, Sequence
 from dataclasses import replace
 from typing import Final
 
 from supvisors.core import refusals
-from supvisors.core.cluster.intent_scope import has_loaded, left_running, stopped
-from supvisors.core.cluster.intents import Intents
-from supvisors.core.messages import CallResult, Request
-from supvisors.core.orchestration.copies import copies_of, homes_of
-from supvisors.core.orchestration.placement import Placer
-from supvisors.core.orchestration.plan import Plan, Step, start_steps, stop_steps
-from supvisors.core.orchestration.plan_executor import PlanExecutor
-from supvisors.core.orchestration.prerequisites import behind_disabled_loaders
-from supvisors.core.orchestration.repair import Repair
-from supvisors.core.orchestration.vanished_runs import VanishedRuns
+from supvisors.core.cluster.desired_state import DesiredStates
+from supvisors.core.messages import Request
+from supvisors.core.orchestration import explain
+from supvisors.core.orchestration.incremental import Reconciler
+from supvisors.core.orchestration.slots import Slots, application_of, slot_key
+from supvisors.core.reconciler.model import Outcome, Reason, Slot, State
+from supvisors.core.reconciler.placement import LOADING_MAX, Obstacle, obstacle, place
+from supvisors.core.records import NO_CAUSE, Cause, CauseKind, DesiredState
 from supvisors.core.shared import Shared
-from supvisors.core.state.address import Address
+from supvisors.core.state.address import SHUT_OUT
 from supvisors.core.state.process import Process
-from supvisors.model import ConciliationStrategy, StartingStrategy
+from supvisors.model import AddressState
+from supvisors.runs import Phase
 
-#: What is done while two masters meet too: it starts nothing.
-_ALWAYS: Final = frozenset({"stop_application", "restart", "shutdown"})
-_NOT_ALL: Final = "some processes were not restarted"
+#: The requests that any director carries out by itself, even without a master.
+MASTERLESS: Final = frozenset({"stop_process", "enable", "disable", "undrain"})
+
+_Records = Iterator[DesiredState]
 
 
-class _RequestRejectedError(Exception):
-    """A request that is not done: the fault among Supervisor's `Faults`, and why."""
+class RequestRejectedError(Exception):
+    """A request that changes nothing.
+
+    Attributes:
+        fault: the name of one of Supervisor's `Faults`.
+    """
 
     def __init__(self, fault: str, text: str) -> None:
         super().__init__(text)
         self.fault = fault
 
 
+def cause_of(request: Request, timestamp: int) -> Cause:
+    """Return the cause that a request gives to the starts and stops that follow from it."""
+    if request.verb in ("restart", "shutdown"):
+        return Cause(timestamp, CauseKind.CLUSTER_END, request.by, request.operator, request.verb)
+    kind = CauseKind.MOVE if request.verb == "keep" else CauseKind(request.verb)
+    names = request.names
+    is_host = kind in (CauseKind.DRAIN, CauseKind.UNDRAIN)
+    return Cause(
+        timestamp,
+        kind,
+        request.by,
+        request.operator,
+        subject=", ".join([*names[:3], f"and {len(names) - 3} more"] if len(names) > 4 else names),
+        address=names[0] if is_host else request.address,
+        strategy=request.strategy,
+        at_a_time=max(1, request.at_a_time) if kind is CauseKind.ROLLING_RESTART else 0,
+    )
+
+
 class Requests:
-    """The requests that this agent takes while it leads."""
+    """The rules for the requests that change the desired state."""
 
     def __init__(
-        self,
-        shared: Shared,
-        intents: Intents,
-        placer: Placer,
-        executor: PlanExecutor,
-        repair: Repair,
-        vanished_runs: VanishedRuns,
+        self, shared: Shared, desired: DesiredStates, slots: Slots, reconciler: Reconciler
     ) -> None:
-        self._clock = shared.clock
         self._addresses = shared.addresses
         self._processes = shared.processes
-        self._intents = intents
-        self._placer = placer
-        self._executor = executor
-        self._repair = repair
-        self._vanished_runs = vanished_runs
-        self._table: dict[str, Callable[[Request, str], Plan | None]] = {
+        self._desired = desired
+        self._slots = slots
+        self._reconciler = reconciler
+        self._by_verb: dict[str, Callable[[Request, Cause], _Records]] = {
             "start_application": self._start_application,
             "stop_application": self._stop_application,
             "restart_application": self._restart_application,
-            "start_process": self._start_process,
-            "restart_process": self._restart_process,
-            "rolling_restart": self._rolling_restart,
-            "drain": self._drain,
+            "start_process": self._start,
+            "stop_process": self._stop,
+            "restart_process": self._restart,
+            "rolling_restart": self._restart,
+            "move": self._move,
+            "keep": self._keep,
+            "enable": lambda r, cause: (DesiredState(name, enable=cause) for name in r.names),
+            "disable": lambda r, cause: (DesiredState(name, disable=cause) for name in r.names),
+            "drain": lambda r, cause: (DesiredState("", name, stop=cause) for name in r.names),
+            "undrain": lambda r, cause: (DesiredState("", name, start=cause) for name in r.names),
         }
 
-    def take(self, request: Request, plan_id: str, *, may_act: bool) -> CallResult:
-        """Make a plan of a request; return that it is taken, or why it is not.
+    def translate(self, request: Request, timestamp: int) -> list[DesiredState]:
+        """Return the records that a request writes.
 
-        `restart` and `shutdown` are the affair of the core. What needs no plan has one that is
-        over at once, so that whoever waits for it hears of it.
+        The restart of one host's duplicates writes none: the caller sends it to that host.
 
-        Args:
-            plan_id: of the plan, should there be one.
-            may_act: no other master has been met that may stay in our place.
+        Raises:
+            RequestRejectedError: it cannot be carried out, or there is nothing to do.
         """
-        try:
-            if not may_act and request.verb not in _ALWAYS:
-                raise _RequestRejectedError(
-                    "FAILED",
-                    "two hosts are both acting as master and are deciding which one remains: try "
-                    "again",
-                )
-            self._check_arguments(request)
-            if request.verb == "conciliate":
-                self._conciliate(request)
-                plan = None
-            else:
-                plan = self._table[request.verb](request, plan_id)
-        except _RequestRejectedError as refused:
-            return CallResult(plan_id, refused.fault, str(refused))
-        self._executor.begin(plan or Plan(plan_id, deque(), _cause(request)))
-        return CallResult(plan_id)
+        cause = cause_of(request, timestamp)
+        if cause.address and self._addresses.get(cause.address) is None:
+            text = (
+                f"the cluster has no host named '{cause.address}'. Hint: run 'supvisors status' "
+                "to list the hosts"
+            )
+            raise RequestRejectedError("BAD_NAME", text)
+        for name in request.names if request.argument else ():
+            if refused := refusals.extra_arguments(name, self._desired.allowed(name)):
+                raise RequestRejectedError("FAILED", refused)
+        records = list(self._by_verb[request.verb](request, cause))
+        if arriving := [record.name for record in records if record.move.timestamp]:
+            self._check_fit_together(arriving, cause.address)
+        return records
 
     # --- applications ----------------------------------------------------------------------
 
-    def _start_application(self, request: Request, plan_id: str) -> Plan:
-        (application,) = request.names
-        members = self._processes.members(application)
-        due = self._without_done(members)
-        steps = self._starts_of(application, due)
-        if all(self._runs(self._find(name)) for step in steps for name in step.names):
-            raise _RequestRejectedError("ALREADY_STARTED", f"{application} is already running")
-        # these stay held: an automatic start would take an earlier run of the loader for enough
-        blocked = behind_disabled_loaders(due, self._intents)
-        self._clear([p for p in members if p not in blocked], _cause(request))
-        return self._plan(request, plan_id, steps, application)
+    def _start_application(self, request: Request, cause: Cause) -> _Records:
+        (name,) = request.names
+        outcomes = self._sequenced(name)
+        is_in_service = any(_is_active(outcome.slot) for outcome in outcomes)
+        if is_in_service and all(map(_needs_no_start, outcomes)):
+            raise RequestRejectedError("ALREADY_STARTED", f"{name} is already running")
+        if not is_in_service:
+            yield from _repeat_init_jobs([outcome.slot for outcome in outcomes], cause)
+        yield from _forget_arguments(outcomes, cause)
+        yield DesiredState(name, start=cause)
 
-    def _stop_application(self, request: Request, plan_id: str) -> Plan:
-        (application,) = request.names
-        members = self._processes.members(application)
-        self._check_stoppable(members)
-        alive = [process for process in members if process.alive]
-        names = [process.namespec for process in members]
-        is_idle = not alive and all(self._executor.plan_for(name) is None for name in names)
-        if is_idle and all(map(self._intents.is_held, names)):
-            raise _RequestRejectedError("NOT_RUNNING", f"{application} is already stopped")
-        for plan in self._plans_of(members):
-            self._executor.withdraw(plan, set(names), f"ended by {_cause(request)}")
-        held = [name for process in members for name in stopped(process, self._addresses)]
-        self._intents.write("process", held, "stopped", _cause(request), self._clock.wall_ns)
-        return self._plan(request, plan_id, stop_steps(alive), application)
+    def _stop_application(self, request: Request, cause: Cause) -> _Records:
+        yield DesiredState(request.names[0], stop=cause)
 
-    def _restart_application(self, request: Request, plan_id: str) -> Plan:
-        (application,) = request.names
-        members = self._processes.members(application)
-        steps = self._starts_of(application, members, [p for p in members if p.alive])
-        for name in [name for step in steps for name in step.names]:
-            if self._intents.is_disabled(name) and not self._find(name).alive:
-                text = f"{self._intents.why_no_start([name])}; nothing of {application} was stopped"
-                raise _RequestRejectedError("FAILED", text)
-        self._clear(members, _cause(request), is_restart=True)
-        alive = [process for process in members if process.alive]
-        stops = stop_steps(p for p in alive if not self._intents.is_disabled(p.namespec))
-        where = homes_of(alive, self._placer, self._addresses)
-        steps = [replace(step, where=where) for step in steps]
-        plan = self._plan(request, plan_id, [*stops, *steps], application)
-        left = left_running(alive, self._intents)
-        plan.faults += _in_part(_NOT_ALL, left)
-        return plan
+    def _restart_application(self, request: Request, cause: Cause) -> _Records:
+        (name,) = request.names
+        for outcome in self._sequenced(name):
+            slot = outcome.slot
+            if slot.rule.required and slot.desired.is_disabled and not slot.live_runs:
+                text = f"{refusals.disabled(slot.namespec)}; nothing of {name} was stopped"
+                raise RequestRejectedError("FAILED", text)
+        for process in self._processes.members(name):
+            if process.rule.single and process.awake:
+                self._check_fits(self._slots.slot(slot_key(process.namespec)))
+            yield from self._keep_stopped_replicas(process, cause)
+        yield from _forget_arguments(self._sequenced(name), cause)
+        yield DesiredState(name, start=cause, restart=cause)
+
+    def _sequenced(self, name: str) -> list[Outcome]:
+        """Return the slots that the start of an application concerns, at least one enabled."""
+        outcomes = self._reconciler.of_application(name)
+        sequenced = [outcome for outcome in outcomes if outcome.slot.rule.start_sequence > 0]
+        if all(outcome.slot.desired.is_disabled for outcome in sequenced):
+            text = (
+                f"{name} has no process that can be started: each one is disabled or has no "
+                "start_sequence above 0 in the rules; see 'supvisors rules show' and "
+                "'supvisors why'"
+            )
+            raise RequestRejectedError("FAILED", text)
+        return sequenced
 
     # --- processes -------------------------------------------------------------------------
 
-    def _start_process(self, request: Request, plan_id: str) -> Plan:
-        processes = [self._find(name) for name in request.names]
-        self._check_free(processes)
-        self._check_enabled(processes)
-        if all(process.awake and process.rule.single for process in processes):
-            raise _RequestRejectedError(
-                "ALREADY_STARTED", f"{', '.join(request.names)} is already running"
-            )
-        self._check_places(processes, request)
-        self._clear(processes, _cause(request))
-        self._run_with(request)
-        return self._plan(request, plan_id, [Step("start", request.names)])
+    def _start(self, request: Request, cause: Cause) -> _Records:
+        processes = self._enabled(request)
+        missing = [process for process in processes if not self._runs(process, request.address)]
+        for process in processes if request.address else ():
+            self._check_not_elsewhere(process, request.address)
+        if not missing:
+            text = f"{', '.join(request.names)} is already running"
+            raise RequestRejectedError("ALREADY_STARTED", text)
+        for process in missing:
+            slots = self._targets(process, request.address, cause)
+            yield from _repeat_init_jobs(slots, cause)
+            yield self._arguments(process, request, cause)
+            yield from self._in_scope(process, slots, cause, start=cause)
 
-    def _restart_process(self, request: Request, plan_id: str) -> Plan:
-        processes, left = self._restartable(request)
-        names = tuple(process.namespec for process in processes)
-        self._clear(processes, _cause(request), is_restart=True)
-        if request.argument:
-            self._run_with(replace(request, names=names))
-        stops = [Step("stop", names)] if any(p.alive for p in processes) else []
-        where = homes_of(processes, self._placer, self._addresses)
-        plan = self._plan(request, plan_id, [*stops, Step("start", names, where=where)])
-        plan.faults += _in_part(_NOT_ALL, left)
-        return plan
-
-    def _rolling_restart(self, request: Request, plan_id: str) -> Plan:
-        """A few at a time, each where it was, and no further after a failure."""
-        enabled, left = self._restartable(request)
-        processes = [process for process in enabled if process.alive]
+    def _restart(self, request: Request, cause: Cause) -> _Records:
+        processes = self._enabled(request)
+        if cause.at_a_time:
+            processes = [process for process in processes if process.alive]
         if not processes:
-            raise _RequestRejectedError(
-                "NOT_RUNNING", f"none of {', '.join(request.names)} is running"
-            )
-        copies = [(process, address) for process in processes for address in copies_of(process)]
-        count = max(1, request.at_a_time)
-        steps = []
-        for first in range(0, len(copies), count):
-            where: dict[str, tuple[Address, ...]] = {}
-            for process, address in copies[first : first + count]:
-                if address is not None:
-                    where[process.namespec] = (*where.get(process.namespec, ()), address)
-            some = tuple(dict.fromkeys(p.namespec for p, _ in copies[first : first + count]))
-            steps += [Step("stop", some, where=where), Step("start", some, where=where)]
-        homes = {p.namespec: p.alive[0].name for p in processes}
-        self._intents.renew_starts(homes)
-        plan = self._plan(request, plan_id, steps)
-        plan.is_careful, plan.homes = True, homes
-        plan.faults += _in_part(_NOT_ALL, left)
-        return plan
+            text = f"none of {', '.join(request.names)} is running"
+            raise RequestRejectedError("NOT_RUNNING", text)
+        if request.address and any(process.in_conflict for process in processes):
+            self._check_duplicates(request)
+            return
+        for process in processes:
+            if request.address:
+                self._check_not_elsewhere(process, request.address)
+            slots = self._targets(process, request.address, cause)
+            if request.argument:
+                yield self._arguments(process, request, cause)
+            start = NO_CAUSE if cause.at_a_time and process.managed else cause
+            if start is cause and not request.address:
+                yield from self._keep_stopped_replicas(process, cause)
+            yield from self._in_scope(process, slots, cause, start=start, restart=cause)
 
-    # --- addresses, conflicts --------------------------------------------------------------
+    def _stop(self, request: Request, cause: Cause) -> _Records:
+        host = request.address
+        for process in map(self._find, request.names):
+            name = process.namespec
+            if not process.managed:
+                # Nothing holds it down, but a start that is on its way is called off.
+                for replica, outcome in self._reconciler.of_program(name).items():
+                    if host in ("", replica) and outcome.status.state is not State.STOPPED:
+                        yield DesiredState(name, replica, stop=cause)
+                if any(self._desired.arguments(name, each.name) for each in process.alive):
+                    yield DesiredState(name, host, arguments=cause)
+            elif not process.rule.single:
+                replicas = [host] if host else self._reachable_replicas()
+                yield from (DesiredState(name, replica, stop=cause) for replica in replicas)
+            elif not self.is_direct_stop(process, host):
+                if host:
+                    self._check_runs_on(process, host)
+                yield DesiredState(name, stop=cause)
 
-    def _drain(self, request: Request, plan_id: str) -> Plan | None:
-        """Nothing is placed there any more; what runs there by a rule is moved, one by one."""
-        (name,) = request.names
-        address = self._addresses.get(name)
-        if address is None:
-            raise _RequestRejectedError(
-                "BAD_NAME", f"the master does not know a host named '{name}'"
-            )
-        there = [p for p in self._processes if p.managed and address in p.alive]
-        self._check_free([*there, *self._executor.starting_on(address)])
-        stays = left_running(there, self._intents)
-        self._intents.write("address", [name], "drained", _cause(request), self._clock.wall_ns)
-        steps = []
-        for process in sorted(there, key=lambda p: (p.rule.start_sequence, p.namespec)):
-            if self._intents.is_disabled(process.namespec):
-                continue
-            stop = Step("stop", (process.namespec,), where={process.namespec: (address,)})
-            if not process.rule.single:
-                stays.append(f"{process.namespec} stays on {name}: each host runs its own copy")
-                continue
-            placement = self._placer.place(None, process)
-            if placement.address is None:
-                stays.append(f"{process.namespec} stays on {name}: {placement.text}")
-            else:
-                steps += [stop, Step("start", (process.namespec,))]
-        plan = self._plan(request, plan_id, steps)
-        plan.faults += _in_part(f"{name} is drained, but some processes still run there", stays)
-        return plan
+    def is_direct_stop(self, process: Process, host: str) -> bool:
+        """Return whether a stop is a plain command to hosts, which leaves no desired state.
 
-    def _conciliate(self, request: Request) -> None:
-        strategy = ConciliationStrategy(request.strategy)
-        if not self._repair.has_conflicts:
-            raise _RequestRejectedError("FAILED", refusals.NO_CONFLICT)
-        if strategy is ConciliationStrategy.USER:
-            raise _RequestRejectedError("INCORRECT_PARAMETERS", refusals.USER_STRATEGY)
-        if not self._repair.conciliate(strategy):
-            raise _RequestRejectedError("FAILED", "all conflicts are already being resolved")
+        That is so for an unmanaged program, and for one of several copies of a single instance.
+        """
+        if not process.managed:
+            return True
+        is_there = any(each.name == host for each in process.alive)
+        return process.rule.single and is_there and any(a.name != host for a in process.awake)
+
+    def _move(self, request: Request, cause: Cause) -> _Records:
+        for process in map(self._find, request.names):
+            name = process.namespec
+            if not (process.managed and process.rule.single):
+                text = (
+                    f"{name} cannot be moved, because it is not a single-instance program of a "
+                    "managed application. Hint: use 'supvisors stop' and 'supvisors start' with "
+                    "--address"
+                )
+                raise RequestRejectedError("FAILED", text)
+            if process.rule.wait_exit:
+                text = (
+                    f"{name} cannot be moved, because it is a wait_exit job. Hint: when it has "
+                    f"ended, run 'supvisors start {name} --address {cause.address}'"
+                )
+                raise RequestRejectedError("FAILED", text)
+            if not process.awake:
+                text = (
+                    f"{name} is not running, so there is nothing to move. Hint: run 'supvisors "
+                    f"start {name} --address {cause.address}'"
+                )
+                raise RequestRejectedError("NOT_RUNNING", text)
+            is_there = cause.address in self._active_hosts(process)
+            if not is_there:
+                self._enabled(replace(request, names=(name,)))
+            self._check_host(process, cause.address, starts=not is_there)
+            yield DesiredState(name, move=cause)
+
+    def _keep(self, request: Request, cause: Cause) -> _Records:
+        for process in map(self._find, request.names):
+            name = process.namespec
+            if not process.in_conflict:
+                raise RequestRejectedError("FAILED", refusals.not_in_conflict(name))
+            hosts = self._active_hosts(process)
+            if cause.address not in hosts:
+                text = (
+                    f"{name} has no copy to keep on {cause.address}. Hint: choose one of "
+                    f"{', '.join(hosts)}"
+                )
+                raise RequestRejectedError("NOT_RUNNING", text)
+            self._check_host(process, cause.address, starts=False)
+            yield DesiredState(name, move=cause)
+
+    # --- scopes ----------------------------------------------------------------------------
+
+    def _targets(self, process: Process, host: str, cause: Cause) -> list[Slot]:
+        """Return the slots that a start or restart concerns, after checking that they fit."""
+        name = process.namespec
+        anywhere = self._slots.slot(slot_key(name))
+        if host:
+            self._check_host(process, host, starts=True)
+            return [self._slots.slot(self._slots.key_at(name, host))]
+        if process.managed and process.rule.single:
+            self._check_fits(anywhere)
+            return [anywhere]
+        hosts = [address.name for address in process.alive]
+        if not hosts:
+            self._check_fits(anywhere)
+        if process.managed:
+            return [outcome.slot for outcome in self._reconciler.of_program(name).values()]
+        if not hosts:
+            application = self._reconciler.application(application_of(name), ())
+            chosen = place(self._slots.cluster(may_act=False), application, anywhere, cause)
+            if chosen is None:
+                text = f"{name}: no host that can run it is ready at the moment. Hint: try again"
+                raise RequestRejectedError("FAILED", text)
+            hosts = [chosen]
+        return [self._slots.slot(slot_key(name, each)) for each in hosts]
+
+    def _in_scope(
+        self,
+        process: Process,
+        slots: Sequence[Slot],
+        cause: Cause,
+        *,
+        start: Cause,
+        restart: Cause = NO_CAUSE,
+    ) -> _Records:
+        name = process.namespec
+        if process.managed and (process.rule.single or not cause.address):
+            move = cause if cause.address else NO_CAUSE
+            yield DesiredState(name, start=start, restart=restart, move=move)
+        else:
+            yield from (DesiredState(name, s.replica, start=start, restart=restart) for s in slots)
+
+    def _arguments(self, process: Process, request: Request, cause: Cause) -> DesiredState:
+        """Return the record of extra arguments, for the named host's copy if there are several."""
+        _, name, replica = self._slots.key_at(process.namespec, request.address)
+        return DesiredState(name, replica, arguments=replace(cause, arguments=request.argument))
+
+    def _keep_stopped_replicas(self, process: Process, cause: Cause) -> _Records:
+        """Yield the stops that keep the restart of a running program from starting its replicas."""
+        if process.rule.single or not process.awake:
+            return
+        for replica, outcome in self._reconciler.of_program(process.namespec).items():
+            status = outcome.own_status
+            if status.state is State.STOPPED_BY_OPERATOR or outcome.slot.desired.is_stopped:
+                stop = replace(status.cause, timestamp=cause.timestamp + 1)
+                yield DesiredState(process.namespec, replica, stop=stop)
+
+    def _reachable_replicas(self) -> list[str]:
+        """Return [''] for all replicas, or the hosts on this side of a fence if they are few."""
+        near = self._addresses.of(self._addresses.in_state(AddressState.RUNNING))
+        is_fenced = self._addresses.in_state(*SHUT_OUT) & self._addresses.all
+        is_cut_off = is_fenced and 2 * len(near) <= len(self._addresses)
+        return [address.name for address in near] if is_cut_off else [""]
 
     # --- checks ----------------------------------------------------------------------------
 
     def _find(self, name: str) -> Process:
         process = self._processes.find(name)
         if process is None:
-            raise _RequestRejectedError(
-                "BAD_NAME", f"the master does not know a process named '{name}'"
-            )
+            text = f"no host has a process named '{name}'. Hint: check 'supvisors status'"
+            raise RequestRejectedError("BAD_NAME", text)
         return process
 
-    def _plans_of(self, processes: Iterable[Process]) -> Iterator[Plan]:
-        found = [self._executor.plan_for(process.namespec) for process in processes]
-        yield from dict.fromkeys(plan for plan in found if plan is not None)
-
-    def _check_free(self, processes: list[Process]) -> None:
-        for process in processes:
-            if (host := self._vanished_runs.possible_host(process)) is not None:
-                raise _RequestRejectedError(
-                    "FAILED",
-                    f"{process.namespec} may be running on {host.name}, which other hosts can "
-                    "reach but the master cannot: try again, or check the network between the "
-                    f"master and {host.name}",
-                )
-        for plan in self._plans_of(processes):
-            raise _RequestRejectedError(
-                "FAILED",
-                f"a conflicting request is in progress ({plan.why}): wait for it to finish, or "
-                "stop the processes to cancel it",
-            )
-
-    def _check_stoppable(self, processes: Iterable[Process]) -> None:
-        for plan in self._plans_of(processes):
-            if plan.step is not None and plan.step.verb == "stop" and not plan.status().waiting:
-                raise _RequestRejectedError("FAILED", f"a stop is already in progress ({plan.why})")
-
-    def _check_arguments(self, request: Request) -> None:
-        for name in request.names if request.argument else ():
-            refused = refusals.extra_arguments(name, self._intents.allowed(name))
-            if refused:
-                raise _RequestRejectedError("FAILED", refused)
-
-    def _check_enabled(self, processes: Iterable[Process]) -> None:
-        refused = self._intents.why_no_start(process.namespec for process in processes)
-        if refused:
-            raise _RequestRejectedError("FAILED", refused)
-
-    def _restartable(self, request: Request) -> tuple[list[Process], list[str]]:
-        """Return what is meant and not disabled, and a line for each other one that runs on."""
-        processes = [self._find(name) for name in request.names]
-        self._check_free(processes)
-        enabled = [p for p in processes if not self._intents.is_disabled(p.namespec)]
+    def _enabled(self, request: Request) -> list[Process]:
+        processes = map(self._find, request.names)
+        enabled = [p for p in processes if not self._desired.get(p.namespec).is_disabled]
         if not enabled:
-            self._check_enabled(processes)
-        return enabled, left_running(processes, self._intents)
+            raise RequestRejectedError("FAILED", refusals.disabled(request.names[0]))
+        return enabled
 
-    def _check_places(self, processes: Iterable[Process], request: Request) -> None:
-        for process in processes:
-            placement = self._placer.place(self._plan(request, "", []), process)
-            is_held = bool(self._intents.held_copies(process.namespec))  # which this start ends
-            if placement.address is None and not process.alive and not is_held:
-                raise _RequestRejectedError("FAILED", f"{process.namespec}: {placement.text}")
-
-    def _runs(self, process: Process) -> bool:
-        """Tell whether a start would change nothing, be it of one copy."""
-        if process.rule.single or not process.awake:
-            return process.awake != []
-        is_held = bool(self._intents.held_copies(process.namespec))
-        return not is_held and self._placer.place(None, process).address is None
-
-    def _without_done(self, members: list[Process]) -> list[Process]:
-        """Leave out the loaders of an application that runs: they have done their work for it."""
-        runs = any(p.awake and not p.rule.wait_exit and p.rule.start_sequence > 0 for p in members)
-        return [p for p in members if not (runs and has_loaded(p, self._intents))]
-
-    def _starts_of(
-        self, application: str, members: list[Process], running: Iterable[Process] = ()
-    ) -> list[Step]:
-        """Return the steps that start an application, at least one.
-
-        Args:
-            running: what starts again, whether it has a rank or not.
-
-        Raises:
-            _RequestRejectedError: a plan has to do with it, or nothing of it may be started.
-        """
-        self._check_free(members)
-        # one that is required and disabled stops what follows it
-        steps = start_steps(
-            (p for p in members if p.rule.required or not self._intents.is_disabled(p.namespec)),
-            (p for p in running if not self._intents.is_disabled(p.namespec)),
+    def _runs(self, process: Process, host: str) -> bool:
+        """Return whether a start would change nothing."""
+        if not process.managed:
+            return any(host in ("", address.name) for address in process.awake)
+        outcomes = self._reconciler.of_program(process.namespec)
+        outcome = outcomes.get("" if process.rule.single else host)
+        return (
+            outcome is not None
+            and _is_active(outcome.slot)
+            and outcome.status.state is not State.STOPPING
         )
-        if not steps:
-            raise _RequestRejectedError(
-                "FAILED",
-                f"{application} has no process that can be started: each one is disabled or has "
-                "no start_sequence above 0 in the rules; see 'supvisors rules show' and "
-                "'supvisors why'",
+
+    def _active_hosts(self, process: Process) -> list[str]:
+        """Return the hosts on which a single-instance program runs or is starting."""
+        outcome = self._reconciler.of_program(process.namespec).get("")
+        runs = outcome.slot.live_runs if outcome is not None else ()
+        return sorted(run.address for run in runs if run.is_active)
+
+    def _check_not_elsewhere(self, process: Process, host: str) -> None:
+        """Reject a start or restart on a host that would take a program away from another one."""
+        hosts = self._active_hosts(process)
+        if hosts and host not in hosts:
+            name = process.namespec
+            text = (
+                f"{name} runs on {', '.join(hosts)}, not on {host}, and its rule allows only one "
+                f"copy. Hint: run 'supvisors move {name} {host}' to move it"
             )
-        return steps
+            raise RequestRejectedError("FAILED", text)
 
-    # --- what follows ----------------------------------------------------------------------
+    def _check_duplicates(self, request: Request) -> None:
+        """Check the restart of one host's copies of programs that are in conflict."""
+        for process in map(self._find, request.names):
+            if not process.in_conflict:
+                text = (
+                    "some of these processes are in conflict and others are not, so they cannot be "
+                    "restarted together. Hint: restart them one by one"
+                )
+                raise RequestRejectedError("FAILED", text)
+            self._enabled(replace(request, names=(process.namespec,)))
+            self._check_runs_on(process, request.address)
+            self._check_host(process, request.address, starts=True)
 
-    def _clear(self, processes: list[Process], why: str, *, is_restart: bool = False) -> None:
-        """An operator wants these to run: wishes and limits that forbid it are over.
+    def _check_runs_on(self, process: Process, host: str) -> None:
+        hosts = [address.name for address in process.alive]
+        if host not in hosts:
+            where = f"it runs on {', '.join(hosts)}" if hosts else "it runs on no host"
+            text = f"{process.namespec} is not running on {host}; {where}"
+            raise RequestRejectedError("NOT_RUNNING", text)
 
-        A restart of what runs leaves the copies alone that were stopped by themselves.
-        """
-        names = [process.namespec for process in processes]
-        self._repair.forget(names)
-        self._intents.renew_starts(names)
-        held = [name for name in names if self._intents.wanted(name) == "stopped"]
-        whole = [p.namespec for p in processes if not (is_restart and p.alive)]
-        held += [copy for name in whole for copy in self._intents.held_copies(name)]
-        self._intents.write("process", held, "auto", why, self._clock.wall_ns)
+    def _check_fits(self, slot: Slot) -> None:
+        """Reject the start of a slot that fits on no host."""
+        cluster = self._slots.cluster(may_act=False)
+        obstacles = (obstacle(cluster, slot, each) for each in slot.candidates)
+        if slot.desired.is_disabled or any(each in (None, Obstacle.LATE) for each in obstacles):
+            return
+        raise RequestRejectedError("FAILED", f"{slot.namespec}: {explain.no_host(cluster, slot)}")
 
-    def _run_with(self, request: Request) -> None:
-        """Let every later start of these use the extra arguments of this request."""
-        why = _cause(request)
-        self._intents.run_with(request.names, request.argument, why, self._clock.wall_ns)
+    def _check_host(self, process: Process, host: str, *, starts: bool) -> None:
+        """Reject a named host that is drained or unavailable or, for a start, unsuitable."""
+        name = process.namespec
+        cluster = self._slots.cluster(may_act=False)
+        if cluster.host(host).drain is not None:
+            text = f"{name}: {host} is drained. Hint: run 'supvisors undrain {host}' first"
+            raise RequestRejectedError("FAILED", text)
+        if not starts and cluster.host(host).accepts_starts:
+            return
+        if why := explain.why_not(cluster, self._slots.slot(self._slots.key_at(name, host)), host):
+            text = (
+                f"{name} cannot run on {host}, because that host {why}. Hint: run 'supvisors why "
+                f"{name}' to see where it can run"
+            )
+            raise RequestRejectedError("FAILED", text)
 
-    def _plan(
-        self, request: Request, plan_id: str, steps: Iterable[Step], application: str = ""
-    ) -> Plan:
-        starts = request.verb != "drain" and request.strategy
-        return Plan(
-            plan_id,
-            deque(steps),
-            _cause(request),
-            application,
-            StartingStrategy(request.strategy) if starts else None,
-            by_hand=not application,
-        )
+    def _check_fit_together(self, names: Sequence[str], host: str) -> None:
+        """Reject programs that fit on a host one by one, but not all together."""
+        new = [p for p in map(self._find, names) if host not in self._active_hosts(p)]
+        asked = sum(process.rule.expected_loading for process in new)
+        loading = self._slots.hosts[host].loading
+        if len(new) > 1 and loading + asked > LOADING_MAX:
+            text = (
+                f"{host} is loaded with {loading} %, and these processes together ask for {asked} "
+                "% more. Hint: name fewer processes, or choose another host"
+            )
+            raise RequestRejectedError("FAILED", text)
 
 
-def _cause(request: Request) -> str:
-    return f"operator {request.by}: {request.verb} {', '.join(request.names)}".rstrip()
+def _forget_arguments(outcomes: Sequence[Outcome], cause: Cause) -> _Records:
+    """Yield the records by which `supervisorctl stop` ends extra arguments, as other stops do."""
+    for outcome in outcomes:
+        slot = outcome.slot
+        if outcome.status.state is State.STOPPED_BY_OPERATOR and slot.desired.arguments.timestamp:
+            yield DesiredState(slot.namespec, slot.replica, arguments=cause)
 
 
-def _in_part(done: str, left: list[str]) -> list[str]:
-    """Return what was left undone, after a word that the rest was done; nothing for nothing."""
-    return [done, *left] if left else []
+def _is_active(slot: Slot) -> bool:
+    return slot.run is not None and slot.run.is_active
+
+
+def _needs_no_start(outcome: Outcome) -> bool:
+    status = outcome.status
+    if status.reason is Reason.COMPLETED:
+        return outcome.slot.rule.wait_exit
+    is_optional = status.state is State.DISABLED and not outcome.slot.rule.required
+    return is_optional or status.state in (State.READY, State.OUTDATED, State.ABSENT)
+
+
+def _repeat_init_jobs(slots: Sequence[Slot], cause: Cause) -> _Records:
+    """Yield the restarts without which completed init jobs would not run again."""
+    for slot in slots:
+        if slot.rule.wait_exit and slot.run is not None and slot.run.phase is Phase.COMPLETED:
+            yield DesiredState(slot.namespec, slot.replica, restart=cause)

@@ -1,11 +1,6 @@
-"""The end of everything: the master stops all applications, then has every supervisord end.
+"""Ends a cluster restart or shutdown: once all applications have stopped, every supervisord does.
 
-Must not touch: whether it is ordered, and who goes on with it (`core/orchestrator.py`).
-Invariants: applications stop by their ranks before any supervisord is told; the local supervisord
-is the last one, and each is told once.
-Tests: tests/core/orchestration/test_deployment.py, tests/sim/, tests/live/test_control_end.py.
-
-Source: semantics, section 4.
+Each supervisord gets one command, and the master's own is the last.
 """
 
 from __future__ import annotations
@@ -18,9 +13,7 @@ from typing import Final
 from supvisors.core.cluster.peer_rpc import PeerCalls
 from supvisors.core.cluster.system_state import ENDING
 from supvisors.core.messages import CallResult, Ending, Vote
-from supvisors.core.orchestration.plan import Plan
-from supvisors.core.orchestration.plan_executor import PlanExecutor
-from supvisors.core.orchestration.rollout import Rollout, stop_waves
+from supvisors.core.orchestration.explain import describe
 from supvisors.core.shared import Shared
 from supvisors.core.state.address import Address
 
@@ -48,32 +41,32 @@ class SystemStop:
     def __init__(
         self,
         shared: Shared,
-        executor: PlanExecutor,
         calls: PeerCalls,
         leader: Callable[[], Vote | None],
     ) -> None:
         self._clock = shared.clock
-        self._addresses, self._processes = shared.addresses, shared.processes
-        self._executor, self._calls, self._leader = executor, calls, leader
+        self._addresses = shared.addresses
+        self._calls = calls
+        self._leader = leader
         self.reset()
 
     def reset(self) -> None:
         """Another master, or another term of ours, begins afresh."""
         self._phase = Phase.NOT_BEGUN
-        self._stops = Rollout([], self._begin)
         self._boots: dict[str, str] = {}
         self._awaited: set[str] = set()
         self._follow_by_s = 0.0
 
-    def advance(self, ending: Ending) -> None:
+    def advance(self, ending: Ending, *, has_stopped: bool) -> None:
         """Go on as far as nothing has to be waited for.
 
         Args:
             ending: the operator's request.
+            has_stopped: the reconciler has stopped all applications, and that is committed.
         """
         if self._phase is Phase.NOT_BEGUN:
-            self._stop_applications(ending)
-        if self._phase is Phase.APPLICATIONS_STOP and self._stops.go_on():
+            self._begin()
+        if self._phase is Phase.APPLICATIONS_STOP and has_stopped:
             self._phase, self._follow_by_s = Phase.PEERS_FOLLOW, self._clock.now + FOLLOW_S
         if self._phase is Phase.PEERS_FOLLOW:
             self._end_peers(ending)
@@ -90,26 +83,12 @@ class SystemStop:
         if self._phase is Phase.PEERS_END and any(beat and beat.leaving for beat in beats):
             self._order(self._addresses.local, ending)
 
-    def _stop_applications(self, ending: Ending) -> None:
-        self._executor.cancel_all(f"ended by {_cause(ending)}")
+    def _begin(self) -> None:
         peers = self._addresses.running_peers()
         self._boots = {
             peer.name: peer.stream.boot for peer in peers if peer.stream.boot is not None
         }
-        members = {name: self._processes.members(name) for name in self._processes.applications}
-        managed = {
-            name: (self._processes.rule_of(name), processes)
-            for name, processes in members.items()
-            if any(process.managed for process in processes)
-        }
-        waves = stop_waves(managed, self._calls.new_id, f"{_cause(ending)}: stop of")
-        self._stops, self._phase = Rollout(waves, self._begin), Phase.APPLICATIONS_STOP
-
-    def _begin(self, plan: Plan) -> None:
-        if any(self._executor.plan_for(name) is not None for name in plan.names):
-            plan.is_over = True  # an operator was faster with some of it
-        else:
-            self._executor.begin(plan)
+        self._phase = Phase.APPLICATIONS_STOP
 
     def _end_peers(self, ending: Ending) -> None:
         """Tell the others once all of them say that everything ends, so that clients hear it."""
@@ -134,4 +113,4 @@ class SystemStop:
 
 
 def _cause(ending: Ending) -> str:
-    return f"operator {ending.by}: {ending.verb}"
+    return describe(ending.cause)

@@ -48,6 +48,7 @@ class Host:
         is_abandoned: its supervisord has died, and none has come back to adopt its programs.
         loading: the expected loading of its live and pending runs, in percent.
         pending: the number of its pending runs.
+        renewed_s: unless it reports, when this agent last renewed its lease; otherwise 0.
     """
 
     state: HostState = HostState.LOST
@@ -57,6 +58,7 @@ class Host:
     is_abandoned: bool = False
     loading: int = 0
     pending: int = 0
+    renewed_s: float = 0.0
 
 
 _REMOVED_HOST: Final = Host()
@@ -72,6 +74,8 @@ class Cluster:
         pending: the number of pending runs on reporting hosts.
         cold_starts: see `ClusterRecord`.
         ending: the command that restarts or shuts down the cluster, or None.
+        elected_s: when the caller took office as master, or None if it is not in office. No lease
+            counts from a later time, except by `Host.renewed_s`.
     """
 
     hosts: Mapping[str, Host]
@@ -83,6 +87,7 @@ class Cluster:
     ending: Cause | None = None
     starting_strategy: StartingStrategy = StartingStrategy.CONFIG
     conciliation_strategy: ConciliationStrategy = ConciliationStrategy.USER
+    elected_s: float | None = None
 
     def host(self, name: str) -> Host:
         """Return a host. One that was removed from the cluster counts as lost."""
@@ -99,7 +104,7 @@ class Slot:
         candidates: the hosts that have the program and that its rule allows, the preferred first.
         reports: by host. Only those of reporting hosts are used.
         changed_s: when the assignment last changed. Forgetting it only delays a deadline.
-        stop_wait_s: Supervisor's `stopwaitsecs`.
+        stop_wait_s: Supervisor's `stopwaitsecs`; with `self_fence`, the longest on any host.
         started_ms: during a conflict, when each host's copy started, on a common clock.
     """
 
@@ -192,6 +197,7 @@ class Reason(StrEnum):
     HALTED = "halted"
     #: `subject` is the slot's host in the following ones.
     CRASHED = "crashed"
+    STOPPED_UNTRUSTED = "stopped_untrusted"
     HOST_LOST = "host_lost"
     HOST_SHUT_DOWN = "host_shut_down"
     HOST_UNREACHABLE = "host_unreachable"
@@ -201,6 +207,7 @@ class Reason(StrEnum):
     UPDATE_IN_PROGRESS = "update_in_progress"
     START_OVERDUE = "start_overdue"
     STOP_OVERDUE = "stop_overdue"
+    FENCING = "fencing"
 
     START_FAILED = "start_failed"
     RESTART_LIMIT = "restart_limit"

@@ -12,6 +12,9 @@ from supvisors.runs import ACTIVE_PHASES, Origin, Phase, Run
 
 #: After running for this long, a program has all its restart attempts again.
 STABLE_S: Final = 600.0
+#: The master waits this much longer than a host needs to fence a run, because clocks drift and
+#: hosts are slow.
+FENCE_MARGIN: Final = 4 / 3
 
 _PROGRESS: Final = {
     Phase.PENDING: 0,
@@ -67,9 +70,14 @@ def is_final(slot: Slot, run: RunRecord) -> bool:
 
 def is_stopped_by_operator(slot: Slot, run: RunRecord) -> bool:
     """Return whether a run's end keeps its slot down until the next start."""
+    return is_operator_stop(run) and is_final(slot, run)
+
+
+def is_operator_stop(run: RunRecord) -> bool:
+    """Return whether a run was stopped on its host, or by the conciliation strategy STOP."""
     cause = run.stop_requested
     is_conciliated = cause is not None and cause.strategy == ConciliationStrategy.STOP
-    return (run.phase is Phase.STOPPED_LOCALLY or is_conciliated) and is_final(slot, run)
+    return run.phase is Phase.STOPPED_LOCALLY or is_conciliated
 
 
 def is_moved_away(slot: Slot, run: RunRecord) -> bool:
@@ -78,11 +86,30 @@ def is_moved_away(slot: Slot, run: RunRecord) -> bool:
     return run.generation < move.timestamp and run.address != move.address
 
 
+def fenced_s(cluster: Cluster, run: RunRecord) -> float | None:
+    """Return when a live self-fenced run has certainly ended, if its host does not report.
+
+    The result is None for any other run, and for a caller that is not the master.
+    """
+    host = cluster.host(run.address)
+    is_silent = run.is_alive and host.state is not HostState.REPORTING
+    if not run.self_fence_s or not is_silent or cluster.elected_s is None:
+        return None
+    renewed_s = max(host.renewed_s, cluster.elected_s)
+    return renewed_s + (run.self_fence_s + run.stop_wait_s) * FENCE_MARGIN
+
+
 # --- step 1: the known runs ----------------------------------------------------------------
 
 
 def _update(cluster: Cluster, slot: Slot, record: RunRecord) -> RunRecord:
     host = cluster.host(record.address)
+    if record.self_fence_s and host.state is not HostState.REPORTING:
+        deadline_s = fenced_s(cluster, record)
+        if deadline_s is None or cluster.now_s < deadline_s:
+            return record
+        phase = Phase.SUPERVISORD_EXITED if host.state is HostState.SHUT_DOWN else Phase.FENCED
+        return replace(_end(cluster, record, phase), is_presumed=True)
     if host.state in (HostState.LOST, HostState.SHUT_DOWN) and record.is_alive:
         phase = Phase.LOST if host.state is HostState.LOST else Phase.SUPERVISORD_EXITED
         return replace(_end(cluster, record, phase), is_presumed=True)
@@ -183,12 +210,20 @@ def _new_record(
         round_ = min(run.round, round_) if slot.assignment is not None else round_
     else:
         kind = CauseKind.MANUAL_START if run.origin is Origin.MANUAL else CauseKind.AUTOSTART
-        cause = Cause(cluster.timestamp, kind, address=host)
+        timestamp = min(run.generation, cluster.timestamp) or cluster.timestamp
+        cause = Cause(timestamp, kind, address=host)
         # An unmanaged program has no slot until a request, so its first run precedes that request.
         is_new = application.is_managed or slot.assignment is not None
         generation = (generation or slot.desired.generation) if is_new else 0
     record = RunRecord(host, run.incarnation, run.run_id, generation, round_, cause)
-    return _with_status(cluster, record, run)
+    return _with_status(cluster, with_self_fence(slot, record, run.self_fence_s), run)
+
+
+def with_self_fence(slot: Slot, run: RunRecord, self_fence_s: int) -> RunRecord:
+    """Return a new run with all that `fenced_s` needs, if it is self-fenced."""
+    if not self_fence_s:
+        return run
+    return replace(run, self_fence_s=self_fence_s, stop_wait_s=slot.stop_wait_s)
 
 
 def _adopt(
@@ -202,6 +237,8 @@ def _adopt(
     assigned, *others = updated
     candidates = [run for run in (*others, *found) if run.is_active]
     if is_stopped_by_operator(slot, assignment.run):
+        # An `autostart` does not end the stop, not even once the master has stopped that run.
+        found = [run for run in found if run.cause.kind is not CauseKind.AUTOSTART]
         candidates = [run for run in candidates if run.cause.kind is CauseKind.MANUAL_START]
     elif assigned.is_active:
         move = slot.desired.move

@@ -9,6 +9,7 @@ from typing import Final
 from supvisors.core.reconciler.model import Application, Cluster, HostState, Slot
 from supvisors.core.records import Cause, CauseKind
 from supvisors.model import AddressMarker, ProcessRule, StartingStrategy, own_index
+from supvisors.runs import Phase
 
 LOADING_MAX: Final = 100
 
@@ -62,6 +63,13 @@ def _stays_when_drained(cluster: Cluster, slot: Slot) -> bool:
     )
 
 
+def unreported_start(slot: Slot) -> str | None:
+    """Return the host of a manual start that is desired state already, but has no run yet."""
+    start = slot.desired.start
+    is_known = slot.run is not None and slot.run.generation >= start.timestamp
+    return start.address if start.kind is CauseKind.MANUAL_START and not is_known else None
+
+
 def place(
     cluster: Cluster,
     application: Application,
@@ -71,18 +79,20 @@ def place(
 ) -> str | None:
     """Return the host for a new run, or None if none fits.
 
-    The target of a move comes first. Next comes the previous host, unless the operator has chosen
-    a strategy. Otherwise the starting strategy decides, and ties go to the first candidate.
+    The host of an unreported manual start comes first, then the target of a move. Next comes the
+    previous host, unless the start failed there or the operator has chosen a strategy. Otherwise
+    the starting strategy decides, and ties go to the first candidate.
     """
     run = slot.run
     move = slot.desired.move
-    preferred = []
+    # If the report of that run is on its way, only its own host would reject a second one.
+    preferred = list(filter(None, [unreported_start(slot)]))
     if move.timestamp > (run.generation if run is not None else 0):
         preferred.append(move.address)
     strategy = application.rule.starting_strategy or cluster.starting_strategy
     if cause.strategy in StartingStrategy.__members__:
         strategy = StartingStrategy(cause.strategy)
-    elif run is not None:
+    elif run is not None and run.phase is not Phase.START_FAILED:
         preferred.append(run.address)
 
     def fits(name: str) -> bool:

@@ -30,7 +30,13 @@ from supvisors.core.reconciler.model import (
     State,
     Status,
 )
-from supvisors.core.reconciler.observe import is_moved_away, is_superseded, observe
+from supvisors.core.reconciler.observe import (
+    fenced_s,
+    is_moved_away,
+    is_superseded,
+    observe,
+    with_self_fence,
+)
 from supvisors.core.reconciler.status import next_attempt, own_status, while_stopping
 from supvisors.core.records import Assignment, Cause, CauseKind, RunRecord
 from supvisors.model import ConciliationStrategy, StartingFailureStrategy
@@ -73,6 +79,7 @@ def reconcile(cluster: Cluster, application: Application) -> Result:
 
     # Step 7: send what the reports do not reflect yet.
     outcomes = [_with_commands(cluster, outcome) for outcome in outcomes]
+    outcomes = [_with_fence_deadline(cluster, outcome) for outcome in outcomes]
     return Result(application.record, tuple(outcomes))
 
 
@@ -161,7 +168,7 @@ def _apply_start_order(application: Application, outcomes: list[Outcome]) -> lis
     """Hold back the slots whose turn to start has not come."""
     result = list(outcomes)
     others = _Others(
-        stopping=next((each for each in outcomes if each.status.state is State.STOPPING), None),
+        stopping=next(filter(_is_stopping, outcomes), None),
         last_in_service=max(map(_start_order, filter(_is_in_service, outcomes)), default=0),
     )
     for index in sorted(range(len(outcomes)), key=lambda each: _start_order(outcomes[each])):
@@ -176,6 +183,11 @@ def _apply_start_order(application: Application, outcomes: list[Outcome]) -> lis
             if outcome.slot.rule.wait_exit and not _is_switched_off_job(outcome):
                 others.failed_job = others.failed_job or outcome
     return result
+
+
+def _is_stopping(outcome: Outcome) -> bool:
+    # Waiting for a fence lets an application that was lost with its host fail over in order.
+    return outcome.status.state is State.STOPPING or outcome.status.reason is Reason.FENCING
 
 
 def _held_back(application: Application, outcome: Outcome, others: _Others) -> Status | None:
@@ -367,7 +379,7 @@ def _stop_outdated(
         if (
             run is not None
             and in_progress < max(1, cause.at_a_time)
-            and cluster.host(run.address).state is HostState.REPORTING
+            and outcome.status.reason is not Reason.HOST_UNREACHABLE
             and not (cause.kind in rounds.EVACUATIONS and application.moving_application)
         ):
             outcome = _request_stop(cluster, outcome, [run], cause)
@@ -394,7 +406,7 @@ def _start(cluster: Cluster, application: Application, outcomes: list[Outcome]) 
             continue  # another slot has just taken its place, which the next call will show
         host = planned.host(attempt.host)
         if pending >= PENDING_MAX or host.pending >= PENDING_PER_HOST_MAX:
-            busy = "" if pending >= PENDING_MAX else attempt.host
+            busy = attempt.host if host.pending >= PENDING_PER_HOST_MAX else ""
             status = Status(State.STARTABLE, Reason.THROTTLED, busy, attempt.cause)
             result[index] = replace(outcome, status=status)
             continue
@@ -416,7 +428,7 @@ def _start(cluster: Cluster, application: Application, outcomes: list[Outcome]) 
         assignment = Assignment(
             slot.namespec,
             slot.replica,
-            run,
+            with_self_fence(slot, run, slot.rule.self_fence),
             others=tuple(each for each in earlier if each.is_presumed),
             failed_hosts=attempt.failed_hosts,
             restart_attempts=attempt.restart_attempts,
@@ -426,6 +438,15 @@ def _start(cluster: Cluster, application: Application, outcomes: list[Outcome]) 
         status = own_status(cluster, application, slot)
         result[index] = Outcome(slot, status, status)
     return result
+
+
+def _with_fence_deadline(cluster: Cluster, outcome: Outcome) -> Outcome:
+    status = outcome.status
+    for run in outcome.slot.live_runs:
+        at_s = fenced_s(cluster, run)
+        if at_s is not None and (status.deadline_s is None or at_s < status.deadline_s):
+            status = replace(status, deadline_s=at_s)
+    return outcome if status is outcome.status else replace(outcome, status=status)
 
 
 def _with_commands(cluster: Cluster, outcome: Outcome) -> Outcome:

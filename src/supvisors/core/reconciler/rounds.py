@@ -43,6 +43,7 @@ EVACUATIONS: Final = frozenset({CauseKind.DRAIN, CauseKind.SUPERVISORD_DIED})
 _UNWANTED: Final = frozenset(
     {State.STOPPED, State.STOPPED_BY_OPERATOR, State.DISABLED, State.ABSENT}
 )
+_AWAITING_HOST: Final = frozenset({Reason.UPDATE_IN_PROGRESS, Reason.HOST_UNREACHABLE})
 
 
 def update_halt(cluster: Cluster, application: Application, outcome: Outcome) -> Slot:
@@ -145,9 +146,16 @@ def _rounds(
             kind = CauseKind.FAILURE_RESTARTS_APPLICATION
             yield replace(outcome.own_status.cause, kind=kind), True
     if is_down:
-        yield from _interruptions(cluster, current)
+        if not any(map(_has_just_completed, application.slots, outcomes)):
+            yield from _interruptions(cluster, current)
     elif (cause := _evacuation(cluster, application, outcomes)) is not None:
         yield cause, False
+
+
+def _has_just_completed(before: Slot, outcome: Outcome) -> bool:
+    """Return whether an init job was the last live process, so that a round would repeat it."""
+    is_complete = outcome.own_status.reason is Reason.COMPLETED
+    return is_complete and before.rule.wait_exit and bool(before.live_runs)
 
 
 def _interruptions(
@@ -155,7 +163,10 @@ def _interruptions(
 ) -> Iterator[tuple[Cause, bool]]:
     """Yield the rounds for an application whose last process an update or a host has ended."""
     for outcome, run in runs:
-        if run.phase is Phase.STOPPED_BY_UPDATE and outcome.own_status.state not in _UNWANTED:
+        # Until the update is over, the init jobs would start on other hosts, or for nothing.
+        is_over = outcome.own_status.reason not in _AWAITING_HOST
+        is_wanted = outcome.own_status.state not in _UNWANTED
+        if run.phase is Phase.STOPPED_BY_UPDATE and is_over and is_wanted:
             yield Cause(kind=CauseKind.UPDATE_RESTARTS_APPLICATION, address=run.address), True
     for outcome, run in runs:
         is_ended_by_host = run.phase in HOST_ENDS and run.stop_requested is None
@@ -179,15 +190,24 @@ def is_autostarted(before: Slot, observed: Slot) -> bool:
 
 
 def _may_repeat(application: Application, runs: Sequence[tuple[Outcome, RunRecord]]) -> bool:
-    """Return whether a round would do more than repeat jobs that were only started on request."""
+    """Return whether a round would do more than repeat jobs that were only started on request.
+
+    A run counts only once it has ended, because a job may still complete before it is stopped.
+    """
     if application.rule.start_sequence > 0:
         return bool(runs)
     return any(
         run.phase is not Phase.COMPLETED
+        and not run.is_alive
         and not outcome.slot.desired.is_stopped
-        and (run.is_active or outcome.own_status.state not in _UNWANTED)
+        and (_is_stopped_with_cluster(run) or outcome.own_status.state not in _UNWANTED)
         for outcome, run in runs
     )
+
+
+def _is_stopped_with_cluster(run: RunRecord) -> bool:
+    cause = run.stop_requested
+    return cause is not None and cause.kind is CauseKind.CLUSTER_END
 
 
 def _evacuation(

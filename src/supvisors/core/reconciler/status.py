@@ -20,7 +20,7 @@ from supvisors.core.reconciler.observe import (
     is_stopped_by_operator,
     is_superseded,
 )
-from supvisors.core.reconciler.placement import Obstacle, obstacle, place
+from supvisors.core.reconciler.placement import Obstacle, obstacle, place, unreported_start
 from supvisors.core.records import NO_CAUSE, Cause, CauseKind, RunRecord
 from supvisors.model import ConciliationStrategy, RunningFailureStrategy
 from supvisors.runs import Phase
@@ -40,8 +40,11 @@ RESTARTING_STRATEGIES: Final = (
     RunningFailureStrategy.RESTART_PROCESS,
     RunningFailureStrategy.RESTART_APPLICATION,
 )
+_REPAIRED: Final = (Reason.CRASHED, Reason.HOST_LOST)
 #: The ends of a run that were caused by its host.
 HOST_ENDS: Final = frozenset({Phase.LOST, Phase.FENCED, Phase.SUPERVISORD_EXITED})
+
+_GONE: Final = frozenset({HostState.UNREACHABLE, HostState.LOST, HostState.SHUT_DOWN})
 
 
 def own_status(cluster: Cluster, application: Application, slot: Slot) -> Status:
@@ -49,8 +52,14 @@ def own_status(cluster: Cluster, application: Application, slot: Slot) -> Status
     stopped = _stopped_status(cluster, slot)
     if stopped is not None:
         return while_stopping(cluster, slot, stopped) if application.is_managed else stopped
+    for each in slot.live_runs:
+        if each.self_fence_s and cluster.host(each.address).state in _GONE:
+            cause = Cause(kind=CauseKind.SELF_FENCE, subject=slot.namespec, address=each.address)
+            return Status(State.WAITING, Reason.FENCING, each.address, cause)
     run = slot.run
-    if run is None and not slot.desired.generation:
+    if run is None and not slot.desired.start.timestamp:
+        return Status(State.STOPPED, Reason.NOT_REQUESTED)
+    if run is not None and not slot.desired.generation and _was_stopped_directly(run):
         return Status(State.STOPPED, Reason.NOT_REQUESTED)
     if run is not None and run.is_active:
         return _active_status(cluster, application, slot, run)
@@ -62,6 +71,11 @@ def own_status(cluster: Cluster, application: Application, slot: Slot) -> Status
         state = State.STOPPING if is_ordered else State.RELOCATING
         return _until_overdue(cluster, slot, state, run.stop_requested or restart or NO_CAUSE)
     return _down_status(cluster, application, slot)
+
+
+def _was_stopped_directly(run: RunRecord) -> bool:
+    """Return whether an agent stopped a run without the master, as before rules managed it."""
+    return run.phase is Phase.STOPPED_BY_COMMAND and run.stop_requested is None and not run.is_alive
 
 
 def while_stopping(cluster: Cluster, slot: Slot, stopped: Status) -> Status:
@@ -110,6 +124,8 @@ def _active_status(
     host = place(cluster, application, slot, cause, _failed_hosts(slot, cause))
     if host is None or (cause.kind is CauseKind.MOVE and host != cause.address):
         return Status(State.READY, Reason.NO_HOST_FITS, cause=cause)
+    if cluster.host(run.address).state is not HostState.REPORTING:
+        return Status(State.OUTDATED, Reason.HOST_UNREACHABLE, run.address, cause)
     return Status(State.OUTDATED, cause=cause)
 
 
@@ -174,7 +190,13 @@ def failure(cluster: Cluster, application: Application, slot: Slot) -> Reason | 
     if run.round < application.record.retry_round:
         return None
     if _has_crashed(run):
-        return Reason.CRASHED
+        # While the program was disabled, `autorestart` could not continue the run.
+        was_disabled = 0 < slot.desired.disable.timestamp <= run.ended_at
+        is_enabled_since = was_disabled and run.ended_at < slot.desired.enable.timestamp
+        return None if is_enabled_since else Reason.CRASHED
+    if run.phase is Phase.STOPPED_UNTRUSTED and run.stop_requested is None:
+        is_rebooted = cluster.host(run.address).incarnation not in ("", run.incarnation)
+        return None if is_rebooted else Reason.STOPPED_UNTRUSTED
     is_ended_by_host = run.phase in HOST_ENDS and run.stop_requested is None
     if not is_ended_by_host or not slot.is_ready(run) or slot.replica:
         return None
@@ -201,7 +223,9 @@ def _down_status(cluster: Cluster, application: Application, slot: Slot) -> Stat
     if run is not None and failed is not None and not _is_repaired(slot, failed):
         return Status(State.FAILED, failed, run.address, run.cause)
     attempt = next_attempt(cluster, application, slot)
-    status = _previous_run_status(cluster, slot, attempt) if run is not None else None
+    status = _awaiting_report(cluster, unreported_start(slot))
+    if status is None and run is not None:
+        status = _previous_run_status(cluster, slot, attempt)
     if status is not None:
         return replace(status, cause=attempt.cause)
     strategy = slot.rule.running_failure_strategy
@@ -216,7 +240,15 @@ def _down_status(cluster: Cluster, application: Application, slot: Slot) -> Stat
 def _is_repaired(slot: Slot, failed: Reason) -> bool:
     """Return whether the running failure strategy starts a failed slot again."""
     is_restarting = slot.rule.running_failure_strategy in RESTARTING_STRATEGIES
-    return is_restarting and not slot.rule.wait_exit and failed is not Reason.HOST_SHUT_DOWN
+    return is_restarting and not slot.rule.wait_exit and failed in _REPAIRED
+
+
+def _awaiting_report(cluster: Cluster, name: str | None) -> Status | None:
+    """Return the status of a slot that may be running on a host, if that host is silent."""
+    if name is None or cluster.host(name).state not in (HostState.LATE, HostState.UNREACHABLE):
+        return None
+    is_late = cluster.host(name).state is HostState.LATE
+    return Status(State.WAITING if is_late else State.FAILED, Reason.HOST_UNREACHABLE, name)
 
 
 def _previous_run_status(cluster: Cluster, slot: Slot, attempt: Attempt) -> Status | None:
@@ -225,10 +257,9 @@ def _previous_run_status(cluster: Cluster, slot: Slot, attempt: Attempt) -> Stat
     run = slot.assignment.run
     host = cluster.host(run.address)
     is_updating = run.phase is Phase.STOPPED_BY_UPDATE
-    if host.state is HostState.LATE and (run.is_presumed or is_updating):
-        return Status(State.WAITING, Reason.HOST_UNREACHABLE, run.address)
-    if host.state is HostState.UNREACHABLE and (run.is_presumed or is_updating):
-        return Status(State.FAILED, Reason.HOST_UNREACHABLE, run.address)
+    may_be_running = run.is_presumed and not run.self_fence_s
+    if (may_be_running or is_updating) and (status := _awaiting_report(cluster, run.address)):
+        return status
 
     pause_s = 0.0
     reason = Reason.BACK_OFF
@@ -321,6 +352,8 @@ def _start_cause(cluster: Cluster, application: Application, slot: Slot) -> Caus
         return run.stop_requested
     if run.phase is Phase.STOPPED_BY_UPDATE:
         return Cause(kind=CauseKind.UPDATE, address=run.address)
+    if run.phase is Phase.FENCED and slot.is_ready(run):
+        return Cause(kind=CauseKind.SELF_FENCE, subject=slot.namespec, address=run.address)
     if run.phase in HOST_ENDS and slot.is_ready(run):
         is_back = cluster.host(run.address).accepts_starts
         kind = CauseKind.HOST_RETURNED if is_back else CauseKind.HOST_LOST

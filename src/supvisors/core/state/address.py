@@ -17,7 +17,7 @@ from enum import Enum
 from typing import Final, Literal, NamedTuple
 
 from supvisors.core.inputs import ProcessListLoaded, TapRecord
-from supvisors.core.messages import Heartbeat, HostLost, PlanStatus, StateOverride
+from supvisors.core.messages import Heartbeat, HostLost
 from supvisors.core.state.mask import Mask
 from supvisors.model import AddressState, AddressStatus
 
@@ -174,12 +174,9 @@ class Claims:
 
     Attributes:
         lost: hosts by name; `HostLosses` writes them.
-        plans, overrides: by id and by namespec; `PlanLog` writes them.
     """
 
     lost: dict[str, HostLost] = field(default_factory=dict)
-    plans: dict[str, PlanStatus] = field(default_factory=dict)
-    overrides: dict[str, StateOverride] = field(default_factory=dict)
 
 
 @dataclass(slots=True, eq=False)

@@ -14,22 +14,10 @@ from typing import Final
 
 from supvisors.core.clock import NS_PER_MS
 from supvisors.core.state.address import Address
-from supvisors.core.state.mask import with_member
 from supvisors.core.state.process import Process
-from supvisors.model import (
-    BY_RELOAD,
-    BY_SHUTDOWN,
-    ExitFacts,
-    ProcessInfo,
-    ProcessState,
-    Transition,
-)
+from supvisors.model import ExitFacts, ProcessInfo, ProcessState, Transition
 
 TRANSITIONS_MAX: Final = 8
-
-_AT_REST: Final = frozenset(
-    {ProcessState.STOPPED, ProcessState.EXITED, ProcessState.FATAL, ProcessState.UNKNOWN}
-)
 
 
 def remember(
@@ -38,12 +26,6 @@ def remember(
     """Take note of a change of a process on an address."""
     state_before = before.state if before is not None else None
     _add(process, Transition(info.event_ns, address.name, state_before, info.state, why(info)))
-    if info.state is ProcessState.RUNNING:
-        process.ran = with_member(process.ran, address.bit, True)
-    elif info.state in (ProcessState.STOPPING, ProcessState.STOPPED):
-        process.ran &= ~address.bit
-    elif info.state is ProcessState.STARTING and _is_new_start(before, info):
-        process.ran &= ~address.bit
 
 
 def remember_loss(process: Process, address: Address, before: ProcessState) -> None:
@@ -59,25 +41,6 @@ def remember_loss(process: Process, address: Address, before: ProcessState) -> N
 
 def _add(process: Process, change: Transition) -> None:
     process.history = (*process.history[-(TRANSITIONS_MAX - 1) :], change)
-
-
-def has_failed(process: Process, address: Address, info: ProcessInfo) -> bool:
-    """Tell whether a process that was RUNNING there has ended for good and not as it should.
-
-    Supervisor has given up, or was not to start it again (semantics, section 7). One that never
-    got as far is the affair of who started it.
-    """
-    if not address.bit & process.ran:
-        return False
-    if info.state is ProcessState.EXITED:
-        return not info.expected and not info.again
-    return info.state is ProcessState.FATAL
-
-
-def has_ended_with_supervisord(info: ProcessInfo) -> bool:
-    """Tell whether a process was stopped by the end of its supervisord, or has begun anew since."""
-    is_stopped = info.state is ProcessState.STOPPED
-    return is_stopped and (info.event_ns == 0 or info.cause in (BY_SHUTDOWN, BY_RELOAD))
 
 
 def why(info: ProcessInfo) -> str:
@@ -102,10 +65,3 @@ def describe_exit(facts: ExitFacts | None) -> str:
     else:
         return facts.spawn_error or "it was not spawned"
     return words if facts.run_time_ms is None else f"{words} after {facts.run_time_ms / 1000:.1f} s"
-
-
-def _is_new_start(before: ProcessInfo | None, info: ProcessInfo) -> bool:
-    """Tell whether somebody else than Supervisor started it again."""
-    if before is not None and before.state not in _AT_REST:
-        return False
-    return info.restarts == 0

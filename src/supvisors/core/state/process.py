@@ -17,6 +17,7 @@ from typing import Final
 from supvisors.core.clock import NS_PER_S
 from supvisors.core.inputs import ProcessChanged
 from supvisors.core.state.address import Address
+from supvisors.core.state.application_table import Share
 from supvisors.core.state.mask import Mask, lowest, with_member
 from supvisors.model import (
     PRESENT_STATES,
@@ -72,13 +73,12 @@ class LostHostState:
 
 @dataclass(frozen=True, slots=True)
 class Override:
-    """The master's decision about a process that runs nowhere.
+    """Why a process that runs nowhere is shown as FATAL, although no supervisord says so.
 
     Attributes:
-        after_ns: POSIX date of the newest info that the master knew; a newer one counts more.
+        after_ns: the POSIX time of its newest info when this was concluded. A newer one prevails.
     """
 
-    state: ProcessState
     why: str
     after_ns: int
 
@@ -89,8 +89,7 @@ class ProcessOnAddress:
 
     Attributes:
         lost: what was concluded since it is lost, None for nothing.
-        decided: why the process counts as FATAL everywhere by the master's word, '' when it does
-            not.
+        decided: why the process is shown as FATAL, if no supervisord says so; otherwise ''.
     """
 
     address: str
@@ -113,10 +112,8 @@ class Process:
         newest_ns, newest: POSIX date and address of the newest info; None without any.
         forced: for the hosts that are lost, what counts in the place of their
             infos. What such a host says itself ends it.
-        decided: what counts where it runs nowhere, by the master's word, or None.
+        decided: applies while it runs nowhere.
         history: its last changes, oldest first; empty until the first is heard.
-        ran: the addresses where it was RUNNING since it was started there by anybody but Supervisor
-            itself.
         status: the body that clients know, None before the first.
         counted: as what its application counts it, None for nothing.
 
@@ -140,9 +137,8 @@ class Process:
     forced: Mapping[Address, LostHostState] = field(default_factory=lambda: _NOT_FORCED)
     decided: Override | None = None
     history: tuple[Transition, ...] = ()
-    ran: Mask = 0
     status: ProcessStatus | None = None
-    counted: ProcessStatus | None = None
+    counted: Share | None = None
 
     @property
     def namespec(self) -> str:
@@ -177,7 +173,7 @@ class Process:
 
     @property
     def decision(self) -> str:
-        """Why it is in its state by the master's word, '' where that does not count."""
+        """The reason of the override that applies, or ''."""
         decided = self.decided
         if decided is None or self.present or self.newest_ns > decided.after_ns:
             return ""
@@ -266,7 +262,7 @@ class Process:
         if self._counts:
             return _PRECEDENCE[(lowest(self._counts).bit_length() - 1) // _COUNT_BITS], True
         if self.decided is not None and self.newest_ns <= self.decided.after_ns:
-            return self.decided.state, True
+            return ProcessState.FATAL, True
         last = self._last
         if last in self.forced:
             return self.forced[last].state, True

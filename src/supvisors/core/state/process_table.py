@@ -15,13 +15,11 @@ from functools import lru_cache
 from operator import attrgetter
 
 from supvisors.core.inputs import ProcessChanged
-from supvisors.core.messages import StateOverride
 from supvisors.core.rulebook import RuleBook
 from supvisors.core.state import crash_loop
 from supvisors.core.state.address import Address
 from supvisors.core.state.address_table import AddressTable
 from supvisors.core.state.process import (
-    NEVER_NS,
     SPAWNED_STATES,
     LostHostState,
     Override,
@@ -62,7 +60,6 @@ class ProcessTable:
         self._addresses = addresses
         self._rules = rules
         self._groups: dict[str, dict[str, Process]] = {}
-        self._overrides: dict[str, Override] = {}
         self._loadings: defaultdict[Address, int] = defaultdict(int)
         #: a set would take three times the memory
         self._known: defaultdict[Address, dict[Process, None]] = defaultdict(dict)
@@ -99,17 +96,6 @@ class ProcessTable:
         """Return the processes that an address has, by application and name."""
         return in_order(self._known[address])
 
-    def shown(
-        self,
-    ) -> tuple[tuple[ProcessStatus, ...], tuple[ProcessOnAddress, ...], tuple[str, ...]]:
-        """Return the statuses, what each address says, and the names of those in conflict."""
-        processes = list(self)
-        return (
-            tuple(p.status for p in processes if p.status is not None),
-            reports_on(processes),
-            tuple(sorted(process.namespec for process in self.conflicts)),
-        )
-
     def find(self, named: str) -> Process | None:
         """Return a process by its namespec, None when nobody knows it."""
         group, _, name = named.partition(":")
@@ -123,22 +109,11 @@ class ProcessTable:
         """Return the sum of the expected loadings of what is present there, in [0;100] %."""
         return min(100, self._loadings[address])
 
-    def decide(self, decided: StateOverride) -> Process | None:
-        """Take note of a decision of the master, or that it was taken back.
-
-        Returns:
-            the process, None when nobody has told of it yet: it counts as soon as somebody does.
-        """
-        is_listed = self._addresses.get(decided.after) is not None
-        # lists may differ in order: of what is of one date the decision counts
-        after_ns = decided.after_ns if is_listed else NEVER_NS
-        self._overrides.pop(decided.namespec, None)
-        if decided.state is not None:
-            self._overrides[decided.namespec] = Override(decided.state, decided.why, after_ns)
-        process = self.find(decided.namespec)
+    def override(self, namespec: str, why: str) -> None:
+        """Show a process as FATAL until a newer event of it arrives, or with '' no longer."""
+        process = self.find(namespec)
         if process is not None:
-            process.decided = self._overrides.get(decided.namespec)
-        return process
+            process.decided = Override(why, process.newest_ns) if why else None
 
     def reread(self, rules: RuleBook) -> None:
         """Let other rules be in force. Callers that keep counters must recount."""
@@ -157,6 +132,11 @@ class ProcessTable:
     def load_of(self, address: Address) -> int:
         """Return the sum of the expected loadings of what is present there, in %, over 100 too."""
         return self._loadings[address]
+
+    @property
+    def rules(self) -> RuleBook:
+        """The rules in force, which also cover programs that no host has."""
+        return self._rules
 
     def rule_of(self, application: str) -> ApplicationRule:
         """Return the rule of an application, the default when it is not managed."""
@@ -265,7 +245,6 @@ class ProcessTable:
         if process is None:
             rule, managed = self._rules.process(group, name), self._rules.is_managed(group)
             process = members[name] = Process(group, name, rule, managed)
-            process.decided = self._overrides.get(process.namespec)
         return process
 
     def _put(self, address: Address, process: Process, info: ProcessInfo | None) -> None:

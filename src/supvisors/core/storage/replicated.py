@@ -115,6 +115,7 @@ class ReplicatedStore(Store):
         if not keeps_own and self._fetch_newest(epoch, quorum.voters):
             return
         disks = {host: state.disk for host, state in self._answers.items()}
+        records: tuple[TableRecord, ...]
         if quorum.is_reached(self._promised()):
             is_first = quorum.record is None and quorum.directors != self._local.bit
             records = (quorum.with_disks(disks),) if is_first else ()

@@ -124,6 +124,10 @@ class Store(ABC):
         is_voter = self._quorum.voters & self._local.bit != 0
         return self._batch is None and not (is_voter and self._quorum.should_shrink(self._away))
 
+    def disk_of_promise(self, epoch: Vote | None) -> str | None:
+        """Return the ID of the local disk, or None unless this is the highest accepted epoch."""
+        return self._replica.saved.disk if epoch == self._replica.promise else None
+
     def count_voters(self) -> None:
         """Bring the quorum up to date with the table and the roster."""
         record = self._replica.records.get(VOTERS_KEY)

@@ -45,6 +45,11 @@ class Table:
         """Return whether no write to a record is waiting to be committed."""
         return key not in self._queued and key not in self._in_flight
 
+    @property
+    def has_writes(self) -> bool:
+        """Whether any write is waiting to be committed."""
+        return bool(self._queued or self._in_flight)
+
     def write(self, record: TableRecord) -> None:
         """Add a record to the next batch. The table must be writable."""
         assert self.is_writable, f"only the master may write {record.key}"

@@ -232,6 +232,16 @@ class SupvisorsRPCInterface:
         """
         return self._inform("plan_rolling_restart", (namespec, at_a_time))
 
+    def plan_on_host(self, namespec: Any, action: Any, address_name: Any) -> Any:
+        """Preview the steps of a command that names a host, without changing anything.
+
+        @param string namespec  The name of the process, or `group:*` for a whole group.
+        @param string action  `start`, `stop`, `restart`, `move` or `keep`.
+        @param string address_name  The name of the host.
+        @return struct result  The steps, the processes left stopped, and any problems and notes.
+        """
+        return self._inform("plan_on_host", (namespec, action, address_name))
+
     def plan_conciliate(self, strategy: Any) -> Any:
         """Preview how conflicts would be resolved, without changing anything.
 
@@ -255,6 +265,13 @@ class SupvisorsRPCInterface:
         @return struct result  The steps, the processes left stopped, and any problems and notes.
         """
         return self._inform("plan_loss", (address_name,))
+
+    def get_dump(self) -> Any:
+        """Return the input from which starts and stops are decided, for a bug report.
+
+        @return string result  The input as TOML, without secrets.
+        """
+        return self._inform("get_dump", ())
 
     def get_host_statistics(self, address_name: Any) -> Any:
         """Return the CPU, memory, load, disk and network usage of a host.
@@ -388,6 +405,62 @@ class SupvisorsRPCInterface:
         """
         return self._control("rolling_restart", (namespec, at_a_time, wait), wait)
 
+    def start_on_host(
+        self, namespec: Any, address_name: Any, extra_args: Any = "", wait: Any = True
+    ) -> Any:
+        """Start a process on one host.
+
+        @param string namespec  The name of the process, or `group:*` for a whole group.
+        @param string address_name  The name of the host.
+        @param string extra_args  Extra arguments, quoted as in a shell; empty for none.
+        @param boolean wait  If true, wait until the start has succeeded or failed.
+        @return boolean result  Always true unless there is a fault.
+        """
+        return self._control("start_on_host", (namespec, address_name, extra_args, wait), wait)
+
+    def stop_on_host(self, namespec: Any, address_name: Any, wait: Any = True) -> Any:
+        """Stop a process on one host only.
+
+        @param string namespec  The name of the process, or `group:*` for a whole group.
+        @param string address_name  The name of the host.
+        @param boolean wait  If true, wait until the process has stopped on that host.
+        @return boolean result  Always true unless there is a fault.
+        """
+        return self._control("stop_on_host", (namespec, address_name, wait), wait)
+
+    def restart_on_host(
+        self, namespec: Any, address_name: Any, extra_args: Any = "", wait: Any = True
+    ) -> Any:
+        """Restart a process on one host only.
+
+        @param string namespec  The name of the process, or `group:*` for a whole group.
+        @param string address_name  The name of the host.
+        @param string extra_args  Extra arguments, quoted as in a shell; empty for none.
+        @param boolean wait  If true, wait until the restart has succeeded or failed.
+        @return boolean result  Always true unless there is a fault.
+        """
+        return self._control("restart_on_host", (namespec, address_name, extra_args, wait), wait)
+
+    def move_process(self, namespec: Any, address_name: Any, wait: Any = True) -> Any:
+        """Stop a single-instance process, then start it on the given host.
+
+        @param string namespec  The name of the process, or `group:*` for a whole group.
+        @param string address_name  The host on which it should run.
+        @param boolean wait  If true, wait until the move has succeeded or failed.
+        @return boolean result  Always true unless there is a fault.
+        """
+        return self._control("move_process", (namespec, address_name, wait), wait)
+
+    def keep_copy(self, namespec: Any, address_name: Any, wait: Any = True) -> Any:
+        """Resolve a conflict by keeping the copy on one host and stopping the others.
+
+        @param string namespec  The name of the process, or `group:*` for a whole group.
+        @param string address_name  The host whose copy keeps running.
+        @param boolean wait  If true, wait until the other copies have stopped.
+        @return boolean result  Always true unless there is a fault.
+        """
+        return self._control("keep_copy", (namespec, address_name, wait), wait)
+
     def conciliate(self, strategy: Any) -> Any:
         """Resolve all conflicts, in which a process runs on more hosts than its rules allow.
 
@@ -411,7 +484,7 @@ class SupvisorsRPCInterface:
         return self._control("shutdown", ())
 
     def enable(self, namespec: Any) -> Any:
-        """Allow a process to be started again after an operator disabled or stopped it.
+        """Allow a process to be started again after an operator disabled it.
 
         @param string namespec  The name of the process, or `group:*` for a whole group.
         @return boolean result  Always true unless there is a fault.
@@ -493,6 +566,13 @@ class SupvisorsRPCInterface:
         @return boolean result  Always true unless there is a fault.
         """
         return self._control("absent", (address_name,))
+
+    def recover_quorum(self) -> Any:
+        """Continue with the reachable directors after a majority of the voters is lost for good.
+
+        @return boolean result  Always true unless there is a fault.
+        """
+        return self._control("recover_quorum", ())
 
     def reload_rules(self) -> Any:
         """Reload the rules file on all hosts, or on none if one of them rejects it.

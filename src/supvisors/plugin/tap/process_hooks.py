@@ -72,7 +72,7 @@ class ProcessHooks:
         guard: Guard,
         admit_spawn: Callable[[Any], bool],
         flush: Callable[[ProcessHooks], None],
-        defers_exit: Callable[[ProcessHooks, int, Callable[[], object]], bool],
+        defers_exit: Callable[[ProcessHooks, int, int, Callable[[], object]], bool],
     ) -> None:
         self.process = process
         self.group = process.group.config.name if process.group else process.config.name
@@ -126,7 +126,7 @@ class ProcessHooks:
 
         def finish_unless_deferred(pid: int, status: int) -> Any:
             finish_now = functools.partial(finish_with_status, pid, status)
-            return None if self._defers_exit(self, pid, finish_now) else finish_now()
+            return None if self._defers_exit(self, pid, status, finish_now) else finish_now()
 
         def execv_args_with_extra() -> Any:
             filename, argv = get_execv_args()
@@ -259,6 +259,15 @@ class ProcessHooks:
         if not autorestart:
             return False
         return autorestart is RestartUnconditionally or not expected
+
+    def start_error(self) -> str:
+        """Return why Supervisor has given up on a start, with the exit status if there was one."""
+        facts = self.reported.exit or {}
+        if facts.get("signal") is not None:
+            return f"exited too quickly, by signal {facts['signal']}"
+        if facts.get("code") is not None:
+            return f"exited too quickly, with exit code {facts['code']}"
+        return spawn_error_of(self.process)
 
     def exit_facts(self, mono_ns: int) -> dict[str, Any] | None:
         """Return how the run that ends now ended, None when nothing ends now.

@@ -5,10 +5,11 @@ The agent's own process has no runs, so that nothing here can keep it from start
 
 from __future__ import annotations
 
+import os
 import signal
 import threading
 import time
-from collections.abc import Callable, Hashable, Iterable, Iterator
+from collections.abc import Callable, Container, Hashable, Iterable, Iterator
 from contextlib import contextmanager
 from dataclasses import dataclass
 from typing import Any, Final
@@ -17,13 +18,14 @@ from supervisor.states import RUNNING_STATES, STOPPED_STATES, ProcessStates, Sup
 from supervisor.xmlrpc import Faults, RPCError
 
 from supvisors.plugin.agent_program import agent_of, is_agent, user_of
+from supvisors.plugin.causes import BY_SELF_FENCE
 from supvisors.plugin.command_line import without_command_line
 from supvisors.plugin.guard import Guard
 from supvisors.plugin.own_instance import state_dir_conflict
 from supvisors.plugin.rpc.answers import fault
 from supvisors.plugin.rpc.callers import caller, is_local
 from supvisors.plugin.run_files import RunFiles
-from supvisors.plugin.tap.process_hooks import ProcessHooks, hooks_of, spawn_error_of
+from supvisors.plugin.tap.process_hooks import ProcessHooks, hooks_of, monotonic_ns
 from supvisors.plugin.wake import Wakeups
 from supvisors.runs import Instructions, RunCommand
 from supvisors.shared.process_group import ProcessGroup
@@ -40,6 +42,18 @@ _REJECTIONS: Final = {
     Rejection.STOPPED: (
         "{0} is stopped in the whole cluster, and this command may not override that. Hint: run "
         "'supvisors start {0}' on a director"
+    ),
+    Rejection.SELF_FENCED: (
+        "{0} has self_fence in the rules, so only the master may start it. Hint: run "
+        "'supvisors start {0}'"
+    ),
+    Rejection.NO_LEASE: (
+        "{0} has self_fence in the rules, and this host has no lease yet. Hint: if this lasts, "
+        "check that the master reaches a majority of the directors"
+    ),
+    Rejection.OTHER_RULES: (
+        "the master and this host have different self_fence rules for {0}. Hint: copy the rules "
+        "file to all hosts and run 'supvisors rules reload'"
     ),
 }
 
@@ -59,6 +73,13 @@ class _Remainder:
     kill_s: float | None = None
 
 
+def _is_crash(status: int, expected_codes: Container[int]) -> bool:
+    """Return whether a wait status proves a crash. That of an adopted process proves nothing."""
+    if os.WIFEXITED(status):
+        return os.WEXITSTATUS(status) not in expected_codes
+    return os.WIFSIGNALED(status)
+
+
 class RunControl:
     """The runs of one supervisord, across its reloads.
 
@@ -67,7 +88,7 @@ class RunControl:
     """
 
     def __init__(self, guard: Guard, incarnation: str, is_connected: Callable[[], bool]) -> None:
-        self.tracker = RunTracker(incarnation, time.time_ns, is_connected)
+        self.tracker = RunTracker(incarnation, time.time_ns, is_connected, _lease_clock_s)
         self.files = RunFiles(guard)
         self._guard = guard
         self._supervisord: Any = None
@@ -77,6 +98,7 @@ class RunControl:
         self._next_poll_s = 0.0
         self._configs: object = None
         self._rereads = 0
+        self._fence_due_s: float | None = None
 
     # --- supervisord -----------------------------------------------------------------------
 
@@ -116,9 +138,36 @@ class RunControl:
     def poll(self) -> None:
         """Do the background work of one iteration of supervisord's loop."""
         self.follow_mood()
+        self._fence()
         if self._remainders and time.monotonic() >= self._next_poll_s:
             self._poll_remainders()
         self.files.save_stops(self.tracker.local_stops())
+
+    def _fence(self) -> None:
+        """Stop the programs whose lease has expired, and wake the loop for the next ones."""
+        for namespec in self.tracker.take_fenced():
+            self._guard.wrap(self._stop_fenced, None)(namespec)
+        due_s = self.tracker.fence_due_s
+        if due_s is not None and due_s != self._fence_due_s and self._wakeups is not None:
+            self._wakeups.at(time.time() + due_s - _lease_clock_s())
+        self._fence_due_s = due_s
+
+    def _stop_fenced(self, namespec: str) -> None:
+        hooks = hooks_of(self._process(namespec))
+        if hooks is None:
+            return
+        process = hooks.process
+        if process.state == ProcessStates.EXITED:  # it is waiting for `autorestart`
+            hooks.causes.assume(BY_SELF_FENCE)
+            process.change_state(ProcessStates.STOPPED)
+        elif process.state in RUNNING_STATES:
+            with hooks.causes.given(BY_SELF_FENCE):
+                process.stop()
+        self._guard.say(
+            "warn",
+            f"stopping {namespec}, because it has self_fence and this host has no lease from the "
+            "master. Hint: check the agent and the network of this host",
+        )
 
     def follow_mood(self) -> None:
         """Notice a shutdown or reload. Supervisor's event for it comes one iteration later."""
@@ -128,13 +177,12 @@ class RunControl:
             for namespec in self.tracker.leave("reload" if is_reload else "shutdown"):
                 self._check_gone(namespec)
 
-    def remove(self, group: Iterable[ProcessHooks]) -> list[str]:
-        """Record the removal of a group; return the names of the processes stopped only for it."""
-        names = {hooks.namespec: hooks.name for hooks in group}
-        stopped = self.tracker.remove(names, self._caller())
-        for namespec in names:
+    def remove(self, group: Iterable[ProcessHooks]) -> None:
+        """Record the removal of a group."""
+        namespecs = [hooks.namespec for hooks in group]
+        self.tracker.remove(namespecs, self._caller())
+        for namespec in namespecs:
             self._check_gone(namespec)
-        return [names[namespec] for namespec in stopped]
 
     def _caller(self) -> Hashable:
         """Identify who is calling Supervisor, to recognise the stops that belong to an update.
@@ -202,7 +250,9 @@ class RunControl:
         if hooks is None or is_agent(process) or process.state in RUNNING_STATES:
             return False
         if host := self.tracker.instruction(hooks.namespec).assigned_to:
-            self._guard.say("info", f"'start all' skips {hooks.namespec}, which runs on {host}")
+            self._guard.say(
+                "info", f"'start all' skips {hooks.namespec}, which is assigned to {host}"
+            )
         return bool(host)
 
     def admit_spawn(self, hooks: ProcessHooks) -> bool:
@@ -230,6 +280,8 @@ class RunControl:
                 "info",
                 f"autostart of {hooks.namespec} is skipped because an operator has {done} it",
             )
+        elif rejection is Rejection.SELF_FENCED:
+            self._guard.say("info", f"autostart of {hooks.namespec} is skipped: it has self_fence")
         return rejection is None
 
     # --- changes of state ------------------------------------------------------------------
@@ -246,11 +298,11 @@ class RunControl:
             case ProcessStates.RUNNING:
                 tracker.running(namespec)
             case ProcessStates.STOPPING | ProcessStates.STOPPED:
-                tracker.stop_locally(namespec, self._caller())
+                tracker.stop_locally(namespec, self._caller(), is_trusted=not is_local())
             case ProcessStates.EXITED:
                 restarts = tracker.exited(namespec, is_expected=expected, autorestarts=restarts)
             case ProcessStates.FATAL:
-                tracker.gave_up(namespec, spawn_error_of(hooks.process))
+                tracker.gave_up(namespec, hooks.start_error())
         if state in STOPPED_STATES and state != ProcessStates.UNKNOWN:
             self._check_gone(namespec)
         return restarts
@@ -262,22 +314,32 @@ class RunControl:
 
     # --- process groups --------------------------------------------------------------------
 
-    def defers_exit(self, hooks: ProcessHooks, pid: int, finish: Callable[[], object]) -> bool:
-        """Handle the rest of a process group; return whether `finish` is called later, from here.
+    def defers_exit(
+        self, hooks: ProcessHooks, pid: int, status: int, finish: Callable[[], object]
+    ) -> bool:
+        """Handle the rest of a managed program's process group after its leader has exited.
 
         During a stop, the process stays STOPPING until its group is empty. Everything that waits
-        for the stop then waits for the group, and Supervisor kills it after `stopwaitsecs`. If a
-        managed program exits by itself, the rest is stopped likewise, because it could otherwise
-        run beside a replacement.
+        for the stop then waits for the group, and Supervisor kills it after `stopwaitsecs`. After
+        a crash the rest is stopped likewise, because it could otherwise run beside a replacement.
+        After any other exit it is left alone: it may be a daemon that the program has started.
+
+        Args:
+            status: the leader's wait status.
+
+        Returns:
+            whether `finish` is called later, from here.
         """
         config = hooks.process.config
         group = ProcessGroup(pid)
-        if not config.killasgroup or not group.exists():  # `stopasgroup` implies `killasgroup`
+        is_managed = self.tracker.instruction(hooks.namespec).is_managed
+        # `stopasgroup` implies `killasgroup`.
+        if not (is_managed and config.killasgroup and group.exists()):
             return False
         is_stopping = bool(hooks.process.state == ProcessStates.STOPPING)
         if is_stopping:
             self._remainders.append(_Remainder(hooks.namespec, group, finish=finish))
-        elif self.tracker.instruction(hooks.namespec).is_managed:
+        elif _is_crash(status, config.exitcodes):
             if config.stopasgroup:
                 group.send(config.stopsignal)
             kill_s = time.monotonic() + config.stopwaitsecs
@@ -300,12 +362,20 @@ class RunControl:
         if self._remainders:
             self._schedule_poll()
 
-    def _has_process(self, namespec: str) -> bool:
+    def _process(self, namespec: str) -> Any:
         group_name, _, name = namespec.partition(":")
         group = self._supervisord.process_groups.get(group_name)
-        return group is not None and name in group.processes and bool(group.processes[name].pid)
+        return group.processes.get(name) if group is not None else None
+
+    def _has_process(self, namespec: str) -> bool:
+        process = self._process(namespec)
+        return process is not None and bool(process.pid)
 
     def _schedule_poll(self) -> None:
         self._next_poll_s = time.monotonic() + GROUP_POLL_S
         if self._wakeups is not None:
             self._wakeups.at(time.time() + GROUP_POLL_S)
+
+
+def _lease_clock_s() -> float:
+    return monotonic_ns() / 1e9

@@ -188,8 +188,8 @@ class Tap:
 
     def _on_group_removed(self, event: Any) -> None:
         was = self.group(event.group)
-        stopped = self._runs.remove(self._groups.pop(event.group).values())
-        content = {"group": event.group, "was": was, "stopped": stopped}
+        self._runs.remove(self._groups.pop(event.group).values())
+        content = {"group": event.group, "was": was}
         self.ring.append("removed", {**content, "reports": self._changed_reports()})
 
     def _on_stopping(self, event: Any) -> None:

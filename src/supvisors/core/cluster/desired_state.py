@@ -1,0 +1,302 @@
+"""The desired state that this agent knows: its table's, merged with what it received or wrote.
+
+Records merge by maximum, so the order and the number of deliveries do not matter. A record is
+*unstored* until this agent's copy of the table has it. Only those records need a file of their own
+and a place in snapshots. A member has no table, so all its records are unstored.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Iterator, Sequence
+from dataclasses import replace
+from functools import reduce
+
+from supvisors.core.messages import Location
+from supvisors.core.outputs import AppendRecord, PersistDesiredState
+from supvisors.core.records import NO_CAUSE, RULES, Cause, DesiredState, Key
+from supvisors.core.shared import Shared
+from supvisors.core.state.address import Address
+from supvisors.core.state.process_table import ChangeFeed
+from supvisors.core.storage.table import Table
+from supvisors.model import ExtraArgs, ProcessRule
+
+
+class DesiredStates:
+    """All known records of desired state, and the hybrid clock that dates new ones.
+
+    Args:
+        extra_args: the option, which applies to programs whose rules do not set it.
+
+    Attributes:
+        timestamp: the highest known one. No timestamp in the table's assignments exceeds it.
+        version: rises whenever members must fetch their records and locations again.
+        locations: of the single-instance programs that have an assignment.
+        affected: the applications and programs for which the local plugin may need new
+            instructions.
+    """
+
+    def __init__(self, shared: Shared, table: Table, extra_args: ExtraArgs) -> None:
+        self._local = shared.addresses.local.name
+        self._processes = shared.processes
+        self._outbox = shared.outbox
+        self._clock = shared.clock
+        self._table = table
+        self._extra_args = extra_args
+        self.timestamp = RULES.timestamp
+        self.version = 0
+        self.locations: dict[str, Location] = {}
+        self.affected = ChangeFeed()
+        self._records: dict[Key, DesiredState] = {}
+        self._replicas: dict[str, list[str]] = {}
+        self._changed: dict[Key, None] = {}
+        self._news: list[tuple[DesiredState, DesiredState]] = []
+        self._written: list[DesiredState] = []
+        self._unstored: dict[Key, None] = {}
+        #: The unstored records that this agent has not written to the table as its master.
+        self._uncopied: dict[Key, None] = {}
+        #: The unstored records, and those with argument texts that the table does not get.
+        self._in_file: dict[Key, DesiredState] = {}
+        self._is_file_outdated = False
+
+    # --- reading ---------------------------------------------------------------------------
+
+    def __iter__(self) -> Iterator[DesiredState]:
+        """Yield every record, by name and host."""
+        return (self._records[key] for key in sorted(self._records))
+
+    def get(self, name: str, address: str = "") -> DesiredState:
+        """Return the record of a scope, or an empty one."""
+        return self._records.get(("desired", name, address)) or DesiredState(name, address)
+
+    def of_slot(
+        self, namespec: str, replica: str = "", extra: Sequence[DesiredState] = ()
+    ) -> DesiredState:
+        """Return the desired state of a slot, merged over its application, program and replica.
+
+        Args:
+            extra: records that count as if they had been written.
+        """
+        group = namespec.partition(":")[0]
+        rule = self._rule(namespec)
+        is_automatic = rule.start_sequence > 0 and self._processes.rule_of(group).start_sequence > 0
+        records = self._of_scope(namespec, "", extra)
+        if replica:
+            records += self._of_scope(namespec, replica, extra)
+        for application in self._of_scope(group, "", extra):
+            is_started = rule.start_sequence > 0
+            records.append(application if is_started else replace(application, start=NO_CAUSE))
+        desired = DesiredState(namespec, replica, start=RULES if is_automatic else NO_CAUSE)
+        return reduce(DesiredState.merge, records, desired)
+
+    def _of_scope(
+        self, name: str, address: str, extra: Sequence[DesiredState]
+    ) -> list[DesiredState]:
+        found = [each for each in extra if each.name == name and each.address == address]
+        record = self._records.get(("desired", name, address))
+        return found if record is None else [record, *found]
+
+    def replicas(self, namespec: str) -> Iterable[str]:
+        """Return the hosts whose replica of a program has a record of its own."""
+        return self._replicas.get(namespec, ())
+
+    def new_timestamp(self) -> int:
+        """Return the timestamp for a command that is written now."""
+        return max(self.timestamp + 1, self._clock.wall_ns)
+
+    @property
+    def has_changes(self) -> bool:
+        """Whether `take_changes` would return anything."""
+        return bool(self._changed)
+
+    def take_changes(self) -> list[DesiredState]:
+        """Return the records that have changed since the last call."""
+        changed = [self._records[key] for key in self._changed]
+        self._changed.clear()
+        return changed
+
+    # --- extra arguments -------------------------------------------------------------------
+
+    def limit_arguments(self, extra_args: ExtraArgs) -> None:
+        """Take a new value of the option, whose default depends on the size of the cluster."""
+        self._extra_args = extra_args
+        for record in self._records.values():
+            if record.arguments.arguments:
+                self.affected.add(record.name)
+
+    def allowed(self, namespec: str) -> ExtraArgs:
+        """Return which hosts may add arguments to a program."""
+        return self._rule(namespec).extra_args or self._extra_args
+
+    def arguments(self, namespec: str, host: str) -> str:
+        """Return the extra arguments that this agent adds to a start of a program on a host."""
+        allowed = self.allowed(namespec)
+        if allowed is ExtraArgs.NONE or (allowed is ExtraArgs.LOCAL and host != self._local):
+            return ""
+        is_managed = self._processes.rules.is_managed(namespec.partition(":")[0])
+        desired = self.of_slot(namespec, "" if is_managed and self._rule(namespec).single else host)
+        is_valid = desired.arguments.timestamp > desired.stop.timestamp
+        return desired.arguments.arguments if is_valid else ""
+
+    def _rule(self, namespec: str) -> ProcessRule:
+        process = self._processes.find(namespec)
+        if process is not None:
+            return process.rule
+        group, _, name = namespec.partition(":")
+        return self._processes.rules.process(group, name)
+
+    def _shareable(self, record: DesiredState) -> DesiredState:
+        """Return a record without an argument text that may not pass between hosts."""
+        if record.arguments.arguments and self.allowed(record.name) is not ExtraArgs.ALL:
+            return _without_text(record)
+        return record
+
+    # --- changing --------------------------------------------------------------------------
+
+    def load(self, saved: Iterable[DesiredState]) -> None:
+        """Merge the records from this agent's own file."""
+        for record in saved:
+            self._merge(record)
+        self._is_file_outdated = False
+
+    def write(self, records: Iterable[DesiredState]) -> None:
+        """Merge an operator's command, save it, and send it to the peers.
+
+        Args:
+            records: with only the fields that the command sets.
+        """
+        written = []
+        for record in records:
+            self._merge(record)
+            written.append(self._shareable(record))
+        self.save()
+        self._written += written
+        for record in written:
+            self._outbox.emit(AppendRecord(record))
+
+    def merge(self, records: Iterable[DesiredState]) -> None:
+        """Merge records from a director or from the table."""
+        for record in records:
+            self._merge(self._shareable(record))
+
+    def raise_timestamp(self, timestamp: int) -> None:
+        """Take note of a timestamp that later commands must exceed."""
+        self.timestamp = max(self.timestamp, timestamp)
+
+    def set_location(self, namespec: str, location: Location | None) -> None:
+        """Replace the location of a program; None if it has no assignment."""
+        if location == self.locations.get(namespec):
+            return
+        self.affected.add(namespec)
+        if location is None:
+            del self.locations[namespec]
+        else:
+            self.locations[namespec] = location
+
+    def _merge(self, record: DesiredState) -> None:
+        before = self.get(record.name, record.address)
+        after = before.merge(record)
+        if after == before:
+            return
+        key = after.key
+        if key not in self._records and after.name and after.address:
+            self._replicas.setdefault(after.name, []).append(after.address)
+        self._records[key] = after
+        self._changed[key] = None
+        self.version += 1
+        self.raise_timestamp(after.timestamp)
+        if after.name and after.address in ("", self._local):
+            self.affected.add(after.name)
+        self.compare_with_table(key)
+        if (after.is_stopped, after.is_disabled) != (before.is_stopped, before.is_disabled):
+            self._news.append((before, after))
+        elif overridden(before, after) is not None:
+            self._news.append((before, after))
+
+    def take_news(self) -> list[tuple[DesiredState, DesiredState]]:
+        """Return the old and new record of each change that belongs in the history."""
+        news = self._news
+        self._news = []
+        return news
+
+    # --- storing and sharing ---------------------------------------------------------------
+
+    def compare_with_table(self, key: Key) -> None:
+        """Find out again whether the table has a record, after either of them has changed."""
+        record = self._records.get(key)
+        if record is None:
+            return
+        if self.is_stored(record):
+            self._unstored.pop(key, None)
+            self._uncopied.pop(key, None)
+        else:
+            self._unstored[key] = None
+            self._uncopied[key] = None
+        if _includes(self._table.stored.get(key), record):
+            self._is_file_outdated |= self._in_file.pop(key, None) is not None
+        elif self._in_file.get(key) != record:
+            self._in_file[key] = record
+            self._is_file_outdated = True
+
+    def is_stored(self, record: DesiredState) -> bool:
+        """Return whether the stored table has the commands of a record, or later ones."""
+        # The master may drop a text that this agent allows; sending it again would not help.
+        return _includes(self._table.stored.get(record.key), _without_text(record))
+
+    def copy_to_table(self) -> None:
+        """As the master, write the records that the table lacks."""
+        for key in self._uncopied:
+            record = self._shareable(self._records[key])
+            latest = self._table.get(key)
+            merged = latest.merge(record) if isinstance(latest, DesiredState) else record
+            if merged != latest:
+                self._table.write(merged)
+        self._uncopied.clear()
+
+    def save(self) -> None:
+        """Save the records that the table lacks, if they have changed."""
+        if self._is_file_outdated:
+            self._is_file_outdated = False
+            self._outbox.emit(PersistDesiredState(tuple(self._in_file.values())))
+
+    def unstored(self) -> Iterator[DesiredState]:
+        """Yield the records that the table lacks, as peers may see them."""
+        return (self._shareable(self._records[key]) for key in self._unstored)
+
+    def take_written(self) -> list[DesiredState]:
+        """Return what this agent has written since the last call, as peers may see it."""
+        written = self._written
+        self._written = []
+        return written
+
+    def for_member(self, member: Address) -> tuple[tuple[DesiredState, ...], tuple[Location, ...]]:
+        """Return the records of a member's programs, and their locations on other hosts."""
+        keys: dict[Key, None] = {}
+        locations = []
+        for process in self._processes.known_to(member):
+            name = process.namespec
+            keys["desired", process.group, ""] = None
+            keys["desired", name, ""] = None
+            keys["desired", name, member.name] = None
+            location = self.locations.get(name)
+            if location is not None and location.address != member.name:
+                locations.append(location)
+        records = (self._records[key] for key in keys if key in self._records)
+        return tuple(map(self._shareable, records)), tuple(locations)
+
+
+def overridden(before: DesiredState, after: DesiredState) -> Cause | None:
+    """Return a start or stop that has arrived after the later command that overrides it."""
+    winner = max(after.start, after.stop)
+    loser = min(after.start, after.stop)
+    known = before.start, before.stop
+    return loser if winner in known and loser not in known else None
+
+
+def _includes(stored: object, record: DesiredState) -> bool:
+    return isinstance(stored, DesiredState) and stored.merge(record) == stored
+
+
+def _without_text(record: DesiredState) -> DesiredState:
+    if not record.arguments.arguments:
+        return record
+    return replace(record, arguments=replace(record.arguments, arguments=""))

@@ -1,0 +1,82 @@
+"""How a member gets the desired state and the locations of its programs.
+
+A member follows no stream and holds no table. It fetches from the master whenever the version in
+the master's heartbeat has risen, or its own list of programs has changed.
+"""
+
+from __future__ import annotations
+
+from typing import Final
+
+from supvisors.core.cluster.coordinator import Coordinator
+from supvisors.core.cluster.desired_state import DesiredStates
+from supvisors.core.inputs import SnapshotReceived
+from supvisors.core.messages import HostSets
+from supvisors.core.outputs import FetchStream
+from supvisors.core.shared import Shared
+from supvisors.core.state.address import NEVER, Address, AddressTrigger
+
+#: How long the master has for its response; all members fetch at the same time.
+TIMEOUT_S: Final = 5.0
+
+_NOTHING: Final = "", 0
+
+
+class MemberState:
+    """Fetches from the master what concerns this host's programs."""
+
+    def __init__(self, shared: Shared, coordinator: Coordinator, desired: DesiredStates) -> None:
+        self._local = shared.addresses.local
+        self._clock = shared.clock
+        self._outbox = shared.outbox
+        self._membership = coordinator.membership
+        self._leadership = coordinator.leadership
+        self._desired = desired
+        #: The master's agent and its version, of the last complete response and the last request.
+        self._received = _NOTHING
+        self._requested = _NOTHING
+        self._requested_s = NEVER
+        #: The last record of our stream that changed which programs this host has.
+        self._listed_seq = 0
+
+    def greet(self, director: Address) -> None:
+        """Count a director as checked from its first heartbeat: there is no list to wait for."""
+        if director.is_followed:
+            director.stream.loaded_incarnation = director.incarnation
+            self._membership.step(director, AddressTrigger.CHECKED)
+
+    def invalidate(self) -> None:
+        """Fetch again, because this host's programs have changed."""
+        self._received = _NOTHING
+        self._requested = _NOTHING
+        self._listed_seq = self._local.stream.seq
+
+    def tick(self) -> None:
+        """Fetch, unless the state is up to date or a response is still expected."""
+        master = self._leadership.master
+        if master is None or master.beat is None:
+            return
+        wanted = master.incarnation, master.beat.desired_version
+        is_current = self._received[0] == master.incarnation and self._received >= wanted
+        is_awaited = wanted == self._requested and self._clock.now < self._requested_s + TIMEOUT_S
+        if not is_current and not is_awaited:
+            self._requested = wanted
+            self._requested_s = self._clock.now
+            had = HostSets(member=self._local.name)
+            self._outbox.emit(FetchStream(master.name, master.incarnation, True, None, had))
+
+    def take(self, response: SnapshotReceived) -> None:
+        """Take a director's response. One that lacks our newest programs is fetched again."""
+        snapshot = response.peer_list
+        desired = self._desired
+        desired.merge(snapshot.desired)
+        desired.raise_timestamp(snapshot.timestamp)
+        locations = {location.namespec: location for location in snapshot.locations}
+        for namespec in desired.locations | locations:
+            desired.set_location(namespec, locations.get(namespec))
+        is_complete = (
+            snapshot.tap_boot == self._local.stream.boot and snapshot.tap_seq >= self._listed_seq
+        )
+        version = snapshot.tap_number or 0
+        self._received = (response.incarnation, version) if is_complete else _NOTHING
+        self._requested = _NOTHING

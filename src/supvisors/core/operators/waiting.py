@@ -1,0 +1,321 @@
+"""Responds to an operator's request when its slots have settled.
+
+The condition depends on the result of `reconcile()` alone, so the wait survives elections and
+temporary disconnections.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from dataclasses import dataclass, field
+from typing import Final
+
+from supvisors.core import refusals
+from supvisors.core.cluster.coordinator import Coordinator
+from supvisors.core.cluster.desired_state import DesiredStates
+from supvisors.core.inputs import RequestId
+from supvisors.core.messages import Request
+from supvisors.core.orchestration import explain
+from supvisors.core.orchestration.incremental import Reconciler
+from supvisors.core.orchestration.slots import Slots, application_of
+from supvisors.core.outputs import CompleteRequest
+from supvisors.core.reconciler.model import IN_PROGRESS, HostState, Outcome, Reason, State
+from supvisors.core.records import Key, RunRecord
+from supvisors.core.shared import Shared
+from supvisors.model import AddressState
+
+#: How long an operator is kept waiting, and how long if there is no master all that time.
+LIMIT_S: Final = 600.0
+NO_MASTER_LIMIT_S: Final = 60.0
+#: A response names at most this many slots.
+PROBLEMS_MAX: Final = 10
+
+_STOPS: Final = ("stop_process", "stop_application")
+_RESTARTS: Final = ("restart_process", "rolling_restart", "restart_application")
+_MOVES: Final = ("move", "keep")
+_REPLACEMENTS: Final = ("rolling_restart", "drain", *_MOVES)
+
+
+@dataclass(slots=True)
+class _Wait:
+    """One waiting operator.
+
+    Attributes:
+        timestamp: of the records that the request has written.
+        applications: for a drain, those that had a run on the host.
+        unsettled: the slots that had not settled when all were last looked at.
+        led_s: when this agent last had a master.
+    """
+
+    request_id: RequestId
+    request: Request
+    timestamp: int
+    applications: list[str]
+    deadline_s: float
+    led_s: float
+    unsettled: list[Key] = field(default_factory=list)
+
+
+class WaitingRequests:
+    """The operators who wait at this agent."""
+
+    def __init__(
+        self,
+        shared: Shared,
+        coordinator: Coordinator,
+        desired: DesiredStates,
+        slots: Slots,
+        reconciler: Reconciler,
+    ) -> None:
+        self._clock = shared.clock
+        self._outbox = shared.outbox
+        self._addresses = shared.addresses
+        self._leadership = coordinator.leadership
+        self._table = coordinator.table
+        self._desired = desired
+        self._slots = slots
+        self._reconciler = reconciler
+        self._waits: list[_Wait] = []
+
+    def applications_on(self, host: str) -> list[str]:
+        """Return the applications that have a live run on a host."""
+        outcomes = (each for each in self._reconciler.of_host(host) if _runs_on(each, host))
+        names = {application_of(outcome.slot.namespec) for outcome in outcomes}
+        return sorted(filter(self._slots.is_managed, names))
+
+    def add(
+        self, request_id: RequestId, request: Request, timestamp: int, applications: list[str]
+    ) -> None:
+        """Wait for an accepted request; see `_Wait` for the arguments."""
+        now = self._clock.now
+        self._waits.append(_Wait(request_id, request, timestamp, applications, now + LIMIT_S, now))
+
+    def respond(self) -> None:
+        """Respond to the requests that have settled or timed out. Called at least at every tick."""
+        for wait in list(self._waits):
+            if self._leadership.master is not None:
+                wait.led_s = self._clock.now
+            response = self._result(wait) or self._timeout(wait)
+            if response is not None:
+                self._waits.remove(wait)
+                self._outbox.emit(response)
+
+    def _timeout(self, wait: _Wait) -> CompleteRequest | None:
+        if self._clock.now >= wait.led_s + NO_MASTER_LIMIT_S:
+            text = (
+                f"the command was accepted, but this host has had no master for "
+                f"{NO_MASTER_LIMIT_S:.0f} s, so the result is unknown. The next master continues "
+                "it. Hint: check 'supvisors status'"
+            )
+        elif self._clock.now >= wait.deadline_s:
+            text = (
+                f"the command has not finished after {LIMIT_S:.0f} s and is still running: follow "
+                "it with 'supvisors plans'"
+            )
+        else:
+            return None
+        return CompleteRequest(wait.request_id, "FAILED", text)
+
+    def _result(self, wait: _Wait) -> CompleteRequest | None:
+        if not self._reconciler.is_up_to_date:
+            return None
+        while wait.unsettled:
+            outcome = self._reconciler.get(wait.unsettled[-1])
+            if outcome is not None and not self._has_settled(wait, outcome):
+                return None
+            wait.unsettled.pop()
+        outcomes = list(self._outcomes(wait))
+        if not self._has_arrived(wait, outcomes):
+            return None
+        wait.unsettled = [each.slot.key for each in outcomes if not self._has_settled(wait, each)]
+        if wait.unsettled:
+            return None
+        problems = list(dict.fromkeys(filter(None, (self._problem(wait, o) for o in outcomes))))
+        if not problems:
+            return CompleteRequest(wait.request_id)
+        if wait.request.verb not in _STOPS and not self._sees_what_master_sees():
+            return None
+        if len(problems) > PROBLEMS_MAX:
+            problems[PROBLEMS_MAX:] = [f"and {len(problems) - PROBLEMS_MAX} more"]
+        if wait.request.verb == "drain":
+            problems.insert(0, f"{wait.request.names[0]} is drained, but not everything has moved")
+        return CompleteRequest(wait.request_id, "ABNORMAL_TERMINATION", "; ".join(problems))
+
+    def _outcomes(self, wait: _Wait) -> Iterator[Outcome]:
+        """Yield the slots that a request concerns."""
+        request = wait.request
+        if request.verb == "drain":
+            for name in wait.applications:
+                for outcome in self._reconciler.of_application(name):
+                    if _is_ours(wait, outcome) or _runs_on(outcome, request.names[0]):
+                        yield outcome
+        elif request.verb in ("start_application", "restart_application", "stop_application"):
+            for outcome in self._reconciler.of_application(request.names[0]):
+                is_sequenced = outcome.slot.rule.start_sequence > 0
+                is_restarted = request.verb in _RESTARTS and bool(outcome.slot.live_runs)
+                if (
+                    is_sequenced
+                    or is_restarted
+                    or request.verb in _STOPS
+                    or _is_ours(wait, outcome)
+                ):
+                    yield outcome
+        else:
+            for name in request.names:
+                yield from self._of_program(wait, name)
+
+    def _of_program(self, wait: _Wait, name: str) -> Iterator[Outcome]:
+        is_managed = self._slots.is_managed(application_of(name))
+        for replica, outcome in self._reconciler.of_program(name).items():
+            desired = outcome.slot.desired
+            if is_managed and wait.request.verb == "stop_process":
+                # On a fenced host, a stop leaves out the replicas that it cannot reach.
+                is_requested = desired.stop.timestamp >= wait.timestamp
+            else:
+                is_requested = is_managed or desired.generation >= wait.timestamp
+            is_meant = not wait.request.address or replica in ("", wait.request.address)
+            if is_requested and is_meant:
+                yield outcome
+
+    def _has_arrived(self, wait: _Wait, outcomes: list[Outcome]) -> bool:
+        """Return whether this agent has received what the master wrote for a request."""
+        if wait.request.verb == "drain":
+            return self._desired.get("", wait.request.names[0]).timestamp >= wait.timestamp
+        if wait.request.verb == "stop_process":
+            return True  # this agent has written it too
+        return any(outcome.slot.desired.timestamp >= wait.timestamp for outcome in outcomes)
+
+    def _has_settled(self, wait: _Wait, outcome: Outcome) -> bool:
+        verb = wait.request.verb
+        slot = outcome.slot
+        state = outcome.status.state
+        run = slot.run
+        if run is not None and not self._is_reported(outcome, run):
+            return False
+        if verb in _STOPS:
+            is_reachable = any(self._is_reachable(each) for each in slot.live_runs)
+            return not (state in IN_PROGRESS and is_reachable and _is_ending(outcome))
+        if state is State.OUTDATED and verb in _REPLACEMENTS:
+            return run is not None and not self._is_reachable(run)
+        if verb in _MOVES and any(not each.is_active for each in slot.live_runs):
+            return outcome.status.reason is Reason.STOP_OVERDUE
+        if verb in _MOVES and len(slot.live_runs) > 1:
+            return not all(map(self._is_reachable, slot.live_runs))
+        if state is State.STARTING and verb in ("start_process", "restart_process"):
+            return run is not None and run.has_started  # it does not wait for an init job's end
+        return state not in IN_PROGRESS
+
+    def _is_reachable(self, run: RunRecord) -> bool:
+        host = self._slots.hosts.get(run.address)
+        return host is not None and host.state in (HostState.REPORTING, HostState.LATE)
+
+    def _is_reported(self, outcome: Outcome, run: RunRecord) -> bool:
+        """Return whether this agent shows a run's state itself, and not only its copy of the table.
+
+        The operator's next command may ask this agent for that state.
+        """
+        host = self._slots.hosts.get(run.address)
+        if host is None or host.state is not HostState.REPORTING:
+            return True
+        report = outcome.slot.reports.get(run.address)
+        reported = report.run if report is not None else None
+        if reported and (reported.incarnation, reported.run_id) == (run.incarnation, run.run_id):
+            return (reported.phase, reported.is_alive) == (run.phase, run.is_alive)
+        return host.incarnation != run.incarnation or not run.has_started
+
+    def _sees_what_master_sees(self) -> bool:
+        """Return whether a failure that this agent derives is also one for the master."""
+        master = self._leadership.master
+        if master is None or not self._table.is_current:
+            return False
+        missing = self._addresses.all & ~self._addresses.in_state(AddressState.RUNNING)
+        return master is self._addresses.local or not missing & ~master.report.silent
+
+    def _problem(self, wait: _Wait, outcome: Outcome) -> str:
+        """Return why a settled slot is not as the request asks, or '' if it is."""
+        request = wait.request
+        slot = outcome.slot
+        status = outcome.status
+        name = slot.namespec
+        hosts = ", ".join(run.address for run in slot.live_runs)
+        if request.verb in _STOPS:
+            return self._stop_problem(outcome, hosts)
+        left = explain.left_running(slot, is_drain=request.verb == "drain")
+        if left and request.verb in (*_RESTARTS, "drain"):
+            return left
+        is_named = not request.address or slot.replica or hosts in ("", request.address)
+        if not is_named and (request.verb in _MOVES or not _runs_on(outcome, request.address)):
+            return self._elsewhere_problem(outcome, request.address, hosts)
+        if _is_as_requested(wait, outcome):
+            return ""
+        if status.state is State.DISABLED:
+            return refusals.disabled(name)
+        if status.state is State.OUTDATED:
+            return f"{name} was not stopped, because {hosts} is unreachable; that follows later"
+        return f"{name}: {explain.explain(self._slots.cluster(may_act=False), outcome)}"
+
+    def _elsewhere_problem(self, outcome: Outcome, host: str, hosts: str) -> str:
+        """Return why a single-instance program is not on the named host alone."""
+        slot = outcome.slot
+        name = slot.namespec
+        if _runs_on(outcome, host):
+            return f"{name} still runs on {hosts}. Hint: run 'supvisors why {name}' to see why"
+        cluster = self._slots.cluster(may_act=False)
+        why = explain.why_not(cluster, slot, host, explain.failed_hosts_of(outcome))
+        because = f", because {host} {why}" if why else ""
+        return (
+            f"{name} runs on {hosts} instead of {host}{because}. Hint: run 'supvisors why {name}' "
+            "for details"
+        )
+
+    def _stop_problem(self, outcome: Outcome, hosts: str) -> str:
+        slot = outcome.slot
+        if not hosts:
+            return ""
+        if not _is_ending(outcome):
+            by = explain.describe(slot.desired.start)
+            return f"{slot.namespec} was not stopped, because a later command overrides this: {by}"
+        if any(map(self._is_reachable, slot.live_runs)):
+            return f"{slot.namespec} did not stop in time on {hosts}. Hint: check the process log"
+        return (
+            f"{slot.namespec} may still be running on {hosts}, which cannot be reached. The stop "
+            "is recorded, and takes effect when that host is back"
+        )
+
+
+def _runs_on(outcome: Outcome, host: str) -> bool:
+    return any(run.address == host for run in outcome.slot.live_runs)
+
+
+def _is_ours(wait: _Wait, outcome: Outcome) -> bool:
+    return outcome.own_status.cause.timestamp == wait.timestamp
+
+
+def _is_ending(outcome: Outcome) -> bool:
+    slot = outcome.slot
+    return slot.desired.is_stopped or not any(run.is_active for run in slot.live_runs)
+
+
+def _is_as_requested(wait: _Wait, outcome: Outcome) -> bool:
+    """Return whether a settled slot is a success for a start, a restart, a move or a drain."""
+    verb = wait.request.verb
+    slot = outcome.slot
+    status = outcome.status
+    match status.state:
+        case State.READY:
+            return status.reason in (Reason.NONE, Reason.COMPLETED) or not _is_ours(wait, outcome)
+        case State.OUTDATED:
+            return verb not in _REPLACEMENTS
+        case State.STARTING:
+            return True
+        case State.ABSENT:
+            was_stopped = slot.run is not None and slot.run.stop_requested is not None
+            return not wait.request.address and not (verb in _RESTARTS and was_stopped)
+        case State.DISABLED:
+            return not slot.rule.required or verb not in ("start_application", *_RESTARTS)
+        case State.STOPPED if status.reason is Reason.NOT_REQUESTED:
+            return slot.run is not None and slot.run.has_started
+        case State.STOPPED | State.STOPPED_BY_OPERATOR:
+            # A restart leaves the replicas alone that were stopped one by one.
+            return verb in _RESTARTS and bool(slot.replica) and not _is_ours(wait, outcome)
+    return verb == "rolling_restart" and not _is_ours(wait, outcome)

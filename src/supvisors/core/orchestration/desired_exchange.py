@@ -1,0 +1,214 @@
+"""Moves the desired state between this agent, the table, the master and the members.
+
+The writer of a record appends it to its stream and sends it to the members that it concerns. Either
+may be lost. Every director that has the record therefore sends it to the master at each tick until
+the table has it, and members fetch theirs from the master.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Iterator
+from typing import Final
+
+from supvisors.core.cluster.coordinator import Coordinator
+from supvisors.core.cluster.desired_state import DesiredStates, overridden
+from supvisors.core.messages import Call, CallResult, Location
+from supvisors.core.orchestration.explain import describe
+from supvisors.core.plausibility import is_stamp
+from supvisors.core.reconciler.observe import is_operator_stop
+from supvisors.core.records import Assignment, Cause, CauseKind, DesiredState, Key
+from supvisors.core.shared import Shared
+from supvisors.core.state.address import Address
+from supvisors.core.storage.table import Table
+from supvisors.model import AddressState
+from supvisors.runs import Origin, Phase
+
+#: The estimated size of the records in one call, whose envelope may have 65,536 bytes.
+CALL_BYTES_MAX: Final = 40_000
+
+
+class DesiredExchange:
+    """Keeps `DesiredStates` up to date, and passes its records on."""
+
+    def __init__(
+        self, shared: Shared, coordinator: Coordinator, desired: DesiredStates, table: Table
+    ) -> None:
+        self._addresses = shared.addresses
+        self._processes = shared.processes
+        self._reports = shared.reports
+        self._clock = shared.clock
+        self._directors = coordinator.directors
+        self._leadership = coordinator.leadership
+        self._calls = coordinator.calls
+        self._desired = desired
+        self._table = table
+        self._outbox = shared.outbox
+        self._is_first_turn = True
+
+    def take_table_changes(self, keys: Iterable[Key]) -> None:
+        """Take the records of the table that were committed, received or discarded."""
+        for key in keys:
+            kind, name, replica = key
+            record = self._table.stored.get(key)
+            if kind == "desired":
+                self._desired.merge([record] if isinstance(record, DesiredState) else [])
+                self._desired.compare_with_table(key)
+            elif kind == "slot":
+                assignment = record if isinstance(record, Assignment) else None
+                if assignment is not None:
+                    self._desired.raise_timestamp(assignment.timestamp)
+                if not replica:
+                    self._locate(name, _location(assignment))
+
+    def _locate(self, namespec: str, location: Location | None) -> None:
+        before = self._desired.locations.get(namespec)
+        if location == before:
+            return
+        self._desired.set_location(namespec, location)
+        process = self._processes.find(namespec)
+        if process is None or not self._directors.has_members:
+            return
+        # Every member fetches when the version changes, so it must not change without need.
+        hosts = {each.address for each in (before, location) if each is not None}
+        members = (host for host in process.infos if not self._directors.may(host.name))
+        if any(hosts != {member.name} for member in members):
+            self._desired.version += 1
+
+    def take_reports(self, changes: Iterable[tuple[str, str]]) -> None:
+        """Turn manual starts on trusted hosts into desired state.
+
+        Every agent that sees a report derives the same record from it, so none is sent.
+
+        Args:
+            changes: the namespec and the host of each report that has changed.
+        """
+        for namespec, host in changes:
+            if host == self._addresses.local.name:
+                self._desired.affected.add(namespec)
+            report = self._reports.of_host(host).get(namespec)
+            run = report.run if report is not None else None
+            if run is None or run.origin is not Origin.MANUAL or not run.generation:
+                continue
+            if run.phase is Phase.STOPPED_BY_COMMAND:
+                continue  # the stop of an unmanaged program leaves no record to override the start
+            if self._directors.is_trusted(host) and is_stamp(run.generation, self._clock.wall_ns):
+                self._take_manual_start(namespec, host, run.generation)
+
+    def _take_manual_start(self, namespec: str, host: str, timestamp: int) -> None:
+        group, _, name = namespec.partition(":")
+        rules = self._processes.rules
+        if rules.is_managed(group):
+            cause = Cause(timestamp, CauseKind.MANUAL_START, address=host)
+            replica = "" if rules.process(group, name).single else host
+            self._desired.merge([DesiredState(namespec, replica, start=cause, arguments=cause)])
+
+    def take_call(self, call: Call) -> bool:
+        """Serve a director's call that carries records; return False for any other call."""
+        if call.verb != "desired":
+            return False
+        self._desired.merge(call.desired)
+        self._calls.done(CallResult(call.call_id))
+        return True
+
+    def advance(self, *, is_tick: bool) -> None:
+        """Store and send what is due. This must precede reconciling in every turn."""
+        desired = self._desired
+        news = desired.take_news()
+        if not self._is_first_turn:  # the history already has what the first turn reads from disk
+            for before, after in news:
+                self._note(before, after)
+        self._is_first_turn = False
+        master = self._leadership.master
+        if self._table.is_writable:
+            desired.copy_to_table()
+        # Under a master, the table usually has a received record before the next tick.
+        if is_tick or master is None or self._directors.is_member:
+            desired.save()
+        written = desired.take_written()
+        for record in written:
+            why = describe(max(record.causes))
+            self._outbox.note(
+                "desired state changed", ("name", _display_name(record)), ("why", why)
+            )
+        if not self._directors.may(self._addresses.local.name):
+            return
+        if written and self._directors.has_members:
+            self._send_to_members(written)
+        if is_tick and master is not None and master is not self._addresses.local:
+            batch = next(_batches(desired.unstored()), None)
+            if batch is not None:
+                self._calls.tell(master, batch)
+
+    def _note(self, before: DesiredState, after: DesiredState) -> None:
+        """Add the beginning or the end of a stop, disable or drain to the history."""
+        if (late := overridden(before, after)) is not None:
+            self._outbox.note(
+                "command overridden",
+                ("name", _display_name(after)),
+                ("command", describe(late)),
+                ("by", describe(max(after.start, after.stop))),
+            )
+            return
+        if after.is_disabled != before.is_disabled:
+            cause = max(after.enable, after.disable)
+            wanted = "disabled" if after.is_disabled else "enabled"
+        else:
+            cause = max(after.start, after.stop)
+            stopped = "stopped" if after.name else "drained"
+            wanted = stopped if after.is_stopped else "auto"
+        self._outbox.note(
+            "desired state received",
+            ("name", _display_name(after)),
+            ("wanted", wanted),
+            ("why", describe(cause)),
+            ("by", cause.request.partition("#")[0] or cause.address),
+            level="debug",
+        )
+
+    def _send_to_members(self, records: Iterable[DesiredState]) -> None:
+        by_member: dict[Address, list[DesiredState]] = {}
+        for record in records:
+            for host in self._hosts_of(record):
+                if host.state is AddressState.RUNNING and not self._directors.may(host.name):
+                    by_member.setdefault(host, []).append(record)
+        for member in sorted(by_member):
+            for batch in _batches(by_member[member]):
+                self._calls.tell(member, batch)
+
+    def _hosts_of(self, record: DesiredState) -> set[Address]:
+        """Return the hosts that have a program in the scope of a record."""
+        if record.address:
+            host = self._addresses.get(record.address)
+            return {host} if host is not None and record.name else set()
+        processes = self._processes.find_all([record.name]) or self._processes.members(record.name)
+        return {host for process in processes for host in process.infos}
+
+
+def _display_name(record: DesiredState) -> str:
+    """Return the scope of a record as the log shows it. Only that of a host has no colon."""
+    name = f"{record.name}:*" if record.name and ":" not in record.name else record.name
+    return " at ".join(filter(None, (name, record.address)))
+
+
+def _location(assignment: Assignment | None) -> Location | None:
+    if assignment is None:
+        return None
+    run = assignment.run
+    stopped_at = run.ended_at if is_operator_stop(run) else 0
+    return Location(assignment.namespec, run.address, stopped_at)
+
+
+def _batches(records: Iterable[DesiredState]) -> Iterator[tuple[DesiredState, ...]]:
+    """Yield the records in groups that fit into one call each."""
+    batch: list[DesiredState] = []
+    batch_bytes = 0
+    for record in records:
+        record_bytes = len(ascii(record))
+        if batch and batch_bytes + record_bytes > CALL_BYTES_MAX:
+            yield tuple(batch)
+            batch = []
+            batch_bytes = 0
+        batch.append(record)
+        batch_bytes += record_bytes
+    if batch:
+        yield tuple(batch)

@@ -1,0 +1,365 @@
+"""Puts the causes and statuses of `reconcile()` into words. No decision depends on these texts."""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Mapping
+from typing import Final
+
+from supvisors.core.reconciler.model import (
+    PENDING_MAX,
+    PENDING_PER_HOST_MAX,
+    Cluster,
+    HostState,
+    Outcome,
+    Reason,
+    Slot,
+    State,
+    Status,
+)
+from supvisors.core.reconciler.observe import fenced_s
+from supvisors.core.reconciler.placement import Obstacle, allowed, obstacle
+from supvisors.core.reconciler.status import RESTARTS_MAX, START_TIMEOUT_S
+from supvisors.core.records import Cause, CauseKind
+from supvisors.model import BY_AUTOSTART, BY_COMMAND, AddressMarker, ProcessRule
+from supvisors.runs import Phase
+
+#: A text names at most this many hosts.
+HOSTS_MAX: Final = 10
+
+_DEFAULT_RULE: Final = ProcessRule()
+
+#: The causes that are not commands of operators.
+_EVENTS: Final[Mapping[CauseKind, str]] = {
+    CauseKind.NONE: "",
+    CauseKind.MANUAL_START: BY_COMMAND,
+    CauseKind.MANUAL_STOP: BY_COMMAND,
+    CauseKind.AUTOSTART: BY_AUTOSTART,
+    CauseKind.UPDATE: "restart after an update on {address}",
+    CauseKind.RULES: "automatic start",
+    CauseKind.COLD_START: "automatic start after all directors were down",
+    CauseKind.CRASH: "RESTART_PROCESS: {subject} failed on {address}",
+    CauseKind.HOST_LOST: "RESTART_PROCESS: {subject} was lost with {address}",
+    CauseKind.HOST_RETURNED: "{address} is back: start of what ran there",
+    CauseKind.SUPERVISORD_DIED: "the supervisord of {address} died",
+    CauseKind.SELF_FENCE: "self_fence: {subject} lost its lease on {address}",
+    CauseKind.FAILURE_RESTARTS_APPLICATION: "RESTART_APPLICATION: {subject} failed on {address}",
+    CauseKind.FAILURE_STOPS_APPLICATION: "STOP_APPLICATION: {subject} failed on {address}",
+    CauseKind.START_FAILURE_STOPS_APPLICATION: "STOP: {subject} could not be started",
+    CauseKind.UPDATE_RESTARTS_APPLICATION: "automatic start after an update on {address}",
+    CauseKind.CONFLICT: "{strategy}: {subject} ran on several hosts",
+}
+
+_START: Final = "run 'supvisors start {name}' to start it"
+_ERRORS: Final = "run 'supvisors tail {name} --stderr --address {host}' to see its errors"
+_RETRY: Final = _ERRORS + ", then 'supvisors start {name}'"
+_WHY: Final = "run 'supvisors why {subject}'"
+_AGENT: Final = "check that supervisord and its agent are running on {subject}"
+_PLACES: Final = "run 'supvisors why {name}' to see where it may run"
+_FENCED: Final = "self_fence stopped it when {subject} lost contact. Not moved {policy}"
+_RECOVER: Final = "bring {subject} back, or run 'supvisors start {name}' to start it elsewhere"
+
+#: For each status, the deciding fact and how to change it, if an operator may have to.
+TEXTS: Final[Mapping[tuple[State, Reason], tuple[str, str]]] = {
+    (State.STOPPED, Reason.NONE): ("it was stopped ({cause})", _START),
+    (State.STOPPED, Reason.NOT_REQUESTED): ("it was not started, because {not_automatic}", _START),
+    (State.STOPPED, Reason.HALTED): (
+        "the failure of {subject} stopped the application ({cause})",
+        "fix {subject}, then run 'supvisors start {application}'",
+    ),
+    (State.STOPPED_BY_OPERATOR, Reason.NONE): ("it was stopped on {host} ({cause})", _START),
+    (State.DISABLED, Reason.NONE): ("it is disabled ({cause})", "run 'supvisors enable {name}'"),
+    (State.ABSENT, Reason.HOST_UNREACHABLE): ("its host {subject} is not available", _AGENT),
+    (State.ABSENT, Reason.HOST_DRAINED): (
+        "its host {subject} is drained",
+        "run 'supvisors undrain {subject}'",
+    ),
+    (State.ABSENT, Reason.HOST_JOINED_LATE): (
+        "{subject} joined after the application had started, and a wait_exit job does not run then",
+        "run 'supvisors start {name} --address {subject}'",
+    ),
+    (State.ABSENT, Reason.PROGRAM_REMOVED): (
+        "the program was removed from {subject}",
+        "add it to Supervisor's configuration and run 'supervisorctl update'",
+    ),
+    (State.READY, Reason.NONE): ("it was started on {host} ({cause})", ""),
+    (State.READY, Reason.COMPLETED): ("it has completed on {subject}", ""),
+    (State.READY, Reason.NO_HOST_FITS): (
+        "it keeps running on {host} despite '{cause}', because {no_host}",
+        _PLACES,
+    ),
+    (State.READY, Reason.ROLLING_RESTART_FAILED): (
+        "it was not restarted, because the rolling restart could not start {subject}",
+        "fix {subject}, then repeat the rolling restart",
+    ),
+    (State.OUTDATED, Reason.NONE): ("it runs on {host} until its turn comes ({cause})", ""),
+    (State.OUTDATED, Reason.HOST_UNREACHABLE): (
+        "it keeps running on {host} until {subject} reports ({cause})",
+        _AGENT,
+    ),
+    (State.FAILED, Reason.CRASHED): ("it crashed on {subject}. Not restarted {policy}", _RETRY),
+    (State.FAILED, Reason.HOST_LOST): ("its host {subject} was lost. Not moved {policy}", _RECOVER),
+    (State.FAILED, Reason.STOPPED_UNTRUSTED): (
+        "it was stopped on {subject} through an HTTP server that may not control the cluster, so "
+        "it starts again when that supervisord does",
+        "run 'supvisors start {name}' to start it now, or 'supvisors stop {name}' to keep it down",
+    ),
+    (State.FAILED, Reason.HOST_SHUT_DOWN): (
+        "the supervisord of {subject} was shut down. Not moved because a shutdown is not a failure",
+        _RECOVER,
+    ),
+    (State.FAILED, Reason.HOST_UNREACHABLE): (
+        "{subject} does not report. Not started elsewhere because it may still be running there",
+        _AGENT,
+    ),
+    (State.FAILED, Reason.START_FAILED): ("it does not start on {failures}", _RETRY),
+    (State.FAILED, Reason.RESTART_LIMIT): (
+        f"it was restarted {RESTARTS_MAX} times and crashed again on {{subject}}: given up",
+        _RETRY,
+    ),
+    (State.FAILED, Reason.START_OVERDUE): (
+        f"{{subject}} has not confirmed its start within {START_TIMEOUT_S:.0f} s. Not started "
+        "elsewhere because it may be running there",
+        _AGENT,
+    ),
+    (State.FAILED, Reason.STOP_OVERDUE): (
+        "it has not stopped on {subject} within its stopwaitsecs ({cause})",
+        _AGENT + ", and whether the process hangs",
+    ),
+    (State.UNSCHEDULABLE, Reason.NO_HOST_FITS): ("{no_host}", _PLACES),
+    (State.BLOCKED, Reason.EARLIER_PROGRAM): (
+        "it waits for {subject}, which is {blocker}",
+        _WHY + "; the application continues once that program has started",
+    ),
+    (State.STOPPING, Reason.NONE): ("it is being stopped in stop_sequence order ({cause})", ""),
+    (State.RELOCATING, Reason.NONE): ("it is ending on {host} ({cause})", ""),
+    (State.WAITING, Reason.HOST_UNREACHABLE): ("it waits for {subject} to report", _AGENT),
+    (State.WAITING, Reason.FENCING): (
+        "{subject} does not report. Not started elsewhere before it has certainly stopped there, "
+        "because self_fence is {self_fence} s{countdown}",
+        _AGENT,
+    ),
+    (State.WAITING, Reason.UPDATE_IN_PROGRESS): ("it waits for an update on {subject}", ""),
+    (State.WAITING, Reason.BACK_OFF): ("it will be started again after a pause ({cause})", ""),
+    (State.WAITING, Reason.APPLICATION_RESTARTS): (
+        "its application will be restarted {policy}",
+        "",
+    ),
+    (State.WAITING, Reason.EARLIER_PROGRAM): (
+        "it waits for {subject}, which comes earlier in the start sequence",
+        _WHY,
+    ),
+    (State.WAITING, Reason.EARLIER_APPLICATION): (
+        "it waits for the application {subject}, which has a lower start_sequence",
+        _WHY,
+    ),
+    (State.WAITING, Reason.PROGRAM_STOPPING): ("it waits for {subject} to stop", _WHY),
+    (State.STARTABLE, Reason.NONE): ("it is due to start ({cause})", ""),
+    (State.STARTABLE, Reason.THROTTLED): (
+        f"it is queued, because at most {PENDING_MAX} starts may be unconfirmed at a time, and "
+        f"{PENDING_PER_HOST_MAX} on one host",
+        "",
+    ),
+    (State.STARTING, Reason.NONE): ("it is starting on {host}{until} ({cause})", ""),
+}
+
+
+def describe(cause: Cause, name: str = "") -> str:
+    """Return the text of a cause for events, plans and the history; '' for no cause.
+
+    Args:
+        name: the application or namespec to which the cause applies, if there is one.
+    """
+    if cause.kind is CauseKind.RULES and name:
+        return f"automatic start of {name.partition(':')[0]}"
+    if cause.kind in _EVENTS and not cause.request:
+        text = _EVENTS[cause.kind]
+        return text.format(subject=cause.subject, address=cause.address, strategy=cause.strategy)
+    operator = f"operator {cause.request}".rstrip()
+    if cause.operator:
+        operator += f" ({cause.operator})"
+    if cause.kind is CauseKind.CLUSTER_END and cause.subject:
+        return f"{operator}: {cause.subject}"
+    verb = "conciliate" if cause.kind is CauseKind.CONFLICT else cause.kind.value
+    text = f"{operator}: {verb} {cause.subject or cause.address}".rstrip()
+    if cause.address and cause.subject not in ("", cause.address):
+        text += f" {'to' if cause.kind is CauseKind.MOVE else 'on'} {cause.address}"
+    return text
+
+
+def explain(cluster: Cluster, outcome: Outcome, blocker: str = "") -> str:
+    """Return the fact that decides the status of a slot, as a clause about "it".
+
+    Args:
+        blocker: for a blocked slot, the result of `describe_blocker` if the caller has it.
+    """
+    slot = outcome.slot
+    status = outcome.status
+    text = _texts(status)[0]
+    if status.reason is Reason.HOST_LOST and slot.run and slot.run.phase is Phase.FENCED:
+        text = _FENCED
+    run = next((each for each in slot.live_runs if each.self_fence_s), None)
+    deadline_s = fenced_s(cluster, run) if run is not None else None
+    failed_hosts = failed_hosts_of(outcome)
+    is_placement = status.reason is Reason.NO_HOST_FITS
+    text = text.format(
+        subject=status.subject,
+        host=_host(outcome),
+        cause=describe(status.cause, slot.namespec),
+        policy=failure_policy(slot.rule),
+        not_automatic=_why_not_automatic(slot.rule),
+        no_host=no_host(cluster, slot, failed_hosts) if is_placement else "",
+        failures=", ".join(host + _start_error(slot, host) for host in failed_hosts[:HOSTS_MAX]),
+        self_fence=run.self_fence_s if run is not None else 0,
+        countdown=f" ({max(0.0, deadline_s - cluster.now_s):.0f} s left)" if deadline_s else "",
+        blocker=blocker or "required and is not running",
+        until=", and must exit first because wait_exit is set" if slot.rule.wait_exit else "",
+    )
+    return text.removesuffix(" ()") + _outdated_self_fence(slot)
+
+
+def _outdated_self_fence(slot: Slot) -> str:
+    run = slot.run
+    if run is None or not run.is_active or run.self_fence_s == slot.rule.self_fence:
+        return ""
+    return (
+        f". Until it is restarted, its self_fence is {run.self_fence_s} and not "
+        f"{slot.rule.self_fence} as in the rules"
+    )
+
+
+def hint(outcome: Outcome) -> str:
+    """Return what an operator can do about the status of a slot, or '' if nothing is needed."""
+    slot = outcome.slot
+    status = outcome.status
+    text = _texts(status)[1]
+    if slot.replica:
+        text = text.replace("start {name}'", "start {name} --address {host}'")
+    return text.format(
+        name=slot.namespec,
+        application=slot.namespec.partition(":")[0],
+        subject=status.subject,
+        host=_host(outcome),
+    )
+
+
+def left_running(slot: Slot, *, is_drain: bool) -> str:
+    """Return why a restart or a drain does not stop a running slot, or '' if it does."""
+    name = slot.namespec
+    hosts = ", ".join(run.address for run in slot.live_runs)
+    if hosts and slot.desired.is_disabled:
+        return (
+            f"{name} was left running on {hosts} because it is disabled and could not be "
+            f"started again. Hint: run 'supvisors enable {name}' first"
+        )
+    if hosts and is_drain and slot.replica:
+        return f"{name} stays on {hosts}: each host runs its own copy"
+    return ""
+
+
+def describe_blocker(state: str, rule: ProcessRule) -> str:
+    """Return the state of a required program, and the rule by which it blocks later ones."""
+    strategy = _option("starting_failure_strategy", rule)
+    return f"{state}. Not started because that program is required and its {strategy}"
+
+
+def failed_hosts_of(outcome: Outcome) -> tuple[str, ...]:
+    """Return the hosts that have failed to start a slot for its present cause."""
+    assignment = outcome.slot.assignment
+    if assignment is None or assignment.run.cause != outcome.status.cause:
+        return ()
+    run = assignment.run
+    if run.phase is Phase.START_FAILED:
+        return (*assignment.failed_hosts, run.address)
+    return assignment.failed_hosts
+
+
+def no_host(cluster: Cluster, slot: Slot, failed_hosts: Collection[str] = ()) -> str:
+    """Return why no host can run a slot. In a large cluster, only some candidates are named."""
+    names: tuple[str, ...] = slot.candidates
+    if slot.replica:
+        names = (slot.replica,)
+    elif len(cluster.hosts) <= HOSTS_MAX:
+        names = tuple(cluster.hosts)
+    reasons = [
+        f"{name} {reason}"
+        for name in names[:HOSTS_MAX]
+        if (reason := why_not(cluster, slot, name, failed_hosts))
+    ]
+    if len(names) > HOSTS_MAX:
+        reasons.append(f"and {len(names) - HOSTS_MAX} more")
+    listed = "; ".join(reasons) or "no host that its rule allows has the program"
+    return f"no host can run it: {listed}"
+
+
+def why_not(cluster: Cluster, slot: Slot, host: str, failed_hosts: Collection[str] = ()) -> str:
+    """Return why a slot cannot start on a host, as words that follow its name; '' if it can."""
+    if host not in cluster.hosts:
+        return "is not a host of the cluster"
+    if not is_allowed(cluster, slot, host):
+        return "is not an address of its rule"
+    known = cluster.host(host)
+    found = obstacle(cluster, slot, host, failed_hosts)
+    if found in (Obstacle.UNAVAILABLE, Obstacle.LATE):
+        return _UNAVAILABLE[known.state]
+    if found is Obstacle.FAILED:
+        return f"could not start it{_start_error(slot, host)}"
+    if found is Obstacle.DRAINED:
+        return "is drained"
+    if host not in slot.candidates:
+        return "does not have the program"
+    if found is Obstacle.OVERLOADED:
+        return f"is loaded with {known.loading} %, and {slot.rule.expected_loading} % more is asked"
+    return ""
+
+
+def is_allowed(cluster: Cluster, slot: Slot, host: str) -> bool:
+    """Return whether the rule of a slot allows a host."""
+    is_by_index = slot.rule.addresses is AddressMarker.OWN_INDEX
+    hosts = tuple(cluster.hosts) if is_by_index else (host,)
+    return host in allowed(slot.rule, slot.namespec.partition(":")[2], hosts)
+
+
+_UNAVAILABLE: Final[Mapping[HostState, str]] = {
+    HostState.REPORTING: "does not follow the master yet, or its supervisord is ending",
+    HostState.LATE: "has not reported in time",
+    HostState.UNREACHABLE: "has no agent at the moment",
+    HostState.LOST: "is not running",
+    HostState.SHUT_DOWN: "is shut down",
+}
+
+
+def _texts(status: Status) -> tuple[str, str]:
+    # A missing text must not end the agent, which explains failures while it handles them.
+    names = f"it is {status.state} {status.reason}".rstrip().replace("_", " ")
+    return TEXTS.get((status.state, status.reason), (names, ""))
+
+
+def _host(outcome: Outcome) -> str:
+    run = outcome.slot.run
+    return run.address if run is not None else outcome.slot.replica
+
+
+def _option(name: str, rule: ProcessRule) -> str:
+    value = getattr(rule, name)
+    return f"{name} is {value.name}" + (" (the default)" * (value is getattr(_DEFAULT_RULE, name)))
+
+
+def failure_policy(rule: ProcessRule) -> str:
+    """Return the rule that decides what follows a failure, as a clause with "because"."""
+    if rule.wait_exit:
+        return "because wait_exit is set"
+    return f"because {_option('running_failure_strategy', rule)}"
+
+
+def _why_not_automatic(rule: ProcessRule) -> str:
+    if rule.start_sequence > 0:
+        return "the start_sequence of its application is 0 (the default)"
+    default = " (the default)" if rule.start_sequence == 0 else ""
+    return f"its start_sequence is {rule.start_sequence}{default}"
+
+
+def _start_error(slot: Slot, host: str) -> str:
+    """Return a host's explanation of a failed start in parentheses, or '' if it has none."""
+    report = slot.reports.get(host)
+    error = report.run.error if report is not None and report.run is not None else ""
+    return f" ({error})" if error else ""

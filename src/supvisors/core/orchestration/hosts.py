@@ -1,0 +1,210 @@
+"""Translates what membership and the failure detector know into the hosts of `reconcile()`."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+from dataclasses import replace
+from typing import Final
+
+from supvisors.core.cluster.coordinator import Coordinator
+from supvisors.core.cluster.desired_state import DesiredStates
+from supvisors.core.messages import HostLost
+from supvisors.core.reconciler.model import Host, HostState
+from supvisors.core.records import Assignment, HostRecord, RunRecord
+from supvisors.core.shared import Shared
+from supvisors.core.state.address import SHUT_OUT, Address
+from supvisors.core.state.mask import Mask, with_member
+from supvisors.model import AddressState, ProcessInfo, ProcessState
+from supvisors.runs import Phase
+
+#: How long a host may take to follow a new master before programs are placed without it.
+FOLLOW_TIMEOUT_S: Final = 3.0
+#: How long a dead supervisord may take to come back before its programs are moved. A service
+#: manager that restarts it at once needs less.
+ABANDONED_AFTER_S: Final = 2.0
+
+_SHOWN_STATES: Final = {Phase.STARTING: ProcessState.STARTING, Phase.RUNNING: ProcessState.RUNNING}
+
+
+class Hosts:
+    """The current `Host` of every address.
+
+    Args:
+        probe_secret: of the local supervisord, or '' if it answers no liveness probes.
+
+    Attributes:
+        by_name: the values, which are replaced as the hosts change.
+        in_transition: the hosts whose value can change through the passing of time alone.
+        renewed_s: when this agent last renewed the lease of each host that has had one.
+    """
+
+    def __init__(
+        self, shared: Shared, coordinator: Coordinator, desired: DesiredStates, probe_secret: str
+    ) -> None:
+        self._addresses = shared.addresses
+        self._processes = shared.processes
+        self._clock = shared.clock
+        self._coordinator = coordinator
+        self._table = coordinator.table
+        self._desired = desired
+        self._probe_secret = probe_secret
+        self._unfollowed_since_s: dict[str, float] = {}
+        self._orphaned_since_s: dict[str, float] = {}
+        self.by_name: dict[str, Host] = {}
+        self.in_transition: Mask = 0
+        self.renewed_s: dict[str, float] = {}
+
+    def refresh(self, address: Address) -> bool:
+        """Update everything about a host except its load, and return whether it has changed."""
+        name = address.name
+        before = self.by_name.get(name, Host())
+        follows = self._follows(address)
+        state = self._state(address)
+        is_reporting = state is HostState.REPORTING
+        unfollowed_s = self._lasting_s(self._unfollowed_since_s, name, is_reporting and not follows)
+        if 0.0 <= unfollowed_s < FOLLOW_TIMEOUT_S:
+            state = HostState.LATE
+        orphaned_s = self._lasting_s(self._orphaned_since_s, name, address.is_orphaned)
+        desired = self._desired.get("", name)
+        is_available = (
+            address.state is AddressState.RUNNING
+            and address.liveness.relay is None
+            and not address.is_leaving
+        )
+        host = Host(
+            state,
+            address.stream.boot or "",
+            accepts_starts=is_reporting and follows and is_available,
+            drain=desired.stop if desired.is_stopped else None,
+            is_abandoned=orphaned_s >= ABANDONED_AFTER_S,
+            loading=before.loading,
+            pending=before.pending,
+            renewed_s=0.0 if state is HostState.REPORTING else self.renewed_s.get(name, 0.0),
+        )
+        is_stable = host.accepts_starts or state in (HostState.LOST, HostState.SHUT_DOWN)
+        self.in_transition = with_member(self.in_transition, address.bit, not is_stable)
+        self.by_name[name] = host
+        return host != before
+
+    def set_load(self, address: Address, pending: int, pending_loading: int) -> int:
+        """Update the load of a host, and return its previous loading."""
+        before = self.by_name.get(address.name, Host())
+        loading = self._processes.load_of(address) + pending_loading
+        if (loading, pending) != (before.loading, before.pending):
+            self.by_name[address.name] = replace(before, loading=loading, pending=pending)
+        return before.loading
+
+    def forget_removed(self) -> list[str]:
+        """Forget the hosts that have left the cluster, and return their names."""
+        if len(self.by_name) <= len(self._addresses):
+            return []
+        removed = [name for name in self.by_name if self._addresses.get(name) is None]
+        for name in removed:
+            del self.by_name[name]
+        return removed
+
+    @property
+    def awaits_followers(self) -> bool:
+        """Whether a reporting host has not accepted the master yet, and may still do so."""
+        oldest_s = self._clock.now - FOLLOW_TIMEOUT_S
+        return any(since_s > oldest_s for since_s in self._unfollowed_since_s.values())
+
+    def _lasting_s(self, since_s: dict[str, float], name: str, holds: bool) -> float:
+        """Return for how long a condition has held without a break, or -1 if it does not hold."""
+        if not holds:
+            since_s.pop(name, None)
+            return -1.0
+        return self._clock.now - since_s.setdefault(name, self._clock.now)
+
+    def _follows(self, address: Address) -> bool:
+        epoch = self._coordinator.leadership.obeys
+        # Without a supervisord, no start of an earlier master can take effect on a host.
+        if epoch is None or address is self._addresses.local or address.is_orphaned:
+            return True
+        return address.beat is not None and address.beat.vote == epoch
+
+    def _state(self, address: Address) -> HostState:
+        coordinator = self._coordinator
+        detector = coordinator.detector
+        if address is self._addresses.local:
+            return HostState.LATE if address.stream.boot is None else HostState.REPORTING
+        loss = coordinator.losses.known.get(address.name)
+        is_gone = address.state is AddressState.SILENT or address.state in SHUT_OUT
+        # Only the master probes every host, so only it can confirm a loss before acting on it.
+        if loss and (detector.is_lost(address) if coordinator.leadership.leads else is_gone):
+            return HostState.SHUT_DOWN if loss.left else HostState.LOST
+        is_leaving = address.beat is not None and address.beat.leaving is not None
+        if not is_leaving and not detector.is_in_doubt(address):
+            return HostState.REPORTING
+        if not is_gone:
+            return HostState.LATE
+        is_alive = coordinator.membership.runs_for_others(address) or any(
+            away.address == address.name and away.agent for away in detector.known_away()
+        )
+        if is_alive or coordinator.leadership.master is None:
+            return HostState.UNREACHABLE
+        if coordinator.losses.unlisted & address.bit and not self._needs_verdict(address):
+            is_absent = coordinator.absences.is_absent(address.name)
+            return HostState.SHUT_DOWN if is_absent else HostState.LOST
+        return HostState.LATE
+
+    # --- what the table knows about hosts --------------------------------------------------
+
+    def _record(self, name: str) -> HostRecord | None:
+        record = self._table.get(HostRecord(name, "").key)
+        return record if isinstance(record, HostRecord) else None
+
+    def _needs_verdict(self, address: Address) -> bool:
+        is_absent = self._coordinator.absences.is_absent(address.name)
+        return not is_absent and self._record(address.name) is not None
+
+    def introduce_from_table(self, among: Mask) -> list[Address]:
+        """Take the silent hosts that this agent has never met as the table describes them.
+
+        The failure detector can then probe them and declare them lost, and their programs are
+        shown until it does. Returns those hosts.
+        """
+        losses = self._coordinator.losses
+        unknown = self._addresses.of(losses.unknown & losses.unlisted & among)
+        infos: dict[str, list[ProcessInfo]] = {
+            address.name: [] for address in unknown if self._needs_verdict(address)
+        }
+        for record in self._table if infos else ():
+            if isinstance(record, Assignment):
+                for run in (record.run, *record.others):
+                    if run.address in infos and run.is_alive and run.phase is not Phase.PENDING:
+                        infos[run.address].append(_info(record, run))
+        for name, processes in infos.items():
+            host = self._record(name)
+            secret = host.probe_secret if host is not None else ""
+            losses.adopt((HostLost(name, "", 0, 0, tuple(processes), witness=secret),))
+        return [self._addresses[name] for name in infos]
+
+    def write_records(self, addresses: Iterable[Address]) -> None:
+        """As the master, store the incarnations and probe secrets of reporting hosts."""
+        for address in addresses:
+            host = self.by_name.get(address.name, Host())
+            is_local = address is self._addresses.local
+            secret = self._probe_secret if is_local else address.secret
+            record = HostRecord(address.name, host.incarnation, secret)
+            if host.state is HostState.REPORTING and record != self._record(address.name):
+                self._table.write(record)
+
+    def is_cold_start(self) -> bool | None:
+        """Return whether no director has outlived the last master, or None while that is open."""
+        states = set()
+        for name in self._coordinator.directors.names or self._addresses.names:
+            record = self._record(name)
+            host = self.by_name.get(name, Host())
+            if record is not None:
+                if host.state is HostState.REPORTING and host.incarnation == record.incarnation:
+                    return False
+                states.add(host.state)
+        if HostState.LATE in states:
+            return None
+        return bool(states) and HostState.UNREACHABLE not in states
+
+
+def _info(assignment: Assignment, run: RunRecord) -> ProcessInfo:
+    group, _, name = assignment.namespec.partition(":")
+    return ProcessInfo(group, name, _SHOWN_STATES.get(run.phase, ProcessState.STOPPING))

@@ -1,0 +1,516 @@
+"""Keeps the result of `reconcile()` up to date at a cost that does not grow with the cluster.
+
+What happens to a slot depends on its own input, and on whether the other slots of its application
+include one of a certain kind. Slots of the same kind form a *class*, and are interchangeable in
+that question. So `reconcile()` is given the slots whose input has changed, and a sample of each
+class. If a sample changes, further members of its class follow. The simulator checks that the
+result equals that of a call with all slots.
+"""
+
+from __future__ import annotations
+
+import heapq
+from collections import OrderedDict, defaultdict
+from collections.abc import Hashable, Iterable, Iterator, Mapping, Sequence
+from dataclasses import dataclass, field, replace
+from itertools import islice
+from typing import Final
+
+from supvisors.core.orchestration.hosts import Hosts
+from supvisors.core.orchestration.slots import Slots, application_of
+from supvisors.core.reconciler.model import (
+    IN_PROGRESS,
+    PENDING_MAX,
+    PENDING_PER_HOST_MAX,
+    Application,
+    Host,
+    HostState,
+    Outcome,
+    Reason,
+    Slot,
+    State,
+    Status,
+)
+from supvisors.core.reconciler.placement import LOADING_MAX
+from supvisors.core.reconciler.reconcile import AUTOMATIC_STARTS, reconcile
+from supvisors.core.reconciler.rounds import EVACUATIONS
+from supvisors.core.records import DesiredState, Key, RunRecord
+from supvisors.core.shared import Shared
+from supvisors.core.storage.table import Table
+from supvisors.model import ConciliationStrategy
+from supvisors.runs import Phase
+
+#: After this many slots, the other applications wait for the next turn, so that heartbeats go on.
+SLOTS_PER_TURN: Final = 5_000
+#: An application with at most this many slots starts and stops them in the order of their names.
+ORDERED_SLOTS_MAX: Final = 64
+
+_STARTING: Final = "starting"
+_STOPPING: Final = "stopping"
+_MOVING: Final = "moving"
+#: What an application is busy with, and at which start or stop sequence.
+_Activity = tuple[str, int]
+
+
+@dataclass(slots=True)
+class _Group:
+    """The slots of one application.
+
+    Attributes:
+        classes: the keys in each class, in the order in which they joined it.
+        dirty: the slots whose input has changed.
+        sample_size: how many slots of each class the next call gets.
+        held_up: the applications to evaluate again when this one's activities change.
+    """
+
+    outcomes: dict[Key, Outcome] = field(default_factory=dict)
+    classes: dict[Hashable, OrderedDict[Key, None]] = field(default_factory=dict)
+    dirty: dict[Key, None] = field(default_factory=dict)
+    sample_size: int = 1
+    is_queued: bool = False
+    activities: frozenset[_Activity] = frozenset()
+    held_up: dict[str, None] = field(default_factory=dict)
+
+
+class Reconciler:
+    """The latest outcome of every slot. On the master it also writes them to the table.
+
+    Attributes:
+        may_act: see `Cluster`. The caller marks everything when it sets this.
+    """
+
+    def __init__(self, shared: Shared, table: Table, hosts: Hosts, slots: Slots) -> None:
+        self._clock = shared.clock
+        self._addresses = shared.addresses
+        self._processes = shared.processes
+        self._table = table
+        self._hosts = hosts
+        self._slots = slots
+        self._groups: defaultdict[str, _Group] = defaultdict(_Group)
+        self._programs: dict[str, dict[str, Outcome]] = {}
+        self._queue: list[tuple[int, str]] = []
+        self._deadlines: list[tuple[float, Key]] = []
+        self._busy: dict[_Activity, dict[str, None]] = {}
+        #: By host: the slots whose runs are there, and those of them that are pending.
+        self._on_host: defaultdict[str, dict[Key, None]] = defaultdict(dict)
+        self._pending: dict[str, dict[Key, RunRecord]] = {}
+        #: By host, the slots that wait for it to report.
+        self._awaiting: defaultdict[str, dict[Key, None]] = defaultdict(dict)
+        #: The applications that wait for fewer pending runs, by host or '' for the cluster.
+        self._throttled: dict[str, OrderedDict[str, None]] = {}
+        #: By expected loading, the slots whose status depends on whether a host has room.
+        self._placed_by_load: defaultdict[int, set[Key]] = defaultdict(set)
+        #: By application, its start sequence, if an earlier one would hold it up by starting.
+        self._not_held_up: dict[str, int] = {}
+        self._changed: dict[Key, Outcome] = {}
+        self.may_act = False
+
+    # --- the result ------------------------------------------------------------------------
+
+    def get(self, key: Key) -> Outcome | None:
+        """Return the outcome of a slot, or None if there is no such slot."""
+        return self.of_program(key[1]).get(key[2])
+
+    def of_program(self, namespec: str) -> Mapping[str, Outcome]:
+        """Return the outcomes of a program by replica; '' stands for a single instance."""
+        return self._programs.get(namespec, {})
+
+    def of_application(self, name: str) -> Iterator[Outcome]:
+        """Yield the outcome of each slot of an application."""
+        if name in self._groups:
+            yield from self._groups[name].outcomes.values()
+
+    def of_host(self, name: str) -> Iterator[Outcome]:
+        """Yield the outcomes of the slots that have a run on a host, even an ended one."""
+        return filter(None, map(self.get, self._on_host.get(name, ())))
+
+    def samples(self, name: str) -> Iterator[Outcome]:
+        """Yield one outcome of each class of an application."""
+        if name in self._groups:
+            group = self._groups[name]
+            yield from (group.outcomes[next(iter(keys))] for keys in group.classes.values())
+
+    def unsettled(self) -> Iterator[Outcome]:
+        """Yield the outcomes of all slots that are in progress or outdated."""
+        for group in self._groups.values():
+            for keys in group.classes.values():
+                state = group.outcomes[next(iter(keys))].status.state
+                if state in IN_PROGRESS or state is State.OUTDATED:
+                    yield from (group.outcomes[key] for key in keys)
+
+    def describe(self, namespec: str) -> list[Outcome]:
+        """Return the outcomes of a program, in which even the subject of a wait is up to date."""
+        keys = [outcome.slot.key for outcome in self.of_program(namespec).values()]
+        name = application_of(namespec)
+        sampled = [outcome.slot.key for outcome in self.samples(name)]
+        application = self.application(name, dict.fromkeys([*keys, *sampled]))
+        outcomes = reconcile(self._slots.cluster(may_act=False), application).outcomes
+        return [outcome for outcome in outcomes if outcome.slot.namespec == namespec]
+
+    @property
+    def applications(self) -> list[str]:
+        """The applications that have slots, by name."""
+        return sorted(name for name, group in self._groups.items() if group.outcomes)
+
+    def application(
+        self, name: str, keys: Iterable[Key], extra: Sequence[DesiredState] = ()
+    ) -> Application:
+        """Return the input of `reconcile()` for some slots of an application."""
+        return Application(
+            self._slots.record(name),
+            self._slots.application_rule(name),
+            tuple(self._slot(key, extra) for key in keys),
+            self._slots.is_managed(name),
+            self._earlier_application(name),
+            next((each for each in self._busy.get((_MOVING, 0), ()) if each != name), ""),
+        )
+
+    @property
+    def has_slots(self) -> bool:
+        """Whether any program has had a slot. Until then no outcome depends on the hosts."""
+        return bool(self._programs)
+
+    @property
+    def is_starting(self) -> bool:
+        """Whether the automatic start of an application is in progress."""
+        return any(activity == _STARTING for activity, _ in self._busy)
+
+    @property
+    def is_stopping(self) -> bool:
+        """Whether an application is still stopping for the end of the cluster."""
+        return any(activity == _STOPPING for activity, _ in self._busy)
+
+    @property
+    def is_up_to_date(self) -> bool:
+        """Whether no marked slot is waiting to be evaluated."""
+        return not self._queue
+
+    @property
+    def due_s(self) -> float | None:
+        """When `advance` is due, or None for never."""
+        if self._queue:
+            return self._clock.now
+        while self._deadlines:
+            deadline_s, key = self._deadlines[0]
+            outcome = self.get(key)
+            if outcome is not None and outcome.status.deadline_s == deadline_s:
+                return deadline_s
+            heapq.heappop(self._deadlines)
+        return None
+
+    # --- changes of the input --------------------------------------------------------------
+
+    def mark(self, key: Key) -> None:
+        """Have a slot evaluated again, or created or removed as necessary."""
+        if self.get(key) is not None or self._slots.exists(key):
+            name = application_of(key[1])
+            self._groups[name].dirty[key] = None
+            self._enqueue(name)
+
+    def mark_program(self, namespec: str) -> None:
+        """Mark all slots of a program."""
+        known = [outcome.slot.key for outcome in self.of_program(namespec).values()]
+        for key in (*known, *self._slots.keys(namespec)):
+            self.mark(key)
+
+    def mark_application(self, name: str) -> None:
+        """Mark all slots of an application."""
+        for outcome in list(self.of_application(name)):
+            self.mark(outcome.slot.key)
+
+    def mark_all(self) -> None:
+        """Mark every slot, including those that the rules have only just created."""
+        self._queue = []  # the order of the applications may have changed
+        for name, group in list(self._groups.items()):
+            group.is_queued = False
+            self._enqueue(name)
+            self.mark_application(name)
+        for process in self._processes:
+            self._slots.forget_candidates(process.namespec)
+            self.mark_program(process.namespec)
+        for record in self._table:
+            if record.key[0] == "slot":
+                self.mark(record.key)
+
+    def mark_host(self, name: str) -> None:
+        """Mark the slots that have a run on a host, or could have one."""
+        address = self._addresses.get(name)
+        for process in self._processes.known_to(address) if address is not None else ():
+            self.mark(self._slots.key_at(process.namespec, name))
+        for key in (*self._on_host.get(name, ()), *self._awaiting.get(name, ())):
+            self.mark(key)
+        self.update_load(name)
+
+    def update_load(self, name: str) -> None:
+        """Recompute the load of a host, and mark the slots for which that can make a difference."""
+        address = self._addresses.get(name)
+        if address is None:
+            return
+        pending = self._pending.get(name, {})
+        processes = filter(None, (self._processes.find(namespec) for _, namespec, _ in pending))
+        loading = sum(p.rule.expected_loading for p in processes if not p.is_alive_at(address))
+        before = self._hosts.set_load(address, len(pending), loading)
+        low, high = sorted((before, self._hosts.by_name.get(name, Host()).loading))
+        for needed, keys in self._placed_by_load.items():
+            if low + needed <= LOADING_MAX < high + needed:
+                for process in self._processes.known_to(address):
+                    if (key := self._slots.key_at(process.namespec, name)) in keys:
+                        self.mark(key)
+
+    def _enqueue(self, name: str) -> None:
+        group = self._groups[name]
+        if not group.is_queued:
+            group.is_queued = True
+            rule = self._slots.application_rule(name)
+            order = rule.start_sequence if self._slots.ending is None else -rule.stop_rank
+            heapq.heappush(self._queue, (order, name))
+
+    # --- evaluation ------------------------------------------------------------------------
+
+    def advance(self, conciliation: ConciliationStrategy | None = None) -> list[Outcome]:
+        """Evaluate what is marked or due; return the changed outcomes and the removed ones.
+
+        Args:
+            conciliation: replaces the configured strategy during this call.
+        """
+        while self._deadlines and self._deadlines[0][0] <= self._clock.now:
+            self.mark(heapq.heappop(self._deadlines)[1])
+        budget = SLOTS_PER_TURN
+        while (self._queue or self._release_throttled()) and budget > 0:
+            _, name = heapq.heappop(self._queue)
+            self._groups[name].is_queued = False
+            budget -= 1 + self._evaluate(name, conciliation)
+        changed = list(self._changed.values())
+        self._changed = {}
+        return changed
+
+    def _pending_count(self) -> int:
+        hosts = self._hosts.by_name
+        return sum(
+            len(runs)
+            for name, runs in self._pending.items()
+            if hosts.get(name, Host()).state is HostState.REPORTING
+        )
+
+    def _release_throttled(self) -> bool:
+        """Enqueue one throttled application for which there is room, if there is one."""
+        if not self._throttled or not self.may_act or self._pending_count() >= PENDING_MAX:
+            return False
+        for host, names in self._throttled.items():
+            if len(self._pending.get(host, ())) < PENDING_PER_HOST_MAX:
+                self._enqueue(names.popitem(last=False)[0])
+                if not names:
+                    del self._throttled[host]
+                return True
+        return False
+
+    def _evaluate(self, name: str, conciliation: ConciliationStrategy | None) -> int:
+        """Call `reconcile()` for one application, and return the number of slots it was given."""
+        group = self._groups[name]
+        dirty = {key: None for key in group.dirty if self._slots.exists(key)}
+        for key in group.dirty:
+            if key not in dirty:
+                self._store(group, key, None)
+        group.dirty = {}
+        sampled = self._sample(group, dirty)
+        cluster = self._slots.cluster(may_act=self.may_act, pending=self._pending_count())
+        if conciliation is not None:
+            cluster = replace(cluster, conciliation_strategy=conciliation)
+        application = self.application(name, sorted([*dirty, *sampled]))
+        result = reconcile(cluster, application)
+        is_new_round = result.record != application.record  # that concerns every slot
+        if is_new_round or _depends_on_order(group, result.outcomes):
+            application = self.application(name, sorted(dirty.keys() | group.outcomes.keys()))
+            result = reconcile(cluster, application)
+            if result.record != application.record:
+                self._table.write(result.record)
+
+        has_moved = False
+        for before, outcome in zip(application.slots, result.outcomes, strict=True):
+            key = before.key
+            has_moved |= self._store(group, key, outcome) and key in sampled
+            assignment = outcome.slot.assignment
+            if self.may_act and assignment is not None and assignment != before.assignment:
+                self._table.write(assignment)
+                group.dirty[key] = None
+        group.sample_size = 2 * group.sample_size if has_moved else 1
+        if has_moved or group.dirty:
+            self._enqueue(name)
+        self._update_activities(name, application)
+        return len(application.slots)
+
+    def _sample(self, group: _Group, dirty: Mapping[Key, None]) -> dict[Key, None]:
+        """Return some unmarked slots of each class; enough to count up to a rolling limit."""
+        firsts = (group.outcomes[next(iter(keys))] for keys in group.classes.values())
+        size = max([group.sample_size, *(each.status.cause.at_a_time for each in firsts)])
+        sampled: dict[Key, None] = {}
+        for keys in group.classes.values():
+            sampled.update(dict.fromkeys(islice((key for key in keys if key not in dirty), size)))
+        return sampled
+
+    def _slot(self, key: Key, extra: Sequence[DesiredState]) -> Slot:
+        previous = self.get(key)
+        is_unchanged = previous and previous.slot.assignment == self._slots.assignment(key)
+        changed_s = previous.slot.changed_s if previous and is_unchanged else self._clock.now
+        return self._slots.slot(key, extra, changed_s)
+
+    def _store(self, group: _Group, key: Key, outcome: Outcome | None) -> bool:
+        """Replace or remove the outcome of a slot, and return whether its class has changed."""
+        previous = group.outcomes.get(key)
+        if outcome == previous:
+            if outcome is not None and outcome.commands:  # the sender may have been cleared
+                self._changed[key] = outcome
+            return False
+        _, namespec, replica = key
+        if outcome is not None:
+            group.outcomes[key] = self._changed[key] = outcome
+            self._programs.setdefault(namespec, {})[replica] = outcome
+            deadline_s = outcome.status.deadline_s
+            if deadline_s is not None and not (previous and previous.status == outcome.status):
+                heapq.heappush(self._deadlines, (deadline_s, key))
+        elif previous is not None:
+            del group.outcomes[key], self._programs[namespec][replica]
+            self._changed[key] = replace(previous, commands=())
+        self._index(key, previous, outcome)
+
+        before = _class_of(previous) if previous is not None else None
+        after = _class_of(outcome) if outcome is not None else None
+        if before == after:
+            return False
+        if before is not None:
+            del group.classes[before][key]
+            if not group.classes[before]:
+                del group.classes[before]
+        if after is not None:
+            group.classes.setdefault(after, OrderedDict())[key] = None
+        return True
+
+    def _index(self, key: Key, previous: Outcome | None, outcome: Outcome | None) -> None:
+        if previous is not None:
+            self._placed_by_load[previous.slot.rule.expected_loading].discard(key)
+            self._awaiting.get(previous.own_status.subject, {}).pop(key, None)
+        if outcome is not None and outcome.own_status.reason is Reason.HOST_UNREACHABLE:
+            self._awaiting[outcome.own_status.subject][key] = None
+        if outcome is not None and _depends_on_load(outcome.own_status):
+            self._placed_by_load[outcome.slot.rule.expected_loading].add(key)
+        before, after = _runs(previous), _runs(outcome)
+        if before == after:
+            return
+        for run in before:
+            self._on_host[run.address].pop(key, None)
+            pending = self._pending.get(run.address, {})
+            if pending.pop(key, None) and not pending:
+                del self._pending[run.address]
+        for run in after:
+            self._on_host[run.address][key] = None
+            if run.phase is Phase.PENDING:
+                self._pending.setdefault(run.address, {})[key] = run
+        for name in sorted({run.address for run in (*before, *after)}):
+            self.update_load(name)
+
+    # --- dependencies between applications -------------------------------------------------
+
+    def _update_activities(self, name: str, application: Application) -> None:
+        group = self._groups[name]
+        statuses = [outcome.status for outcome in self.samples(name)]
+        self._note_dependencies(name, application, statuses)
+        activities = set(filter(None, (self._activity(application, each) for each in statuses)))
+        if activities == group.activities:
+            return
+        for activity in group.activities - activities:
+            del self._busy[activity][name]
+            if not self._busy[activity]:
+                del self._busy[activity]
+        for activity in sorted(activities):
+            if activity[0] == _STARTING and activity not in self._busy:
+                for other, sequence in self._not_held_up.items():
+                    if sequence > activity[1]:
+                        self._enqueue(other)
+            self._busy.setdefault(activity, {})[name] = None
+        group.activities = frozenset(activities)
+        for other in group.held_up:
+            self._enqueue(other)
+        group.held_up = {}
+
+    def _note_dependencies(
+        self, name: str, application: Application, statuses: Sequence[Status]
+    ) -> None:
+        """Record which changes elsewhere call for another evaluation of an application."""
+        for status in statuses:
+            if status.reason is Reason.THROTTLED:
+                self._throttled.setdefault(status.subject, OrderedDict())[name] = None
+        if any(each.state in IN_PROGRESS or each.state is State.OUTDATED for each in statuses):
+            for other in filter(
+                None, (application.earlier_application, application.moving_application)
+            ):
+                self._groups[other].held_up[name] = None
+        self._not_held_up.pop(name, None)
+        if any(each.state in _DUE and each.cause.kind in AUTOMATIC_STARTS for each in statuses):
+            self._not_held_up[name] = application.rule.start_sequence
+
+    def _activity(self, application: Application, status: Status) -> _Activity | None:
+        rule = application.rule
+        if status.state not in IN_PROGRESS:
+            return None
+        if self._slots.ending is not None:
+            return _STOPPING, rule.stop_rank
+        if status.cause.kind in AUTOMATIC_STARTS and rule.start_sequence > 0:
+            return _STARTING, rule.start_sequence
+        return (_MOVING, 0) if status.cause.kind in EVACUATIONS else None
+
+    def _earlier_application(self, name: str) -> str:
+        rule = self._slots.application_rule(name)
+        for (activity, order), names in self._busy.items():
+            if activity == _STOPPING and order > rule.stop_rank:
+                return next(reversed(names))
+            if activity == _STARTING and order < rule.start_sequence and not self._slots.ending:
+                return next(reversed(names))
+        return ""
+
+
+_DUE: Final = (State.STARTABLE, State.UNSCHEDULABLE)
+_HOST_SHORTAGES: Final = (Reason.NO_HOST_FITS, Reason.START_FAILED, Reason.HOST_UNREACHABLE)
+
+
+def _depends_on_order(group: _Group, outcomes: Sequence[Outcome]) -> bool:
+    """Return whether a part of a small application has begun to start or stop.
+
+    Each start changes the loadings for the next one. With all slots in order, programs go where a
+    dry run has predicted, and not where the choice of samples would put them.
+    """
+    if not len(outcomes) < len(group.outcomes) <= ORDERED_SLOTS_MAX:
+        return False
+    for outcome in outcomes:
+        previous = group.outcomes.get(outcome.slot.key, outcome)
+        is_new = outcome.commands and outcome.commands != previous.commands
+        if is_new and previous.status.reason is not Reason.THROTTLED:
+            return True
+    return False
+
+
+def _depends_on_load(status: Status) -> bool:
+    return status.state in (State.STARTABLE, State.OUTDATED) or status.reason in _HOST_SHORTAGES
+
+
+def _runs(outcome: Outcome | None) -> tuple[RunRecord, ...]:
+    assignment = outcome.slot.assignment if outcome is not None else None
+    return (assignment.run, *assignment.others) if assignment is not None else ()
+
+
+def _class_of(outcome: Outcome) -> Hashable:
+    """Return everything about a slot on which its effect on the other slots can depend."""
+    slot = outcome.slot
+    status = outcome.status
+    own = outcome.own_status
+    rule = slot.rule
+    assignment = slot.assignment
+    run = slot.run
+    return (
+        (rule.start_sequence, rule.stop_rank, rule.required, rule.wait_exit, slot.replica != ""),
+        (rule.starting_failure_strategy, rule.running_failure_strategy),
+        (slot.desired.generation, slot.desired.is_stopped, slot.desired.is_disabled),
+        (own.state, own.reason, own.cause.kind, own.cause.timestamp),
+        (status.state, status.reason, status.subject if status.reason is Reason.THROTTLED else ""),
+        run and (run.phase, run.is_alive, run.is_active, run.generation, run.round),
+        assignment and (assignment.halted_at, bool(slot.live_runs)),
+    )

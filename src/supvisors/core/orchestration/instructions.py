@@ -1,0 +1,226 @@
+"""What this host does about the desired state by itself, with or without a master.
+
+It tells the plugin what must not start, and stops the local runs of programs that an operator has
+stopped. The stop of an application is left to the master, which follows the stop sequence.
+"""
+
+from __future__ import annotations
+
+from collections import deque
+from collections.abc import Iterable
+from dataclasses import replace
+from functools import partial
+from typing import Final
+
+from supvisors.core.cluster.coordinator import Coordinator
+from supvisors.core.cluster.desired_state import DesiredStates
+from supvisors.core.messages import CallResult
+from supvisors.core.orchestration.explain import describe
+from supvisors.core.outputs import InstructPlugin
+from supvisors.core.records import Cause
+from supvisors.core.rulebook import RuleBook
+from supvisors.core.shared import Shared
+from supvisors.model import RunningFailureStrategy
+from supvisors.runs import ACTIVE_PHASES, Instruction, Instructions, Run, RunCommand
+
+#: The group of the agent's own program, without which nothing could end a stop again.
+AGENT_GROUP: Final = "supvisors"
+#: The least time between the response to a stop command and its repetition.
+RETRY_S: Final = 1.0
+#: At most this many stop commands wait for the plugin's response.
+STOP_CALLS_MAX: Final = 64
+
+_APPLICATION_STRATEGIES: Final = frozenset(
+    {RunningFailureStrategy.STOP_APPLICATION, RunningFailureStrategy.RESTART_APPLICATION}
+)
+
+
+class HostInstructions:
+    """Computes the plugin's instructions, for the programs that have changed."""
+
+    def __init__(self, shared: Shared, coordinator: Coordinator, desired: DesiredStates) -> None:
+        self._local = shared.addresses.local
+        self._processes = shared.processes
+        self._reports = shared.reports
+        self._outbox = shared.outbox
+        self._clock = shared.clock
+        self._directors = coordinator.directors
+        self._leadership = coordinator.leadership
+        self._calls = coordinator.calls
+        self._desired = desired
+        self._changed_processes = shared.processes.follow()
+        #: The rules and whether a master was known; if either changes, all is computed again.
+        self._basis: tuple[RuleBook, bool] | None = None
+        #: By group, the programs that are local or have had a record.
+        self._known: dict[str, set[str]] = {}
+        self._local_programs: set[str] = set()
+        self._instructions: dict[str, Instruction] = {}
+        self._is_changed = False
+        self._sent_timestamp = 0
+        self._to_stop: dict[str, None] = {}
+        self._stop_calls: set[str] = set()
+        self._retries: deque[tuple[float, str]] = deque()
+        self._leases_s: dict[str, int] = {}
+
+    @property
+    def lease_s(self) -> int:
+        """The shortest `self_fence` of the local programs and their runs, or 0 if there is none."""
+        return min(self._leases_s.values(), default=0)
+
+    def mark(self, names: Iterable[str]) -> None:
+        """Have the instructions of these programs or applications computed again."""
+        for name in names:
+            self._desired.affected.add(name)
+
+    def advance(self) -> None:
+        """Send the instructions if they have changed, and stop what must not run."""
+        if self._local.stream.boot is None:
+            return  # without the local programs, we would replace good instructions by worse ones
+        for name in sorted(self._take_outdated()):
+            self._update(name)
+        timestamp = self._desired.timestamp
+        if self._is_changed or timestamp != self._sent_timestamp:
+            self._is_changed = False
+            self._sent_timestamp = timestamp
+            is_trusted = self._directors.is_trusted(self._local.name)
+            programs = tuple(self._instructions.values())
+            self._outbox.emit(InstructPlugin(Instructions(timestamp, is_trusted, programs)))
+        self._stop_runs()
+
+    def _take_outdated(self) -> set[str]:
+        """Return the applications and programs whose instructions may have changed."""
+        names = self._desired.affected.take()
+        for namespec in self._changed_processes.take():
+            if self._is_local(namespec) != (namespec in self._local_programs):
+                names.add(namespec)
+        basis = self._processes.rules, self._leadership.master is not None
+        if self._basis is None or basis[0] is not self._basis[0] or basis[1] != self._basis[1]:
+            self._basis = basis
+            names.update(self._known)
+            names.update(process.namespec for process in self._processes.known_to(self._local))
+        for group in [name for name in names if ":" not in name]:
+            names.update(self._known.get(group, ()))
+        return names
+
+    def _is_local(self, namespec: str) -> bool:
+        process = self._processes.find(namespec)
+        return process is not None and self._local in process.infos
+
+    def _update(self, name: str) -> None:
+        group, is_program, _ = name.partition(":")
+        if group == AGENT_GROUP:
+            return
+        known = self._known.setdefault(group, set())
+        if not is_program:
+            self._set(f"{group}:*", self._of_application(group))
+            return
+        known.add(name)
+        if self._is_local(name):
+            self._local_programs.add(name)
+        else:
+            self._local_programs.discard(name)
+        self._set(name, self._of_program(name))
+        self._update_lease(name)
+        if self._run_to_stop(name) is not None:
+            self._to_stop[name] = None
+
+    def _update_lease(self, namespec: str) -> None:
+        instruction = self._instructions.get(namespec)
+        report = self._reports.of_host(self._local.name).get(namespec)
+        run = report.run if report is not None else None
+        # A run keeps its time if a reload changes or removes the rule.
+        times_s = (
+            instruction.self_fence_s if instruction is not None else 0,
+            run.self_fence_s if run is not None and run.is_alive else 0,
+        )
+        if any(times_s):
+            self._leases_s[namespec] = min(filter(None, times_s))
+        else:
+            self._leases_s.pop(namespec, None)
+
+    def _set(self, name: str, instruction: Instruction | None) -> None:
+        if instruction == self._instructions.get(name):
+            return
+        self._is_changed = True
+        if instruction is None:
+            del self._instructions[name]
+        else:
+            self._instructions[name] = instruction
+
+    def _of_application(self, group: str) -> Instruction | None:
+        desired = self._desired.get(group)
+        if not desired.is_stopped or not self._processes.rules.is_managed(group):
+            return None
+        return Instruction(f"{group}:*", stopped_at=desired.stop.timestamp, is_managed=True)
+
+    def _of_program(self, namespec: str) -> Instruction | None:
+        """Return the instruction of a program, or None if it needs none of its own."""
+        group, _, name = namespec.partition(":")
+        rule = self._processes.rules.process(group, name)
+        is_managed = self._processes.rules.is_managed(group)
+        desired = self._desired.of_slot(namespec, "" if rule.single else self._local.name)
+        instruction = Instruction(
+            namespec,
+            stopped_at=desired.stop.timestamp if is_managed and desired.is_stopped else 0,
+            is_disabled=desired.is_disabled,
+            arguments=self._desired.arguments(namespec, self._local.name),
+            is_managed=is_managed,
+        )
+        if not is_managed or namespec not in self._local_programs:
+            default = self._of_application(group) or Instruction("", is_managed=is_managed)
+            return instruction if instruction != replace(default, namespec=namespec) else None
+        location = self._desired.locations.get(namespec)
+        if location is not None and rule.single and location.address != self._local.name:
+            instruction = replace(
+                instruction,
+                assigned_to=location.address,
+                is_stopped_elsewhere=location.stopped_at >= max(1, desired.start.timestamp),
+            )
+        reports_crashes = (
+            rule.running_failure_strategy in _APPLICATION_STRATEGIES
+            and not rule.wait_exit
+            and self._leadership.master is not None
+        )
+        return replace(instruction, reports_crashes=reports_crashes, self_fence_s=rule.self_fence)
+
+    # --- stopping without a master ---------------------------------------------------------
+
+    def _run_to_stop(self, namespec: str) -> tuple[Run, Cause] | None:
+        """Return the active local run of a program that was stopped since, with that stop."""
+        instruction = self._instructions.get(namespec)
+        if instruction is None or not instruction.stopped_at:
+            return None
+        report = self._reports.of_host(self._local.name).get(namespec)
+        process = self._processes.find(namespec)
+        run = report.run if report is not None else None
+        if process is None or run is None or run.phase not in ACTIVE_PHASES:
+            return None
+        replica = "" if process.rule.single else self._local.name
+        stop = max(self._desired.get(namespec).stop, self._desired.get(namespec, replica).stop)
+        start = self._desired.of_slot(namespec, replica).start
+        return (run, stop) if stop.timestamp > max(start.timestamp, run.generation) else None
+
+    def _stop_runs(self) -> None:
+        while self._retries and self._retries[0][0] <= self._clock.now:
+            self._to_stop[self._retries.popleft()[1]] = None
+        while self._to_stop and len(self._stop_calls) < STOP_CALLS_MAX:
+            namespec, _ = self._to_stop.popitem()
+            found = self._run_to_stop(namespec)
+            if found is None or namespec in self._stop_calls:
+                continue
+            run, stop = found
+            self._stop_calls.add(namespec)
+            self._calls.ask(
+                self._local,
+                "stop",
+                namespec,
+                "",
+                partial(self._take_response, namespec),
+                cause=describe(stop),
+                run=RunCommand(run.incarnation, run.run_id, run.generation, run.round),
+            )
+
+    def _take_response(self, namespec: str, _response: CallResult) -> None:
+        """Check the run again later; only its report shows whether the command had an effect."""
+        self._stop_calls.discard(namespec)
+        self._retries.append((self._clock.now + RETRY_S, namespec))

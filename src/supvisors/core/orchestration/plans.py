@@ -1,0 +1,162 @@
+"""Groups the unsettled slots by cause. Operators know such a group as a plan."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+from dataclasses import dataclass, field
+from typing import Final, Literal
+
+from supvisors.core.orchestration import explain
+from supvisors.core.outbox import Outbox
+from supvisors.core.reconciler.model import IN_PROGRESS, Cluster, Outcome, Reason, State
+from supvisors.core.records import Cause, CauseKind, Key
+from supvisors.core.view import PlanStatus
+
+#: The history names at most this many processes of a plan.
+NAMES_MAX: Final = 5
+
+#: The master has no part in these.
+_LOCAL_CAUSES: Final = frozenset(
+    {CauseKind.NONE, CauseKind.MANUAL_START, CauseKind.MANUAL_STOP, CauseKind.AUTOSTART}
+)
+_FAILURES: Final = frozenset({State.FAILED, State.UNSCHEDULABLE, State.BLOCKED, State.DISABLED})
+_STOPPING: Final = frozenset({State.STOPPING, State.RELOCATING})
+
+
+@dataclass(slots=True, eq=False)
+class _Plan:
+    """The unsettled slots of one cause.
+
+    Attributes:
+        application: the one that it starts or stops as a whole, otherwise ''.
+        who: what the history calls it; '' until its beginning has been logged.
+        verb: the direction of the slot that changed last.
+        failure: why the first slot that failed did so.
+        overridden_by: a later command that has taken slots from it.
+    """
+
+    cause: Cause
+    application: str
+    slots: dict[Key, Outcome] = field(default_factory=dict)
+    who: str = ""
+    verb: str = ""
+    failure: str = ""
+    overridden_by: Cause | None = None
+
+
+class Plans:
+    """Lists the plans, and logs when each begins and ends."""
+
+    def __init__(self, outbox: Outbox) -> None:
+        self._outbox = outbox
+        self._plans: dict[tuple[Cause, str], _Plan] = {}
+        self._plan_of: dict[Key, _Plan] = {}
+        self._changed: dict[_Plan, None] = {}
+
+    def take(self, cluster: Cluster, outcome: Outcome, *, is_ordered: bool) -> None:
+        """Record an outcome.
+
+        Args:
+            is_ordered: its cause starts or stops the application as a whole.
+        """
+        slot = outcome.slot
+        status = outcome.status
+        previous = self.forget(slot.key)
+        if previous is not None:
+            _conclude(cluster, previous, outcome)
+        is_unsettled = status.state in IN_PROGRESS or status.state is State.OUTDATED
+        if not is_unsettled or status.cause.kind in _LOCAL_CAUSES:
+            return
+        key = status.cause, slot.namespec.partition(":")[0] if is_ordered else ""
+        plan = self._plans.get(key) or self._plans.setdefault(key, _Plan(*key))
+        plan.slots[slot.key] = outcome
+        plan.verb = _verb([outcome])
+        self._plan_of[slot.key] = plan
+        self._changed[plan] = None
+
+    def forget(self, key: Key) -> _Plan | None:
+        """Remove a slot from its plan, and return that plan."""
+        plan = self._plan_of.pop(key, None)
+        if plan is not None:
+            del plan.slots[key]
+            self._changed[plan] = None
+        return plan
+
+    def log(self) -> None:
+        """Log the plans that have ended or begun since the last call."""
+        for plan in sorted(self._changed, key=lambda each: bool(each.slots)):
+            if not plan.slots:
+                del self._plans[plan.cause, plan.application]
+                self._log_end(plan)
+            elif not plan.who:
+                names = sorted({namespec for _, namespec, _ in plan.slots})
+                plan.who = plan.application or ", ".join(names[:NAMES_MAX])
+                plan.verb = _verb(plan.slots.values())
+                self._note("a plan begins", plan)
+        self._changed.clear()
+
+    def _log_end(self, plan: _Plan) -> None:
+        if not plan.who:
+            return
+        if plan.overridden_by is not None:
+            self._note("a plan was overridden", plan, explain.describe(plan.overridden_by))
+        elif plan.failure:
+            self._note("a plan has failed", plan, plan.failure)
+        else:
+            self._note("a plan has ended", plan)
+
+    def _note(self, reason: str, plan: _Plan, text: str = "") -> None:
+        facts = (
+            ("who", plan.who),
+            ("verb", plan.verb),
+            ("why", explain.describe(plan.cause, plan.application)),
+            ("text", text),
+        )
+        self._outbox.note(reason, *facts, level="debug")
+
+    def statuses(self) -> tuple[PlanStatus, ...]:
+        """Return the plans, by ID."""
+        return tuple(sorted(map(_status, self._plans.values()), key=lambda each: each.plan_id))
+
+
+def _conclude(cluster: Cluster, plan: _Plan, outcome: Outcome) -> None:
+    """Record what the new outcome of one of its slots means for the result of a plan."""
+    status = outcome.status
+    is_command = status.cause.request != "" and status.cause.request != plan.cause.request
+    if is_command and status.cause > plan.cause and status.state is not State.DISABLED:
+        plan.overridden_by = status.cause
+    elif not plan.failure and (
+        status.state in _FAILURES
+        or status.reason is Reason.NO_HOST_FITS
+        or (status.reason is Reason.HALTED and status.cause != plan.cause)
+    ):
+        plan.failure = f"{outcome.slot.namespec}: {explain.explain(cluster, outcome)}"
+
+
+def _verb(outcomes: Iterable[Outcome]) -> Literal["start", "stop"]:
+    return "stop" if any(each.status.state in _STOPPING for each in outcomes) else "start"
+
+
+def _status(plan: _Plan) -> PlanStatus:
+    cause = plan.cause
+    parts = [cause.request] if cause.request else [cause.kind.value, cause.subject, cause.address]
+    if plan.application != cause.subject:
+        parts.append(plan.application)
+    active = {each.slot.namespec for each in plan.slots.values() if _is_active(each)}
+    waiting = {each.slot.namespec: each.slot.rule.start_sequence for each in plan.slots.values()}
+    return PlanStatus(
+        "/".join(filter(None, parts)),
+        _verb(plan.slots.values()),
+        plan.application,
+        tuple(sorted(waiting.keys() - active, key=lambda name: (waiting[name], name))),
+        tuple(sorted(active)),
+        explain.describe(plan.cause, plan.application),
+    )
+
+
+def _is_active(outcome: Outcome) -> bool:
+    """Return whether it is the turn of an unsettled slot."""
+    state = outcome.status.state
+    if state is State.STOPPING:
+        return not any(run.is_active for run in outcome.slot.live_runs)
+    return state in (State.STARTABLE, State.STARTING, State.RELOCATING)

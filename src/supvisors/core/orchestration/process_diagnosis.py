@@ -1,0 +1,259 @@
+"""The warnings about processes. Each says what is wrong, since when, why, and what to do.
+
+A start or stop in progress causes no warning about a process that is down. Neither does a process
+that an operator has stopped, unless a running application requires it.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Sequence
+from typing import Final, Protocol
+
+from supvisors.core.clock import NS_PER_S
+from supvisors.core.cluster.diagnosis import lasting
+from supvisors.core.orchestration import explain
+from supvisors.core.orchestration.progress import is_missing_replica
+from supvisors.core.reconciler.model import IN_PROGRESS, Cluster, Outcome, Reason, State
+from supvisors.core.shared import Shared
+from supvisors.core.state import crash_loop, history
+from supvisors.core.state.address import Address
+from supvisors.core.state.process import Process
+from supvisors.core.view import HELD, Intent, SlotStatus, copy_name
+from supvisors.model import AddressState, ProcessInfo, ProcessState
+
+#: A warning names at most this many processes.
+NAMES_MAX: Final = 5
+
+_FAILURES: Final = frozenset({State.FAILED, State.UNSCHEDULABLE, State.BLOCKED})
+
+
+class SlotViews(Protocol):
+    """The part of `Views` that the warnings use."""
+
+    is_current: bool
+
+    def cluster(self) -> Cluster: ...
+
+    def outcomes(self, namespec: str) -> list[Outcome]: ...
+
+    def intents(self) -> tuple[Intent, ...]: ...
+
+    def status(self, cluster: Cluster, outcome: Outcome) -> SlotStatus: ...
+
+
+class ProcessDiagnosis:
+    """Examines all processes when an operator asks."""
+
+    def __init__(self, shared: Shared, views: SlotViews) -> None:
+        self._clock = shared.clock
+        self._addresses = shared.addresses
+        self._processes = shared.processes
+        self._publisher = shared.publisher
+        self._views = views
+
+    def dead_supervisords(self) -> Iterator[str]:
+        """Yield a warning for each supervisord that died without stopping its programs."""
+        for address in self._addresses:
+            if address.liveness.is_forsaken:
+                yield (
+                    f"the supervisord on {address.name} died and its agent is unreachable, so "
+                    "programs that it left running may now run on another host too: start "
+                    "supervisord there again, and it will adopt them"
+                )
+            if not address.is_orphaned:
+                continue
+            known = self._processes.known_to(address)
+            names = [p.namespec for p in known if p.managed and address in p.present]
+            what = f" (still running: {', '.join(names)})" if names else ""
+            yield (
+                f"the supervisord on {address.name} died without stopping its programs{what}; "
+                "start supervisord there again, and it will adopt them"
+            )
+
+    def warnings(self) -> Iterator[str]:
+        """Yield a warning for each process that is not as it should be, by name."""
+        failing = {
+            status.application_name
+            for status in self._publisher.applications()
+            if status.major_failure or status.minor_failure
+        }
+        cluster = self._views.cluster()
+        intents = {each.name: each for each in self._views.intents() if each.kind == "process"}
+        unstopped: dict[str, list[str]] = {}
+        for process in self._processes:
+            name = process.namespec
+            intent = intents.get(name)
+            outcomes = self._views.outcomes(name)
+            for address in process.awake if intents else ():
+                own = intents.get(copy_name(name, address.name), intent)
+                if own is not None and own.wanted == "stopped":
+                    unstopped.setdefault(own.why, []).append(f"{name} on {address.name}")
+            held = intent if intent is not None and intent.wanted in HELD else None
+            if process.in_conflict:
+                yield self._too_often(process)
+            elif process.present:
+                yield from self._running(cluster, process, outcomes, is_held=held is not None)
+            elif found := self._down(cluster, process, outcomes, held, process.group in failing):
+                yield f"{name} is {self._state(process)}: {found[0]}. Hint: {found[1]}"
+        yield from (_still_running(why, copies) for why, copies in unstopped.items())
+        yield from sorted(self._crash_loops())
+
+    def _crash_loops(self) -> Iterator[str]:
+        """Yield a warning for each address on which a process keeps crashing and restarting."""
+        for (process, address), crashes in self._processes.crashes.items():
+            name = process.namespec
+            info = process.infos[address]
+            is_restarted = process.is_alive_at(address) or (
+                not process.alive and self._is_in_progress(self._views.outcomes(name))
+            )
+            if (
+                is_restarted
+                and address.state is AddressState.RUNNING
+                and crash_loop.is_looping(crashes, info, self._age_s(address, info.event_ns))
+            ):
+                yield (
+                    f"{name} is in a crash loop on {address.name}: "
+                    f"{history.describe_exit(info.exit)}. Hint: run 'supvisors tail {name} "
+                    f"--stderr --address {address.name}' to see its errors"
+                )
+
+    def _is_in_progress(self, outcomes: Sequence[Outcome]) -> bool:
+        return self._views.is_current and any(o.status.state in IN_PROGRESS for o in outcomes)
+
+    def _too_often(self, process: Process) -> str:
+        """Say where a process runs of which there shall be one."""
+        awake = process.awake
+        # in the order that conciliation uses
+        oldest, *_, newest = sorted(awake, key=lambda a: (a.here_ms(process.infos[a].event_ns), a))
+        age = lasting(self._age_s(newest, process.infos[newest].event_ns))
+        where = " and ".join(a.name for a in awake)
+        return (
+            f"{process.namespec} has been running on {where} for {age}, but its rule allows only "
+            "one copy. Check which copy is in service, then run 'supvisors conciliate --keep HOST "
+            f"{process.namespec}', or 'supvisors conciliate STRATEGY' for all conflicts. "
+            f"INFANTICIDE keeps the oldest copy (on {oldest.name}), which undoes a mistaken start. "
+            f"SENICIDE keeps the newest copy (on {newest.name}) and stops the one that ran before. "
+            "RESTART stops all copies and starts one. STOP stops all copies. "
+            "RUNNING_FAILURE stops all copies and applies the running_failure_strategy of the rule"
+        )
+
+    def _running(
+        self, cluster: Cluster, process: Process, outcomes: Sequence[Outcome], *, is_held: bool
+    ) -> Iterator[str]:
+        """Yield the warnings about a process that runs: overdue stops, and missing copies."""
+        name = process.namespec
+        for outcome in outcomes:
+            if outcome.status.reason is Reason.STOP_OVERDUE:
+                status = self._views.status(cluster, outcome)
+                yield f"{name} is {self._state(process)}: {status.text}. Hint: {status.hint}"
+        if is_held or (process.managed and process.rule.single):
+            return
+        by_host = {outcome.slot.replica: outcome for outcome in outcomes}
+        for address in self._addresses.of(process.absent):
+            if address.state is not AddressState.RUNNING:
+                continue
+            info = process.infos[address]
+            where = address.name
+            replica = by_host.get(where)
+            fix = f"to start it, run 'supvisors start {name} --address {where}'"
+            if info.state is ProcessState.FATAL or (process.managed and _has_crashed(info)):
+                since = lasting(self._age_s(address, info.event_ns))
+                state = f"{info.state.name} on {where} for {since}"
+                yield f"{name} is {state}: {history.why(info)}. Hint: {fix}"
+            elif replica is not None and _is_lacking(cluster, replica):
+                yield (
+                    f"{name} is not running on {where}, although its rule requires a copy there: "
+                    f"{self._views.status(cluster, replica).text}. Hint: {fix}"
+                )
+
+    def _down(
+        self,
+        cluster: Cluster,
+        process: Process,
+        outcomes: Sequence[Outcome],
+        held: Intent | None,
+        is_failing: bool,
+    ) -> tuple[str, str] | None:
+        """Return the reason and the fix if a process runs nowhere although it should.
+
+        Args:
+            held: the command that has stopped or disabled it.
+            is_failing: its application runs, and has a failure.
+        """
+        name = process.namespec
+        address = process.newest
+        if address is None or process.status is None or self._is_in_progress(outcomes):
+            return None
+        share = process.counted
+        is_needed = process.managed and is_failing and share is not None and share.is_major_failure
+        fix = f"run 'supvisors start {name}' to start it, or 'supvisors why {name}' for details"
+        if held is not None:
+            if held.wanted == "disabled":
+                fix = f"run 'supvisors enable {name}', then 'supvisors start {name}'"
+            return (f"{held.wanted} by an operator on {held.by}", fix) if is_needed else None
+
+        info = process.infos[address]
+        reported = f"{history.why(info)}, on {address.name}"
+        # Hosts that its rule does not allow may still have it, so that it is still listed.
+        is_removed = all(each.status.reason is Reason.PROGRAM_REMOVED for each in outcomes)
+        for outcome in outcomes if process.managed else ():
+            state = outcome.status.state
+            reason = outcome.status.reason
+            if reason is Reason.CRASHED and info.state is not ProcessState.STOPPED:
+                return f"{reported}. Not restarted {explain.failure_policy(process.rule)}", fix
+            is_in_sequence = process.rule.start_sequence > 0
+            if (
+                is_removed
+                or state in _FAILURES
+                or state in (State.STARTABLE, State.WAITING)
+                or (reason is Reason.HALTED and is_in_sequence)
+                or (reason is Reason.NOT_REQUESTED and is_in_sequence and is_failing)
+                or (is_needed and state is not State.ABSENT)
+            ):
+                status = self._views.status(cluster, outcome)
+                return status.text, status.hint or fix
+        if process.status.state is not ProcessState.FATAL:
+            return None
+        if address in process.forced:
+            reported = f"its host {address.name} was lost"
+        return process.decision or reported, fix
+
+    def _state(self, process: Process) -> str:
+        """Return the state of a process, and for how long it has had it if that is known."""
+        address = process.newest
+        assert address is not None, f"no host has {process.namespec}"
+        assert process.status is not None, f"{process.namespec} has no status"
+        state = process.status.state.name
+        lost = process.forced.get(address)
+        if lost is not None:
+            return f"{state} for {lasting((self._clock.wall_ns - lost.since_ns) / NS_PER_S)}"
+        event_ns = process.infos[address].event_ns
+        return f"{state} for {lasting(self._age_s(address, event_ns))}" if event_ns else state
+
+    def _age_s(self, address: Address, date_ns: int) -> float:
+        """Return how long ago a date by the clock of an address was."""
+        return (self._clock.wall_ns - date_ns) / NS_PER_S + address.ahead_ms / 1000
+
+
+def _has_crashed(info: ProcessInfo) -> bool:
+    """Tell whether a program ended as it should not, and Supervisor leaves it at that."""
+    return info.state is ProcessState.EXITED and not info.expected and not info.again
+
+
+def _is_lacking(cluster: Cluster, outcome: Outcome) -> bool:
+    """Return whether a replica is missing, except for an optional one that an operator stopped."""
+    host = cluster.host(outcome.slot.replica)
+    status = outcome.status
+    is_stopped = status.state in (State.STOPPED, State.STOPPED_BY_OPERATOR)
+    is_intended = is_stopped and status.reason is Reason.NONE and not outcome.slot.rule.required
+    return is_missing_replica(outcome) and host.drain is None and not is_intended
+
+
+def _still_running(why: str, copies: Sequence[str]) -> str:
+    names = ", ".join(copies[:NAMES_MAX])
+    if len(copies) > NAMES_MAX:
+        names += f" and {len(copies) - NAMES_MAX} more"
+    return (
+        f"still running although recorded as stopped ({why}): {names}. Hint: if 'supvisors plans' "
+        "shows no stop in progress, run 'supvisors stop' again, or 'supvisors start' to undo it"
+    )

@@ -1,0 +1,186 @@
+"""Derives from the slots' outcomes what the statuses of processes and applications show.
+
+Outcomes arrive one turn after the event that caused them. Until then the previous ones apply, and
+those already count the later sequences as in progress, so an application does not flap. The cost
+of an outcome does not depend on the size of its application.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Iterator
+from dataclasses import dataclass, field
+from enum import Enum, auto
+from typing import Final
+
+from supvisors.core.orchestration import explain
+from supvisors.core.reconciler.model import IN_PROGRESS, Cluster, Outcome, Reason, State
+from supvisors.core.records import CauseKind
+from supvisors.core.shared import Shared
+from supvisors.core.state.application_table import NO_PROGRESS, Progress
+from supvisors.model import ApplicationState
+
+_STOPPING: Final = frozenset({State.STOPPING, State.RELOCATING})
+#: These failures are recorded in the table, so they hold even without a master.
+_RECORDED_FAILURES: Final = frozenset({Reason.RESTART_LIMIT, Reason.START_FAILED})
+
+
+class _Mark(Enum):
+    """A property of a slot that affects a published status."""
+
+    ORDERED_START = auto()
+    ORDERED_STOP = auto()
+    DUE = auto()
+    RUNNING = auto()
+    COMPLETED = auto()
+    MISSING_REPLICA = auto()
+    FATAL = auto()
+
+
+@dataclass(slots=True)
+class _Program:
+    """The outcomes of a program's slots, by mark and then by replica. No entry is empty."""
+
+    marked: dict[_Mark, dict[str, Outcome]] = field(default_factory=dict)
+
+    def remove(self, replica: str) -> None:
+        for mark, outcomes in list(self.marked.items()):
+            if outcomes.pop(replica, None) is not None and not outcomes:
+                del self.marked[mark]
+
+
+class ProgressTracker:
+    """Passes the progress of each program to the publisher."""
+
+    def __init__(self, shared: Shared) -> None:
+        self._processes = shared.processes
+        self._publisher = shared.publisher
+        self._outbox = shared.outbox
+        self._programs: dict[str, _Program] = {}
+        self._changed: dict[str, None] = {}
+        self._changed_processes = shared.processes.follow()
+        self._incomplete: set[str] = set()
+        self._fatal: set[str] = set()
+
+    def take(self, outcome: Outcome, *, is_ordered: bool) -> None:
+        """Record an outcome.
+
+        Args:
+            is_ordered: its cause starts or stops the application as a whole.
+        """
+        slot = outcome.slot
+        self.forget(slot.namespec, slot.replica)
+        for mark in _marks(outcome, is_ordered):
+            program = self._programs.setdefault(slot.namespec, _Program())
+            program.marked.setdefault(mark, {})[slot.replica] = outcome
+
+    def forget(self, namespec: str, replica: str) -> None:
+        """Remove a slot."""
+        self._changed[namespec] = None
+        program = self._programs.get(namespec)
+        if program is not None:
+            program.remove(replica)
+            if not program.marked:
+                del self._programs[namespec]
+
+    def invalidate(self) -> None:
+        """Have all programs published again."""
+        self._changed.update(dict.fromkeys(self._programs))
+
+    def tick(self) -> None:
+        """Have those programs published again whose status can change without a new outcome.
+
+        A stopped replica is missing only while its host is up. FATAL gives way to any newer event,
+        and applies again if that event has not changed the outcome.
+        """
+        names = self._incomplete | (self._changed_processes.take() & self._fatal)
+        self._changed.update(dict.fromkeys(sorted(names)))
+
+    @property
+    def has_changes(self) -> bool:
+        return bool(self._changed)
+
+    def publish(self, cluster: Cluster, *, is_current: bool) -> None:
+        """Publish what has changed since the last call; see `Views.is_current`."""
+        names = list(self._changed)
+        self._changed.clear()
+        progress = {}
+        for name in names:
+            program = self._programs.get(name) or _Program()
+            self._override(cluster, name, program, is_current)
+            progress[name] = self._progress(cluster, name, program, is_current)
+        self._publisher.progress(progress)
+
+    def _progress(
+        self, cluster: Cluster, name: str, program: _Program, is_current: bool
+    ) -> Progress:
+        marked = program.marked
+        is_running = _Mark.RUNNING in marked
+        missing = marked.get(_Mark.MISSING_REPLICA, {}) if is_running else {}
+        if missing:
+            self._incomplete.add(name)
+        else:
+            self._incomplete.discard(name)
+        ordered = None
+        if is_current and _Mark.ORDERED_STOP in marked:
+            ordered = ApplicationState.STOPPING
+        elif is_current and _Mark.ORDERED_START in marked and not is_running:
+            # A replica that starts on a late host does not start its application again.
+            ordered = ApplicationState.STARTING
+        progress = Progress(ordered, _Mark.COMPLETED in marked, _any_in_service(cluster, missing))
+        return NO_PROGRESS if progress == NO_PROGRESS else progress
+
+    def _override(self, cluster: Cluster, name: str, program: _Program, is_current: bool) -> None:
+        fatal = {
+            replica: outcome
+            for replica, outcome in program.marked.get(_Mark.FATAL, {}).items()
+            if is_current or outcome.status.reason in _RECORDED_FAILURES
+        }
+        if not fatal or _Mark.RUNNING in program.marked:
+            self._fatal.discard(name)
+            # Until a start that is due shows, the state from before the failure would reappear.
+            if not (is_current and _Mark.DUE in program.marked):
+                self._processes.override(name, "")
+            return
+        why = explain.explain(cluster, fatal[min(fatal)])
+        self._processes.override(name, why)
+        if name not in self._fatal:
+            self._fatal.add(name)
+            facts = ("process", name), ("why", why)
+            self._outbox.note("process declared FATAL", *facts, level="warn")
+
+
+def _any_in_service(cluster: Cluster, names: Iterable[str]) -> bool:
+    hosts = map(cluster.host, names)
+    return any(host.accepts_starts and host.drain is None for host in hosts)
+
+
+def _marks(outcome: Outcome, is_ordered: bool) -> Iterator[_Mark]:
+    status = outcome.status
+    slot = outcome.slot
+    if is_ordered and status.state in IN_PROGRESS:
+        yield _Mark.ORDERED_STOP if status.state in _STOPPING else _Mark.ORDERED_START
+    if status.state in (State.STARTABLE, State.STARTING):
+        yield _Mark.DUE
+    if status.reason is Reason.COMPLETED:
+        yield _Mark.COMPLETED
+    elif slot.replica and status.state in (State.READY, State.OUTDATED):
+        yield _Mark.RUNNING
+    if is_missing_replica(outcome):
+        yield _Mark.MISSING_REPLICA
+    if (
+        status.state is State.UNSCHEDULABLE
+        or status.reason in _RECORDED_FAILURES
+        or status.reason is Reason.START_OVERDUE
+    ):
+        yield _Mark.FATAL
+
+
+def is_missing_replica(outcome: Outcome) -> bool:
+    """Return whether a replica of the start sequence is down, and is not about to start."""
+    slot = outcome.slot
+    status = outcome.status
+    if not slot.replica or slot.rule.start_sequence <= 0 or slot.rule.wait_exit or slot.live_runs:
+        return False
+    if status.state in IN_PROGRESS:
+        return status.reason is Reason.BACK_OFF and status.cause.kind is CauseKind.CRASH
+    return status.state not in (State.READY, State.ABSENT)

@@ -1,0 +1,113 @@
+"""Sends the commands of `reconcile()`, and repeats each until it is no longer in the result."""
+
+from __future__ import annotations
+
+from collections import OrderedDict, deque
+from collections.abc import Iterable
+from typing import Final
+
+from supvisors.core.cluster.coordinator import Coordinator
+from supvisors.core.cluster.desired_state import DesiredStates
+from supvisors.core.messages import CallResult
+from supvisors.core.orchestration.explain import describe
+from supvisors.core.reconciler.model import PENDING_MAX, Command, Outcome
+from supvisors.core.records import Key
+from supvisors.core.shared import Shared
+from supvisors.runs import RunCommand
+
+#: No further command is sent while this many calls are waiting for their responses. Starts can
+#: use up only half of that, so hosts that hang in them hold up no stop.
+CALLS_MAX: Final = 2 * PENDING_MAX
+#: How long the report of a command's effect may take after the response.
+REPEAT_S: Final = 1.0
+
+#: A slot, a verb, and the host, incarnation and ID of a run.
+_Identity = tuple[Key, str, str, str, int]
+
+
+class CommandSender:
+    """The master's commands that the reports do not reflect yet."""
+
+    def __init__(self, shared: Shared, coordinator: Coordinator, desired: DesiredStates) -> None:
+        self._clock = shared.clock
+        self._addresses = shared.addresses
+        self._calls = coordinator.calls
+        self._table = coordinator.table
+        self._leadership = coordinator.leadership
+        self._desired = desired
+        self._commands: dict[Key, dict[_Identity, Command]] = {}
+        self._due: OrderedDict[_Identity, None] = OrderedDict()
+        self._sent: set[_Identity] = set()
+        self._repeats: deque[tuple[float, _Identity]] = deque()
+
+    @property
+    def due_s(self) -> float | None:
+        """When `send` is due, or None for never."""
+        if self._due and self._calls.load < CALLS_MAX:
+            return self._clock.now
+        while self._repeats and self._command(self._repeats[0][1]) is None:
+            self._sent.discard(self._repeats.popleft()[1])
+        return self._repeats[0][0] if self._repeats else None
+
+    def update(self, outcomes: Iterable[Outcome]) -> None:
+        """Replace the commands of some slots."""
+        for outcome in outcomes:
+            key = outcome.slot.key
+            self._commands.pop(key, None)
+            if outcome.commands:
+                self._commands[key] = {_identity(key, each): each for each in outcome.commands}
+                self.release(key)
+
+    def release(self, key: Key) -> None:
+        """Queue the unsent commands of a slot, if its assignment is committed."""
+        if self._table.is_committed(key):
+            for identity in self._commands.get(key, ()):
+                if identity not in self._sent:
+                    self._due[identity] = None
+
+    def clear(self) -> None:
+        """Forget all commands, because this agent may no longer act."""
+        self._commands.clear()
+        self._due.clear()
+
+    def send(self) -> None:
+        """Send the commands that are due."""
+        while self._repeats and self._repeats[0][0] <= self._clock.now:
+            _, identity = self._repeats.popleft()
+            self._sent.discard(identity)
+            self.release(identity[0])
+        while self._due and self._calls.load < CALLS_MAX:
+            identity, _ = self._due.popitem(last=False)
+            command = self._command(identity)
+            if command is not None and self._table.is_committed(identity[0]):
+                self._send(identity, command)
+
+    def _command(self, identity: _Identity) -> Command | None:
+        return self._commands.get(identity[0], {}).get(identity)
+
+    def _send(self, identity: _Identity, command: Command) -> None:
+        run = command.run
+        namespec = identity[0][1]
+
+        def answered(_result: CallResult) -> None:
+            self._repeats.append((self._clock.now + REPEAT_S, identity))
+
+        self._sent.add(identity)
+        self._calls.ask(
+            self._addresses[run.address],
+            command.verb,
+            namespec,
+            self._desired.arguments(namespec, run.address) if command.verb == "start" else "",
+            answered,
+            self._leadership.vote,
+            cause=describe(run.stop_requested or run.cause, namespec),
+            run=RunCommand(
+                run.incarnation, run.run_id, run.generation, run.round, run.self_fence_s
+            ),
+            is_void=lambda: self._command(identity) is None,
+        )
+
+
+def _identity(key: Key, command: Command) -> _Identity:
+    run = command.run
+    return key, command.verb, run.address, run.incarnation, run.run_id

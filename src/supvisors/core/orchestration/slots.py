@@ -1,0 +1,220 @@
+"""Builds the input of `reconcile()` from the rules, the table, the desired state and reports."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping, Sequence
+
+from supvisors.core.cluster.coordinator import Coordinator
+from supvisors.core.cluster.desired_state import DesiredStates
+from supvisors.core.reconciler.model import Cluster, Host, Slot
+from supvisors.core.reconciler.placement import allowed
+from supvisors.core.records import (
+    ApplicationRecord,
+    Assignment,
+    Cause,
+    ClusterRecord,
+    DesiredState,
+    Key,
+)
+from supvisors.core.shared import Shared
+from supvisors.core.state.process import Process
+from supvisors.model import (
+    USUAL_TIMING,
+    AddressMarker,
+    ApplicationRule,
+    ConciliationStrategy,
+    ProcessRule,
+    StartingStrategy,
+)
+from supvisors.runs import ProgramReport
+
+
+def slot_key(namespec: str, replica: str = "") -> Key:
+    """Return the key of a slot and of its assignment."""
+    return "slot", namespec, replica
+
+
+def application_of(namespec: str) -> str:
+    """Return the application of a process."""
+    return namespec.partition(":")[0]
+
+
+class Slots:
+    """Finds the slots of programs, and describes them.
+
+    A managed program has one slot, or one for each replica. An unmanaged program has a slot only
+    on the hosts on which an operator has asked the master to start or restart it.
+
+    Attributes:
+        hosts: by name; the caller keeps them up to date.
+        ending: the command that restarts or shuts down the cluster, or None.
+        elected_s: see `Cluster`.
+    """
+
+    def __init__(
+        self,
+        shared: Shared,
+        coordinator: Coordinator,
+        desired: DesiredStates,
+        hosts: Mapping[str, Host],
+        starting: StartingStrategy,
+        conciliation: ConciliationStrategy,
+    ) -> None:
+        self._addresses = shared.addresses
+        self._processes = shared.processes
+        self._reports = shared.reports
+        self._clock = shared.clock
+        self._table = coordinator.table
+        self._directors = coordinator.directors
+        self._desired = desired
+        self._starting = starting
+        self._conciliation = conciliation
+        self._candidates: dict[str, tuple[str, ...]] = {}
+        self.hosts = hosts
+        self.ending: Cause | None = None
+        self.elected_s: float | None = None
+
+    def cluster(self, *, may_act: bool, pending: int = 0) -> Cluster:
+        """Return the input that all applications share."""
+        record = self._table.get(ClusterRecord().key)
+        return Cluster(
+            self.hosts,
+            self._clock.now,
+            self._desired.timestamp,
+            may_act,
+            pending,
+            record.cold_starts if isinstance(record, ClusterRecord) else 0,
+            self.ending,
+            self._starting,
+            self._conciliation,
+            self.elected_s,
+        )
+
+    def record(self, application: str) -> ApplicationRecord:
+        """Return the stored record of an application, or its initial one."""
+        initial = ApplicationRecord(application)
+        record = self._table.get(initial.key)
+        return record if isinstance(record, ApplicationRecord) else initial
+
+    def assignment(self, key: Key) -> Assignment | None:
+        """Return the stored assignment of a slot."""
+        record = self._table.get(key)
+        return record if isinstance(record, Assignment) else None
+
+    def is_managed(self, application: str) -> bool:
+        """Return whether the rules name an application."""
+        return self._processes.rules.is_managed(application)
+
+    def application_rule(self, application: str) -> ApplicationRule:
+        """Return the rule of an application, or the default."""
+        return self._processes.rule_of(application)
+
+    def rule(self, namespec: str) -> ProcessRule:
+        """Return the rule of a program, even if no host has the program."""
+        if (process := self._processes.find(namespec)) is not None:
+            return process.rule
+        application, _, name = namespec.partition(":")
+        return self._processes.rules.process(application, name)
+
+    def key_at(self, namespec: str, host: str) -> Key:
+        """Return the key of the slot, if there is one, to which a program on a host belongs."""
+        is_single = self.is_managed(application_of(namespec)) and self.rule(namespec).single
+        return slot_key(namespec, "" if is_single else host)
+
+    def keys(self, namespec: str) -> list[Key]:
+        """Return the keys of the slots of a program on the hosts that have it."""
+        process = self._processes.find(namespec)
+        if process is None:
+            return []
+        if process.managed and process.rule.single:
+            return [slot_key(namespec)]
+        hosts = [a.name for a in process.infos] if process.managed else []
+        hosts += self._desired.replicas(namespec)
+        return list(filter(self.exists, (slot_key(namespec, host) for host in sorted(set(hosts)))))
+
+    def exists(self, key: Key, extra: Sequence[DesiredState] = ()) -> bool:
+        """Return whether a slot exists under the rules that are in force."""
+        _, namespec, replica = key
+        if not self.is_managed(application_of(namespec)):
+            return replica != "" and self._desired.of_slot(namespec, replica, extra).generation > 0
+        if self.rule(namespec).single == bool(replica):
+            return False
+        if self._table.get(key) is not None:
+            return True
+        if not replica:
+            return self._processes.find(namespec) is not None
+        return bool(self._replica_candidates(namespec, replica) or self._reports_of(key))
+
+    def slot(self, key: Key, extra: Sequence[DesiredState] = (), changed_s: float = 0.0) -> Slot:
+        """Return a slot, as if the records in `extra` had been written too."""
+        _, namespec, replica = key
+        process = self._processes.find(namespec)
+        assignment = self.assignment(key)
+        address = self._addresses.get(assignment.run.address) if assignment is not None else None
+        info = process.infos.get(address) if process is not None and address is not None else None
+        stop_wait_s = (info.timing if info is not None else USUAL_TIMING).stopwaitsecs
+        if process is not None and process.rule.self_fence:
+            stop_wait_s = self._longest_stop_s(process, replica, stop_wait_s)
+        return Slot(
+            namespec,
+            replica,
+            self.rule(namespec),
+            self._desired.of_slot(namespec, replica, extra),
+            self._replica_candidates(namespec, replica) if replica else self._all(namespec),
+            self._reports_of(key),
+            assignment,
+            changed_s,
+            stop_wait_s,
+            _start_times_ms(process) if process is not None and process.in_conflict else {},
+        )
+
+    def _longest_stop_s(self, process: Process, replica: str, default_s: int) -> int:
+        """Return the longest `stopwaitsecs` of the hosts on which a slot's next run may be."""
+        hosts = [self._addresses.get(replica)] if replica else process.infos
+        infos = (process.infos[host] for host in hosts if host in process.infos)
+        return max((info.timing.stopwaitsecs for info in infos), default=default_s)
+
+    def forget_candidates(self, namespec: str) -> None:
+        """Take note that a program's rule, or the set of hosts that have it, may have changed."""
+        self._candidates.pop(namespec, None)
+
+    def _all(self, namespec: str) -> tuple[str, ...]:
+        if namespec not in self._candidates:
+            process = self._processes.find(namespec)
+            if process is None:
+                return ()
+            having = [address.name for address in sorted(process.infos)]
+            if process.rule.addresses is not AddressMarker.ALL:
+                named = allowed(process.rule, process.name, self._addresses.names)
+                having = [name for name in named if name in having]
+            self._candidates[namespec] = tuple(having)
+        return self._candidates[namespec]
+
+    def _replica_candidates(self, namespec: str, host: str) -> tuple[str, ...]:
+        process = self._processes.find(namespec)
+        has_it = process is not None and self._addresses.get(host) in process.infos
+        return (host,) if has_it and self._is_allowed(namespec, host) else ()
+
+    def _is_allowed(self, namespec: str, host: str) -> bool:
+        rule = self.rule(namespec)
+        if isinstance(rule.addresses, tuple):
+            return host in rule.addresses
+        name = namespec.partition(":")[2]
+        is_any = rule.addresses is AddressMarker.ALL
+        return is_any or host in allowed(rule, name, self._addresses.names)
+
+    def _reports_of(self, key: Key) -> dict[str, ProgramReport]:
+        """Return the reports that count. Those of a member count only where a rule allows it."""
+        _, namespec, replica = key
+        reports = self._reports.of(namespec)
+        hosts = reports if not replica else [replica] if replica in reports else []
+        directors = self._directors
+        return {
+            host: reports[host]
+            for host in hosts
+            if directors.may(host) or host in directors.consoles or self._is_allowed(namespec, host)
+        }
+
+
+def _start_times_ms(process: Process) -> dict[str, int]:
+    return {each.name: each.here_ms(process.infos[each].event_ns) for each in process.alive}

@@ -1,0 +1,263 @@
+"""Shows the result of `reconcile()` to operators and clients. Nothing here starts or stops."""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Iterator, Sequence
+from typing import Final, Literal
+
+from supvisors.core.cluster.desired_state import DesiredStates
+from supvisors.core.orchestration import explain
+from supvisors.core.orchestration.incremental import Reconciler
+from supvisors.core.orchestration.plans import Plans
+from supvisors.core.orchestration.process_diagnosis import ProcessDiagnosis
+from supvisors.core.orchestration.progress import ProgressTracker
+from supvisors.core.orchestration.slots import Slots, application_of, slot_key
+from supvisors.core.reconciler.model import Cluster, Outcome, Slot, State
+from supvisors.core.reconciler.rounds import APPLICATION_STARTS
+from supvisors.core.records import Cause, CauseKind, DesiredState, Key
+from supvisors.core.shared import Shared
+from supvisors.core.state.address import Address
+from supvisors.core.state.process import Process
+from supvisors.core.view import Intent, PlanStatus, SlotStatus, Wanted, Why, copy_name
+from supvisors.model import AddressState
+
+_ORDERED: Final = APPLICATION_STARTS | {
+    CauseKind.STOP_APPLICATION,
+    CauseKind.FAILURE_STOPS_APPLICATION,
+}
+#: Only a master can act on these, or tell that no host fits.
+_NEED_MASTER: Final = frozenset({State.STARTABLE, State.WAITING, State.UNSCHEDULABLE})
+_NO_MASTER: Final = (
+    "it was not started, because this host has no master or lacks the master's latest assignments",
+    "run 'supvisors status' to see which hosts are missing",
+)
+
+
+class Views:
+    """`why`, `plans`, warnings, and the part of the event interface that depends on slots.
+
+    Attributes:
+        is_current: this agent has a master and that master's table. Otherwise the outcomes do not
+            show what is starting or unschedulable, and nothing of the kind is claimed.
+    """
+
+    def __init__(
+        self,
+        shared: Shared,
+        desired: DesiredStates,
+        slots: Slots,
+        reconciler: Reconciler,
+    ) -> None:
+        self._addresses = shared.addresses
+        self._processes = shared.processes
+        self._desired = desired
+        self._slots = slots
+        self._reconciler = reconciler
+        self._progress = ProgressTracker(shared)
+        self._plans = Plans(shared.outbox)
+        self._diagnosis = ProcessDiagnosis(shared, self)
+        #: The outcomes that the plans take once the table is current.
+        self._unplanned: dict[Key, Outcome] = {}
+        self.is_current = False
+
+    # --- changes ---------------------------------------------------------------------------
+
+    def update(self, changed: Sequence[Outcome]) -> None:
+        """Publish what follows from new outcomes, and from the last ones of removed slots."""
+        for outcome in changed:
+            slot = outcome.slot
+            if self._reconciler.get(slot.key) is None:
+                self._progress.forget(slot.namespec, slot.replica)
+                self._plans.forget(slot.key)
+                self._unplanned.pop(slot.key, None)
+            else:
+                self._progress.take(outcome, is_ordered=self._is_ordered(outcome))
+                self._unplanned[slot.key] = outcome
+        self._publish()
+
+    def advance(self, *, is_current: bool, is_tick: bool) -> None:
+        """Finish a turn. `is_current` must not become true before the outcomes reflect that."""
+        if is_current != self.is_current:
+            self.is_current = is_current
+            self._progress.invalidate()
+        if is_tick:
+            self._progress.tick()
+        self._publish()
+
+    def _publish(self) -> None:
+        has_plans = self.is_current and bool(self._unplanned)
+        if has_plans or self._progress.has_changes:
+            cluster = self.cluster()
+            self._progress.publish(cluster, is_current=self.is_current)
+            if has_plans:
+                for outcome in self._unplanned.values():
+                    self._plans.take(cluster, outcome, is_ordered=self._is_ordered(outcome))
+                self._unplanned.clear()
+            self._plans.log()
+
+    def _is_ordered(self, outcome: Outcome) -> bool:
+        """Return whether the cause of a status starts or stops the application as a whole."""
+        cause = outcome.status.cause
+        if cause.kind in _ORDERED:
+            return True
+        record = self._slots.record(application_of(outcome.slot.namespec))
+        return record.round > 0 and record.cause == cause
+
+    # --- queries ---------------------------------------------------------------------------
+
+    def cluster(self) -> Cluster:
+        """Return the hosts as the reconciler sees them."""
+        return self._slots.cluster(may_act=False)
+
+    def outcomes(self, namespec: str, stale: Collection[State] = (State.BLOCKED,)) -> list[Outcome]:
+        """Return the outcomes of a program's slots, by host.
+
+        Args:
+            stale: the states for which to find out again which other program holds a slot up.
+        """
+        outcomes = list(self._reconciler.of_program(namespec).values())
+        if any(each.status.state in stale for each in outcomes):
+            outcomes = self._reconciler.describe(namespec)
+        return sorted(outcomes, key=lambda each: each.slot.replica)
+
+    def plans(self) -> tuple[PlanStatus, ...]:
+        """Return the starts and stops in progress, by ID."""
+        return self._plans.statuses() if self.is_current else ()
+
+    def warnings(self) -> Iterator[str]:
+        """Yield the warnings about dead supervisords and, except on a member, about processes."""
+        yield from self.supervisord_warnings()
+        yield from self._diagnosis.warnings()
+
+    def supervisord_warnings(self) -> Iterator[str]:
+        """Yield the warnings about dead supervisords, which is all that a member can know."""
+        return self._diagnosis.dead_supervisords()
+
+    def intents(self) -> tuple[Intent, ...]:
+        """Return what operators have asked for, by kind and name."""
+        records = list(self._desired)
+        found = [
+            _intent(record.stop, record.address, "drained")
+            for record in records
+            if not record.name and record.is_stopped
+        ]
+        named = {record.name for record in records}
+        for process in self._processes:
+            name = process.namespec
+            if process.managed:
+                found += self._intents_of(name)
+            elif name in named and (intent := self._program_intent(process)) is not None:
+                found.append(intent)
+        return tuple(sorted(found, key=lambda each: (each.kind, each.name)))
+
+    def _program_intent(self, process: Process) -> Intent | None:
+        """Return the intent of a program. Only `disable` stays in force for an unmanaged one."""
+        name = process.namespec
+        desired = self._desired.of_slot(name)
+        if not process.managed and not desired.is_disabled:
+            return None
+        return _intent_of(name, desired, self._reconciler.get(slot_key(name)))
+
+    def _intents_of(self, name: str) -> list[Intent]:
+        """Return the intent of a program, and those of the replicas that differ from it."""
+        outcomes = self._reconciler.of_program(name)
+        program = _intent_of(name, self._desired.of_slot(name), outcomes.get(""))
+        found = [program] if program is not None else []
+        replicas = set(self._desired.replicas(name))
+        replicas.update(r for r, each in outcomes.items() if r and _is_stopped_locally(each))
+        for replica in sorted(replicas):
+            desired = self._desired.of_slot(name, replica)
+            intent = _intent_of(copy_name(name, replica), desired, outcomes.get(replica))
+            if intent is not None and (program is None or program.wanted != intent.wanted):
+                found.append(intent)
+        return found
+
+    def why(self, namespec: str) -> Why | None:
+        """Return all that is known about a process, or None if no host has it."""
+        process = self._processes.find(namespec)
+        if process is None or process.status is None:
+            return None
+        cluster = self.cluster()
+        described = self.outcomes(namespec, (State.BLOCKED, State.WAITING))
+        statuses = tuple(self.status(cluster, each) for each in described)
+        blocked = (each.text for each in statuses if each.state is State.BLOCKED)
+        places = []
+        for address in self._addresses:
+            key = self._slots.key_at(namespec, address.name)
+            outcome = self._reconciler.get(key)
+            slot = outcome.slot if outcome else self._slots.slot(key)
+            failed_hosts = explain.failed_hosts_of(outcome) if outcome else ()
+            places.append((address.name, _why_not(cluster, slot, process, address, failed_hosts)))
+        newest = process.newest_info
+        return Why(
+            process.status,
+            process.managed,
+            process.rule,
+            self._processes.rule_of(process.group),
+            self._program_intent(process),
+            process.decision or next(blocked, ""),
+            tuple(places),
+            newest.restarts if newest is not None else 0,
+            process.history,
+            statuses,
+            self._desired.arguments(namespec, self._addresses.local.name),
+        )
+
+    def status(self, cluster: Cluster, outcome: Outcome) -> SlotStatus:
+        """Return the state of a slot with its explanation."""
+        status = outcome.status
+        replica = outcome.slot.replica
+        if status.state in _NEED_MASTER and not self.is_current:
+            return SlotStatus(replica, State.WAITING, "no_master", *_NO_MASTER)
+        blocker = self._blocker(status.subject) if status.state is State.BLOCKED else ""
+        text = explain.explain(cluster, outcome, blocker)
+        return SlotStatus(replica, status.state, status.reason.value, text, explain.hint(outcome))
+
+    def _blocker(self, namespec: str) -> str:
+        process = self._processes.find(namespec)
+        if process is None or process.status is None:
+            return ""
+        state = process.status.state.name
+        if self._desired.of_slot(namespec).is_disabled:
+            state = "disabled"
+        elif process.present:
+            state = "down on some hosts"
+        return explain.describe_blocker(state, process.rule)
+
+
+def _why_not(
+    cluster: Cluster, slot: Slot, process: Process, address: Address, failed_hosts: Sequence[str]
+) -> str:
+    if explain.is_allowed(cluster, slot, address.name):
+        if address.state is not AddressState.RUNNING:
+            return f"is {address.state.name}"
+        if process.is_alive_at(address) and cluster.host(address.name).drain is None:
+            return "has it already"
+    return explain.why_not(cluster, slot, address.name, failed_hosts)
+
+
+def _is_stopped_locally(outcome: Outcome) -> bool:
+    status = outcome.own_status
+    return status.state is State.STOPPED_BY_OPERATOR or (
+        status.state is State.STOPPING and status.cause.kind is CauseKind.MANUAL_STOP
+    )
+
+
+def _intent_of(name: str, desired: DesiredState, outcome: Outcome | None) -> Intent | None:
+    """Return the latest command in force for a program or replica, or None if its rules apply."""
+    if desired.is_disabled:
+        return _intent(desired.disable, name, "disabled")
+    if desired.is_stopped:
+        return _intent(desired.stop, name, "stopped")
+    if outcome is not None and _is_stopped_locally(outcome) and (run := outcome.slot.run):
+        why = explain.describe(outcome.own_status.cause)
+        return Intent("process", name, "stopped", run.ended_at, run.address, why)
+    if desired.start.kind in (CauseKind.NONE, CauseKind.RULES):
+        return None
+    return _intent(desired.start, name, "started")
+
+
+def _intent(cause: Cause, name: str, wanted: Wanted) -> Intent:
+    by = cause.request.rpartition("#")[0] or cause.address
+    kind: Literal["address", "process"] = "address" if wanted == "drained" else "process"
+    return Intent(kind, name, wanted, cause.timestamp, by, explain.describe(cause))

@@ -1,0 +1,58 @@
+"""Table messages on the bus: their size, their senders and their values."""
+
+from __future__ import annotations
+
+import pytest
+
+from supvisors.bus.codec import ASK_BYTES_MAX, STREAM_BYTES_MAX, Codec
+from supvisors.bus.table_channel import TableChannel
+from supvisors.core.inputs import TableMessageReceived
+from supvisors.core.messages import (
+    NO_VERSION,
+    Batch,
+    TableFetch,
+    TableMessage,
+    TableProbe,
+    TableState,
+    TableUpdate,
+    Version,
+    Vote,
+)
+from supvisors.core.records import Assignment, RunRecord, VoterRecord
+
+EPOCH = Vote(1, "alpha", "1")
+
+
+def deliver(sender: str, message: TableMessage) -> tuple[list[object], list[str]]:
+    """Return what arrives if the parts come in reverse order, and the senders of dropped ones."""
+    dropped: list[str] = []
+    channel = TableChannel(["alpha"], lambda peer, _reason: dropped.append(peer))
+    parts = channel.split(message, STREAM_BYTES_MAX)
+    assert all(len(Codec().encode(part)) <= ASK_BYTES_MAX for part in parts)
+    return [fact for part in reversed(parts) for fact in channel.take(sender, part, 0)], dropped
+
+
+def test_batch_of_30000_records_arrives_whole() -> None:
+    records = (Assignment(f"shop:p{n}", "", RunRecord("beta", "boot", n)) for n in range(30_000))
+    update = TableUpdate(EPOCH, Batch(None, Version(1, 1), tuple(records)))
+    assert deliver("alpha", update) == ([TableMessageReceived("alpha", update)], [])
+
+
+def test_host_that_is_no_director_may_only_fetch() -> None:
+    fetch = TableFetch(EPOCH, NO_VERSION)
+    assert deliver("beta", fetch) == ([TableMessageReceived("beta", fetch)], [])
+    for message in (TableProbe(EPOCH), TableState(EPOCH), TableUpdate(EPOCH, Batch())):
+        assert deliver("beta", message) == ([], ["beta"])
+
+
+@pytest.mark.parametrize(
+    "message",
+    [
+        TableProbe(Vote(2**62, "alpha", "1")),
+        TableState(EPOCH, Version(1, -1)),
+        TableUpdate(EPOCH, Batch(records=(VoterRecord(()),))),
+        TableUpdate(EPOCH, Batch(records=(Assignment("a:b", "", RunRecord("beta", "1", -1)),))),
+    ],
+)
+def test_invalid_message_is_dropped_and_counted(message: TableMessage) -> None:
+    assert deliver("alpha", message) == ([], ["alpha"])

@@ -1,0 +1,104 @@
+"""Every state, reason and cause has a text."""
+
+from __future__ import annotations
+
+from pathlib import Path
+
+import pytest
+
+from supvisors.core.orchestration import explain
+from supvisors.core.reconciler.model import (
+    Cluster,
+    Host,
+    HostState,
+    Outcome,
+    Reason,
+    Slot,
+    State,
+    Status,
+)
+from supvisors.core.records import Cause, CauseKind, DesiredState
+from supvisors.dump import read_dump
+from supvisors.model import ProcessRule, RunningFailureStrategy
+from tests.golden.steps import STEPS_MAX, step
+
+CASES = Path(__file__).parents[2] / "golden" / "cases"
+STUCK = (State.FAILED, State.UNSCHEDULABLE, State.BLOCKED)
+UP = Host(HostState.REPORTING, "1", accepts_starts=True)
+
+
+def slot(rule: ProcessRule, *candidates: str) -> Slot:
+    return Slot("shop:web", "", rule, DesiredState("shop:web"), candidates)
+
+
+def test_every_state_and_reason_has_a_text() -> None:
+    assert {state for state, _ in explain.TEXTS} == set(State)
+    assert {reason for _, reason in explain.TEXTS} == set(Reason)
+
+
+def test_every_status_in_the_golden_cases_is_explained() -> None:
+    paths = sorted(CASES.glob("*.txt"))
+    assert paths
+    for path in paths:
+        text = path.read_text().partition("--- expected ---")[0]
+        dump = read_dump(text[text.index("[cluster]") :])
+        for _ in range(STEPS_MAX):
+            results, following = step(dump)
+            for outcome in (each for result in results for each in result.outcomes):
+                assert (outcome.status.state, outcome.status.reason) in explain.TEXTS, path.name
+                assert explain.explain(dump.cluster, outcome), path.name
+                assert explain.hint(outcome) or outcome.status.state not in STUCK, path.name
+            if following == dump:
+                break
+            dump = following
+
+
+@pytest.mark.parametrize("kind", [kind for kind in CauseKind if kind])
+def test_only_commands_are_attributed_to_an_operator(kind: CauseKind) -> None:
+    text = explain.describe(Cause(5, kind, subject="shop:web", address="beta", strategy="STOP"))
+    is_command = list(CauseKind).index(kind) <= list(CauseKind).index(CauseKind.MANUAL_STOP)
+    assert text
+    assert text.startswith("operator") == is_command
+
+
+def test_command_names_its_request_and_operator() -> None:
+    cause = Cause(5, CauseKind.START_APPLICATION, "alpha#3", "ann", "shop")
+    assert explain.describe(cause) == "operator alpha#3 (ann): start_application shop"
+
+
+@pytest.mark.parametrize(
+    ("strategy", "words"),
+    [
+        (RunningFailureStrategy.CONTINUE, "CONTINUE (the default)"),
+        (RunningFailureStrategy.STOP_APPLICATION, "STOP_APPLICATION"),
+    ],
+)
+def test_lost_program_names_its_strategy(strategy: RunningFailureStrategy, words: str) -> None:
+    status = Status(State.FAILED, Reason.HOST_LOST, "beta")
+    outcome = Outcome(slot(ProcessRule(running_failure_strategy=strategy)), status, status)
+    assert explain.explain(Cluster({}), outcome) == (
+        f"its host beta was lost. Not moved because running_failure_strategy is {words}"
+    )
+
+
+def test_no_host_gives_the_reason_for_each_host() -> None:
+    hosts = {
+        "a": UP,
+        "b": Host(),
+        "c": Host(HostState.REPORTING, "1", accepts_starts=True, drain=Cause(5)),
+        "d": UP,
+        "e": Host(HostState.REPORTING, "1", accepts_starts=True, loading=70),
+        "f": UP,
+    }
+    rule = ProcessRule(expected_loading=40, addresses=tuple("bcdef"))
+    assert explain.no_host(Cluster(hosts), slot(rule, *"bcef"), ["f"]) == (
+        "no host can run it: a is not an address of its rule; b is not running; c is drained; "
+        "d does not have the program; e is loaded with 70 %, and 40 % more is asked; "
+        "f could not start it"
+    )
+
+
+def test_no_host_names_only_some_hosts_of_a_large_cluster() -> None:
+    hosts = {f"h{number}": Host() for number in range(1000)}
+    text = explain.no_host(Cluster(hosts), slot(ProcessRule(), *hosts))
+    assert text.endswith("h9 is not running; and 990 more")

@@ -1,0 +1,113 @@
+"""What reports and manual starts may change, depending on the host and the rules."""
+
+from __future__ import annotations
+
+import pytest
+
+from supvisors.bus.validation import NUMBER_MAX
+from supvisors.core.inputs import ReportsChanged, RulesRead
+from supvisors.core.records import DesiredState
+from supvisors.model import BY_COMMAND, ApplicationRule, ProcessRule, RunningFailureStrategy
+from supvisors.model import ProcessState as S
+from supvisors.runs import ACTIVE_PHASES, CONCLUDED_PHASES, Origin, Phase, ProgramReport, Run
+from tests.core.fixed_rules import FixedRules
+from tests.core.managed import Managed
+from tests.core.obeying import Obeying
+
+DB, WEB, TOOL = "shop:db", "shop:web", "free:tool"
+PHASES = sorted(set(Phase) - CONCLUDED_PHASES)
+
+
+def star(*, is_console: bool = False) -> Obeying:
+    """Return the director alpha, which runs db, and a member, which runs web."""
+    strategy = RunningFailureStrategy.STOP_APPLICATION
+    rules = {
+        DB: ProcessRule(start_sequence=1, addresses=("alpha",), running_failure_strategy=strategy),
+        WEB: ProcessRule(start_sequence=2, addresses=("member", "alpha")),
+    }
+    consoles = ["member"] * is_console
+    site = Obeying(
+        "alpha", "member", directors=["alpha"], is_star=True, consoles=consoles, rules=rules
+    )
+    site.seconds(3)
+    assert site.commands() == [f"start {DB} at alpha", f"start {WEB} at member"]
+    return site
+
+
+def forge(site: Obeying, namespec: str, origin: Origin, phase: Phase, number: int) -> None:
+    """Let the member report a run in which every number has this value."""
+    tap = site.nodes["member"].tap
+    is_alive = phase in ACTIVE_PHASES
+    run = Run(tap.boot, number, origin, number, number, phase, is_alive, True, number)
+    reports = (ProgramReport(namespec, number, run),)
+    site.turn("member", ReportsChanged("member", tap.boot, tap.next(), reports))
+    site.seconds(1)
+
+
+def desired(site: Obeying) -> list[DesiredState]:
+    return [each for each in site.nodes["alpha"].core.table if isinstance(each, DesiredState)]
+
+
+@pytest.mark.parametrize(("number", "is_console"), [(7, False), (NUMBER_MAX, False), (7, True)])
+def test_a_report_changes_nothing_about_a_program_that_may_not_run_on_the_member(
+    number: int, is_console: bool
+) -> None:
+    site = star(is_console=is_console)
+    table = site.nodes["alpha"].core.table
+    before = dict(table.stored)
+    for origin in Origin:
+        for phase in PHASES:
+            forge(site, DB, origin, phase, number)
+    # The operator of a console may start anything there, as at a director.
+    assert (table.stored == before) != is_console
+    assert is_console or site.commands() == []
+
+
+@pytest.mark.parametrize("phase", PHASES)
+def test_extreme_numbers_in_a_report_stay_within_its_slot(phase: Phase) -> None:
+    site = star()
+    table = site.nodes["alpha"].core.table
+    before = {key: record for key, record in table.stored.items() if key[1] != WEB}
+    forge(site, WEB, Origin.MANUAL, phase, NUMBER_MAX)
+    assert {key: record for key, record in table.stored.items() if key[1] != WEB} == before
+    assert desired(site) == []
+    assert site.where(DB) == ["alpha"]
+
+    site.commands()
+    site.request("alpha", "restart_process", DB)
+    site.seconds(3)
+    commands = [each for each in site.commands() if DB in each]
+    assert commands == [f"stop {DB} at alpha", f"start {DB} at alpha"]
+    assert max(each.timestamp for each in desired(site)) < 2 * 10**18
+
+
+@pytest.mark.parametrize("is_console", [False, True])
+def test_a_manual_start_on_a_member_ends_a_stop_only_on_a_console(is_console: bool) -> None:
+    site = star(is_console=is_console)
+    site.request("alpha", "stop_process", WEB)
+    site.seconds(2)
+    assert site.commands() == [f"stop {WEB} at member"]
+    tap = site.nodes["member"].tap
+    assert (tap.runs.start_manually(WEB) is None) == is_console
+    if is_console:
+        site.tell(WEB, "member", S.STARTING, S.RUNNING)
+    else:  # a plugin that ignores its instructions
+        forge(site, WEB, Origin.MANUAL, Phase.RUNNING, tap.wall_ns())
+    site.seconds(2)
+    assert [each.is_stopped for each in desired(site)] == [not is_console]
+    assert site.where(WEB) == ["member"] * is_console
+
+
+@pytest.mark.parametrize("is_stopped", [False, True])
+def test_a_manual_start_counts_once_new_rules_manage_its_program(is_stopped: bool) -> None:
+    it = Managed({}, plain=[TOOL])
+    it.tell(TOOL, "beta", S.STARTING, S.RUNNING, cause=BY_COMMAND)
+    if is_stopped:
+        it.wish("stopped", TOOL)
+        assert it.obey() == [f"stop {TOOL} at beta"]
+    rule = ProcessRule(running_failure_strategy=RunningFailureStrategy.RESTART_PROCESS)
+    it.turn(RulesRead(FixedRules({TOOL: rule}, {"free": ApplicationRule()}), "", ""))
+    assert it.live(2) == []
+    assert (DesiredState(TOOL).key in it.core.table.stored) != is_stopped
+    it.lose("beta")
+    assert it.obey() == ([] if is_stopped else [f"start {TOOL} at alpha"])

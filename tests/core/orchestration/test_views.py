@@ -1,0 +1,229 @@
+"""What the statuses, `why`, `plans` and the history show of the reconciler's result."""
+
+from __future__ import annotations
+
+import cProfile
+from dataclasses import replace
+from itertools import groupby
+
+from supvisors.core.outputs import LogEntry
+from supvisors.core.reconciler.model import State
+from supvisors.core.records import Cause, CauseKind, DesiredState
+from supvisors.core.view import PlanStatus
+from supvisors.dump import Dump, read_dump, write_dump
+from supvisors.model import (
+    BY_COMMAND,
+    ApplicationRule,
+    ApplicationStatus,
+    ExitFacts,
+    ProcessInfo,
+    ProcessRule,
+    ProcessStatus,
+    RunningFailureStrategy,
+)
+from supvisors.model import ProcessState as S
+from tests.core.managed import Managed, ranks
+from tests.core.stage import LOCAL, of
+from tests.core.taps import Tap, bodies
+
+JOB = "shop:job"
+DB = "shop:db"
+WEB = "shop:web"
+ON_REQUEST = {"shop": ApplicationRule(0)}
+
+
+def published(it: Managed) -> list[str]:
+    """Return the published states of the application, with "!" for a failure, and forget them."""
+    found = [
+        body.state.name + "!" * (body.major_failure or body.minor_failure)
+        for body in bodies(it.outputs)
+        if isinstance(body, ApplicationStatus)
+    ]
+    it.forget()
+    return found
+
+
+def states_of_db(it: Managed) -> list[S]:
+    statuses = [body for body in bodies(it.outputs) if isinstance(body, ProcessStatus)]
+    return [state for state, _ in groupby(s.state for s in statuses if s.process_name == "db")]
+
+
+def plan_notes(it: Managed) -> list[tuple[str, ...]]:
+    notes = [note for note in of(LogEntry, it.outputs) if note.reason.startswith("a plan")]
+    return [(note.reason, *(fact for _, fact in note.facts if fact)) for note in notes]
+
+
+def with_job() -> Managed:
+    rules = ranks(job=1, db=2, web=3)
+    rules[JOB] = replace(rules[JOB], wait_exit=True, addresses=("beta",))
+    it = Managed(rules, ON_REQUEST)
+    it.answers[JOB] = (S.STARTING, S.RUNNING, S.EXITED)
+    it.forget()
+    it.ask_master("start_application", "shop")
+    it.obey()
+    return it
+
+
+def test_application_does_not_flap_between_sequences() -> None:
+    it = with_job()
+    assert published(it) == ["STARTING", "RUNNING"]
+    it.ask_master("restart_application", "shop")
+    it.obey()
+    assert published(it) == ["STOPPING", "STARTING", "RUNNING"]
+    it.ask_master("stop_application", "shop")
+    it.obey()
+    assert published(it) == ["STOPPING", "STOPPED"]
+
+
+def test_completed_job_is_no_failure_after_its_host_reboots() -> None:
+    it = with_job()
+    it.forget()
+    beta = it.peers["beta"]
+    known = {key: ProcessInfo(*key, S.STOPPED) for key in beta.tap.known}
+    beta.tap = it.taps["beta"] = Tap("beta", boot="b2", known=known)
+    beta.boot = "2"
+    it.seconds(1)
+    it.turn(beta.fetched())
+    it.live(2)
+    assert it.status(JOB).state is S.STOPPED
+    assert published(it) == []
+    assert it.core.view().warnings == ()
+
+
+def test_missing_replica_is_a_failure_unless_its_host_is_drained() -> None:
+    it = Managed({WEB: ProcessRule(required=True, start_sequence=1, single=False)})
+    it.obey()
+    it.forget()
+    it.tell(WEB, "beta", S.STOPPING, S.STOPPED, cause=BY_COMMAND)
+    assert published(it) == ["RUNNING!"]
+    states = {slot.replica: slot.state for slot in it.why(WEB).slots}
+    assert states == {LOCAL: State.READY, "beta": State.STOPPED_BY_OPERATOR, "gamma": State.READY}
+    assert [(i.name, i.wanted) for i in it.core.view().intents] == [(f"{WEB} at beta", "stopped")]
+    it.wish("drained", "beta")
+    it.seconds(1)
+    assert published(it) == ["RUNNING"]
+
+
+def calls_to_publish_one_outcome(programs: int) -> int:
+    it = Managed(ranks(db=1, **{f"p{number}": 2 for number in range(programs)}), peers=())
+    orchestrator = it.core._orchestrator
+    (outcome,) = orchestrator.reconciler.of_program(DB).values()
+    profile = cProfile.Profile()
+    profile.runcall(orchestrator.views.update, [outcome])
+    return sum(entry.callcount for entry in profile.getstats())
+
+
+def test_cost_of_an_outcome_does_not_grow_with_its_application() -> None:
+    assert calls_to_publish_one_outcome(200) <= calls_to_publish_one_outcome(5) + 10
+
+
+def unschedulable() -> Managed:
+    rules = ranks(db=1, web=2)
+    rules[DB] = replace(rules[DB], addresses=("beta",))
+    it = Managed(rules, ON_REQUEST)
+    it.wish("drained", "beta")
+    it.forget()
+    it.ask_master("start_application", "shop")
+    return it
+
+
+def test_unschedulable_program_is_fatal_until_it_starts() -> None:
+    it = unschedulable()
+    assert it.status(DB).state is S.FATAL
+    assert "beta is drained" in it.why(DB).decided
+    assert it.why(WEB).decided == (
+        "it waits for shop:db, which is FATAL. Not started because that program is required and "
+        "its starting_failure_strategy is ABORT (the default)"
+    )
+    it.forget()
+    it.wish("auto", "beta")
+    it.obey()
+    assert states_of_db(it) == [S.STARTING, S.RUNNING]
+
+
+def test_fatal_does_not_hide_a_newer_state() -> None:
+    it = unschedulable()
+    it.forget()
+    it.tell(DB, "beta", S.STARTING, S.RUNNING, S.EXITED, cause=BY_COMMAND)
+    it.seconds(1)
+    assert states_of_db(it) == [S.STARTING, S.RUNNING, S.EXITED]
+
+
+def test_program_at_the_restart_limit_is_fatal() -> None:
+    strategy = RunningFailureStrategy.RESTART_PROCESS
+    it = Managed({WEB: ProcessRule(start_sequence=1, running_failure_strategy=strategy)})
+    for _ in range(6):
+        it.live(9)
+        it.tell(WEB, LOCAL, S.EXITED, expected=False)
+    assert it.status(WEB).state is S.FATAL
+    assert "restarted 5 times" in it.why(WEB).decided
+
+
+def test_nothing_is_starting_or_unschedulable_without_a_master() -> None:
+    it = Managed(ranks(db=1, web=2))
+    assert it.application("shop").state.name == "STARTING"
+    it.peers["gamma"].beats = False
+    it.lose("beta")
+    view = it.core.view()
+    assert view.master is None
+    assert view.plans == ()
+    assert it.application("shop").state.name == "STOPPED"
+    assert it.status(WEB).state is S.STOPPED
+    assert [slot.reason for slot in it.why(WEB).slots] == ["no_master"]
+
+
+def test_plan_has_the_id_of_its_request_and_is_logged_once() -> None:
+    it = Managed(ranks(db=1, web=2), ON_REQUEST)
+    it.ask_master("start_application", "shop")
+    why = "operator alpha#1: start_application shop"
+    assert it.core.view().plans == (PlanStatus("alpha#1", "start", "shop", (WEB,), (DB,), why),)
+    it.obey()
+    assert it.core.view().plans == ()
+    assert plan_notes(it) == [
+        ("a plan begins", "shop", "start", why),
+        ("a plan has ended", "shop", "start", why),
+    ]
+
+
+def test_failed_plan_is_logged_with_the_reason() -> None:
+    it = Managed(ranks(db=1, web=2))
+    it.answers[DB] = (S.STARTING, S.BACKOFF, S.FATAL)
+    it.obey()
+    reason, *_, text = plan_notes(it)[-1]
+    assert reason == "a plan has failed"
+    assert text.startswith("shop:db: it does not start on alpha")
+
+
+def test_overridden_plan_is_logged_with_the_later_command() -> None:
+    it = Managed(ranks(db=1, web=2), ON_REQUEST)
+    it.ask_master("start_application", "shop")
+    it.ask_master("stop_application", "shop")
+    assert plan_notes(it)[1] == (
+        "a plan was overridden",
+        "shop",
+        "start",
+        "operator alpha#1: start_application shop",
+        "operator alpha#2: stop_application shop",
+    )
+
+
+def test_stop_that_arrives_after_a_later_start_is_logged() -> None:
+    it = Managed(ranks(web=1), ON_REQUEST)
+    it.ask_master("start_application", "shop")
+    stop = Cause(5, CauseKind.STOP_APPLICATION, "beta#9", subject="shop")
+    it.turn(it.peers["beta"].got(DesiredState("shop", stop=stop)))
+    (note,) = (each for each in of(LogEntry, it.outputs) if each.reason == "command overridden")
+    assert dict(note.facts)["command"] == "operator beta#9: stop_application shop"
+
+
+def test_dump_of_a_running_cluster_is_readable_and_has_no_secrets() -> None:
+    it = Managed(ranks(db=1, web=2), ON_REQUEST)
+    it.ask_master("start_process", DB, argument="--password=hunter2")
+    it.obey()
+    it.tell(WEB, "beta", S.STARTING, S.FATAL, exit_facts=ExitFacts(spawn_error="bad: hunter2"))
+    cluster, applications = it.core.snapshot()
+    assert repr(applications).count("hunter2") == 2
+    text = write_dump(Dump(cluster, tuple(applications)))
+    assert "hunter2" not in text
+    (shop,) = read_dump(text).applications
+    assert [slot.assignment for slot in shop.slots] == [s.assignment for s in applications[0].slots]

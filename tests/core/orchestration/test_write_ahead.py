@@ -1,0 +1,73 @@
+"""No start or stop leaves the master before its assignment is committed."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from dataclasses import replace
+
+import pytest
+
+from supvisors.core.inputs import TableMessageReceived
+from supvisors.model import BY_COMMAND, ProcessRule, RunningFailureStrategy
+from supvisors.model import ProcessState as S
+from tests.core.managed import Managed
+from tests.core.stage import acknowledgements
+
+WEB = "shop:web"
+RULE = ProcessRule(
+    start_sequence=1,
+    addresses=("beta", "gamma"),
+    running_failure_strategy=RunningFailureStrategy.RESTART_PROCESS,
+)
+
+
+def stalled(rule: ProcessRule = RULE) -> Managed:
+    """Return a master whose peers have stopped acknowledging its batches."""
+    it = Managed({WEB: rule})
+    it.obey()
+    it.forget()
+    for peer in it.peers.values():
+        peer.saves = False
+    return it
+
+
+def acknowledge(it: Managed) -> None:
+    """Let gamma acknowledge the batch in flight, and all later ones."""
+    it.peers["gamma"].saves = True
+    it.turn(TableMessageReceived("gamma", acknowledgements(it.outputs)[-1]))
+
+
+def duplicate(it: Managed) -> None:
+    it.tell(WEB, "gamma", S.STARTING, S.RUNNING, cause=BY_COMMAND)
+    it.ask_master("conciliate", strategy="INFANTICIDE")
+
+
+EVENTS: dict[str, tuple[Callable[[Managed], object], str]] = {
+    "crash": (lambda it: it.tell(WEB, "beta", S.EXITED, expected=False), f"start {WEB} at beta"),
+    "loss": (lambda it: it.lose("beta"), f"start {WEB} at gamma"),
+    "restart": (lambda it: it.ask_master("restart_process", WEB), f"stop {WEB} at beta"),
+    "stop": (lambda it: it.ask_master("stop_application", "shop"), f"stop {WEB} at beta"),
+    "drain": (lambda it: it.ask_master("drain", "beta"), f"stop {WEB} at beta"),
+    "conflict": (duplicate, f"stop {WEB} at gamma"),
+}
+
+
+@pytest.mark.parametrize("name", EVENTS)
+def test_a_command_waits_for_its_commit(name: str) -> None:
+    happen, command = EVENTS[name]
+    it = stalled()
+    happen(it)
+    it.seconds(2)
+    assert it.pending() == []
+    acknowledge(it)
+    assert it.pending() == [command]
+
+
+def test_a_start_that_was_not_committed_is_dropped_with_the_mastership() -> None:
+    it = stalled(replace(RULE, start_sequence=0))
+    it.ask_master("start_process", WEB)
+    it.elect("beta", 5)
+    it.seconds(1)
+    assert it.core.view().master == "beta"
+    acknowledge(it)
+    assert [each for each in it.live(3) if WEB in each] == []

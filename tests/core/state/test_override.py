@@ -1,0 +1,17 @@
+"""A FATAL state that this agent has derived gives way to newer events."""
+
+from __future__ import annotations
+
+from supvisors.core.state.address import Address
+from supvisors.core.state.process import Override, Process
+from supvisors.model import ProcessInfo, ProcessState
+
+
+def test_newer_event_takes_precedence_before_the_next_outcome_arrives() -> None:
+    alpha = Address("alpha", 0)
+    process = Process("shop", "web")
+    process.put(alpha, ProcessInfo("shop", "web", ProcessState.STOPPED, event_ns=5))
+    process.decided = Override("no host fits", after_ns=5)
+    assert (process.body().state, process.cause) == (ProcessState.FATAL, "no host fits")
+    process.put(alpha, ProcessInfo("shop", "web", ProcessState.EXITED, event_ns=6))
+    assert (process.body().state, process.cause) == (ProcessState.EXITED, "")

@@ -1,0 +1,32 @@
+"""Every promise in `docs/guarantees.md` names checks, and each of those checks exists."""
+
+from __future__ import annotations
+
+import re
+from pathlib import Path
+
+TESTS = Path(__file__).parents[1]
+PAGE = (TESTS.parent / "docs" / "guarantees.md").read_text()
+
+
+def test_named_tests_exist() -> None:
+    sources = (path.read_text() for path in TESTS.rglob("test_*.py"))
+    defined = {name for text in sources for name in re.findall(r"def (test_\w+)\(", text)}
+    named = set(re.findall(r"`(test_\w+)`", PAGE))
+    assert named
+    assert named - defined == set()
+
+
+def test_named_golden_cases_exist() -> None:
+    named = set(re.findall(r"`(\w+\.txt)`", PAGE))
+    assert named
+    assert named - {path.name for path in (TESTS / "golden" / "cases").iterdir()} == set()
+
+
+def test_every_promise_names_its_limits_and_a_test() -> None:
+    _, _, promises = PAGE.partition("## How the promises are checked")
+    sections = promises.split("\n## ")[1:]
+    assert sections
+    for section in sections:
+        assert "**Limits.**" in section
+        assert re.search(r"`test_\w+`", section.partition("**Checked by:**")[2]), section

@@ -1,0 +1,44 @@
+#!/bin/sh
+# Explores every state of replication.pml within three sets of bounds, then checks that each mutant
+# violates the assertion.
+set -eu
+
+for tool in spin cc; do
+    command -v $tool >/dev/null || { echo "$tool is missing. Hint: apt-get install spin gcc"; exit 1; }
+done
+model=$(cd "$(dirname "$0")" && pwd)/replication.pml
+scratch=$(mktemp -d)
+trap 'rm -rf "$scratch"' EXIT
+cd "$scratch"
+
+DISK_LOSS="-DVOTERS=7 -DUSED=15 -DEPOCHS=2 -DBATCHES=4"
+THREE_MASTERS="-DVOTERS=7 -DUSED=7 -DEPOCHS=3 -DBATCHES=3"
+TWO_HOSTS="-DVOTERS=3 -DUSED=3 -DEPOCHS=3 -DBATCHES=5"
+
+# check EXPECTED_OUTPUT OPTION...
+check() {
+    expected=$1
+    shift
+    spin "$@" -a "$model"
+    cc -w -DSAFETY -DNOREDUCE -o pan pan.c
+    ./pan -w22 >result
+    if ! grep -q "$expected" result || grep -q "too small\|out of memory" result; then
+        cat result
+        echo "FAILED: $*"
+        exit 1
+    fi
+    echo "ok: $* ($(awk '/states, stored/ { print $1 }' result) states)"
+}
+
+for bounds in "$DISK_LOSS" "$THREE_MASTERS" "$TWO_HOSTS"; do
+    check "errors: 0" $bounds
+done
+for mutant in LOST_DISK_COUNTS CHANGES_TWO_VOTERS; do
+    check "assertion violated" $DISK_LOSS -DMUTANT_$mutant
+done
+for mutant in ACCEPTS_OLD_EPOCH FORGETS_PROMISE ACKNOWLEDGES_BEFORE_SYNC IGNORES_NEWER_TABLE; do
+    check "assertion violated" $THREE_MASTERS -DMUTANT_$mutant
+done
+for mutant in HALF_IS_A_QUORUM CHANGES_VOTERS_BEFORE_COMMIT; do
+    check "assertion violated" $TWO_HOSTS -DMUTANT_$mutant
+done

@@ -1,0 +1,68 @@
+"""The table file: interrupted writes, damage and a failing disk."""
+
+from __future__ import annotations
+
+import queue
+from pathlib import Path
+
+import pytest
+
+from supvisors.core.messages import Batch, SavedTable, Version, Vote
+from supvisors.core.records import ApplicationRecord, HostRecord
+from supvisors.state.table_file import DAMAGED_NAME, FILE_NAME, TableFile, TableWriter
+from supvisors.state.table_format import TableFormatError
+from supvisors.system.log import Log
+
+PROMISE = Vote(3, "alpha", "1")
+HOST, SHOP = HostRecord("beta", "boot", "secret"), ApplicationRecord("shop")
+SNAPSHOT = SavedTable("disk", PROMISE, Batch(None, Version(3, 1), (HOST,)))
+APPENDED = SavedTable("disk", PROMISE, Batch(Version(3, 1), Version(3, 2), (SHOP,)))
+
+
+def written(directory: Path) -> tuple[bytes, bytes]:
+    """Return the file after a snapshot, and after one more batch."""
+    file, path = TableFile(str(directory)), directory / FILE_NAME
+    file.write(SNAPSHOT)
+    first = path.read_bytes()
+    file.write(APPENDED)
+    return first, path.read_bytes()
+
+
+def test_private_file_holds_the_snapshot_and_the_batches(tmp_path: Path) -> None:
+    written(tmp_path)
+    table = Batch(None, Version(3, 2), (HOST, SHOP))
+    assert TableFile(str(tmp_path)).load() == SavedTable("disk", PROMISE, table)
+    assert (tmp_path / FILE_NAME).stat().st_mode & 0o077 == 0
+
+
+def test_interrupted_append_is_ignored_but_truncation_is_damage(tmp_path: Path) -> None:
+    first, both = written(tmp_path)
+    for length in range(len(first), len(both)):
+        (tmp_path / FILE_NAME).write_bytes(first + both[len(first) : length])
+        assert TableFile(str(tmp_path)).load() == SNAPSHOT
+    for length in range(len(both)):
+        (tmp_path / FILE_NAME).write_bytes(both[:length])
+        with pytest.raises(TableFormatError):
+            TableFile(str(tmp_path)).load()
+
+
+def test_corrupt_file_is_set_aside_with_a_warning(tmp_path: Path) -> None:
+    _, both = written(tmp_path)
+    (tmp_path / FILE_NAME).write_bytes(both[:-2] + bytes([both[-2] ^ 1]) + both[-1:])
+    writer = TableWriter(str(tmp_path), Log(), print)
+    assert writer.load() == SavedTable(is_lost=True)
+    assert DAMAGED_NAME in writer.warnings()[0]
+    assert TableFile(str(tmp_path)).load().is_lost, "the next agent knows it too"
+
+
+def test_failed_write_is_reported_until_one_succeeds(tmp_path: Path) -> None:
+    outcomes: queue.SimpleQueue[bool] = queue.SimpleQueue()
+    writer = TableWriter(str(tmp_path), Log(), outcomes.put)
+    (tmp_path / FILE_NAME).mkdir()
+    writer.save(SNAPSHOT)
+    assert not outcomes.get(timeout=10)
+    assert "cannot be written" in writer.warnings()[0]
+    (tmp_path / FILE_NAME).rmdir()
+    writer.save(SNAPSHOT)
+    assert outcomes.get(timeout=10)
+    assert writer.warnings() == []
