@@ -21,6 +21,7 @@ def check(site: Site) -> subprocess.CompletedProcess[str]:
     return subprocess.run(command, capture_output=True, text=True, timeout=120, check=False)
 
 
+@pytest.mark.long("live-long")  # its 180 cores need more than one idle processor
 def test_more_peers_than_the_soft_limit_and_the_sockets_of_zeromq_allow(site: Site) -> None:
     write_mesh(site, 180, files=4096)
     done = check(site)
