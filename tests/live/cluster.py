@@ -134,11 +134,15 @@ class Cluster:
     def kill_host(self, *names: str) -> None:
         """End hosts as a power cut does: no supervisord or agent sees the other end."""
         sites = [self.sites[name] for name in names]
-        signals = [(site.pid, signal.SIGSTOP) for site in sites]
-        signals += [(pid, signal.SIGKILL) for s in sites for pid in s.processes() if pid != s.pid]
-        for pid, number in signals:
+        # A child has no environment during its `exec`, so `processes` can miss it. If it survived,
+        # the next supervisord would adopt it.
+        pids = {pid for site in sites for pid in site.processes() if pid != site.pid}
+        for site in sites:
             with suppress(ProcessLookupError):
-                os.kill(pid, number)
+                os.kill(site.pid, signal.SIGSTOP)
+        for pid in pids.union(*(site.children() for site in sites)):
+            with suppress(ProcessLookupError):
+                os.kill(pid, signal.SIGKILL)
         for site in sites:
             site.kill()
             site.end_processes()
