@@ -785,6 +785,12 @@ MUTANTS = (
     Mutant("reconcile", "conflict_cancels_pending_start", "and runs == [slot.run]", ""),
     Mutant("reconcile", "disabled_before_start_arrives", "and not slot.desired.is_disabled", ""),
     Mutant(
+        "reconcile",
+        "conflict_stop_blocks_later_programs",
+        "status.cause.kind is CauseKind.CONFLICT",
+        "False",
+    ),
+    Mutant(
         "reconcile", "drain_cancels_pending_start", "host.drain is None or bool", "True or bool"
     ),
 )

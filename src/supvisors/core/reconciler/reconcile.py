@@ -252,6 +252,8 @@ def _blocks_later_programs(outcome: Outcome) -> bool:
     if not rule.required or rule.starting_failure_strategy is StartingFailureStrategy.CONTINUE:
         return False
     status = outcome.status
+    if status.state is State.STOPPED_BY_OPERATOR and status.cause.kind is CauseKind.CONFLICT:
+        return True  # no operator has decided that the application can do without it
     if status.state in (State.STOPPED, State.STOPPED_BY_OPERATOR):
         is_stopped = status.reason is Reason.NONE
         return rule.wait_exit and is_stopped and not _is_switched_off_job(outcome)
