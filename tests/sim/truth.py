@@ -18,7 +18,7 @@ from supvisors.core import ClusterView
 from supvisors.core.messages import Vote
 from supvisors.core.reconciler.model import Reason, Slot, State
 from supvisors.core.reconciler.observe import is_stopped_by_operator
-from supvisors.core.view import HELD, Why
+from supvisors.core.view import HELD, Why, copy_name
 from supvisors.model import (
     PRESENT_STATES,
     AddressState,
@@ -73,6 +73,11 @@ def unexplained(hosts: Mapping[str, Host], site: Site, history: History) -> list
     for name, rule in site.process_rules.items():
         why = master.core.why(name)
         if why is None or why.status.addresses or name in held:
+            continue
+        copies = [
+            copy_name(name, each.replica) for each in why.slots if each.state is not State.ABSENT
+        ]
+        if copies and set(copies) <= set(held):
             continue
         is_automatic = why.application_rule.start_sequence > 0 and rule.start_sequence > 0
         is_named = any(name in warning for warning in master.view.warnings)
