@@ -181,8 +181,11 @@ class Instructions:
         may_override_stops: a manual start on this host ends a stop. Where it does not, the plugin
             rejects the start.
         programs: those whose instruction differs from the default.
+        unchecked_groups: on a member, the managed groups. A member receives only the stops of the
+            programs that it has, so `autostart` skips a program of these that has no instruction.
     """
 
     timestamp: int = 0
     may_override_stops: bool = True
     programs: tuple[Instruction, ...] = ()
+    unchecked_groups: tuple[str, ...] = ()

@@ -24,15 +24,15 @@ class FixedRules:
         applications: Mapping[str, ApplicationRule] | None = None,
     ) -> None:
         self._processes = dict(processes or {})
-        self._applications = dict(applications or {})
+        self.applications = dict(applications or {})
         for namespec in self._processes:
-            self._applications.setdefault(namespec.partition(":")[0], ApplicationRule())
+            self.applications.setdefault(namespec.partition(":")[0], ApplicationRule())
 
     def is_managed(self, application: str) -> bool:
-        return application in self._applications
+        return application in self.applications
 
     def application(self, name: str) -> ApplicationRule:
-        return self._applications.get(name, _DEFAULT_APPLICATION)
+        return self.applications.get(name, _DEFAULT_APPLICATION)
 
     def process(self, application: str, name: str) -> ProcessRule:
         return self._processes.get(f"{application}:{name}", _DEFAULT_PROCESS)

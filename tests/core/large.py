@@ -72,6 +72,8 @@ Probe = Callable[[str, Callable[[], list[Output]]], list[Output]]
 class AllManaged:
     """Rules by which every program is started, once or on every host."""
 
+    applications = ()
+
     def __init__(self, single: bool) -> None:
         strategy = RunningFailureStrategy.RESTART_PROCESS
         self._rule = ProcessRule(start_sequence=1, single=single, running_failure_strategy=strategy)

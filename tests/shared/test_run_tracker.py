@@ -92,6 +92,19 @@ def test_ending_a_stop_does_not_trigger_a_skipped_autostart() -> None:
     assert runs.autostart(WEB) is Rejection.STALE
 
 
+def test_a_member_autostarts_only_the_managed_programs_that_it_had_before() -> None:
+    runs = tracker()
+    groups = ("store",)
+    known = Instruction("store:known", is_managed=True)
+    runs.instruct(Instructions(programs=(known,), unchecked_groups=groups))
+    assert runs.autostart("store:new") is Rejection.UNCHECKED
+    listed = Instruction("store:listed", is_managed=True)
+    runs.instruct(Instructions(programs=(known, listed), unchecked_groups=groups))
+    assert runs.autostart("store:listed") is not None
+    assert runs.autostart("store:known") is None
+    assert runs.autostart("unmanaged:new") is None
+
+
 def test_an_untrusted_stop_does_not_outlive_its_group() -> None:
     runs = tracker(is_managed=True)
     runs.autostart(WEB)

@@ -109,6 +109,7 @@ def with_rules(change: Callable[[ProcessRule], ProcessRule]) -> type[Core]:
     class ChangedRules:
         def __init__(self, rules: RuleBook) -> None:
             self._rules = rules
+            self.applications = rules.applications
 
         def is_managed(self, application: str) -> bool:
             return self._rules.is_managed(application)

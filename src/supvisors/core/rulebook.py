@@ -7,6 +7,7 @@ Tests: tests/core/test_rulebook.py.
 
 from __future__ import annotations
 
+from collections.abc import Iterable
 from typing import Final, Protocol
 
 from supvisors.model import ApplicationRule, ProcessRule
@@ -17,6 +18,10 @@ _NO_PROCESS_RULE: Final = ProcessRule()
 
 class RuleBook(Protocol):
     """The rules of an operator. A process need not exist to be asked for."""
+
+    @property
+    def applications(self) -> Iterable[str]:
+        """The names of the managed applications."""
 
     def is_managed(self, application: str) -> bool:
         """Tell whether the rules name an application."""
@@ -29,6 +34,8 @@ class RuleBook(Protocol):
 
 
 class _NoRules:
+    applications = ()
+
     def is_managed(self, application: str) -> bool:
         return False
 

@@ -54,8 +54,11 @@ def instructions_from_json(content: Any) -> Instructions:
     programs = _object(content).get("programs", [])
     if not isinstance(programs, list):
         raise ValueError("'programs' is not a list")
+    groups = content.get("unchecked_groups", [])
+    if not isinstance(groups, list) or not all(isinstance(name, str) for name in groups):
+        raise ValueError("'unchecked_groups' is not a list of names")
     parsed = tuple(_build(Instruction, _object(each)) for each in programs)
-    return _build(Instructions, content, programs=parsed)
+    return _build(Instructions, content, programs=parsed, unchecked_groups=tuple(groups))
 
 
 def _object(content: Any) -> dict[str, Any]:

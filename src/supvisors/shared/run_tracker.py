@@ -38,6 +38,8 @@ class Rejection(Enum):
     ALIVE = auto()
     DISABLED = auto()
     STOPPED = auto()
+    #: The program is new on a member, which cannot know yet whether it was stopped.
+    UNCHECKED = auto()
     #: The program is self-fenced, and the start is not the master's.
     SELF_FENCED = auto()
     NO_LEASE = auto()
@@ -71,6 +73,7 @@ class RunTracker:
         self._timestamp = 0
         self._may_override_stops = True
         self._instructions: dict[str, Instruction] = {}
+        self._unchecked_groups: tuple[str, ...] = ()
         self._reports: dict[str, ProgramReport] = {}
         self._changed: dict[str, None] = {}
         #: The highest generation of any run of each program. It ends all earlier stops.
@@ -125,8 +128,12 @@ class RunTracker:
 
     def instruct(self, instructions: Instructions) -> None:
         """Replace the instructions. This neither starts nor stops anything."""
+        # A new program gets its first instruction before the member has fetched its stops.
+        names = (each.namespec for each in instructions.programs)
+        self._past_autostart.update(filter(self._is_unchecked, names))
         self._instructions = {each.namespec: each for each in instructions.programs}
         self._may_override_stops = instructions.may_override_stops
+        self._unchecked_groups = instructions.unchecked_groups
         self._managed_stops = None
         self._observe(instructions.timestamp, *(each.stopped_at for each in instructions.programs))
 
@@ -201,6 +208,8 @@ class RunTracker:
         is_stopped_here = self._holds_autostart(namespec)
         if is_stopped_here or instruction.is_stopped_elsewhere or self.is_stopped(namespec):
             return Rejection.STOPPED
+        if self._is_unchecked(namespec):
+            return Rejection.UNCHECKED
         self._begin(namespec, self._local_run(namespec, Origin.AUTOSTART))
         return None
 
@@ -427,6 +436,10 @@ class RunTracker:
         if run is not None and run.is_alive:
             return Rejection.ALIVE
         return Rejection.DISABLED if self.instruction(namespec).is_disabled else None
+
+    def _is_unchecked(self, namespec: str) -> bool:
+        group = namespec.partition(":")[0]
+        return namespec not in self._instructions and group in self._unchecked_groups
 
     def _local_run(self, namespec: str, origin: Origin, generation: int = 0) -> Run:
         return Run(self.incarnation, self.report(namespec).highest_run_id + 2, origin, generation)

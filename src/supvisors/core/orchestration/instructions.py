@@ -84,7 +84,8 @@ class HostInstructions:
             self._sent_timestamp = timestamp
             is_trusted = self._directors.is_trusted(self._local.name)
             programs = tuple(self._instructions.values())
-            self._outbox.emit(InstructPlugin(Instructions(timestamp, is_trusted, programs)))
+            groups = tuple(self._processes.rules.applications) if self._directors.is_member else ()
+            self._outbox.emit(InstructPlugin(Instructions(timestamp, is_trusted, programs, groups)))
         self._stop_runs()
 
     def _take_outdated(self) -> set[str]:
@@ -95,6 +96,7 @@ class HostInstructions:
                 names.add(namespec)
         basis = self._processes.rules, self._leadership.master is not None
         if self._basis is None or basis[0] is not self._basis[0] or basis[1] != self._basis[1]:
+            self._is_changed |= self._basis is None or basis[0] is not self._basis[0]
             self._basis = basis
             names.update(self._known)
             names.update(process.namespec for process in self._processes.known_to(self._local))

@@ -282,6 +282,9 @@ class RunControl:
             )
         elif rejection is Rejection.SELF_FENCED:
             self._guard.say("info", f"autostart of {hooks.namespec} is skipped: it has self_fence")
+        elif rejection is Rejection.UNCHECKED:
+            why = "only the master knows whether a new managed program should run on a member"
+            self._guard.say("info", f"autostart of {hooks.namespec} is skipped: {why}")
         return rejection is None
 
     # --- changes of state ------------------------------------------------------------------
