@@ -169,3 +169,30 @@ def test_stop_fails_if_a_process_runs_despite_the_fault_not_running(tmp_path: Pa
     stub = Stub(stop_process=refused("NOT_RUNNING", "any text"), get_process_facts=facts("RUNNING"))
     with serving(stub, tmp_path) as conf, pytest.raises(CommandError, match="RUNNING on beta"):
         stop("web:*", conf=conf)
+
+
+@pytest.mark.parametrize(
+    ("command", "fault", "host", "text"),
+    [
+        (start, "ALREADY_STARTED", "beta", "web:db is already running on beta"),
+        (
+            stop,
+            "NOT_RUNNING",
+            "gamma",
+            "web:db is already stopped on gamma; it keeps running on beta",
+        ),
+    ],
+)
+def test_command_for_one_host_succeeds_when_there_is_nothing_to_do(
+    command: Callable[..., None],
+    fault: str,
+    host: str,
+    text: str,
+    tmp_path: Path,
+    capsys: pytest.CaptureFixture[str],
+) -> None:
+    rejection = refused(fault, "any text")
+    stub = Stub(start_on_host=rejection, stop_on_host=rejection, get_process_facts=facts("RUNNING"))
+    with serving(stub, tmp_path) as conf:
+        command("web:db", address=host, conf=conf)
+    assert capsys.readouterr().out == f"{text}\n"

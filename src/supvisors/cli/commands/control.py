@@ -7,6 +7,7 @@ Tests: tests/cli/test_control.py.
 from __future__ import annotations
 
 from collections.abc import Sequence
+from contextlib import AbstractContextManager
 from functools import partial
 from typing import Annotated, Final
 
@@ -33,10 +34,6 @@ from supvisors.cli.remote.server import Server
 from supvisors.cli.remote.targets import connected, expand, resolve
 
 _RULES: Final = "get_process_rules"
-_METHODS: Final = {
-    "start": ("start_process", "start_application"),
-    "restart": ("restart_process", "restart_application"),
-}
 
 StrategyOption = Annotated[
     str,
@@ -92,63 +89,47 @@ def start(
     With --address, the program starts on that host. The command fails if the host is drained or
     unsuitable, or if the program may run only once and already runs elsewhere.
     """
-    if address is not None:
-        if here or strategy:
-            raise typer.BadParameter("--address cannot be combined with --here or --strategy")
-        _start_on_host(name, address, extra_args, wait=not no_wait, as_json=as_json, conf=conf)
-        return
-    if is_own_agent(name) and not (strategy or extra_args):
-        carry_out("start", conf, wait=not no_wait, as_json=as_json)
-        return
+    if address is not None and (here or strategy):
+        raise typer.BadParameter("--address cannot be combined with --here or --strategy")
     if here and strategy:
         raise typer.BadParameter("--here cannot be combined with --strategy")
-    with connected(conf, programs=[name]) as where:
-        target = _target(where, name, "--here" if here else "--args" if extra_args else "")
-        method, params = _call("start", target, strategy, extra_args)
+    if is_own_agent(name) and address is None and not (strategy or extra_args):
+        carry_out("start", conf, wait=not no_wait, as_json=as_json)
+        return
+    with _connected(conf, name, address) as where:
+        target = _target(where, name, "--here" if here else _process_option(address, extra_args))
+        method, params = _call("start", target, strategy, extra_args, address)
         if here:
             method, params = "start_args", [target, extra_args]
-        concerns = partial(plan_concerns, name)
         is_started = True
         try:
-            order(where, method, params, concerns=concerns, wait=not no_wait, as_json=as_json)
+            _send(where, name, method, params, wait=not no_wait, as_json=as_json)
         except CommandError as error:
             if error.fault != "ALREADY_STARTED":
                 raise
             if extra_args:
-                hint = f"to apply --args, use 'supvisors restart {name}'"
+                restart = f"restart {name} --address {address}" if address else f"restart {name}"
+                hint = f"to apply --args, use 'supvisors {restart}'"
                 raise CommandError(str(error), hint) from error
             is_started = False
         if is_started and no_wait:
-            text = requested(f"start of {name}", STATUS if here else PLANS)
+            text = requested(f"start of {name}{_on(address)}", STATUS if here else PLANS)
         else:
-            text = _check_start(where, name, target, here, is_started=is_started, wait=not no_wait)
+            text = _check_start(
+                where, name, target, address, here=here, is_started=is_started, wait=not no_wait
+            )
     confirm(method, True, text, as_json)
 
 
-def _start_on_host(
-    name: str, host: str, extra_args: str, *, wait: bool, as_json: bool, conf: str | None
-) -> None:
-    with connected(conf, programs=[name], hosts=[host]) as where:
-        target = _target(where, name, "--address")
-        text = f"{name} is started on {host}" if wait else requested(f"start of {name} on {host}")
-        params = [target, host, extra_args]
-        concerns = partial(plan_concerns, name)
-        try:
-            order(where, "start_on_host", params, concerns=concerns, wait=wait, as_json=as_json)
-        except CommandError as error:
-            if error.fault != "ALREADY_STARTED":
-                raise
-            if extra_args:
-                hint = f"to apply --args, use 'supvisors restart {name} --address {host}'"
-                raise CommandError(str(error), hint) from error
-            names = expand(where, target)
-            await_running(where, target, names, host=host, wait=wait, is_started=False)
-            text = f"{name} is already running on {host}"
-    confirm("start_on_host", True, text, as_json)
-
-
 def _check_start(
-    where: Server, name: str, target: str, here: bool, *, is_started: bool, wait: bool
+    where: Server,
+    name: str,
+    target: str,
+    address: str | None,
+    *,
+    here: bool,
+    is_started: bool,
+    wait: bool,
 ) -> str:
     """Check that the processes of a start are running, and return the message to print."""
     namespec = as_namespec(target)
@@ -156,13 +137,13 @@ def _check_start(
     if not is_process(target):
         rules = [rule for rule in rules if rule["start_sequence"] > 0 and not rule["wait_exit"]]
     names = set(map(namespec_of, rules))
-    host = server.ask(where, "get_board")["address"] if here else ""
+    host = server.ask(where, "get_board")["address"] if here else address or ""
     facts = await_running(where, namespec, names, host=host, wait=wait, is_started=is_started)
-    if not here and not any(rule["managed"] for rule in rules):
+    if not host and not any(rule["managed"] for rule in rules):
         _note_idle_hosts(name, facts)
     # With --here, the fault means that at least one process of a group was running.
     if is_started or (here and len(names) > 1):
-        return f"{name} is started{' here' if here else ''}"
+        return f"{name} is started{' here' if here else _on(address)}"
     if any(each["statename"] in ("STARTING", "BACKOFF") for each in facts):
         return f"{name} is already starting; 'supvisors status' shows the progress"
     return f"{name} is already running on {all_hosts.names(_hosts(facts, 'RUNNING'))}"
@@ -202,50 +183,36 @@ def stop(
 
     The name 'supvisors' refers to the Supvisors agent, which is stopped on this host only.
     """
-    if address is not None:
-        _stop_on_host(name, address, wait=not no_wait, as_json=as_json, conf=conf)
-        return
-    if is_own_agent(name):
+    if is_own_agent(name) and address is None:
         carry_out("stop", conf, wait=not no_wait, as_json=as_json)
         return
-    with connected(conf, programs=[name]) as where:
-        target = resolve(where, name, to_stop=True)
-        method = "stop_process" if is_process(target) else "stop_application"
-        text = f"{name} is stopped"
+    with _connected(conf, name, address) as where:
+        if address is None:
+            target = resolve(where, name, to_stop=True)
+            method = "stop_process" if is_process(target) else "stop_application"
+        else:
+            target = _target(where, name, "--address")
+            method = "stop_on_host"
+        params = [target] if address is None else [target, address]
+        text = f"{name} is stopped{_on(address)}"
         if no_wait:
-            text = requested(f"stop of {name}", STATUS if is_process(target) else PLANS)
-        concerns = partial(plan_concerns, name)
+            shown_by = STATUS if is_process(target) else PLANS
+            text = requested(f"stop of {name}{_on(address)}", shown_by)
         try:
-            order(where, method, [target], concerns=concerns, wait=not no_wait, as_json=as_json)
+            _send(where, name, method, params, wait=not no_wait, as_json=as_json)
         except CommandError as error:
             if error.fault != "NOT_RUNNING":
                 raise
-            facts = await_stopped(where, as_namespec(target), wait=not no_wait)
+            facts = await_stopped(where, as_namespec(target), wait=not no_wait, host=address or "")
             if not _hosts(facts, "STOPPING"):
-                text = f"{name} is already stopped"
+                text = f"{name} is already stopped{_on(address)}"
             if unknown := _hosts(facts, "UNKNOWN"):
                 text += f", but its state on {all_hosts.names(unknown)} is unknown"
+            if address is not None:
+                facts = server.ask(where, "get_process_facts", target)
+                if others := _hosts(facts, "RUNNING"):
+                    text += f"; it keeps running on {all_hosts.names(others)}"
     confirm(method, True, text, as_json)
-
-
-def _stop_on_host(name: str, host: str, *, wait: bool, as_json: bool, conf: str | None) -> None:
-    with connected(conf, programs=[name], hosts=[host]) as where:
-        target = _target(where, name, "--address")
-        text = f"{name} is stopped on {host}"
-        if not wait:
-            text = requested(f"stop of {name} on {host}", STATUS)
-        params = [target, host]
-        concerns = partial(plan_concerns, name)
-        try:
-            order(where, "stop_on_host", params, concerns=concerns, wait=wait, as_json=as_json)
-        except CommandError as error:
-            if error.fault != "NOT_RUNNING":
-                raise
-            await_stopped(where, target, wait=wait, host=host)
-            text = f"{name} is not running on {host}"
-            if others := _hosts(server.ask(where, "get_process_facts", target), "RUNNING"):
-                text += f"; it keeps running on {all_hosts.names(others)}"
-    confirm("stop_on_host", True, text, as_json)
 
 
 def restart(
@@ -272,41 +239,31 @@ def restart(
     restarted on all of them. Use --rolling to keep the other copies running in the meantime, or
     --address to restart only the copy on one host.
     """
-    if address is not None:
-        if strategy or rolling is not None:
-            raise typer.BadParameter("--address cannot be combined with --strategy or --rolling")
-        _restart_on_host(name, address, extra_args, wait=not no_wait, as_json=as_json, conf=conf)
-        return
-    if is_own_agent(name) and not (strategy or extra_args):
-        carry_out("restart", conf, wait=not no_wait, as_json=as_json)
-        return
+    if address is not None and (strategy or rolling is not None):
+        raise typer.BadParameter("--address cannot be combined with --strategy or --rolling")
     if rolling is not None and (strategy or extra_args):
         raise typer.BadParameter("--rolling cannot be combined with --strategy or --args")
-    with connected(conf, programs=[name]) as where:
+    if is_own_agent(name) and address is None and not (strategy or extra_args):
+        carry_out("restart", conf, wait=not no_wait, as_json=as_json)
+        return
+    namespec = as_namespec(name)
+    with _connected(conf, name, address) as where:
         if rolling is None:
-            target = _target(where, name, "--args" if extra_args else "")
-            _check_stop_order(where, name, target)
-            method, params = _call("restart", target, strategy, extra_args)
+            target = _target(where, name, _process_option(address, extra_args))
+            if address is None:
+                _check_stop_order(where, name, target)
+            method, params = _call("restart", target, strategy, extra_args, address)
         else:
-            method, params = "rolling_restart", [as_namespec(name), rolling]
-        concerns = partial(plan_concerns, name)
-        order(where, method, params, concerns=concerns, wait=not no_wait, as_json=as_json)
-        namespec = as_namespec(name)
-        if not no_wait and not any(r["managed"] for r in server.ask(where, _RULES, namespec)):
+            method, params = "rolling_restart", [namespec, rolling]
+        _send(where, name, method, params, wait=not no_wait, as_json=as_json)
+        may_have_idle_hosts = not no_wait and address is None
+        if may_have_idle_hosts and not any(
+            r["managed"] for r in server.ask(where, _RULES, namespec)
+        ):
             _note_idle_hosts(name, server.ask(where, "get_process_facts", namespec))
-    text = requested(f"restart of {name}") if no_wait else f"{name} is restarted"
+    on = _on(address)
+    text = requested(f"restart of {name}{on}") if no_wait else f"{name} is restarted{on}"
     confirm(method, True, text, as_json)
-
-
-def _restart_on_host(
-    name: str, host: str, extra_args: str, *, wait: bool, as_json: bool, conf: str | None
-) -> None:
-    with connected(conf, programs=[name], hosts=[host]) as where:
-        params = [_target(where, name, "--address"), host, extra_args]
-        concerns = partial(plan_concerns, name)
-        order(where, "restart_on_host", params, concerns=concerns, wait=wait, as_json=as_json)
-    text = f"{name} is restarted on {host}" if wait else requested(f"restart of {name} on {host}")
-    confirm("restart_on_host", True, text, as_json)
 
 
 def move(
@@ -325,12 +282,31 @@ def move(
     HOST, it starts on another host that its rule allows, and the command exits with status 1. A
     moved program still fails over as its rule says.
     """
-    with connected(conf, programs=[name], hosts=[host]) as where:
+    with _connected(conf, name, host) as where:
         params = [as_namespec(name), host]
-        concerns = partial(plan_concerns, name)
-        order(where, "move_process", params, concerns=concerns, wait=not no_wait, as_json=as_json)
+        _send(where, name, "move_process", params, wait=not no_wait, as_json=as_json)
     text = requested(f"move of {name} to {host}") if no_wait else f"{name} is running on {host}"
     confirm("move_process", True, text, as_json)
+
+
+def _connected(conf: str | None, name: str, host: str | None) -> AbstractContextManager[Server]:
+    return connected(conf, programs=[name], hosts=[] if host is None else [host])
+
+
+def _send(
+    where: Server, name: str, method: str, params: Sequence[object], *, wait: bool, as_json: bool
+) -> None:
+    """Call a method, and show the progress of the plans that concern a name."""
+    order(where, method, params, concerns=partial(plan_concerns, name), wait=wait, as_json=as_json)
+
+
+def _on(address: str | None) -> str:
+    return "" if address is None else f" on {address}"
+
+
+def _process_option(address: str | None, extra_args: str) -> str:
+    """Return an option in use that applies only to processes, or ''."""
+    return "--address" if address is not None else "--args" if extra_args else ""
 
 
 def _check_stop_order(where: Server, name: str, target: str) -> None:
@@ -363,9 +339,12 @@ def _target(where: Server, name: str, process_option: str) -> str:
     return processes[0]
 
 
-def _call(verb: str, target: str, strategy: str, extra_args: str) -> tuple[str, Sequence[object]]:
+def _call(
+    verb: str, target: str, strategy: str, extra_args: str, address: str | None
+) -> tuple[str, Sequence[object]]:
     """Return the method and the parameters for a start or restart."""
-    of_process, of_application = _METHODS[verb]
+    if address is not None:
+        return f"{verb}_on_host", [target, address, extra_args]
     if is_process(target):
-        return of_process, [strategy, target, extra_args]
-    return of_application, [strategy, target]
+        return f"{verb}_process", [strategy, target, extra_args]
+    return f"{verb}_application", [strategy, target]
