@@ -13,7 +13,9 @@ from supvisors.core import refusals
 from supvisors.core.messages import Request
 from supvisors.core.orchestration import explain
 from supvisors.core.reconciler.model import (
+    FAILURES,
     IN_PROGRESS,
+    UNSETTLED,
     Application,
     Cluster,
     Host,
@@ -21,7 +23,6 @@ from supvisors.core.reconciler.model import (
     Outcome,
     Reason,
     Slot,
-    State,
     Status,
 )
 from supvisors.core.reconciler.reconcile import reconcile
@@ -37,7 +38,6 @@ TakeSnapshot = Callable[[Request | None], tuple[Cluster, Sequence[Application]]]
 _REQUEST_ID: Final = "dry-run"
 #: The limits on pending runs only pace the starts, so a dry run never reaches them.
 _UNTHROTTLED: Final = -(2**62)
-_FAILURES: Final = frozenset({State.FAILED, State.UNSCHEDULABLE, State.BLOCKED})
 
 
 @dataclass(frozen=True, slots=True)
@@ -192,7 +192,7 @@ class _Simulation:
         notes = []
         for outcome in (each for outcomes in self._outcomes.values() for each in outcomes):
             status = outcome.status
-            has_failed = status.state in _FAILURES or status.reason is Reason.NO_HOST_FITS
+            has_failed = status.state in FAILURES or status.reason is Reason.NO_HOST_FITS
             if is_affected(status) and (has_failed or status.state in IN_PROGRESS):
                 text = f"{outcome.slot.namespec}: {explain.explain(self._cluster, outcome)}"
                 if status.reason is Reason.HOST_LOST:
@@ -303,9 +303,7 @@ class _Simulation:
 def _may_change(outcomes: Sequence[Outcome]) -> bool:
     """Return whether time or another application can change some outcomes."""
     return any(
-        each.status.state in IN_PROGRESS
-        or each.status.state is State.OUTDATED
-        or each.status.reason is Reason.NO_HOST_FITS
+        each.status.state in UNSETTLED or each.status.reason is Reason.NO_HOST_FITS
         for each in outcomes
     )
 

@@ -32,11 +32,11 @@ from supvisors.core.orchestration.requests import (
     cause_of,
 )
 from supvisors.core.orchestration.sender import CommandSender
-from supvisors.core.orchestration.slots import Slots, application_of, slot_key
+from supvisors.core.orchestration.slots import Slots, application_of
 from supvisors.core.orchestration.system_stop import SystemStop
 from supvisors.core.orchestration.views import Views
 from supvisors.core.reconciler.model import Application, Cluster
-from supvisors.core.records import ClusterRecord, DesiredState, Key
+from supvisors.core.records import ClusterRecord, DesiredState, Key, slot_key
 from supvisors.core.shared import Shared
 from supvisors.core.state.address import Address
 from supvisors.core.state.history import remember
@@ -158,7 +158,8 @@ class Orchestrator:
                 reports = self._shared.reports
                 for host in self._shared.addresses.names:  # more programs may be managed now
                     self._exchange.take_reports((name, host) for name in reports.of_host(host))
-                self._mark_all()
+                if not self._is_member:
+                    self.reconciler.mark_all()
 
     def serve(self, call: Call) -> None:
         """Serve an accepted call of a peer."""
@@ -276,10 +277,6 @@ class Orchestrator:
             self.reconciler.mark(self.slots.key_at(process.namespec, address.name))
             self.reconciler.update_load(address.name)
 
-    def _mark_all(self) -> None:
-        if not self._is_member:
-            self.reconciler.mark_all()
-
     def _collect_changes(self) -> None:
         if self._table.has_changes:
             keys = self._table.take_changes()
@@ -289,8 +286,6 @@ class Orchestrator:
         if self._shared.reports.has_changes:
             changes = self._shared.reports.take_changes()
             self._exchange.take_reports(changes)
-            local = self._shared.addresses.local.name
-            self._instructions.mark(namespec for namespec, host in changes if host == local)
             for namespec, host in () if self._is_member else changes:
                 self.reconciler.mark(self.slots.key_at(namespec, host))
         for record in self.desired.take_changes() if self.desired.has_changes else ():

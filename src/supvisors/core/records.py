@@ -196,6 +196,11 @@ class RunRecord:
         return self.phase in ACTIVE_PHASES and self.stop_requested is None
 
 
+def slot_key(namespec: str, replica: str = "") -> Key:
+    """Return the key of a slot and of its assignment."""
+    return "slot", namespec, replica
+
+
 @dataclass(frozen=True, slots=True)
 class Assignment:
     """The current run of a slot: a single-instance program, or one replica.
@@ -218,7 +223,7 @@ class Assignment:
 
     @property
     def key(self) -> Key:
-        return "slot", self.namespec, self.replica
+        return slot_key(self.namespec, self.replica)
 
     @property
     def timestamp(self) -> int:

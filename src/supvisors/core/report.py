@@ -267,7 +267,8 @@ class SelfReport:
             (
                 *warnings,
                 *self._coordinator.store.warnings,
-                *(views.supervisord_warnings() if is_member else views.warnings()),
+                *views.diagnosis.dead_supervisords(),
+                *(() if is_member else views.diagnosis.warnings()),
             ),
             self._membership.fences.all(),
             vote.epoch if vote is not None else 0,

@@ -18,7 +18,7 @@ from supvisors.core.shared import Shared
 from supvisors.core.state.address import Address
 from supvisors.core.state.process_table import ChangeFeed
 from supvisors.core.storage.table import Table
-from supvisors.model import ExtraArgs, ProcessRule
+from supvisors.model import ExtraArgs
 
 
 class DesiredStates:
@@ -77,7 +77,7 @@ class DesiredStates:
             extra: records that count as if they had been written.
         """
         group = namespec.partition(":")[0]
-        rule = self._rule(namespec)
+        rule = self._processes.program_rule(namespec)
         is_automatic = rule.start_sequence > 0 and self._processes.rule_of(group).start_sequence > 0
         records = self._of_scope(namespec, "", extra)
         if replica:
@@ -125,24 +125,16 @@ class DesiredStates:
 
     def allowed(self, namespec: str) -> ExtraArgs:
         """Return which hosts may add arguments to a program."""
-        return self._rule(namespec).extra_args or self._extra_args
+        return self._processes.program_rule(namespec).extra_args or self._extra_args
 
     def arguments(self, namespec: str, host: str) -> str:
         """Return the extra arguments that this agent adds to a start of a program on a host."""
         allowed = self.allowed(namespec)
         if allowed is ExtraArgs.NONE or (allowed is ExtraArgs.LOCAL and host != self._local):
             return ""
-        is_managed = self._processes.rules.is_managed(namespec.partition(":")[0])
-        desired = self.of_slot(namespec, "" if is_managed and self._rule(namespec).single else host)
+        desired = self.of_slot(namespec, self._processes.replica_at(namespec, host))
         is_valid = desired.arguments.timestamp > desired.stop.timestamp
         return desired.arguments.arguments if is_valid else ""
-
-    def _rule(self, namespec: str) -> ProcessRule:
-        process = self._processes.find(namespec)
-        if process is not None:
-            return process.rule
-        group, _, name = namespec.partition(":")
-        return self._processes.rules.process(group, name)
 
     def _shareable(self, record: DesiredState) -> DesiredState:
         """Return a record without an argument text that may not pass between hosts."""
@@ -207,9 +199,8 @@ class DesiredStates:
         if after.name and after.address in ("", self._local):
             self.affected.add(after.name)
         self.compare_with_table(key)
-        if (after.is_stopped, after.is_disabled) != (before.is_stopped, before.is_disabled):
-            self._news.append((before, after))
-        elif overridden(before, after) is not None:
+        is_new = (after.is_stopped, after.is_disabled) != (before.is_stopped, before.is_disabled)
+        if is_new or overridden(before, after) is not None:
             self._news.append((before, after))
 
     def take_news(self) -> list[tuple[DesiredState, DesiredState]]:

@@ -25,7 +25,6 @@ from supvisors.core.messages import Away
 from supvisors.core.shared import Shared
 from supvisors.core.state.address import SHUT_OUT, Address
 from supvisors.core.state.mask import Mask
-from supvisors.core.state.process import Process
 from supvisors.model import AddressState
 
 
@@ -126,13 +125,6 @@ class FailureDetector:
     def is_lost(self, address: Address) -> bool:
         """Tell whether a host was declared lost, and nothing speaks against it now."""
         return address.name in self._losses.known and self.is_certain(address)
-
-    def awaited_for(self, process: Process) -> Address | None:
-        """Return a host that was lost with a process and may have it after all, else None."""
-        for address in process.forced:
-            if not self.is_lost(address):
-                return address
-        return None
 
     def is_in_doubt(self, address: Address) -> bool:
         """Tell whether a host is not lost, and may have done something that it has not told."""

@@ -217,9 +217,7 @@ class WaitingRequests:
         host = self._slots.hosts.get(run.address)
         if host is None or host.state is not HostState.REPORTING:
             return True
-        report = outcome.slot.reports.get(run.address)
-        reported = report.run if report is not None else None
-        if reported and (reported.incarnation, reported.run_id) == (run.incarnation, run.run_id):
+        if (reported := outcome.slot.reported(run)) is not None:
             return (reported.phase, reported.is_alive) == (run.phase, run.is_alive)
         return host.incarnation != run.incarnation or not run.has_started
 

@@ -130,14 +130,6 @@ class Reconciler:
             group = self._groups[name]
             yield from (group.outcomes[next(iter(keys))] for keys in group.classes.values())
 
-    def unsettled(self) -> Iterator[Outcome]:
-        """Yield the outcomes of all slots that are in progress or outdated."""
-        for group in self._groups.values():
-            for keys in group.classes.values():
-                state = group.outcomes[next(iter(keys))].status.state
-                if state in IN_PROGRESS or state is State.OUTDATED:
-                    yield from (group.outcomes[key] for key in keys)
-
     def describe(self, namespec: str) -> list[Outcome]:
         """Return the outcomes of a program, in which even the subject of a wait is up to date."""
         keys = [outcome.slot.key for outcome in self.of_program(namespec).values()]

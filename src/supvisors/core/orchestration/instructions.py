@@ -7,7 +7,6 @@ stopped. The stop of an application is left to the master, which follows the sto
 from __future__ import annotations
 
 from collections import deque
-from collections.abc import Iterable
 from dataclasses import replace
 from functools import partial
 from typing import Final
@@ -66,11 +65,6 @@ class HostInstructions:
     def lease_s(self) -> int:
         """The shortest `self_fence` of the local programs and their runs, or 0 if there is none."""
         return min(self._leases_s.values(), default=0)
-
-    def mark(self, names: Iterable[str]) -> None:
-        """Have the instructions of these programs or applications computed again."""
-        for name in names:
-            self._desired.affected.add(name)
 
     def advance(self) -> None:
         """Send the instructions if they have changed, and stop what must not run."""

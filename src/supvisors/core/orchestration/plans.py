@@ -8,7 +8,15 @@ from typing import Final, Literal
 
 from supvisors.core.orchestration import explain
 from supvisors.core.outbox import Outbox
-from supvisors.core.reconciler.model import IN_PROGRESS, Cluster, Outcome, Reason, State
+from supvisors.core.reconciler.model import (
+    BEING_STOPPED,
+    FAILURES,
+    UNSETTLED,
+    Cluster,
+    Outcome,
+    Reason,
+    State,
+)
 from supvisors.core.records import Cause, CauseKind, Key
 from supvisors.core.view import PlanStatus
 
@@ -19,8 +27,6 @@ NAMES_MAX: Final = 5
 _LOCAL_CAUSES: Final = frozenset(
     {CauseKind.NONE, CauseKind.MANUAL_START, CauseKind.MANUAL_STOP, CauseKind.AUTOSTART}
 )
-_FAILURES: Final = frozenset({State.FAILED, State.UNSCHEDULABLE, State.BLOCKED, State.DISABLED})
-_STOPPING: Final = frozenset({State.STOPPING, State.RELOCATING})
 
 
 @dataclass(slots=True, eq=False)
@@ -64,8 +70,7 @@ class Plans:
         previous = self.forget(slot.key)
         if previous is not None:
             _conclude(cluster, previous, outcome)
-        is_unsettled = status.state in IN_PROGRESS or status.state is State.OUTDATED
-        if not is_unsettled or status.cause.kind in _LOCAL_CAUSES:
+        if status.state not in UNSETTLED or status.cause.kind in _LOCAL_CAUSES:
             return
         key = status.cause, slot.namespec.partition(":")[0] if is_ordered else ""
         plan = self._plans.get(key) or self._plans.setdefault(key, _Plan(*key))
@@ -126,7 +131,8 @@ def _conclude(cluster: Cluster, plan: _Plan, outcome: Outcome) -> None:
     if is_command and status.cause > plan.cause and status.state is not State.DISABLED:
         plan.overridden_by = status.cause
     elif not plan.failure and (
-        status.state in _FAILURES
+        status.state in FAILURES
+        or status.state is State.DISABLED
         or status.reason is Reason.NO_HOST_FITS
         or (status.reason is Reason.HALTED and status.cause != plan.cause)
     ):
@@ -134,7 +140,7 @@ def _conclude(cluster: Cluster, plan: _Plan, outcome: Outcome) -> None:
 
 
 def _verb(outcomes: Iterable[Outcome]) -> Literal["start", "stop"]:
-    return "stop" if any(each.status.state in _STOPPING for each in outcomes) else "start"
+    return "stop" if any(each.status.state in BEING_STOPPED for each in outcomes) else "start"
 
 
 def _status(plan: _Plan) -> PlanStatus:

@@ -13,7 +13,7 @@ from supvisors.core.clock import NS_PER_S
 from supvisors.core.cluster.diagnosis import lasting
 from supvisors.core.orchestration import explain
 from supvisors.core.orchestration.progress import is_missing_replica
-from supvisors.core.reconciler.model import IN_PROGRESS, Cluster, Outcome, Reason, State
+from supvisors.core.reconciler.model import FAILURES, IN_PROGRESS, Cluster, Outcome, Reason, State
 from supvisors.core.shared import Shared
 from supvisors.core.state import crash_loop, history
 from supvisors.core.state.address import Address
@@ -23,8 +23,6 @@ from supvisors.model import AddressState, ProcessInfo, ProcessState
 
 #: A warning names at most this many processes.
 NAMES_MAX: Final = 5
-
-_FAILURES: Final = frozenset({State.FAILED, State.UNSCHEDULABLE, State.BLOCKED})
 
 
 class SlotViews(Protocol):
@@ -204,7 +202,7 @@ class ProcessDiagnosis:
             is_in_sequence = process.rule.start_sequence > 0
             if (
                 is_removed
-                or state in _FAILURES
+                or state in FAILURES
                 or state in (State.STARTABLE, State.WAITING)
                 or (reason is Reason.HALTED and is_in_sequence)
                 or (reason is Reason.NOT_REQUESTED and is_in_sequence and is_failing)

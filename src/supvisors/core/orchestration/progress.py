@@ -8,18 +8,23 @@ of an outcome does not depend on the size of its application.
 from __future__ import annotations
 
 from collections.abc import Iterable, Iterator
-from dataclasses import dataclass, field
 from enum import Enum, auto
 from typing import Final
 
 from supvisors.core.orchestration import explain
-from supvisors.core.reconciler.model import IN_PROGRESS, Cluster, Outcome, Reason, State
+from supvisors.core.reconciler.model import (
+    BEING_STOPPED,
+    IN_PROGRESS,
+    Cluster,
+    Outcome,
+    Reason,
+    State,
+)
 from supvisors.core.records import CauseKind
 from supvisors.core.shared import Shared
 from supvisors.core.state.application_table import NO_PROGRESS, Progress
 from supvisors.model import ApplicationState
 
-_STOPPING: Final = frozenset({State.STOPPING, State.RELOCATING})
 #: These failures are recorded in the table, so they hold even without a master.
 _RECORDED_FAILURES: Final = frozenset({Reason.RESTART_LIMIT, Reason.START_FAILED})
 
@@ -36,16 +41,8 @@ class _Mark(Enum):
     FATAL = auto()
 
 
-@dataclass(slots=True)
-class _Program:
-    """The outcomes of a program's slots, by mark and then by replica. No entry is empty."""
-
-    marked: dict[_Mark, dict[str, Outcome]] = field(default_factory=dict)
-
-    def remove(self, replica: str) -> None:
-        for mark, outcomes in list(self.marked.items()):
-            if outcomes.pop(replica, None) is not None and not outcomes:
-                del self.marked[mark]
+#: The outcomes of a program's slots, by mark and then by replica. No entry is empty.
+_Marked = dict[_Mark, dict[str, Outcome]]
 
 
 class ProgressTracker:
@@ -55,7 +52,7 @@ class ProgressTracker:
         self._processes = shared.processes
         self._publisher = shared.publisher
         self._outbox = shared.outbox
-        self._programs: dict[str, _Program] = {}
+        self._programs: dict[str, _Marked] = {}
         self._changed: dict[str, None] = {}
         self._changed_processes = shared.processes.follow()
         self._incomplete: set[str] = set()
@@ -70,17 +67,17 @@ class ProgressTracker:
         slot = outcome.slot
         self.forget(slot.namespec, slot.replica)
         for mark in _marks(outcome, is_ordered):
-            program = self._programs.setdefault(slot.namespec, _Program())
-            program.marked.setdefault(mark, {})[slot.replica] = outcome
+            marked = self._programs.setdefault(slot.namespec, {})
+            marked.setdefault(mark, {})[slot.replica] = outcome
 
     def forget(self, namespec: str, replica: str) -> None:
         """Remove a slot."""
         self._changed[namespec] = None
-        program = self._programs.get(namespec)
-        if program is not None:
-            program.remove(replica)
-            if not program.marked:
-                del self._programs[namespec]
+        marked = self._programs.pop(namespec, {})
+        for outcomes in marked.values():
+            outcomes.pop(replica, None)
+        if remaining := {mark: outcomes for mark, outcomes in marked.items() if outcomes}:
+            self._programs[namespec] = remaining
 
     def invalidate(self) -> None:
         """Have all programs published again."""
@@ -105,15 +102,12 @@ class ProgressTracker:
         self._changed.clear()
         progress = {}
         for name in names:
-            program = self._programs.get(name) or _Program()
-            self._override(cluster, name, program, is_current)
-            progress[name] = self._progress(cluster, name, program, is_current)
+            marked = self._programs.get(name, {})
+            self._override(cluster, name, marked, is_current)
+            progress[name] = self._progress(cluster, name, marked, is_current)
         self._publisher.progress(progress)
 
-    def _progress(
-        self, cluster: Cluster, name: str, program: _Program, is_current: bool
-    ) -> Progress:
-        marked = program.marked
+    def _progress(self, cluster: Cluster, name: str, marked: _Marked, is_current: bool) -> Progress:
         is_running = _Mark.RUNNING in marked
         missing = marked.get(_Mark.MISSING_REPLICA, {}) if is_running else {}
         if missing:
@@ -129,16 +123,16 @@ class ProgressTracker:
         progress = Progress(ordered, _Mark.COMPLETED in marked, _any_in_service(cluster, missing))
         return NO_PROGRESS if progress == NO_PROGRESS else progress
 
-    def _override(self, cluster: Cluster, name: str, program: _Program, is_current: bool) -> None:
+    def _override(self, cluster: Cluster, name: str, marked: _Marked, is_current: bool) -> None:
         fatal = {
             replica: outcome
-            for replica, outcome in program.marked.get(_Mark.FATAL, {}).items()
+            for replica, outcome in marked.get(_Mark.FATAL, {}).items()
             if is_current or outcome.status.reason in _RECORDED_FAILURES
         }
-        if not fatal or _Mark.RUNNING in program.marked:
+        if not fatal or _Mark.RUNNING in marked:
             self._fatal.discard(name)
             # Until a start that is due shows, the state from before the failure would reappear.
-            if not (is_current and _Mark.DUE in program.marked):
+            if not (is_current and _Mark.DUE in marked):
                 self._processes.override(name, "")
             return
         why = explain.explain(cluster, fatal[min(fatal)])
@@ -158,7 +152,7 @@ def _marks(outcome: Outcome, is_ordered: bool) -> Iterator[_Mark]:
     status = outcome.status
     slot = outcome.slot
     if is_ordered and status.state in IN_PROGRESS:
-        yield _Mark.ORDERED_STOP if status.state in _STOPPING else _Mark.ORDERED_START
+        yield _Mark.ORDERED_STOP if status.state in BEING_STOPPED else _Mark.ORDERED_START
     if status.state in (State.STARTABLE, State.STARTING):
         yield _Mark.DUE
     if status.reason is Reason.COMPLETED:

@@ -11,10 +11,10 @@ from supvisors.core.cluster.desired_state import DesiredStates
 from supvisors.core.messages import Request
 from supvisors.core.orchestration import explain
 from supvisors.core.orchestration.incremental import Reconciler
-from supvisors.core.orchestration.slots import Slots, application_of, slot_key
+from supvisors.core.orchestration.slots import Slots, application_of
 from supvisors.core.reconciler.model import Outcome, Reason, Slot, State
 from supvisors.core.reconciler.placement import LOADING_MAX, Obstacle, obstacle, place
-from supvisors.core.records import NO_CAUSE, Cause, CauseKind, DesiredState
+from supvisors.core.records import NO_CAUSE, Cause, CauseKind, DesiredState, slot_key
 from supvisors.core.shared import Shared
 from supvisors.core.state.address import SHUT_OUT
 from supvisors.core.state.process import Process

@@ -15,6 +15,7 @@ from supvisors.core.records import (
     ClusterRecord,
     DesiredState,
     Key,
+    slot_key,
 )
 from supvisors.core.shared import Shared
 from supvisors.core.state.process import Process
@@ -23,15 +24,9 @@ from supvisors.model import (
     AddressMarker,
     ApplicationRule,
     ConciliationStrategy,
-    ProcessRule,
     StartingStrategy,
 )
 from supvisors.runs import ProgramReport
-
-
-def slot_key(namespec: str, replica: str = "") -> Key:
-    """Return the key of a slot and of its assignment."""
-    return "slot", namespec, replica
 
 
 def application_of(namespec: str) -> str:
@@ -109,17 +104,9 @@ class Slots:
         """Return the rule of an application, or the default."""
         return self._processes.rule_of(application)
 
-    def rule(self, namespec: str) -> ProcessRule:
-        """Return the rule of a program, even if no host has the program."""
-        if (process := self._processes.find(namespec)) is not None:
-            return process.rule
-        application, _, name = namespec.partition(":")
-        return self._processes.rules.process(application, name)
-
     def key_at(self, namespec: str, host: str) -> Key:
         """Return the key of the slot, if there is one, to which a program on a host belongs."""
-        is_single = self.is_managed(application_of(namespec)) and self.rule(namespec).single
-        return slot_key(namespec, "" if is_single else host)
+        return slot_key(namespec, self._processes.replica_at(namespec, host))
 
     def keys(self, namespec: str) -> list[Key]:
         """Return the keys of the slots of a program on the hosts that have it."""
@@ -137,7 +124,7 @@ class Slots:
         _, namespec, replica = key
         if not self.is_managed(application_of(namespec)):
             return replica != "" and self._desired.of_slot(namespec, replica, extra).generation > 0
-        if self.rule(namespec).single == bool(replica):
+        if self._processes.program_rule(namespec).single == bool(replica):
             return False
         if self._table.get(key) is not None:
             return True
@@ -158,7 +145,7 @@ class Slots:
         return Slot(
             namespec,
             replica,
-            self.rule(namespec),
+            self._processes.program_rule(namespec),
             self._desired.of_slot(namespec, replica, extra),
             self._replica_candidates(namespec, replica) if replica else self._all(namespec),
             self._reports_of(key),
@@ -196,7 +183,7 @@ class Slots:
         return (host,) if has_it and self._is_allowed(namespec, host) else ()
 
     def _is_allowed(self, namespec: str, host: str) -> bool:
-        rule = self.rule(namespec)
+        rule = self._processes.program_rule(namespec)
         if isinstance(rule.addresses, tuple):
             return host in rule.addresses
         name = namespec.partition(":")[2]

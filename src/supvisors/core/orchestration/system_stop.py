@@ -105,12 +105,8 @@ class SystemStop:
 
     def _order(self, address: Address, ending: Ending) -> None:
         taken, leader = partial(self._taken, address.name), self._leader()
-        cause = _cause(ending)
+        cause = describe(ending.cause)
         self._calls.ask(address, ending.verb, "", "", taken, leader, cause=cause)
 
     def _taken(self, name: str, _answer: CallResult) -> None:
         self._awaited.discard(name)
-
-
-def _cause(ending: Ending) -> str:
-    return describe(ending.cause)

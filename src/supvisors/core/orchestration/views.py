@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Collection, Iterator, Sequence
+from collections.abc import Collection, Sequence
 from typing import Final, Literal
 
 from supvisors.core.cluster.desired_state import DesiredStates
@@ -11,10 +11,10 @@ from supvisors.core.orchestration.incremental import Reconciler
 from supvisors.core.orchestration.plans import Plans
 from supvisors.core.orchestration.process_diagnosis import ProcessDiagnosis
 from supvisors.core.orchestration.progress import ProgressTracker
-from supvisors.core.orchestration.slots import Slots, application_of, slot_key
+from supvisors.core.orchestration.slots import Slots, application_of
 from supvisors.core.reconciler.model import Cluster, Outcome, Slot, State
 from supvisors.core.reconciler.rounds import APPLICATION_STARTS
-from supvisors.core.records import Cause, CauseKind, DesiredState, Key
+from supvisors.core.records import Cause, CauseKind, DesiredState, Key, slot_key
 from supvisors.core.shared import Shared
 from supvisors.core.state.address import Address
 from supvisors.core.state.process import Process
@@ -39,6 +39,7 @@ class Views:
     Attributes:
         is_current: this agent has a master and that master's table. Otherwise the outcomes do not
             show what is starting or unschedulable, and nothing of the kind is claimed.
+        diagnosis: the source of the warnings.
     """
 
     def __init__(
@@ -55,7 +56,7 @@ class Views:
         self._reconciler = reconciler
         self._progress = ProgressTracker(shared)
         self._plans = Plans(shared.outbox)
-        self._diagnosis = ProcessDiagnosis(shared, self)
+        self.diagnosis = ProcessDiagnosis(shared, self)
         #: The outcomes that the plans take once the table is current.
         self._unplanned: dict[Key, Outcome] = {}
         self.is_current = False
@@ -123,15 +124,6 @@ class Views:
     def plans(self) -> tuple[PlanStatus, ...]:
         """Return the starts and stops in progress, by ID."""
         return self._plans.statuses() if self.is_current else ()
-
-    def warnings(self) -> Iterator[str]:
-        """Yield the warnings about dead supervisords and, except on a member, about processes."""
-        yield from self.supervisord_warnings()
-        yield from self._diagnosis.warnings()
-
-    def supervisord_warnings(self) -> Iterator[str]:
-        """Yield the warnings about dead supervisords, which is all that a member can know."""
-        return self._diagnosis.dead_supervisords()
 
     def intents(self) -> tuple[Intent, ...]:
         """Return what operators have asked for, by kind and name."""

@@ -15,9 +15,10 @@ from supvisors.core.records import (
     DesiredState,
     Key,
     RunRecord,
+    slot_key,
 )
 from supvisors.model import ApplicationRule, ConciliationStrategy, ProcessRule, StartingStrategy
-from supvisors.runs import Phase, ProgramReport
+from supvisors.runs import Phase, ProgramReport, Run
 
 #: At most this many runs are pending in the cluster, and this many on one host.
 PENDING_MAX: Final = 64
@@ -121,7 +122,7 @@ class Slot:
 
     @property
     def key(self) -> Key:
-        return "slot", self.namespec, self.replica
+        return slot_key(self.namespec, self.replica)
 
     @property
     def run(self) -> RunRecord | None:
@@ -134,6 +135,13 @@ class Slot:
         if self.assignment is None:
             return []
         return [run for run in (self.assignment.run, *self.assignment.others) if run.is_alive]
+
+    def reported(self, record: RunRecord) -> Run | None:
+        """Return a run as its host reports it, or None if that host reports no run or another."""
+        report = self.reports.get(record.address)
+        run = report.run if report is not None else None
+        is_same = run and (run.incarnation, run.run_id) == (record.incarnation, record.run_id)
+        return run if is_same else None
 
     def is_ready(self, run: RunRecord) -> bool:
         """Return whether the start of a run has succeeded. An init job must complete for that."""
@@ -185,6 +193,9 @@ class State(StrEnum):
 IN_PROGRESS: Final = frozenset(
     {State.STOPPING, State.RELOCATING, State.WAITING, State.STARTABLE, State.STARTING}
 )
+UNSETTLED: Final = IN_PROGRESS | {State.OUTDATED}
+BEING_STOPPED: Final = frozenset({State.STOPPING, State.RELOCATING})
+FAILURES: Final = frozenset({State.FAILED, State.UNSCHEDULABLE, State.BLOCKED})
 
 
 class Reason(StrEnum):

@@ -115,12 +115,11 @@ def _update(cluster: Cluster, slot: Slot, record: RunRecord) -> RunRecord:
         return replace(_end(cluster, record, phase), is_presumed=True)
     if host.state is not HostState.REPORTING:
         return record
-    report = slot.reports.get(record.address)
-    run = report.run if report is not None else None
-    if run is not None and (run.incarnation, run.run_id) == (record.incarnation, record.run_id):
+    if (run := slot.reported(record)) is not None:
         return _with_status(cluster, record, run)
     if not record.is_alive:
         return replace(record, is_presumed=False) if record.is_presumed else record
+    report = slot.reports.get(record.address)
     highest_run_id = report.highest_run_id if report is not None else 0
     if host.incarnation == record.incarnation and highest_run_id < record.run_id:
         return record  # the host has not received the command yet

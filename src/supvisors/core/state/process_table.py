@@ -27,7 +27,14 @@ from supvisors.core.state.process import (
     ProcessOnAddress,
     info_after,
 )
-from supvisors.model import ApplicationRule, ProcessInfo, ProcessState, ProcessStatus, Timing
+from supvisors.model import (
+    ApplicationRule,
+    ProcessInfo,
+    ProcessRule,
+    ProcessState,
+    ProcessStatus,
+    Timing,
+)
 
 
 class ChangeFeed:
@@ -79,18 +86,12 @@ class ProcessTable:
         self._feeds.append(ChangeFeed())
         return self._feeds[-1]
 
-    def touch(self, process: Process) -> None:
-        """Tell the feeds that a process, its rule or one of its intents has changed."""
+    def _touch(self, process: Process) -> None:
+        """Notify the feeds that a process or its rule has changed."""
         if process.managed:
             name = process.namespec
             for feed in self._feeds:
                 feed.add(name)
-
-    def touch_all(self, name: str) -> None:
-        """Tell the feeds that an intent for an address has changed, and so for its processes."""
-        address = self._addresses.get(name)
-        for process in self._known[address] if address is not None else ():
-            self.touch(process)
 
     def known_to(self, address: Address) -> list[Process]:
         """Return the processes that an address has, by application and name."""
@@ -121,10 +122,10 @@ class ProcessTable:
         self._loadings.clear()
         self.conflicts.clear()
         for process in self:
-            self.touch(process)  # it may be managed no longer
+            self._touch(process)  # it may be managed no longer
             process.rule = rules.process(process.group, process.name)
             process.managed = rules.is_managed(process.group)
-            self.touch(process)
+            self._touch(process)
             for address in process.present:
                 self._loadings[address] += process.rule.expected_loading
             self._judge_conflict(process)
@@ -141,6 +142,18 @@ class ProcessTable:
     def rule_of(self, application: str) -> ApplicationRule:
         """Return the rule of an application, the default when it is not managed."""
         return self._rules.application(application)
+
+    def program_rule(self, namespec: str) -> ProcessRule:
+        """Return the rule of a program, even if no host has the program."""
+        if (process := self.find(namespec)) is not None:
+            return process.rule
+        application, _, name = namespec.partition(":")
+        return self._rules.process(application, name)
+
+    def replica_at(self, namespec: str, host: str) -> str:
+        """Return the replica that a program's copy on a host is, or '' for a single instance."""
+        is_managed = self._rules.is_managed(namespec.partition(":")[0])
+        return "" if is_managed and self.program_rule(namespec).single else host
 
     def members(self, application: str) -> list[Process]:
         """Return the processes of an application, by name."""
@@ -256,7 +269,7 @@ class ProcessTable:
             self._known[address][process] = None
         if process.managed:
             self._judge_conflict(process)
-            self.touch(process)
+            self._touch(process)
 
     def _track_crashes(
         self,
