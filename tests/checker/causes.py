@@ -149,7 +149,10 @@ class Causes:
             self.of_start[run] = causes
             self._use(slot, run, causes)
             if causes and all(cause.is_retry for cause in causes):
-                retries_s = [each_s for each_s in retries_s if at_s - each_s < RESTART_WINDOW_S]
+                # An operator's start resets the count, also if it was made with supervisorctl.
+                manual_s = [r.start_s for r in slot.runs if r.origin is Origin.SUPERVISORCTL]
+                since_s = max([at_s - RESTART_WINDOW_S, *(s for s in manual_s if s < at_s)])
+                retries_s = [each_s for each_s in retries_s if each_s > since_s]
                 retries_s.append(at_s)
                 if len(retries_s) > RESTARTS_MAX:
                     self.over_limit.add(run)
@@ -367,8 +370,12 @@ class Causes:
         at_s = run.stopping_s
         for write in slot.stopped.possibly_set(at_s):
             source = write.source
-            is_whole = isinstance(source, Command) and source.action is not Action.STOP
-            kind = Kind.APPLICATION_COMMAND if is_whole else Kind.PROGRAM_COMMAND
+            is_ordered = (
+                isinstance(source, Command)
+                and source.action is not Action.STOP
+                and source.had_master
+            )
+            kind = Kind.APPLICATION_COMMAND if is_ordered else Kind.PROGRAM_COMMAND
             yield Cause(kind, write.issued_s, source=source)
         for cause in self._all[slot]:
             is_due = cause.restarts and cause.at_s <= at_s and run.start_s <= cause.known_s

@@ -116,6 +116,8 @@ class Command:
         waits: a success means that the work is finished, not only that it was accepted.
         at_a_time: the limit of a rolling restart.
         strategy: the argument of CONCILIATE.
+        had_master: the agent that accepted it showed a master. Without one, the stop of an
+            application does not follow the stop sequence (docs/applications.md).
     """
 
     action: Action
@@ -125,6 +127,7 @@ class Command:
     waits: bool = False
     at_a_time: int = 1
     strategy: ConciliationStrategy | None = None
+    had_master: bool = True
     result: Result = Result.PENDING
     answered_s: float = NEVER
 

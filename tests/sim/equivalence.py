@@ -11,7 +11,7 @@ from tests.sim.invariant import InvariantError
 def is_reconciled(agent: Agent) -> bool:
     """Return whether an agent's outcomes are up to date; otherwise a turn is about to follow."""
     due_s = agent.core._orchestrator.due_s
-    return due_s is None or due_s > agent.core._clock.now
+    return not agent.core._batch and (due_s is None or due_s > agent.core._clock.now)
 
 
 def check_equivalence(agent: Agent) -> None:

@@ -269,6 +269,8 @@ class Operators:
         request = len(self._calls) + 1
         self._calls[request] = call
         if call.command is not None:
+            if call.command.action is Action.STOP_APPLICATION:
+                call.command.had_master = call.executor.view.master is not None
             self._history.commands.append(call.command)
             self._history.commands.sort(key=lambda command: command.issued_s)
         call.executor.turn(deferred.order(request))
