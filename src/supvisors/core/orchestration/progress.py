@@ -175,6 +175,8 @@ def is_missing_replica(outcome: Outcome) -> bool:
     status = outcome.status
     if not slot.replica or slot.rule.start_sequence <= 0 or slot.rule.wait_exit or slot.live_runs:
         return False
+    if not slot.candidates:
+        return False  # its host no longer has the program
     if status.state in IN_PROGRESS:
         return status.reason is Reason.BACK_OFF and status.cause.kind is CauseKind.CRASH
     return status.state not in (State.READY, State.ABSENT)
