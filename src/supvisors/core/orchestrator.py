@@ -270,14 +270,12 @@ class Orchestrator:
         if process.rule.expected_loading and not self._is_member:
             self.reconciler.update_load(address.name)
 
-    def listed(self, address: Address, process: Process) -> None:
-        """Take note that a host has added, removed or replaced a program."""
-        if not self._is_member:
-            self.slots.forget_candidates(process.namespec)
-            self.reconciler.mark(self.slots.key_at(process.namespec, address.name))
-            self.reconciler.update_load(address.name)
-
     def _collect_changes(self) -> None:
+        for address, namespec in self._shared.processes.take_listed():
+            if not self._is_member:
+                self.slots.forget_candidates(namespec)
+                self.reconciler.mark(self.slots.key_at(namespec, address.name))
+                self.reconciler.update_load(address.name)
         if self._table.has_changes:
             keys = self._table.take_changes()
             self._exchange.take_table_changes(keys)
@@ -336,9 +334,7 @@ class Orchestrator:
             self._leases.take_request(address, self._lease_s_of(address))
             if self._hosts.refresh(address):
                 self.reconciler.mark_host(address.name)
-        for address in self._hosts.introduce_from_table(changed):
-            for process in self._shared.processes.known_to(address):
-                self.listed(address, process)
+        self._hosts.introduce_from_table(changed)
         if self._has_taken_over and self._table.is_writable:
             self._hosts.write_records(examined)
 

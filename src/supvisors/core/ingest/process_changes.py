@@ -8,7 +8,7 @@ Tests: tests/core/test_core.py, tests/core/test_properties.py.
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Sequence
+from collections.abc import Iterable
 from typing import Final, Protocol
 
 from supvisors.core.clock import NS_PER_S
@@ -46,9 +46,6 @@ class ProcessObserver(Protocol):
     ) -> None:
         """An address told one change of a process."""
 
-    def listed(self, address: Address, process: Process) -> None:
-        """A list of an address told something new of a process."""
-
 
 class ProcessChangeHandler:
     """Changes of processes, from whatever address.
@@ -77,7 +74,7 @@ class ProcessChangeHandler:
             ("processes", len(listed)),
             ("changed", len(touched)),
         )
-        self._listed(address, touched)
+        self._publisher.processes(touched)
 
     def replace(self, address: Address, record: GroupAdded | GroupRemoved | GroupsReset) -> None:
         """Take a group that came or went, or a whole configuration that did."""
@@ -95,13 +92,8 @@ class ProcessChangeHandler:
             facts.append(("group", group))
         touched = self._processes.replace(address, infos, group)
         self._outbox.note(reason, *facts, ("seq", record.seq), ("changed", len(touched)))
-        self._listed(address, touched)
-        self._publisher.loading(address)
-
-    def _listed(self, address: Address, touched: Sequence[Process]) -> None:
         self._publisher.processes(touched)
-        for process in touched:
-            self._observer.listed(address, process)
+        self._publisher.loading(address)
 
     def leaving(self, address: Address, record: SupervisordLeaving) -> None:
         """Say that a supervisord begins to stop all its programs."""

@@ -158,11 +158,11 @@ class Hosts:
         is_absent = self._coordinator.absences.is_absent(address.name)
         return not is_absent and self._record(address.name) is not None
 
-    def introduce_from_table(self, among: Mask) -> list[Address]:
+    def introduce_from_table(self, among: Mask) -> None:
         """Take the silent hosts that this agent has never met as the table describes them.
 
         The failure detector can then probe them and declare them lost, and their programs are
-        shown until it does. Returns those hosts.
+        shown until it does.
         """
         losses = self._coordinator.losses
         unknown = self._addresses.of(losses.unknown & losses.unlisted & among)
@@ -178,7 +178,6 @@ class Hosts:
             host = self._record(name)
             secret = host.probe_secret if host is not None else ""
             losses.adopt((HostLost(name, "", 0, 0, tuple(processes), witness=secret),))
-        return [self._addresses[name] for name in infos]
 
     def write_records(self, addresses: Iterable[Address]) -> None:
         """As the master, store the incarnations and probe secrets of reporting hosts."""

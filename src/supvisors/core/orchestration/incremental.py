@@ -83,6 +83,7 @@ class Reconciler:
         self._clock = shared.clock
         self._addresses = shared.addresses
         self._processes = shared.processes
+        self._reports = shared.reports
         self._table = table
         self._hosts = hosts
         self._slots = slots
@@ -229,6 +230,8 @@ class Reconciler:
         address = self._addresses.get(name)
         for process in self._processes.known_to(address) if address is not None else ():
             self.mark(self._slots.key_at(process.namespec, name))
+        for namespec in self._reports.of_host(name):  # the host may no longer have the program
+            self.mark(self._slots.key_at(namespec, name))
         for key in (*self._on_host.get(name, ()), *self._awaiting.get(name, ())):
             self.mark(key)
         self.update_load(name)

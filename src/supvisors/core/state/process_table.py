@@ -71,6 +71,7 @@ class ProcessTable:
         #: a set would take three times the memory
         self._known: defaultdict[Address, dict[Process, None]] = defaultdict(dict)
         self._feeds: list[ChangeFeed] = []
+        self._listed: dict[tuple[Address, str], None] = {}
         self.conflicts: set[Process] = set()
         #: Only processes that have crashed recently have an entry.
         self.crashes: dict[tuple[Process, Address], crash_loop.Crashes] = {}
@@ -201,7 +202,14 @@ class ProcessTable:
                 self._put(address, process, None)
                 self.crashes.pop((process, address), None)
                 touched.append(process)
+        self._listed.update({(address, process.namespec): None for process in touched})
         return touched
+
+    def take_listed(self) -> Iterable[tuple[Address, str]]:
+        """Return the host and namespec of all that `replace` has changed since the last call."""
+        listed = self._listed
+        self._listed = {}
+        return listed
 
     def infos_of(self, address: Address) -> tuple[ProcessInfo, ...]:
         """Return what an address says of its processes, by application and name."""
