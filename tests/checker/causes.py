@@ -381,8 +381,23 @@ class Causes:
             is_due = cause.restarts and cause.at_s <= at_s and run.start_s <= cause.known_s
             if is_due and cause not in self._used:
                 yield cause
+        for command in slot.commands if run.origin is not Origin.AGENT else ():
+            if self._is_ending(command, run.host, at_s):
+                yield Cause(Kind.PROGRAM_COMMAND, command.issued_s, source=command)
         for write in self._drains(slot, run, run.start_s):
             yield Cause(Kind.DRAIN, write.issued_s, source=write.source)
+
+    def _is_ending(self, command: Command, host: str, at_s: float) -> bool:
+        """Return whether a command ends the cluster, and has yet to end a host's supervisord."""
+        since_s = command.issued_s
+        return (
+            command.action is Action.END_CLUSTER
+            and since_s <= at_s <= since_s + self._cluster.deadlines.settle_s
+            and any(
+                each.host == host and each.start_s <= since_s and at_s <= each.end_s
+                for each in self._cluster.history.installations
+            )
+        )
 
     def _drains(self, slot: Slot, run: Run, since_s: float) -> list[Write]:
         """Return the drains that may have moved a run, which takes a second allowed host."""
