@@ -20,7 +20,7 @@ from supvisors.core.orchestration.incremental import Reconciler
 from supvisors.core.orchestration.slots import Slots, application_of
 from supvisors.core.outputs import CompleteRequest
 from supvisors.core.reconciler.model import IN_PROGRESS, HostState, Outcome, Reason, State
-from supvisors.core.records import Key, RunRecord
+from supvisors.core.records import CauseKind, Key, RunRecord
 from supvisors.core.shared import Shared
 from supvisors.model import AddressState
 
@@ -314,6 +314,8 @@ def _is_as_requested(wait: _Wait, outcome: Outcome) -> bool:
         case State.STOPPED if status.reason is Reason.NOT_REQUESTED:
             return slot.run is not None and slot.run.has_started
         case State.STOPPED | State.STOPPED_BY_OPERATOR:
-            # A restart leaves the replicas alone that were stopped one by one.
-            return verb in _RESTARTS and bool(slot.replica) and not _is_ours(wait, outcome)
+            # A restart leaves stopped replicas alone, and renews their stops one timestamp later.
+            is_earlier = status.cause.timestamp <= wait.timestamp + 1
+            was_stopped = is_earlier and status.cause.kind is not CauseKind.CLUSTER_END
+            return verb in _RESTARTS and bool(slot.replica) and was_stopped
     return verb == "rolling_restart" and not _is_ours(wait, outcome)
