@@ -57,6 +57,7 @@ class Kind(Enum):
 ORDERED: Final = (Kind.RULE, Kind.APPLICATION_COMMAND, Kind.APPLICATION_STRATEGY)
 
 _ANY: Final = frozenset({None, *Ending})
+_OWN_ENDINGS: Final = (Ending.CRASHED, Ending.COMPLETED)
 _HAS_RUN: Final = frozenset(Ending)
 _UNFINISHED: Final = _HAS_RUN - {Ending.COMPLETED}
 
@@ -253,6 +254,11 @@ class Causes:
             elif run.ending is Ending.CRASHED:
                 for update_s in updates_s(self._cluster, run)[:1]:
                     yield self._cause(Kind.REPLACEMENT, update_s, run)
+            # Without a supervisord, only a master on another host can record the end of a run.
+            for fault in self._cluster.timeline.faults(FaultKind.ORPHANED, run.host):
+                if run.ending in _OWN_ENDINGS and fault.start_s <= run.end_s <= fault.end_s:
+                    cause = self._cause(Kind.REPLACEMENT, fault.end_s, run)
+                    yield replace(cause, exemption=Exemption.UNREPORTED_END)
         for failure in self.failures[slot]:
             yield from self._after_failure(failure)
 
