@@ -194,6 +194,7 @@ class ProcessDiagnosis:
         reported = f"{history.why(info)}, on {address.name}"
         # Hosts that its rule does not allow may still have it, so that it is still listed.
         is_removed = all(each.status.reason is Reason.PROGRAM_REMOVED for each in outcomes)
+        is_absent = all(each.status.state is State.ABSENT for each in outcomes)
         for outcome in outcomes if process.managed else ():
             state = outcome.status.state
             reason = outcome.status.reason
@@ -204,6 +205,7 @@ class ProcessDiagnosis:
                 is_removed
                 or state in FAILURES
                 or state in (State.STARTABLE, State.WAITING)
+                or (reason is Reason.HOST_DRAINED and is_absent)
                 or (reason is Reason.HALTED and is_in_sequence)
                 or (reason is Reason.NOT_REQUESTED and is_in_sequence and is_failing)
                 or (is_needed and state is not State.ABSENT)
