@@ -4,6 +4,8 @@ from __future__ import annotations
 
 import random
 from contextlib import suppress
+from dataclasses import replace
+from pathlib import Path
 
 import pytest
 
@@ -13,6 +15,7 @@ from supvisors.core.inputs import Input
 from supvisors.core.messages import Request, RequestVerb
 from supvisors.core.orchestration.requests import RequestRejectedError
 from supvisors.core.outputs import Output
+from supvisors.dump import read_dump
 from supvisors.model import (
     ApplicationRule,
     ProcessRule,
@@ -23,6 +26,8 @@ from supvisors.model import (
 from tests.core.managed import Managed
 from tests.sim.faults import storm
 from tests.sim.world import World
+
+CASES = Path(__file__).parents[1] / "golden" / "cases"
 
 PEERS = ("beta", "gamma", "delta")
 
@@ -109,6 +114,27 @@ def test_loss_explains_why_a_program_would_stay_down() -> None:
     outcome = try_loss(site.core.view(), site.core.snapshot, "beta")
     assert (outcome.orders, outcome.down) == ((), ("shop:web",))
     assert "running_failure_strategy is CONTINUE (the default)" in outcome.notes[0]
+
+
+def test_loss_leaves_out_a_start_that_had_failed_before() -> None:
+    site = Managed({"shop:web": ProcessRule()})
+    site.refuses = {"shop:web": "NO_FILE"}
+    site.ask_master("start_process", "shop:web", address="beta")
+    site.obey()
+    assert try_loss(site.core.view(), site.core.snapshot, "beta") == DryRunOutcome()
+
+
+def test_loss_predicts_the_failover_of_a_self_fenced_program_on_any_host() -> None:
+    text = (CASES / "self_fence_host_lost.txt").read_text().partition("--- expected ---")[0]
+    dump = read_dump(text[text.index("[cluster]") :])
+    run = dump.applications[0].slots[0].run
+    assert run is not None
+    as_follower = replace(dump.cluster, elected_s=None)
+    view = Managed({}).core.view()
+    outcome = try_loss(view, lambda _: (as_follower, dump.applications), run.address)
+    assert [order.verb for order in outcome.orders] == ["start"]
+    assert (outcome.down, outcome.problems) == ((), ())
+    assert "self_fence is 20 s" in outcome.notes[0]
 
 
 @pytest.mark.parametrize("seed", range(1, 4))

@@ -38,6 +38,8 @@ TakeSnapshot = Callable[[Request | None], tuple[Cluster, Sequence[Application]]]
 _REQUEST_ID: Final = "dry-run"
 #: The limits on pending runs only pace the starts, so a dry run never reaches them.
 _UNTHROTTLED: Final = -(2**62)
+#: No program crashes or fails to start in a dry run, so these failures have happened before it.
+_NEVER_SIMULATED: Final = frozenset({Reason.CRASHED, Reason.START_FAILED, Reason.RESTART_LIMIT})
 
 
 @dataclass(frozen=True, slots=True)
@@ -57,7 +59,7 @@ class DryRunOutcome:
     Attributes:
         down: the namespecs of the processes that run now, and would run nowhere.
         problems: what could not be done, and why.
-        notes: why the rules would leave a process down.
+        notes: why the rules would leave a process down, or delay its failover.
     """
 
     orders: tuple[PlannedOrder, ...] = ()
@@ -135,13 +137,20 @@ def try_loss(view: ClusterView, snapshot: TakeSnapshot, host: str) -> DryRunOutc
 
     def is_affected(status: Status) -> bool:
         is_lost = status.reason is Reason.HOST_LOST and status.subject == host
-        return is_lost or (status.cause.address == host and status.reason is not Reason.CRASHED)
+        return is_lost or (status.cause.address == host and status.reason not in _NEVER_SIMULATED)
 
     simulation = _Simulation(cluster, applications)
     simulation.hosts[host] = Host(HostState.LOST, cluster.host(host).incarnation)
+    delays = [
+        f"{slot.namespec}: a failover would wait until its lease has expired, because self_fence "
+        f"is {run.self_fence_s} s"
+        for slot in simulation.managed_slots()
+        for run in slot.live_runs
+        if run.self_fence_s and run.address == host and not slot.replica
+    ]
     outcome = simulation.run(is_affected)
     down = {*outcome.down, *(only_there - simulation.running())}
-    return replace(outcome, down=tuple(sorted(down)))
+    return replace(outcome, down=tuple(sorted(down)), notes=(*outcome.notes, *delays))
 
 
 def _why_no_master(view: ClusterView, lost: str) -> str:
@@ -164,7 +173,10 @@ class _Simulation:
         self.hosts = {
             name: replace(host, pending=_UNTHROTTLED) for name, host in cluster.hosts.items()
         }
-        self._cluster = replace(cluster, hosts=self.hosts, pending=_UNTHROTTLED)
+        # Only a master has `elected_s`, without which no lease would ever expire.
+        self._cluster = replace(
+            cluster, hosts=self.hosts, pending=_UNTHROTTLED, elected_s=cluster.now_s
+        )
         self._applications = {each.record.name: each for each in applications}
         self._outcomes: dict[str, Sequence[Outcome]] = {}
         #: The applications in progress, and whether a drain is moving them.
