@@ -7,6 +7,7 @@ from pathlib import Path
 from typing import Any
 
 import pytest
+import typer
 
 from supvisors.cli.commands.conflicts import STRATEGIES, conciliate, conflicts
 from supvisors.cli.errors import CommandError
@@ -53,3 +54,8 @@ def test_they_are_resolved(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -
         with pytest.raises(CommandError, match="there is nothing to do"):
             conciliate(conf=conf)
     assert stub.asked == [("conciliate", "SENICIDE"), ("conciliate", ""), ("conciliate", "")]
+
+
+def test_conciliate_with_a_process_but_without_keep_suggests_keep() -> None:
+    with pytest.raises(typer.BadParameter, match="--keep HOST shop:db"):
+        conciliate("shop:db")

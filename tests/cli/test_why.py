@@ -245,3 +245,11 @@ def test_as_json(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
         assert json.loads(capsys.readouterr().out) == WHY
         facts("web:db", conf=conf, as_json=True)
         assert json.loads(capsys.readouterr().out) == FACTS
+
+
+def test_why_explains_a_program_that_supvisors_has_never_started(
+    tmp_path: Path, capsys: pytest.CaptureFixture[str]
+) -> None:
+    with serving(Stub(why={**WHY, "managed": False, "decided": ""}), tmp_path) as conf:
+        why("web:db", conf=conf)
+    assert "autostart" in lines(capsys.readouterr().out)[1]

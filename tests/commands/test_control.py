@@ -558,3 +558,15 @@ def test_what_cannot_be_done_is_refused(
     sight: CommandContext, name: str, params: list[object], fault: str, text: str
 ) -> None:
     assert refusal(sight, name, *params) == (fault, text)
+
+
+def test_rejection_without_a_quorum_has_only_one_hint() -> None:
+    sight = of(NO_QUORUM, warnings=("no quorum: 1 of 2. Hint: bring the missing hosts back",))
+    _, text = refusal(sight, "start_application", "", "web", True)
+    assert text.count("Hint:") == 1
+    assert "start --here" in text
+
+
+def test_recovery_on_a_working_master_does_not_refer_to_the_same_host() -> None:
+    _, text = refusal(of(SIGHT, master=SIGHT.view.local), "recover_quorum")
+    assert "no recovery is needed" in text

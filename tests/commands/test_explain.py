@@ -176,7 +176,7 @@ WHY = Why(
     application_rule=APPLICATION_RULE,
     wanted=Intent("process", "web:web_1", "stopped", 5, "beta", "an operator, request 3"),
     decided="no address fits",
-    places=(("alpha", "has it already"), ("beta", "")),
+    places=(("alpha", "already runs it"), ("beta", "")),
     restarts=2,
     transitions=(
         Transition(5 * MS, "alpha", None, ProcessState.STARTING, "rank 1"),
@@ -213,7 +213,7 @@ def test_why_a_process_is_as_it_is() -> None:
             }
         ],
         "places": [
-            {"address": "alpha", "refused": "has it already"},
+            {"address": "alpha", "refused": "already runs it"},
             {"address": "beta", "refused": ""},
         ],
         "restarts": 2,

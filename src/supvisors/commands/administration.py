@@ -124,11 +124,19 @@ def recover_quorum(context: CommandContext) -> Immediate:
     view = context.view
     if view.needs_recovery:
         return Immediate(RecoverQuorum(), _done)
-    if view.master is not None:
-        cause = f"{view.master} is the master"
-        fix = f"if 'supvisors status' says that it cannot commit, run this command on {view.master}"
+    if view.master == view.local:
+        cause = "it is the master, and no recovery is needed"
+        fix = "run 'supvisors status' to check the other hosts"
+    elif view.master is not None:
+        cause = f"the cluster has a master, {view.master}"
+        fix = (
+            f"if 'supvisors status' warns that it cannot commit, run this command on {view.master}"
+        )
     else:
-        cause = "it has a quorum, is still waiting for the other hosts, or is not a director"
+        cause = (
+            "it has a quorum, is still waiting for the other hosts, is not a director, or is in "
+            "NATS mode"
+        )
         fix = "run 'supvisors status' to see why there is no master"
     raise CommandRejectedError(
         "FAILED", f"{view.local} cannot recover the quorum, because {cause}. Hint: {fix}"

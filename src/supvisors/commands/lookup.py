@@ -171,10 +171,10 @@ def check_master(view: ClusterView) -> None:
 def check_quorum(view: ClusterView) -> None:
     """Refuse what starts something where too few addresses are RUNNING."""
     if not view.has_quorum:
+        warning = _why(view, "no quorum", ": too few hosts are RUNNING (see 'supvisors status')")
         raise CommandRejectedError(
             "FAILED",
-            _why(view, "no quorum", ": too few hosts are RUNNING (see 'supvisors status')")
-            + ". Hint: bring the missing hosts back, or run "
+            f"{warning.partition('. Hint: ')[0]}. Hint: bring the missing hosts back, or run "
             "'supvisors cluster recover' if they are lost for good; 'supvisors "
             "start --here' (start_args) can still start a process on this host",
         )

@@ -92,7 +92,8 @@ def test_no_host_gives_the_reason_for_each_host() -> None:
     }
     rule = ProcessRule(expected_loading=40, addresses=tuple("bcdef"))
     assert explain.no_host(Cluster(hosts), slot(rule, *"bcef"), ["f"]) == (
-        "no host can run it: a is not an address of its rule; b is not running; c is drained; "
+        "no host can run it: a is not among the addresses in its rule; b is not running; "
+        "c is drained; "
         "d does not have the program; e is loaded with 70 %, and 40 % more is asked; "
         "f could not start it"
     )

@@ -204,3 +204,14 @@ def test_a_program_that_was_removed_from_its_only_allowed_host() -> None:
     it.live(5)  # the update could still add it again
     (warning,) = warnings(it, WEB)
     assert "the program was removed from beta. Hint: " in warning
+
+
+def test_warning_names_the_lost_host_and_not_the_replicas_that_were_stopped() -> None:
+    it = Managed({WEB: ProcessRule(start_sequence=1, single=False)})
+    it.obey()
+    for host in (LOCAL, "beta"):
+        it.ask_master("stop_process", WEB, address=host)
+        it.obey()
+    it.lose("gamma")
+    (warning,) = warnings(it, WEB)
+    assert "its host gamma was lost" in warning

@@ -72,7 +72,7 @@ def test_a_start_that_fails_is_told_to_who_waits(it: Managed) -> None:
     it.obey()
     response = answered(it, request)
     assert response.fault == "ABNORMAL_TERMINATION"
-    assert response.text == "shop:web: it does not start on alpha, beta, gamma"
+    assert response.text.startswith("shop:web: it does not start on alpha, beta, gamma. Hint: ")
 
 
 def test_a_strategy_of_the_request_goes_before_the_rules(it: Managed) -> None:
@@ -446,3 +446,10 @@ def test_a_restart_that_a_stop_crosses_is_no_success(
     it.live(2)
     assert it.where("shop:db") == ()
     assert "shop:db: it was stopped (operator alpha#2" in str(it.response(request))
+
+
+def test_start_on_a_forbidden_host_does_not_suggest_a_move_there() -> None:
+    it = Managed({"shop:db": ProcessRule(start_sequence=1, addresses=("beta",))})
+    it.obey()
+    response = answered(it, it.ask_master("start_process", "shop:db", address="gamma"))
+    assert "cannot run on gamma" in response.text

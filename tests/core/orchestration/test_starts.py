@@ -182,7 +182,7 @@ def test_when_none_fits_the_process_is_fatal_and_each_address_says_why() -> None
     it = Managed({"shop:web_7": ProcessRule(start_sequence=1, addresses=AddressMarker.OWN_INDEX)})
     assert it.pending() == []
     assert it.status("shop:web_7").state is S.FATAL
-    assert "alpha is not an address of its rule" in it.why("shop:web_7").decided
+    assert "alpha is not among the addresses in its rule" in it.why("shop:web_7").decided
 
 
 def test_one_for_each_address() -> None:
@@ -226,8 +226,7 @@ def test_who_cannot_start_it_is_named_and_the_next_address_is_tried(fault: str) 
     assert len(other.obey()) == 3
     assert other.status("shop:web").state is S.FATAL
     assert other.why("shop:web").decided == (
-        "it does not start on alpha (shop:web refused), beta (shop:web refused), "
-        "gamma (shop:web refused)"
+        "it does not start on alpha, beta, gamma (shop:web refused)"
     )
 
 

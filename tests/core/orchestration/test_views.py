@@ -227,3 +227,40 @@ def test_dump_of_a_running_cluster_is_readable_and_has_no_secrets() -> None:
     assert "hunter2" not in text
     (shop,) = read_dump(text).applications
     assert [slot.assignment for slot in shop.slots] == [s.assignment for s in applications[0].slots]
+
+
+def test_why_names_a_conflict_and_the_default_that_leaves_it_unresolved() -> None:
+    it = Managed(ranks(db=1))
+    it.obey()
+    it.tell(DB, "beta", S.STARTING, S.RUNNING, cause=BY_COMMAND)
+    (slot,) = it.why(DB).slots
+    assert "also runs on beta" in slot.text
+    assert "conciliation_strategy is USER (the default)" in slot.text
+    assert "conciliate --keep" in slot.hint
+
+
+def test_why_warns_that_the_state_of_an_unreachable_host_may_be_outdated() -> None:
+    it = Managed({DB: ProcessRule(start_sequence=1, addresses=("beta",))})
+    it.obey()
+    for peer in it.peers.values():
+        peer.beats = False
+    it.seconds(10)
+    assert "last known state" in it.why(DB).slots[0].text
+
+
+def test_why_does_not_deny_the_start_of_an_unmanaged_program_that_has_exited() -> None:
+    it = Managed({}, plain=("tool:tool",))
+    it.ask_master("start_process", "tool:tool", address="beta")
+    it.obey()
+    it.tell("tool:tool", "beta", S.EXITED, expected=False)
+    (slot,) = it.why("tool:tool").slots
+    assert "exited or was stopped on beta" in slot.text
+
+
+def test_why_hints_at_enable_for_a_program_that_is_stopped_and_disabled() -> None:
+    it = Managed(ranks(db=1))
+    it.obey()
+    it.wish("stopped", DB)
+    it.wish("disabled", DB)
+    it.obey()
+    assert f"supvisors enable {DB}" in it.why(DB).slots[0].hint

@@ -102,6 +102,11 @@ def conciliate(
     if keep is not None:
         _keep_copy(strategy, keep, as_json, conf)
         return
+    if ":" in strategy:
+        raise typer.BadParameter(
+            f"{strategy} is not a strategy. Hint: to resolve the conflict of one program, run "
+            f"'supvisors conciliate --keep HOST {strategy}'"
+        )
     done = server.call(conf, "conciliate", strategy)
     text = "conflicts are being resolved: 'supvisors conflicts' lists those that remain"
     confirm("conciliate", done, text, as_json)

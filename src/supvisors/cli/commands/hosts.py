@@ -90,8 +90,11 @@ def recover(yes: YesOption = False, as_json: JsonOption = False, conf: ConfOptio
         hosts = server.ask(where, "get_all_addresses_info")
         missing = [each["address_name"] for each in hosts if each["statename"] != "RUNNING"]
         ask_user(
-            f"The cluster will continue without {', '.join(missing) or 'the lost copies'}. Recent "
-            "changes may be lost, and programs will run twice if a missing host is still running."
+            f"The cluster will continue without {', '.join(missing)}. Recent changes may be lost, "
+            "and programs will run twice if a missing host is still running."
+            if missing
+            else "All hosts are running. If the cluster has no quorum, it will continue with the "
+            "newest assignment table that it finds, and recent changes may be lost."
         )
     result = server.ask(where, "recover_quorum")
     text = "the reachable directors are taking over. Hint: see 'supvisors status'"

@@ -136,6 +136,8 @@ def why_lines(found: Body) -> Iterator[tuple[str, str]]:
         yield "state", f"{where}{slot['state'].replace('_', ' ')}: {slot['why']}"
         if slot["hint"]:
             yield "hint", slot["hint"]
+    if not found["managed"] and not found["slots"] and found["wanted"] == "auto":
+        yield "state", "unmanaged: only an operator, autostart or autorestart starts it"
     yield "restarts", str(found["restarts"])
     managed = (
         rule_words(found["rule"])

@@ -2,7 +2,8 @@
 
 from __future__ import annotations
 
-from collections.abc import Collection, Mapping
+from collections.abc import Collection, Mapping, Sequence
+from itertools import groupby
 from typing import Final
 
 from supvisors.core.reconciler.model import (
@@ -20,7 +21,13 @@ from supvisors.core.reconciler.observe import fenced_s
 from supvisors.core.reconciler.placement import Obstacle, allowed, obstacle
 from supvisors.core.reconciler.status import RESTARTS_MAX, START_TIMEOUT_S
 from supvisors.core.records import Cause, CauseKind
-from supvisors.model import BY_AUTOSTART, BY_COMMAND, AddressMarker, ProcessRule
+from supvisors.model import (
+    BY_AUTOSTART,
+    BY_COMMAND,
+    AddressMarker,
+    ConciliationStrategy,
+    ProcessRule,
+)
 from supvisors.runs import Phase
 
 #: A text names at most this many hosts.
@@ -39,7 +46,7 @@ _EVENTS: Final[Mapping[CauseKind, str]] = {
     CauseKind.COLD_START: "automatic start after all directors were down",
     CauseKind.CRASH: "RESTART_PROCESS: {subject} failed on {address}",
     CauseKind.HOST_LOST: "RESTART_PROCESS: {subject} was lost with {address}",
-    CauseKind.HOST_RETURNED: "{address} is back: start of what ran there",
+    CauseKind.HOST_RETURNED: "automatic start after {address} returned",
     CauseKind.SUPERVISORD_DIED: "the supervisord of {address} died",
     CauseKind.SELF_FENCE: "self_fence: {subject} lost its lease on {address}",
     CauseKind.FAILURE_RESTARTS_APPLICATION: "RESTART_APPLICATION: {subject} failed on {address}",
@@ -56,6 +63,8 @@ _WHY: Final = "run 'supvisors why {subject}'"
 _AGENT: Final = "check that supervisord and its agent are running on {subject}"
 _PLACES: Final = "run 'supvisors why {name}' to see where it may run"
 _FENCED: Final = "self_fence stopped it when {subject} lost contact. Not moved {policy}"
+_ENDED: Final = "it exited or was stopped on {host}, and no rule starts it again"
+_KEEP: Final = "run 'supvisors conciliate --keep HOST {name}' to choose the copy that stays"
 _RECOVER: Final = "bring {subject} back, or run 'supvisors start {name}' to start it elsewhere"
 
 #: For each status, the deciding fact and how to change it, if an operator may have to.
@@ -131,7 +140,7 @@ TEXTS: Final[Mapping[tuple[State, Reason], tuple[str, str]]] = {
         _WHY + "; the application continues once that program has started",
     ),
     (State.STOPPING, Reason.NONE): ("it is being stopped in stop_sequence order ({cause})", ""),
-    (State.RELOCATING, Reason.NONE): ("it is ending on {host} ({cause})", ""),
+    (State.RELOCATING, Reason.NONE): ("it is stopping on {host} ({cause})", ""),
     (State.WAITING, Reason.HOST_UNREACHABLE): ("it waits for {subject} to report", _AGENT),
     (State.WAITING, Reason.FENCING): (
         "{subject} does not report. Not started elsewhere before it has certainly stopped there, "
@@ -197,6 +206,8 @@ def explain(cluster: Cluster, outcome: Outcome, blocker: str = "") -> str:
     text = _texts(status)[0]
     if status.reason is Reason.HOST_LOST and slot.run and slot.run.phase is Phase.FENCED:
         text = _FENCED
+    elif status.reason is Reason.NOT_REQUESTED and slot.run is not None:
+        text = _ENDED
     run = next((each for each in slot.live_runs if each.self_fence_s), None)
     deadline_s = fenced_s(cluster, run) if run is not None else None
     failed_hosts = failed_hosts_of(outcome)
@@ -208,13 +219,34 @@ def explain(cluster: Cluster, outcome: Outcome, blocker: str = "") -> str:
         policy=failure_policy(slot.rule),
         not_automatic=_why_not_automatic(slot.rule),
         no_host=no_host(cluster, slot, failed_hosts) if is_placement else "",
-        failures=", ".join(host + _start_error(slot, host) for host in failed_hosts[:HOSTS_MAX]),
+        failures=_start_errors(slot, failed_hosts[:HOSTS_MAX]),
         self_fence=run.self_fence_s if run is not None else 0,
         countdown=f" ({max(0.0, deadline_s - cluster.now_s):.0f} s left)" if deadline_s else "",
         blocker=blocker or "required and is not running",
         until=", and must exit first because wait_exit is set" if slot.rule.wait_exit else "",
     )
-    return text.removesuffix(" ()") + _outdated_self_fence(slot)
+    return text.removesuffix(" ()") + _caveat(cluster, outcome) + _outdated_self_fence(slot)
+
+
+def _caveat(cluster: Cluster, outcome: Outcome) -> str:
+    """Return what is wrong with a slot that is ready, as further sentences, or ''."""
+    if duplicates := _duplicates(outcome):
+        strategy = cluster.conciliation_strategy
+        text = f". It also runs on {', '.join(duplicates)}, although its rule allows only one copy"
+        if strategy is ConciliationStrategy.USER:
+            text += ". No copy is stopped because conciliation_strategy is USER (the default)"
+        return text
+    is_running = outcome.status.state is State.READY and outcome.slot.live_runs
+    if is_running and cluster.host(_host(outcome)).state is HostState.UNREACHABLE:
+        return ". That host does not report, so this is the last known state"
+    return ""
+
+
+def _duplicates(outcome: Outcome) -> list[str]:
+    """Return the other hosts on which a ready slot runs, if nothing is stopping those copies."""
+    runs = outcome.slot.live_runs if outcome.status.state is State.READY else []
+    hosts = [run.address for run in runs if run.is_active]
+    return hosts[1:]
 
 
 def _outdated_self_fence(slot: Slot) -> str:
@@ -231,7 +263,9 @@ def hint(outcome: Outcome) -> str:
     """Return what an operator can do about the status of a slot, or '' if nothing is needed."""
     slot = outcome.slot
     status = outcome.status
-    text = _texts(status)[1]
+    text = _KEEP if _duplicates(outcome) else _texts(status)[1]
+    if text == _START and slot.desired.is_disabled:
+        text = "run 'supvisors enable {name}', then 'supvisors start {name}'"
     if slot.replica:
         text = text.replace("start {name}'", "start {name} --address {host}'")
     return text.format(
@@ -296,7 +330,7 @@ def why_not(cluster: Cluster, slot: Slot, host: str, failed_hosts: Collection[st
     if host not in cluster.hosts:
         return "is not a host of the cluster"
     if not is_allowed(cluster, slot, host):
-        return "is not an address of its rule"
+        return "is not among the addresses in its rule"
     known = cluster.host(host)
     found = obstacle(cluster, slot, host, failed_hosts)
     if found in (Obstacle.UNAVAILABLE, Obstacle.LATE):
@@ -356,6 +390,12 @@ def _why_not_automatic(rule: ProcessRule) -> str:
         return "the start_sequence of its application is 0 (the default)"
     default = " (the default)" if rule.start_sequence == 0 else ""
     return f"its start_sequence is {rule.start_sequence}{default}"
+
+
+def _start_errors(slot: Slot, hosts: Sequence[str]) -> str:
+    """Return hosts with their errors. Consecutive hosts that have the same error share it."""
+    groups = groupby(hosts, lambda host: _start_error(slot, host))
+    return ", ".join(", ".join(names) + error for error, names in groups)
 
 
 def _start_error(slot: Slot, host: str) -> str:

@@ -216,6 +216,8 @@ class ProcessDiagnosis:
             return None
         if address in process.forced:
             reported = f"its host {address.name} was lost"
+        elif process.forced and info.state is not ProcessState.FATAL:
+            reported = f"its host {min(process.forced).name} was lost"
         return process.decision or reported, fix
 
     def _state(self, process: Process) -> str:

@@ -221,10 +221,10 @@ class Requests:
         for process in map(self._find, request.names):
             name = process.namespec
             if not (process.managed and process.rule.single):
+                why = "each host runs its own copy" if process.managed else "it has no rule"
                 text = (
-                    f"{name} cannot be moved, because it is not a single-instance program of a "
-                    "managed application. Hint: use 'supvisors stop' and 'supvisors start' with "
-                    "--address"
+                    f"{name} cannot be moved, because {why}. Hint: use 'supvisors stop' and "
+                    "'supvisors start' with --address"
                 )
                 raise RequestRejectedError("FAILED", text)
             if process.rule.wait_exit:
@@ -362,6 +362,7 @@ class Requests:
         """Reject a start or restart on a host that would take a program away from another one."""
         hosts = self._active_hosts(process)
         if hosts and host not in hosts:
+            self._check_host(process, host, starts=True)  # or the hint would fail too
             name = process.namespec
             text = (
                 f"{name} runs on {', '.join(hosts)}, not on {host}, and its rule allows only one "

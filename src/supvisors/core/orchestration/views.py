@@ -224,7 +224,7 @@ def _why_not(
         if address.state is not AddressState.RUNNING:
             return f"is {address.state.name}"
         if process.is_alive_at(address) and cluster.host(address.name).drain is None:
-            return "has it already"
+            return "already runs it"
     return explain.why_not(cluster, slot, address.name, failed_hosts)
 
 
