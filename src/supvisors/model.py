@@ -301,7 +301,7 @@ class ApplicationRule:
         stop_sequence: rank of its stop, None when that is the start rank.
         starting_strategy: how addresses are chosen, None when the option of that name says it.
         starting_failure_strategy, running_failure_strategy, self_fence: for those of its processes
-            whose own rule says nothing.
+            whose own rule does not set them.
     """
 
     start_sequence: int = 0

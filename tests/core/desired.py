@@ -113,7 +113,7 @@ class Parts:
         return outputs
 
     def instruction(self, namespec: str) -> Instruction | None:
-        """Run a turn; return what the plugin knows about a program afterwards."""
+        """Run one loop iteration; return what the plugin knows about a program afterwards."""
         self.turn()
         return {each.namespec: each for each in self.instructions.programs}.get(namespec)
 

@@ -190,7 +190,7 @@ class LargeSite:
             self._probe("event of a peer", partial(self._handle, record))
 
     def restart(self) -> int:
-        """Let an operator restart a fifth of all processes; return how many orders that took.
+        """Let an operator restart a fifth of all processes; return how many commands that took.
 
         The step is one order, with its answer and the changes of its process.
         """
@@ -199,13 +199,13 @@ class LargeSite:
         return self._obey_all()
 
     def deploy(self) -> int:
-        """Let the rules start everything; return how many orders that took."""
+        """Let the rules start everything; return how many commands that took."""
         for _ in range(2):
             self._second()
         return self._obey_all()
 
     def crash(self) -> int:
-        """Let a process of a peer crash and be repaired; return how many orders that took."""
+        """Let a process of a peer crash and be repaired; return how many commands that took."""
         host = self.names[1]
         group, name = self._process(host, 1)
         change = self._taps[host].change(
@@ -225,8 +225,8 @@ class LargeSite:
             self._settle()
 
     def _obey_all(self) -> int:
-        """Let all waiting orders be done together, as under load, until none is left."""
-        call_ids = set()  # a call that is repeated under its ID is still one order
+        """Execute all pending commands together, as under load, until none is left."""
+        call_ids = set()  # a call that is repeated under its ID is still one command
         self._settle()
         while self._orders:
             self.most_orders = max(self.most_orders, len(self._orders))

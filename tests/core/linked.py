@@ -75,7 +75,7 @@ class Node:
 
 
 class Linked:
-    """A site that has begun with these hosts, and has a master.
+    """A cluster that has started with these hosts, and has a master.
 
     Args:
         rules: by namespec; every host has these programs. By default `shop:web`, without a rank.

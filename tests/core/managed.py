@@ -189,7 +189,7 @@ class Managed(Stage):
         self._direct_commands.clear()
 
     def obey_unanswered(self) -> None:
-        """Let the first order be done, and its answer be lost."""
+        """Execute the first command, and drop its response."""
         told = self._direct_commands.pop(0)
         assert self.taps[told.address].command(told.verb, told.namespec, told.run)
         self._change_states(told)
@@ -289,7 +289,7 @@ class Managed(Stage):
         self.seconds(2)
 
     def reconnect(self, address: str) -> None:
-        """Let a host be heard again, with whatever it runs."""
+        """Make a host reachable again, with whatever it runs."""
         self.peers[address].beats = True
         self.seconds(1)
         self.turn(self.peers[address].fetched())

@@ -41,7 +41,7 @@ def test_a_joiner_is_told_of_an_agent_that_is_not_silent_yet(says_good_bye: bool
 
 
 def joined(*, heard_once: bool = False) -> Managed:
-    """Return a core with the list of beta, which hears gamma, to which web is assigned."""
+    """Return a core with the snapshot of beta, which reaches gamma, to which web is assigned."""
     it = Managed(ranks(web=1), waits=True)
     run = RunRecord("gamma", "b1", 1, generation=1, phase=Phase.RUNNING, has_started=True)
     it.core.table.apply([Assignment("shop:web", "", run)])

@@ -394,7 +394,7 @@ class Site:
                     os.kill(pid, signal.SIGKILL)
             return not found
 
-        wait_for(have_ended, "the processes of the site end")
+        wait_for(have_ended, "the processes of the host exit")
 
     # --- questions -------------------------------------------------------------------------
 

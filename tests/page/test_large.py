@@ -98,7 +98,7 @@ def test_a_plan_that_stops_announces_no_start(context: BrowserContext) -> None:
     }
     with synthetic() as agent:
         agent.board = structs.replace(agent.board, plans=(plan,))
-        agent.start_door()  # a new server asks for the board
+        agent.start_door()  # a new server requests the cluster summary
         tab = Tab(context, agent.caller, "plans")
         expect(tab.main).to_contain_text(re.compile("now: stop shop:web .* · waiting: shop:db"))
 

@@ -24,7 +24,7 @@ class Durability:
         self.committed: dict[ApplicationRecord, int] = {}
 
     def write(self) -> None:
-        """Let every master write a new record, which its next turn begins to commit."""
+        """Let every master write a new record, which its next loop iteration begins to commit."""
         for agent in (host.agent for host in self._hosts.values()):
             if agent is not None and agent.core.table.is_writable and agent not in self._pending:
                 self._count += 1
@@ -33,7 +33,7 @@ class Durability:
                 self._pending[agent] = record, _epoch_of(agent)
 
     def after(self, agent: Agent) -> None:
-        """Check the table of an agent after a turn."""
+        """Check the table of an agent after a loop iteration."""
         table = agent.core.table
         if not table.is_writable:
             self._pending.pop(agent, None)

@@ -9,7 +9,7 @@ from tests.sim.invariant import InvariantError
 
 
 def is_reconciled(agent: Agent) -> bool:
-    """Return whether an agent's outcomes are up to date; otherwise a turn is about to follow."""
+    """Return whether an agent's outcomes are up to date; otherwise it is about to reconcile."""
     due_s = agent.core._orchestrator.due_s
     return not agent.core._batch and (due_s is None or due_s > agent.core._clock.now)
 

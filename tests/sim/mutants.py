@@ -195,7 +195,7 @@ def is_stop_command(output: Output) -> bool:
 
 
 def clear_instructions(output: Output) -> list[Output]:
-    """Tell the plugin of no stop and no `disable`."""
+    """Send the plugin no stop and no `disable`."""
     if isinstance(output, InstructPlugin):
         return [InstructPlugin(replace(output.instructions, programs=()))]
     return [output]

@@ -1,7 +1,7 @@
 """One scenario, in which the master or all agents can be replaced after any step.
 
 A *step* is an action of the simulation that changes what outlives an agent: a disk, the stream, a
-supervisord, or what an operator has asked or been told. Between two steps, only the memory of the
+supervisord, or an operator's requests and results. Between two steps, only the memory of the
 agents and the messages in flight change.
 """
 

@@ -31,7 +31,7 @@ def scripted(
     make_core: type[Core] = Core,
     site: Site = QUIET,
 ) -> StarWorld:
-    """Return a quiet site with these faults; delta is the member."""
+    """Return a quiet cluster with these faults; delta is the member."""
     lists = dict.fromkeys(HOSTS, HOSTS)
     starts_s = dict.fromkeys(HOSTS, 1.0) | {"alpha": 0.0}
     heal_s = max(fault.at_s + fault.for_s for fault in faults) + 4.0

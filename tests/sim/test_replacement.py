@@ -19,7 +19,7 @@ pytestmark = pytest.mark.slow
 
 #: `make test` replaces agents after this many steps, for each topology and kind of replacement.
 SAMPLE_SIZE: Final = 3
-#: One for each store. A star uses that of the mesh, and has members as the hub does.
+#: One for each store. A star uses that of the mesh, and has members as NATS mode does.
 TOPOLOGIES: Final = (Topology.MESH, Topology.HUB)
 CASES: Final = [(topology, replaced) for topology in TOPOLOGIES for replaced in get_args(Replaced)]
 

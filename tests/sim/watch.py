@@ -54,9 +54,9 @@ from tests.sim.weather import Weather
 SETTLED_S: Final = 20.0
 #: Ticks in which all who obey a master have said that they follow it into its new epoch.
 FOLLOWED_TICKS: Final = 1.5
-#: The statuses are compared after every turn that publishes, and after every so many others.
+#: The statuses are compared after every iteration that publishes, and after every so many others.
 STATUSES_EVERY: Final = 25
-#: A turn that changes a process or the table counts as this many towards `Watch.equivalence_every`.
+#: An iteration that changes a process or the table has this weight in `Watch.equivalence_every`.
 EVENTFUL_WEIGHT: Final = 10
 
 
@@ -69,7 +69,7 @@ class Heard:
         gone: applications that had no process left since they were published last.
         obeys: the vote by which it obeys a master, None without one.
         obeyed: the highest mastership that it ever obeyed.
-        unexamined: the weight of the turns since the last full evaluation.
+        unexamined: the weight of the iterations since the last full evaluation.
     """
 
     folded: Folded = field(default_factory=Folded)

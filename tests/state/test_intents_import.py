@@ -1,4 +1,4 @@
-"""The commands that an earlier version saved in `intents.json` stay in force."""
+"""The commands that an earlier version saved in `intents.json` still apply."""
 
 from __future__ import annotations
 

@@ -150,7 +150,7 @@ class AddedFrame(msgspec.Struct, tag="added"):
 
 
 class RemovedFrame(msgspec.Struct, tag="removed"):
-    """A group went; `was` are its processes as they were told last."""
+    """A group was removed; `was` holds the last reported state of its processes."""
 
     seq: int
     group: str

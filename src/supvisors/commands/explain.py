@@ -48,7 +48,7 @@ def why(context: CommandContext, named: str) -> object:
 
 
 def _wish(found: Why) -> dict[str, object]:
-    """Return the latest command in force for a process; `wanted_by` is '' without one."""
+    """Return the command that currently applies to a process; `wanted_by` is '' without one."""
     intent = found.wanted
     if intent is None:
         return {"wanted": "auto", "wanted_by": "", "wanted_why": ""}

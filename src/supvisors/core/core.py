@@ -255,7 +255,7 @@ class Core:
             self._tap.hear(change)
         else:
             self._hear_peer(change)
-        # The events go out first; `deadline` then asks for a turn in which to reconcile.
+        # The events go out first; `deadline` then schedules the reconciliation.
         self._orchestrator.respond()
         if not self._is_batched and self._orchestrator.has_work:
             self._settle()

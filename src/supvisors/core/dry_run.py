@@ -197,7 +197,7 @@ class _Simulation:
         """Simulate until nothing changes.
 
         Args:
-            is_affected: tells the statuses that the simulated event has caused from earlier ones.
+            is_affected: returns whether the simulated event has caused a status.
         """
         orders = tuple(self._orders())
         problems = []

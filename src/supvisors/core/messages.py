@@ -253,7 +253,7 @@ class Heartbeat:
     lease_s: int = 0
 
     def repeats(self, other: Heartbeat) -> bool:
-        """Tell whether it says what another one does, whatever their numbers."""
+        """Return whether another heartbeat has the same content, apart from its numbers."""
         return bool(_CONTENT(self) == _CONTENT(other))
 
 
@@ -296,7 +296,7 @@ class HostSets:
     Attributes:
         lost, silent: of `PeerSnapshot.lost`, and of `PeerSnapshot.silent`.
         roster: the asker wants the roster too.
-        member: the asker is this member, and wants only what concerns its programs.
+        member: the requester is this member, and needs only the records of its programs.
     """
 
     lost: str = ""
@@ -581,7 +581,7 @@ class Call:
         timeout_s: how long after that beat it may still be done.
         cause: why a process is started or stopped, in words; see `ProcessInfo.cause`.
         request: what is wanted of the master, with the verb `request`.
-        desired: the records to merge, with the verb `desired`.
+        desired: the records to merge, if `verb` is `desired`.
         run: the run that a `start`, `stop` or `cancel` refers to. Without it, a start is a manual
             one, and a stop applies to whichever run is active.
     """

@@ -61,7 +61,7 @@ class Policy:
     """The options of `[supvisors]` by which processes are started and conflicts are resolved.
 
     Attributes:
-        extra_args: the hosts that may add arguments to programs whose rules do not say that.
+        extra_args: the hosts that may add arguments to programs whose rules do not specify this.
     """
 
     starting: StartingStrategy = StartingStrategy.CONFIG
@@ -130,7 +130,7 @@ class Orchestrator:
 
     @property
     def due_s(self) -> float | None:
-        """When a turn is due, or None for never."""
+        """When `advance` is due, or None for never."""
         if self.has_work:
             return self._shared.clock.now
         dues_s = (self._reload.due_s, self.reconciler.due_s, self._sender.due_s)
@@ -338,7 +338,7 @@ class Orchestrator:
         if self._has_taken_over and self._table.is_writable:
             self._hosts.write_records(examined)
 
-    # --- a turn ----------------------------------------------------------------------------
+    # --- one loop iteration ----------------------------------------------------------------
 
     def advance(
         self, state: SupvisorsState, *, may_act: bool, stays: bool, is_tick: bool
@@ -398,7 +398,7 @@ class Orchestrator:
         self._system_stop.reset()
 
     def _take_over(self) -> bool:
-        """Return whether a new master has heard enough from the hosts to act."""
+        """Return whether a new master has received enough reports from the hosts to act."""
         if self._has_taken_over or self._hosts.awaits_followers:
             return self._has_taken_over
         is_cold_start = self._hosts.is_cold_start()

@@ -35,7 +35,7 @@ def copy_name(namespec: str, address: str) -> str:
 
 @dataclass(frozen=True, slots=True)
 class Intent:
-    """The latest command in force for a program, a replica or a host.
+    """The command that currently applies to a program, a replica or a host.
 
     Attributes:
         name: a namespec, the result of `copy_name`, or a host.
@@ -101,7 +101,7 @@ class LeaseState:
 
 
 class Statuses(NamedTuple):
-    """The first fields of `ClusterView`: the master, and what clients have been told."""
+    """The first fields of `ClusterView`: the master, and the published statuses."""
 
     supvisors: SupvisorsStatus
     master: str | None
@@ -126,7 +126,7 @@ class ClusterView:
         epoch: of the vote of this agent, 0 before the first.
         local: the address whose agent this is.
         plans: the plans under way, by id.
-        intents: the commands in force, by kind and name.
+        intents: the commands that currently apply, by kind and name.
         has_quorum: as many addresses hear each other as a master needs.
         absences: the registers of who is away on purpose, by address.
         rules: of each address that is RUNNING the digest of its rules, '' without any.
@@ -187,7 +187,7 @@ class Why:
 
     Attributes:
         managed: the rules name its application.
-        wanted: the latest command in force, or None if only the rules apply.
+        wanted: the command that currently applies, or None if only the rules apply.
         decided: why it is shown as FATAL, or which failure blocks its start; otherwise ''.
         places: each address, and why the process cannot start there, '' when it can.
         restarts: how often it was started again without an operator or a plan.

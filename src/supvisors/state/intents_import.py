@@ -9,7 +9,7 @@ from supvisors.state.register_file import SavedIntent
 
 
 def to_desired_state(intents: Iterable[SavedIntent]) -> Iterator[DesiredState]:
-    """Yield the stops, disables, drains and extra arguments that were in force."""
+    """Yield the stops, disables, drains and extra arguments that were active."""
     for intent in intents:
         if intent.kind == "address":
             if intent.wanted == "drained":

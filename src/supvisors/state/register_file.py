@@ -1,4 +1,4 @@
-"""The files of the registers that outlive the agent: fences, desired state, absences, roster.
+"""The files of the replicated records: fences, desired state, absences, roster.
 
 Must not touch: what a register means; what becomes of the agent when the disk refuses
 (`state/background_save.py`).

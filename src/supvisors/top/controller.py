@@ -25,7 +25,7 @@ _PAGES: Final = {"pagedown": 1, "pageup": -1}
 
 @dataclass(frozen=True, slots=True)
 class Confirmation:
-    """An order that waits for a yes. The focus begins on Cancel.
+    """A command that waits for confirmation. The focus begins on Cancel.
 
     Attributes:
         hosts: the choices, fixed when the question opened; '' is the command without a host.

@@ -165,7 +165,7 @@ def test_a_member_asks_until_it_has_the_desired_state_and_saves_it() -> None:
     assert [asked.had for asked in of(FetchStream, stage.seconds(8))] == [
         HostSets(member=LOCAL)
     ] * 2
-    respond(stage, version=1)  # the answer to an earlier question
+    respond(stage, version=1)  # the response to an earlier request
     assert len(of(FetchStream, stage.seconds(1))) == 1
     stop = DesiredState("shop:web", stop=Cause(5))
     respond(stage, stop, version=2)

@@ -1,4 +1,4 @@
-"""What reports and manual starts may change, depending on the host and the rules."""
+"""The effect of reports and manual starts, depending on the host and the rules."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""What the statuses, `why`, `plans` and the history show of the reconciler's result."""
+"""The reconciler's result as shown in the statuses, `why`, `plans` and the history."""
 
 from __future__ import annotations
 

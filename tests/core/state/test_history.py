@@ -1,4 +1,4 @@
-"""What became of a process, in words."""
+"""The texts in the history of a process."""
 
 from __future__ import annotations
 

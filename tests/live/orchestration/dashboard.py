@@ -13,7 +13,7 @@ from supervisor.rpcinterface import SupervisorNamespaceRPCInterface
 
 
 def install(supervisord: Any) -> object:
-    """Take one step in each turn of the main loop. Return an RPC interface without methods."""
+    """Take one step in each main loop iteration. Return an RPC interface without methods."""
     steps = _updates(SupervisorNamespaceRPCInterface(supervisord))
     tick = supervisord.tick
 

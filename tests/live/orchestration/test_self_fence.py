@@ -86,7 +86,7 @@ def test_reloaded_rule_applies_from_the_next_start(scenario: Scenario) -> None:
         wait_explained(f"its self_fence is {old_s} and not {new_s} as in the rules")
 
     def wait_explained(text: str) -> None:
-        scenario.wait(lambda: text in str(master.why(DB)), f"'why' says: {text}")
+        scenario.wait(lambda: text in str(master.why(DB)), f"'why' shows: {text}")
 
     reload(0, 6)
     master.restart_application("CONFIG", "shop", True)

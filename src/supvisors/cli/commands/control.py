@@ -280,7 +280,7 @@ def move(
 
     Nothing is stopped if HOST is unknown, drained or unsuitable. If the program fails to start on
     HOST, it starts on another host that its rule allows, and the command exits with status 1. A
-    moved program still fails over as its rule says.
+    moved program still fails over according to its rule.
     """
     with _connected(conf, name, host) as where:
         params = [as_namespec(name), host]

@@ -43,7 +43,7 @@ FOREVER_S: Final = float("inf")
 REMEMBERED_MAX: Final = 1000
 #: Beats whose times are remembered.
 BEATS_MAX: Final = 64
-#: Verbs that are harmless to repeat. They are frequent, and fill neither log nor memory.
+#: Calls that are harmless to repeat. They are frequent, so they are neither logged nor remembered.
 READS: Final = frozenset({"tail", "statistics", "progress", "versions", "confirm", "renew"})
 #: Characters of a result in one message, where each may take six of 65,536 bytes; and in all.
 PART_LENGTH: Final = 10_000
@@ -195,7 +195,7 @@ class PeerCalls:
         self._outbox.emit(SendCall(address.name, pending.call))
 
     def tell(self, address: Address, records: tuple[DesiredState, ...]) -> None:
-        """Send desired state to a peer once, and wait for no answer."""
+        """Send desired state to a peer once, without waiting for a response."""
         boot, beat = address.incarnation, _last_beat(address)
         call = Call(self.new_id(), "desired", "", "", None, boot, beat, TIMEOUT_S, desired=records)
         self._outbox.emit(SendCall(address.name, call))

@@ -125,7 +125,7 @@ class PeerStreams:
             self._lists.want(peer)
 
     def tick(self) -> None:
-        """Ask for what no beat reminds us of: relayed streams, pages, lists that wait."""
+        """Request what no heartbeat triggers: relayed streams, pages and pending snapshots."""
         self._paged = sum(peer.bit for peer in self._addresses.of(self._paged) if peer.is_followed)
         self._lists.advance()
         due = self._membership.relayed | self._paged | self._ahead | self._awaited

@@ -36,7 +36,7 @@ _Done = Callable[[CallResult], None]
 
 @dataclass(frozen=True, slots=True)
 class _Uncommitted:
-    """A request that this agent has executed as the master, and whose records are on their way."""
+    """A request that this agent has executed as the master, and whose records are uncommitted."""
 
     records: list[DesiredState]
     done: _Done
@@ -110,7 +110,7 @@ class RequestForwarder:
         )
 
     def forward(self, asked: MasterRequest) -> None:
-        """Have a request carried out."""
+        """Send a request to the master, or execute it here if it needs no master."""
         request = self._signed(asked.wanted, asked)
         master = self._leadership.master
         if request.verb in MASTERLESS:
@@ -200,7 +200,7 @@ class RequestForwarder:
             is_awaited = asked.wait and request.verb == "stop_process" and records
             if confirmation.fault == "FAILED" and not result.fault:
                 text = (
-                    f"the command is in force on the hosts that {self._local.name} can reach, but "
+                    f"the command applies on the hosts that {self._local.name} can reach, but "
                     f"the master has not confirmed it: {confirmation.text}"
                 )
                 self._respond(asked.request, CallResult("", "FAILED", text))
@@ -225,7 +225,7 @@ class RequestForwarder:
     # --- queries ---------------------------------------------------------------------------
 
     def query(self, query: RemoteQuery) -> None:
-        """Ask one address."""
+        """Send a query to one host."""
         address = self._addresses[query.address]
         if address is not self._local and address.state is not AddressState.RUNNING:
             text = f"{address.name} is {address.state.name} and cannot be queried"

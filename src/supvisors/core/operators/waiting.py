@@ -43,7 +43,7 @@ class _Wait:
     Attributes:
         timestamp: of the records that the request has written.
         applications: for a drain, those that had a run on the host.
-        unsettled: the slots that had not settled when all were last looked at.
+        unsettled: the slots that had not settled when all were last checked.
         led_s: when this agent last had a master.
     """
 

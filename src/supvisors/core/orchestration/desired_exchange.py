@@ -111,7 +111,7 @@ class DesiredExchange:
         return True
 
     def advance(self, *, is_tick: bool) -> None:
-        """Store and send what is due. This must precede reconciling in every turn."""
+        """Store and send what is due. Call this before reconciling in every loop iteration."""
         desired = self._desired
         news = desired.take_news()
         if not self._is_first_turn:  # the history already has what the first turn reads from disk

@@ -40,7 +40,7 @@ from supvisors.core.storage.table import Table
 from supvisors.model import ConciliationStrategy
 from supvisors.runs import Phase
 
-#: After this many slots, the other applications wait for the next turn, so that heartbeats go on.
+#: After this many slots, the other applications wait one loop iteration, so that heartbeats go out.
 SLOTS_PER_TURN: Final = 5_000
 #: An application with at most this many slots starts and stops them in the order of their names.
 ORDERED_SLOTS_MAX: Final = 64
@@ -48,7 +48,7 @@ ORDERED_SLOTS_MAX: Final = 64
 _STARTING: Final = "starting"
 _STOPPING: Final = "stopping"
 _MOVING: Final = "moving"
-#: What an application is busy with, and at which start or stop sequence.
+#: The activity of an application, and its start or stop sequence.
 _Activity = tuple[str, int]
 
 

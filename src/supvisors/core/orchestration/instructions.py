@@ -1,7 +1,7 @@
-"""What this host does about the desired state by itself, with or without a master.
+"""Applies the desired state on the local host, with or without a master.
 
-It tells the plugin what must not start, and stops the local runs of programs that an operator has
-stopped. The stop of an application is left to the master, which follows the stop sequence.
+It sends the plugin the programs that must not start, and stops the local runs of programs that an
+operator has stopped. The master stops whole applications, because it follows the stop sequence.
 """
 
 from __future__ import annotations

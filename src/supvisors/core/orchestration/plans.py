@@ -35,8 +35,8 @@ class _Plan:
 
     Attributes:
         application: the one that it starts or stops as a whole, otherwise ''.
-        who: what the history calls it; '' until its beginning has been logged.
-        verb: the direction of the slot that changed last.
+        who: its name in the history; '' until its beginning has been logged.
+        verb: "start" or "stop", for the slot that changed last.
         failure: why the first slot that failed did so.
         overridden_by: a later command that has taken slots from it.
     """
@@ -161,7 +161,7 @@ def _status(plan: _Plan) -> PlanStatus:
 
 
 def _is_active(outcome: Outcome) -> bool:
-    """Return whether it is the turn of an unsettled slot."""
+    """Return whether an unsettled slot is being started or stopped, as opposed to waiting."""
     state = outcome.status.state
     if state is State.STOPPING:
         return not any(run.is_active for run in outcome.slot.live_runs)

@@ -1,4 +1,4 @@
-"""The warnings about processes. Each says what is wrong, since when, why, and what to do.
+"""The warnings about processes. Each gives the problem, its duration, its cause and a hint.
 
 A start or stop in progress causes no warning about a process that is down. Neither does a process
 that an operator has stopped, unless a running application requires it.
@@ -119,7 +119,7 @@ class ProcessDiagnosis:
         return self._views.is_current and any(o.status.state in IN_PROGRESS for o in outcomes)
 
     def _too_often(self, process: Process) -> str:
-        """Say where a process runs of which there shall be one."""
+        """Return the warning about a conflict."""
         awake = process.awake
         # in the order that conciliation uses
         oldest, *_, newest = sorted(awake, key=lambda a: (a.here_ms(process.infos[a].event_ns), a))
@@ -233,12 +233,12 @@ class ProcessDiagnosis:
         return f"{state} for {lasting(self._age_s(address, event_ns))}" if event_ns else state
 
     def _age_s(self, address: Address, date_ns: int) -> float:
-        """Return how long ago a date by the clock of an address was."""
+        """Return the age of a timestamp that was taken with the clock of a host."""
         return (self._clock.wall_ns - date_ns) / NS_PER_S + address.ahead_ms / 1000
 
 
 def _has_crashed(info: ProcessInfo) -> bool:
-    """Tell whether a program ended as it should not, and Supervisor leaves it at that."""
+    """Return whether a program exited unexpectedly, and Supervisor does not restart it."""
     return info.state is ProcessState.EXITED and not info.expected and not info.again
 
 

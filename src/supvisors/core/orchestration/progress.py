@@ -1,8 +1,8 @@
 """Derives from the slots' outcomes what the statuses of processes and applications show.
 
-Outcomes arrive one turn after the event that caused them. Until then the previous ones apply, and
-those already count the later sequences as in progress, so an application does not flap. The cost
-of an outcome does not depend on the size of its application.
+Outcomes arrive one loop iteration after the event that caused them. Until then the previous ones
+apply, and those already count the later sequences as in progress, so an application does not flap.
+The cost of an outcome does not depend on the size of its application.
 """
 
 from __future__ import annotations

@@ -21,7 +21,7 @@ CALLS_MAX: Final = 2 * PENDING_MAX
 #: How long the report of a command's effect may take after the response.
 REPEAT_S: Final = 1.0
 
-#: A slot, a verb, and the host, incarnation and ID of a run.
+#: A slot, an action, and the host, incarnation and ID of a run.
 _Identity = tuple[Key, str, str, str, int]
 
 

@@ -120,7 +120,7 @@ class Slots:
         return list(filter(self.exists, (slot_key(namespec, host) for host in sorted(set(hosts)))))
 
     def exists(self, key: Key, extra: Sequence[DesiredState] = ()) -> bool:
-        """Return whether a slot exists under the rules that are in force."""
+        """Return whether a slot exists under the current rules."""
         _, namespec, replica = key
         if not self.is_managed(application_of(namespec)):
             return replica != "" and self._desired.of_slot(namespec, replica, extra).generation > 0

@@ -17,12 +17,12 @@ from supvisors.core.orchestration.explain import describe
 from supvisors.core.shared import Shared
 from supvisors.core.state.address import Address
 
-#: How long the others may take to say that everything ends; their beats come every second.
+#: How long the others may take to announce the shutdown in their heartbeats.
 FOLLOW_S: Final = 3.0
 
 
 class Phase(Enum):
-    """How far the end of everything is."""
+    """The progress of a cluster restart or shutdown."""
 
     NOT_BEGUN = auto()
     APPLICATIONS_STOP = auto()
@@ -32,10 +32,10 @@ class Phase(Enum):
 
 
 class SystemStop:
-    """The end of everything, as the master brings it about.
+    """The master's part in a cluster restart or shutdown.
 
     Args:
-        leader: the mastership by which orders are given.
+        leader: returns the epoch in which the commands are sent.
     """
 
     def __init__(
@@ -51,14 +51,14 @@ class SystemStop:
         self.reset()
 
     def reset(self) -> None:
-        """Another master, or another term of ours, begins afresh."""
+        """Start from the beginning, because the master or the epoch has changed."""
         self._phase = Phase.NOT_BEGUN
         self._boots: dict[str, str] = {}
         self._awaited: set[str] = set()
         self._follow_by_s = 0.0
 
     def advance(self, ending: Ending, *, has_stopped: bool) -> None:
-        """Go on as far as nothing has to be waited for.
+        """Continue until a step has to wait.
 
         Args:
             ending: the operator's request.
@@ -75,9 +75,9 @@ class SystemStop:
             self._order(self._addresses.local, ending)
 
     def step_down(self, ending: Ending) -> None:
-        """End our own supervisord at the end of our term, if others are ending as we told them.
+        """End the local supervisord on losing the mastership, if the peers are already ending.
 
-        Their good-byes may take our quorum before their answers come.
+        Their leave notices may cost this master its quorum before their responses arrive.
         """
         beats = (peer.beat for peer in self._addresses.peers if peer.name in self._boots)
         if self._phase is Phase.PEERS_END and any(beat and beat.leaving for beat in beats):
@@ -91,7 +91,7 @@ class SystemStop:
         self._phase = Phase.APPLICATIONS_STOP
 
     def _end_peers(self, ending: Ending) -> None:
-        """Tell the others once all of them say that everything ends, so that clients hear it."""
+        """Send the command to the peers once all have published the new state to their clients."""
         peers = self._addresses.running_peers()
         # a supervisord that was started meanwhile is left alone
         told = [peer for peer in peers if self._boots.get(peer.name, "") == peer.stream.boot]

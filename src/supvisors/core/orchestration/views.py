@@ -25,7 +25,7 @@ _ORDERED: Final = APPLICATION_STARTS | {
     CauseKind.STOP_APPLICATION,
     CauseKind.FAILURE_STOPS_APPLICATION,
 }
-#: Only a master can act on these, or tell that no host fits.
+#: Only a master can act on these, or determine that no host fits.
 _NEED_MASTER: Final = frozenset({State.STARTABLE, State.WAITING, State.UNSCHEDULABLE})
 _NO_MASTER: Final = (
     "it was not started, because this host has no master or lacks the master's latest assignments",
@@ -77,7 +77,7 @@ class Views:
         self._publish()
 
     def advance(self, *, is_current: bool, is_tick: bool) -> None:
-        """Finish a turn. `is_current` must not become true before the outcomes reflect that."""
+        """Publish the changes. `is_current` must not become true before the outcomes reflect it."""
         if is_current != self.is_current:
             self.is_current = is_current
             self._progress.invalidate()
@@ -143,7 +143,7 @@ class Views:
         return tuple(sorted(found, key=lambda each: (each.kind, each.name)))
 
     def _program_intent(self, process: Process) -> Intent | None:
-        """Return the intent of a program. Only `disable` stays in force for an unmanaged one."""
+        """Return the intent of a program. For an unmanaged one, only `disable` persists."""
         name = process.namespec
         desired = self._desired.of_slot(name)
         if not process.managed and not desired.is_disabled:
@@ -236,7 +236,7 @@ def _is_stopped_locally(outcome: Outcome) -> bool:
 
 
 def _intent_of(name: str, desired: DesiredState, outcome: Outcome | None) -> Intent | None:
-    """Return the latest command in force for a program or replica, or None if its rules apply."""
+    """Return the command that applies to a program or replica, or None if only its rules do."""
     if desired.is_disabled:
         return _intent(desired.disable, name, "disabled")
     if desired.is_stopped:

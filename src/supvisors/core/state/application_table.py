@@ -46,7 +46,7 @@ def is_missing(status: ProcessStatus, rule: ProcessRule) -> bool:
 
 
 class Progress(NamedTuple):
-    """What the slots of a program add to its status.
+    """The part of a program's status that is derived from its slots.
 
     Attributes:
         ordered: STARTING or STOPPING while it has its part to do in a start or a stop of the whole

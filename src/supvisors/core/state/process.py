@@ -73,7 +73,7 @@ class LostHostState:
 
 @dataclass(frozen=True, slots=True)
 class Override:
-    """Why a process that runs nowhere is shown as FATAL, although no supervisord says so.
+    """Why a process that runs nowhere is shown as FATAL, although no supervisord reports that.
 
     Attributes:
         after_ns: the POSIX time of its newest info when this was concluded. A newer one prevails.
@@ -89,7 +89,7 @@ class ProcessOnAddress:
 
     Attributes:
         lost: what was concluded since it is lost, None for nothing.
-        decided: why the process is shown as FATAL, if no supervisord says so; otherwise ''.
+        decided: why the process is shown as FATAL, if no supervisord reports that; otherwise ''.
     """
 
     address: str

@@ -137,7 +137,7 @@ class ProcessTable:
 
     @property
     def rules(self) -> RuleBook:
-        """The rules in force, which also cover programs that no host has."""
+        """The current rules, which also cover programs that no host has."""
         return self._rules
 
     def rule_of(self, application: str) -> ApplicationRule:
