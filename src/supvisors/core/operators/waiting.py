@@ -19,7 +19,7 @@ from supvisors.core.orchestration import explain
 from supvisors.core.orchestration.incremental import Reconciler
 from supvisors.core.orchestration.slots import Slots, application_of
 from supvisors.core.outputs import CompleteRequest
-from supvisors.core.reconciler.model import FAILURES, IN_PROGRESS, HostState, Outcome, Reason, State
+from supvisors.core.reconciler.model import IN_PROGRESS, HostState, Outcome, Reason, State
 from supvisors.core.records import CauseKind, Key, RunRecord
 from supvisors.core.shared import Shared
 from supvisors.model import AddressState
@@ -251,7 +251,9 @@ class WaitingRequests:
         if status.state is State.OUTDATED:
             return f"{name} was not stopped, because {hosts} is unreachable; that follows later"
         text = f"{name}: {explain.explain(self._slots.cluster(may_act=False), outcome)}"
-        return f"{text}. Hint: {explain.hint(outcome)}" if status.state in FAILURES else text
+        # A blocked slot needs no hint, because the program that blocks it is listed too.
+        has_hint = status.state in (State.FAILED, State.UNSCHEDULABLE)
+        return f"{text}. Hint: {explain.hint(outcome)}" if has_hint else text
 
     def _elsewhere_problem(self, outcome: Outcome, host: str, hosts: str) -> str:
         """Return why a single-instance program is not on the named host alone."""
