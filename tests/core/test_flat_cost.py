@@ -14,6 +14,7 @@ import pytest
 
 from supvisors.core.orchestration.sender import CALLS_MAX
 from supvisors.core.outputs import Output
+from supvisors.core.reconciler.observe import observe
 from tests.core.large import PROCESSES, LargeSite
 
 #: Of each kind of step so many are counted: tracing is slow.
@@ -138,3 +139,15 @@ def test_the_automatic_start_is_linear(size: int, is_one_application: bool) -> N
         return _calls(site.deploy, host_count * PROCESSES) / (host_count * PROCESSES)
 
     assert cost_per_process(size) <= 1.5 * cost_per_process(5)
+
+
+@pytest.mark.parametrize("is_one_application", [True, False])
+def test_the_automatic_start_evaluates_each_slot_only_a_few_times(is_one_application: bool) -> None:
+    def group(host: str, number: int) -> str:
+        return "app" if is_one_application else f"{host}-{number % 5}"
+
+    site = _site(10, is_same=is_one_application, group=group, is_running=False)
+    with cProfile.Profile() as profile:
+        started = site.deploy()
+    (evaluations,) = (e.callcount for e in profile.getstats() if e.code is observe.__code__)
+    assert evaluations <= 7 * started

@@ -246,8 +246,10 @@ class Core:
         """Tell whether an input is one of many, from each of which hardly anything follows."""
         if isinstance(input_, StreamRecordReceived):
             return isinstance(input_.record, ProcessChanged)
-        if isinstance(input_, CallResultReceived):  # one of the last answers ends in a decision
-            return not input_.answer.fault and self._coordinator.calls.load > MANY_CALLS
+        if isinstance(input_, CallResultReceived) and not input_.answer.fault:
+            # The response to a run command decides nothing. Of other calls, one of the last does.
+            calls = self._coordinator.calls
+            return calls.is_run_command(input_.answer.call_id) or calls.load > MANY_CALLS
         return isinstance(input_, ProcessChanged)
 
     def _take_change(self, change: _Flood) -> None:

@@ -9,7 +9,7 @@ knows. They are compared only with each other, never with the current time.
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Iterable, Mapping
 from dataclasses import dataclass
 from enum import StrEnum
 from typing import Final
@@ -149,9 +149,12 @@ class DesiredState:
     def is_disabled(self) -> bool:
         return self.disable.timestamp > self.enable.timestamp
 
-    def merge(self, other: DesiredState) -> DesiredState:
-        """Return this record with the later value of each field."""
-        return DesiredState(self.name, self.address, *map(_later, self.causes, other.causes))
+    def merge(self, *others: DesiredState) -> DesiredState:
+        """Return this record with the latest value of each field."""
+        causes: Iterable[Cause] = self.causes
+        for other in others:
+            causes = map(_later, causes, other.causes)
+        return DesiredState(self.name, self.address, *causes) if others else self
 
 
 def _later(one: Cause, other: Cause) -> Cause:

@@ -9,7 +9,6 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import replace
-from functools import reduce
 
 from supvisors.core.messages import Location
 from supvisors.core.outputs import AppendRecord, PersistDesiredState
@@ -68,6 +67,11 @@ class DesiredStates:
         """Return the record of a scope, or an empty one."""
         return self._records.get(("desired", name, address)) or DesiredState(name, address)
 
+    def drain(self, host: str) -> Cause | None:
+        """Return the command that has drained a host, or None if it is not drained."""
+        record = self._records.get(("desired", "", host))
+        return record.stop if record is not None and record.is_stopped else None
+
     def of_slot(
         self, namespec: str, replica: str = "", extra: Sequence[DesiredState] = ()
     ) -> DesiredState:
@@ -86,14 +90,16 @@ class DesiredStates:
             is_started = rule.start_sequence > 0
             records.append(application if is_started else replace(application, start=NO_CAUSE))
         desired = DesiredState(namespec, replica, start=RULES if is_automatic else NO_CAUSE)
-        return reduce(DesiredState.merge, records, desired)
+        return desired.merge(*records)
 
     def _of_scope(
         self, name: str, address: str, extra: Sequence[DesiredState]
     ) -> list[DesiredState]:
-        found = [each for each in extra if each.name == name and each.address == address]
         record = self._records.get(("desired", name, address))
-        return found if record is None else [record, *found]
+        found = [] if record is None else [record]
+        if extra:
+            found += (each for each in extra if each.name == name and each.address == address)
+        return found
 
     def replicas(self, namespec: str) -> Iterable[str]:
         """Return the hosts whose replica of a program has a record of its own."""

@@ -210,6 +210,11 @@ class PeerCalls:
         self._count += 1
         return f"{self._local.name}-{self._incarnation}-{self._count}"
 
+    def is_run_command(self, call_id: str) -> bool:
+        """Return whether a waiting call asks a peer to start, cancel or stop a run."""
+        pending = self._pending.get(call_id)
+        return pending is not None and pending.call is not None and pending.call.run is not None
+
     def answered(self, peer: Address, answer: CallResult) -> None:
         """Take the answer of a peer; one that comes too late, or twice, changes nothing."""
         pending = self._pending.get(answer.call_id)

@@ -23,6 +23,7 @@ FOLLOW_TIMEOUT_S: Final = 3.0
 #: manager that restarts it at once needs less.
 ABANDONED_AFTER_S: Final = 2.0
 
+_NO_HOST: Final = Host()
 _SHOWN_STATES: Final = {Phase.STARTING: ProcessState.STARTING, Phase.RUNNING: ProcessState.RUNNING}
 
 
@@ -54,10 +55,14 @@ class Hosts:
         self.in_transition: Mask = 0
         self.renewed_s: dict[str, float] = {}
 
+    def get(self, name: str) -> Host:
+        """Return the value of a host. One that has none yet counts as lost."""
+        return self.by_name.get(name, _NO_HOST)
+
     def refresh(self, address: Address) -> bool:
         """Update everything about a host except its load, and return whether it has changed."""
         name = address.name
-        before = self.by_name.get(name, Host())
+        before = self.get(name)
         follows = self._follows(address)
         state = self._state(address)
         is_reporting = state is HostState.REPORTING
@@ -65,7 +70,6 @@ class Hosts:
         if 0.0 <= unfollowed_s < FOLLOW_TIMEOUT_S:
             state = HostState.LATE
         orphaned_s = self._lasting_s(self._orphaned_since_s, name, address.is_orphaned)
-        desired = self._desired.get("", name)
         is_available = (
             address.state is AddressState.RUNNING
             and address.liveness.relay is None
@@ -75,7 +79,7 @@ class Hosts:
             state,
             address.stream.boot or "",
             accepts_starts=is_reporting and follows and is_available,
-            drain=desired.stop if desired.is_stopped else None,
+            drain=self._desired.drain(name),
             is_abandoned=orphaned_s >= ABANDONED_AFTER_S,
             loading=before.loading,
             pending=before.pending,
@@ -88,7 +92,7 @@ class Hosts:
 
     def set_load(self, address: Address, pending: int, pending_loading: int) -> int:
         """Update the load of a host, and return its previous loading."""
-        before = self.by_name.get(address.name, Host())
+        before = self.get(address.name)
         loading = self._processes.load_of(address) + pending_loading
         if (loading, pending) != (before.loading, before.pending):
             self.by_name[address.name] = replace(before, loading=loading, pending=pending)
@@ -151,7 +155,7 @@ class Hosts:
     # --- what the table knows about hosts --------------------------------------------------
 
     def _record(self, name: str) -> HostRecord | None:
-        record = self._table.get(HostRecord(name, "").key)
+        record = self._table.get(("host", "", name))
         return record if isinstance(record, HostRecord) else None
 
     def _needs_verdict(self, address: Address) -> bool:
@@ -165,6 +169,8 @@ class Hosts:
         shown until it does.
         """
         losses = self._coordinator.losses
+        if not losses.unlisted & among:
+            return
         unknown = self._addresses.of(losses.unknown & losses.unlisted & among)
         infos: dict[str, list[ProcessInfo]] = {
             address.name: [] for address in unknown if self._needs_verdict(address)
@@ -182,7 +188,7 @@ class Hosts:
     def write_records(self, addresses: Iterable[Address]) -> None:
         """As the master, store the incarnations and probe secrets of reporting hosts."""
         for address in addresses:
-            host = self.by_name.get(address.name, Host())
+            host = self.get(address.name)
             is_local = address is self._addresses.local
             secret = self._probe_secret if is_local else address.secret
             record = HostRecord(address.name, host.incarnation, secret)
@@ -194,7 +200,7 @@ class Hosts:
         states = set()
         for name in self._coordinator.directors.names or self._addresses.names:
             record = self._record(name)
-            host = self.by_name.get(name, Host())
+            host = self.get(name)
             if record is not None:
                 if host.state is HostState.REPORTING and host.incarnation == record.incarnation:
                     return False

@@ -10,10 +10,10 @@ result equals that of a call with all slots.
 from __future__ import annotations
 
 import heapq
-from collections import OrderedDict, defaultdict
+from collections import Counter, OrderedDict, defaultdict
 from collections.abc import Hashable, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field, replace
-from itertools import islice
+from itertools import filterfalse, islice
 from typing import Final
 
 from supvisors.core.orchestration.hosts import Hosts
@@ -23,7 +23,6 @@ from supvisors.core.reconciler.model import (
     PENDING_MAX,
     PENDING_PER_HOST_MAX,
     Application,
-    Host,
     HostState,
     Outcome,
     Reason,
@@ -31,10 +30,11 @@ from supvisors.core.reconciler.model import (
     State,
     Status,
 )
+from supvisors.core.reconciler.observe import is_same_run
 from supvisors.core.reconciler.placement import LOADING_MAX
 from supvisors.core.reconciler.reconcile import AUTOMATIC_STARTS, reconcile
 from supvisors.core.reconciler.rounds import EVACUATIONS
-from supvisors.core.records import DesiredState, Key, RunRecord
+from supvisors.core.records import Assignment, DesiredState, Key, RunRecord
 from supvisors.core.shared import Shared
 from supvisors.core.storage.table import Table
 from supvisors.model import ConciliationStrategy
@@ -59,14 +59,14 @@ class _Group:
     Attributes:
         classes: the keys in each class, in the order in which they joined it.
         dirty: the slots whose input has changed.
-        sample_size: how many slots of each class the next call gets.
+        sample_sizes: for the next call, twice the number of samples that have left each class.
         held_up: the applications to evaluate again when this one's activities change.
     """
 
     outcomes: dict[Key, Outcome] = field(default_factory=dict)
     classes: dict[Hashable, OrderedDict[Key, None]] = field(default_factory=dict)
     dirty: dict[Key, None] = field(default_factory=dict)
-    sample_size: int = 1
+    sample_sizes: Mapping[Hashable, int] = field(default_factory=dict)
     is_queued: bool = False
     activities: frozenset[_Activity] = frozenset()
     held_up: dict[str, None] = field(default_factory=dict)
@@ -245,7 +245,7 @@ class Reconciler:
         processes = filter(None, (self._processes.find(namespec) for _, namespec, _ in pending))
         loading = sum(p.rule.expected_loading for p in processes if not p.is_alive_at(address))
         before = self._hosts.set_load(address, len(pending), loading)
-        low, high = sorted((before, self._hosts.by_name.get(name, Host()).loading))
+        low, high = sorted((before, self._hosts.get(name).loading))
         for needed, keys in self._placed_by_load.items():
             if low + needed <= LOADING_MAX < high + needed:
                 for process in self._processes.known_to(address):
@@ -280,19 +280,22 @@ class Reconciler:
         return changed
 
     def _pending_count(self) -> int:
-        hosts = self._hosts.by_name
         return sum(
             len(runs)
             for name, runs in self._pending.items()
-            if hosts.get(name, Host()).state is HostState.REPORTING
+            if self._hosts.get(name).state is HostState.REPORTING
         )
+
+    def _room_on(self, host: str) -> int:
+        """Return how many more runs the limit of a host lets be pending; '' stands for any host."""
+        return PENDING_PER_HOST_MAX - len(self._pending.get(host, ())) if host else PENDING_MAX
 
     def _release_throttled(self) -> bool:
         """Enqueue one throttled application for which there is room, if there is one."""
         if not self._throttled or not self.may_act or self._pending_count() >= PENDING_MAX:
             return False
         for host, names in self._throttled.items():
-            if len(self._pending.get(host, ())) < PENDING_PER_HOST_MAX:
+            if self._room_on(host) > 0:
                 self._enqueue(names.popitem(last=False)[0])
                 if not names:
                     del self._throttled[host]
@@ -307,8 +310,8 @@ class Reconciler:
             if key not in dirty:
                 self._store(group, key, None)
         group.dirty = {}
-        sampled = self._sample(group, dirty)
         cluster = self._slots.cluster(may_act=self.may_act, pending=self._pending_count())
+        sampled = self._sample(group, dirty, room=PENDING_MAX - cluster.pending)
         if conciliation is not None:
             cluster = replace(cluster, conciliation_strategy=conciliation)
         application = self.application(name, sorted([*dirty, *sampled]))
@@ -320,27 +323,40 @@ class Reconciler:
             if result.record != application.record:
                 self._table.write(result.record)
 
-        has_moved = False
+        moved: Counter[Hashable] = Counter()
         for before, outcome in zip(application.slots, result.outcomes, strict=True):
             key = before.key
-            has_moved |= self._store(group, key, outcome) and key in sampled
-            assignment = outcome.slot.assignment
-            if self.may_act and assignment is not None and assignment != before.assignment:
-                self._table.write(assignment)
-                group.dirty[key] = None
-        group.sample_size = 2 * group.sample_size if has_moved else 1
-        if has_moved or group.dirty:
+            if self._store(group, key, outcome) and key in sampled:
+                moved[sampled[key]] += 2
+            if self.may_act:
+                self._write(group, before.assignment, outcome.slot.assignment)
+        group.sample_sizes = moved
+        if moved or group.dirty:
             self._enqueue(name)
         self._update_activities(name, application)
         return len(application.slots)
 
-    def _sample(self, group: _Group, dirty: Mapping[Key, None]) -> dict[Key, None]:
-        """Return some unmarked slots of each class; enough to count up to a rolling limit."""
-        firsts = (group.outcomes[next(iter(keys))] for keys in group.classes.values())
-        size = max([group.sample_size, *(each.status.cause.at_a_time for each in firsts)])
-        sampled: dict[Key, None] = {}
-        for keys in group.classes.values():
-            sampled.update(dict.fromkeys(islice((key for key in keys if key not in dirty), size)))
+    def _write(self, group: _Group, before: Assignment | None, after: Assignment | None) -> None:
+        """Write an assignment if it has changed, and mark its slot if more can follow from that."""
+        if after is not None and after != before:
+            self._table.write(after)
+            if not _has_same_active_run(before, after):
+                group.dirty[after.key] = None
+
+    def _sample(self, group: _Group, dirty: Mapping[Key, None], room: int) -> dict[Key, Hashable]:
+        """Return some unmarked slots of each class, with their classes.
+
+        They are enough to count up to a rolling limit, and to fill the `room` for pending runs.
+        """
+        statuses = [group.outcomes[next(iter(keys))].status for keys in group.classes.values()]
+        limit = max((status.cause.at_a_time for status in statuses), default=0)
+        sampled: dict[Key, Hashable] = {}
+        for (class_, keys), status in zip(group.classes.items(), statuses, strict=True):
+            size = max(limit, group.sample_sizes.get(class_, 1))
+            if status.reason is Reason.THROTTLED:
+                size = max(size, min(room, self._room_on(status.subject)))
+            for key in islice(filterfalse(dirty.__contains__, keys), size):
+                sampled[key] = class_
         return sampled
 
     def _slot(self, key: Key, extra: Sequence[DesiredState]) -> Slot:
@@ -481,6 +497,16 @@ def _depends_on_order(group: _Group, outcomes: Sequence[Outcome]) -> bool:
         if is_new and previous.status.reason is not Reason.THROTTLED:
             return True
     return False
+
+
+def _has_same_active_run(before: Assignment | None, after: Assignment) -> bool:
+    """Return whether a slot's only run has merely made progress, as from starting to running.
+
+    The outcome already reflects that, so the write needs no further call of `reconcile()`.
+    """
+    if before is None or before.others or after.others:
+        return False
+    return before.run.is_active and after.run.is_active and is_same_run(before.run, after.run)
 
 
 def _depends_on_load(status: Status) -> bool:

@@ -41,7 +41,7 @@ def observe(cluster: Cluster, application: Application, slot: Slot) -> Slot:
     others = tuple(
         each
         for each in (*updated, *found)
-        if not _is_same_run(each, assignment.run)
+        if not is_same_run(each, assignment.run)
         and (each.is_alive or (each.is_presumed and each.address in cluster.hosts))
     )
     if previous is not None and _is_replaced_by_local_stop(slot, previous, assignment.run):
@@ -263,7 +263,7 @@ def _adopt(
 
 def _is_replaced_by_local_stop(slot: Slot, previous: Assignment, run: RunRecord) -> bool:
     """Return whether an operator stopped a run while the master was replacing it as lost."""
-    was_replaced = any(each.is_presumed and _is_same_run(each, run) for each in previous.others)
+    was_replaced = any(each.is_presumed and is_same_run(each, run) for each in previous.others)
     return was_replaced and not run.is_presumed and is_stopped_by_operator(slot, run)
 
 
@@ -284,7 +284,8 @@ def _satisfy_commands(application: Application, slot: Slot, run: RunRecord) -> R
     return replace(run, generation=current[0], round=current[1])
 
 
-def _is_same_run(one: RunRecord, other: RunRecord) -> bool:
+def is_same_run(one: RunRecord, other: RunRecord) -> bool:
+    """Return whether two records describe the same run."""
     return (
         one.run_id == other.run_id
         and one.address == other.address
