@@ -5,6 +5,9 @@
     make bench ARGS=mesh            one agent among 300 with keys, three minutes
     make bench ARGS="way start"     an event stage by stage, and the start of three hosts;
                                     with --against DIR in turn with another checkout
+    make bench ARGS=reaction        failover, one start, events and idle cost, three minutes
+    make bench ARGS=changes         one change and 30,000 starts in the core, two minutes;
+                                    both also take --against DIR
     make bench ARGS=clients         the clients of other languages, a minute; builds them first
     make bench ARGS=publishing      the publisher alone, with journal and keys, five minutes
     make bench ARGS=moving          a program whose supervisord is killed, some minutes
@@ -46,6 +49,7 @@ from bench import (
     page,
     pipeline,
     publishing,
+    reaction,
     scale,
     top,
     way,
@@ -60,7 +64,7 @@ def main(argv: list[str] | None = None) -> int:
     parser = argparse.ArgumentParser(description="Measure Supvisors beside a stock supervisord.")
     parser.add_argument("--quick", action="store_true", help="a tenth of the samples")
     parser.add_argument("--samples", type=int, default=500, help="of each latency")
-    parser.add_argument("--against", type=Path, help="another checkout, for way and start")
+    parser.add_argument("--against", type=Path, help="another checkout to compare with")
     parser.add_argument("only", nargs="*", help="latency, burst, pipeline, publishing, …")
     arguments = parser.parse_args(argv)
     only = set(arguments.only) or {"latency", "burst", "pipeline", "idle", "commands"}
@@ -91,6 +95,10 @@ def main(argv: list[str] | None = None) -> int:
             "start": lambda: way.report_start(
                 score, directory, sources, ROUNDS, idle_s=30 / divisor
             ),
+            "reaction": lambda: reaction.report(
+                score, directory, sources, rounds=1 if arguments.quick else ROUNDS
+            ),
+            "changes": lambda: scale.report_changes(score, sources, scale.GOAL_SIZE // divisor),
             "mesh": lambda: mesh.report(score, directory, seconds=20),
             "scale": lambda: scale.report(score, sizes[:-1] if arguments.quick else sizes),
         }

@@ -1,6 +1,7 @@
 """What each step costs the master's core, and how that grows with the site.
 
     make bench ARGS=scale           a minute
+    make bench ARGS="changes --against ../old"    two minutes
 
 One real core leads among synthetic peers with 30 managed processes each (`tests/core/large.py`).
 Times are those of the processor, with the question for the next deadline.
@@ -9,10 +10,14 @@ Times are those of the processor, with the question for the next deadline.
 from __future__ import annotations
 
 import gc
+import os
 import statistics
+import subprocess
+import sys
 import time
 from collections import defaultdict
-from collections.abc import Callable
+from collections.abc import Callable, Mapping
+from pathlib import Path
 
 from bench.goals import Goal, Scorecard
 from bench.table import row
@@ -88,3 +93,51 @@ def _measure(size: int, is_same: bool) -> dict[str, int]:
     LargeSite(size, probe_orders, is_same=is_same).restart()  # a site that has lost no host
     medians_us = {step: round(statistics.median(spent_ns[step]) / 1000) for step in STEPS}
     return medians_us | {BEAT_BYTES: beat_bytes}
+
+
+def report_changes(score: Scorecard, sources: Mapping[str, Path], size: int) -> None:
+    """Measure one change at 10 hosts and at `size` hosts, and the start of all processes."""
+    row("CPU time of the master's core", "10 hosts", f"{size:,} hosts")
+    row("---", "---", "---")
+    few_ms, many_ms = _crash_costs_ms((10, size))
+    row("a crash and its restart, ms", f"{few_ms:.2f}", f"{many_ms:.2f}")
+    score.check(Goal(f"a crash and its restart at {size:,} hosts, ms", 2 * few_ms), many_ms)
+    print()
+    row(f"CPU time to start {size * PROCESSES:,} processes by rules, s", *sources)
+    row(*["---"] * (1 + len(sources)))
+    for programs in ("same", "own"):
+        times_s = {name: _mass_start_s(source, size, programs) for name, source in sources.items()}
+        row(f"{programs} programs", *(f"{time_s:.1f}" for time_s in times_s.values()))
+        if "before" in times_s:
+            goal = Goal(f"start by rules, {programs} programs, s", times_s["before"])
+            score.check(goal, times_s["now"])
+    print()
+
+
+def _crash_costs_ms(sizes: tuple[int, ...]) -> list[float]:
+    """Return the median for each size. All processes are in one application, the worst case."""
+    sites = [
+        LargeSite(
+            size,
+            lambda _name, step: step(),
+            is_same=True,
+            group=lambda _host, _number: "app",
+            director_count=3,
+        )
+        for size in sizes
+    ]
+    gc.collect()
+    spent_ns: list[list[int]] = [[] for _ in sites]
+    for host_index in range(1, min(sizes)):
+        for site, samples_ns in zip(sites, spent_ns, strict=True):
+            began_ns = time.thread_time_ns()
+            assert site.crash(host_index) == 1
+            samples_ns.append(time.thread_time_ns() - began_ns)
+    return [statistics.median(samples_ns) / 1e6 for samples_ns in spent_ns]
+
+
+def _mass_start_s(source: Path, size: int, programs: str) -> float:
+    script = Path(__file__).with_name("mass_start.py")
+    command = [sys.executable, "-P", str(script), str(size), programs]
+    environment = {**os.environ, "PYTHONPATH": f"{source / 'src'}{os.pathsep}{source}"}
+    return float(subprocess.check_output(command, env=environment))

@@ -75,11 +75,16 @@ class _Hosts(Cluster):
 
 
 @contextmanager
-def _hosts(directory: Path, source: Path, programs: str, count: int = 3) -> Iterator[Cluster]:
+def cluster_of(
+    directory: Path, source: Path, programs: str, count: int = 3, options: str = ""
+) -> Iterator[Cluster]:
+    """Make a cluster that runs the sources of a checkout. Its hosts are not started yet."""
     place = directory / f"way-{time.monotonic_ns()}"
     place.mkdir()
     with ExitStack() as stack:
-        hosts = _Hosts(place, stack, NAMES[:count], "state_dir = %(here)s/state", programs)
+        hosts = _Hosts(
+            place, stack, NAMES[:count], f"state_dir = %(here)s/state\n{options}", programs
+        )
         for site in hosts.sites.values():
             site.environment["PYTHONPATH"] = str(source / "src")
             site.conf.write_text(
@@ -102,13 +107,13 @@ def report(score: Scorecard, directory: Path, sources: dict[str, Path], samples:
     found: dict[str, Samples] = {name: defaultdict(list) for name in sources}
     for _ in range(ROUNDS):
         for name, source in sources.items():
-            with _hosts(directory, source, programs, 1) as hosts:
+            with cluster_of(directory, source, programs, 1) as hosts:
                 _alone(hosts, found[name], samples // ROUNDS)
-            with _hosts(directory, source, programs) as hosts:
+            with cluster_of(directory, source, programs) as hosts:
                 _exits(hosts, found[name], samples // ROUNDS)
             burst = "[program:burst]\ncommand = sleep 1000\nprocess_name = b%(process_num)d\n"
             burst += f"numprocs = {BURST}\nstartsecs = 0\n{QUIET}"
-            with _hosts(directory, source, burst) as hosts:
+            with cluster_of(directory, source, burst) as hosts:
                 _bursts(hosts, found[name])
     _table("median, 99th percentile and maximum in ms", found)
     _check(score, EVENT_LIMITS, found["now"])
@@ -151,6 +156,17 @@ def _alone(hosts: Cluster, found: Samples, count: int) -> None:
         times = _run(site, client, "child", "EXITED", count)
         delays = _delays(_exits_of(site), _heard(client, "EXITED"), *times)
         found["exit → client, one host alone"] += delays
+
+
+def exit_delays_ns(hosts: Cluster, count: int) -> tuple[list[int], list[int]]:
+    """Return the times from the exits of `child` to a client on its host, and on another host."""
+    site = hosts.sites["alpha"]
+    with _client(site) as near, _client(hosts.sites["beta"]) as far:
+        times = _run(site, far, "child", "EXITED", count)
+        near_ns, far_ns = (
+            _delays(_exits_of(site), _heard(c, "EXITED"), *times) for c in (near, far)
+        )
+    return near_ns, far_ns
 
 
 def _exits(hosts: Cluster, found: Samples, count: int) -> None:
@@ -262,7 +278,7 @@ def report_start(
     found: dict[str, Samples] = {name: defaultdict(list) for name in sources}
     for _ in range(rounds):
         for name, source in sources.items():
-            with _hosts(directory, source, "") as hosts:
+            with cluster_of(directory, source, "") as hosts:
                 found[name]["launch of three → OPERATION at all"].append(_launch(hosts))
                 for _ in range(3):
                     found[name]["supvisors status"].append(_status(hosts.sites["alpha"]))
@@ -273,7 +289,7 @@ def report_start(
     with ExitStack() as stack:
         pids = {}
         for name, source in sources.items():
-            hosts = stack.enter_context(_hosts(directory, source, ""))
+            hosts = stack.enter_context(cluster_of(directory, source, ""))
             hosts.start()
             pids[f"agent, {name}"] = [site.agent_pid() for site in hosts.sites.values()]
             pids[f"supervisord, {name}"] = [site.pid for site in hosts.sites.values()]

@@ -204,9 +204,9 @@ class LargeSite:
             self._second()
         return self._obey_all()
 
-    def crash(self) -> int:
+    def crash(self, host_index: int = 1) -> int:
         """Let a process of a peer crash and be repaired; return how many commands that took."""
-        host = self.names[1]
+        host = self.names[host_index]
         group, name = self._process(host, 1)
         change = self._taps[host].change(
             group, name, ProcessState.EXITED, wall_ns=WALL_MS * 1_000_000, expected=False
