@@ -129,6 +129,7 @@ class Scenario:
         synchro_timeout_s: int = int(TIMEOUT_S),
         namespaces: bool = False,
         plugin: str = "slow_spawn",
+        options: str = "",
     ) -> None:
         """Configure and boot all hosts, and wait until they have a master.
 
@@ -137,6 +138,7 @@ class Scenario:
             synchro_timeout_s: long by default, so that a slow boot does not change the placement.
             namespaces: give each host a network namespace, which `disconnect` requires.
             plugin: the module of this directory that every supervisord loads.
+            options: further lines of `[supvisors]`.
         """
         rules = ""
         sections = f"[rpcinterface:{plugin}]\nsupervisor.rpcinterface_factory = {plugin}:install\n"
@@ -149,8 +151,8 @@ class Scenario:
             )
             sections += f"[group:{application}]\nprograms = {','.join(p.name for p in members)}\n"
             sections += "".join(program.section(self._directory) for program in members)
-        options = (
-            f"inactivity_ticks = 3\nsynchro_timeout = {synchro_timeout_s}\n"
+        options += (
+            f"\ninactivity_ticks = 3\nsynchro_timeout = {synchro_timeout_s}\n"
             "rules_file = %(here)s/rules.xml"
         )
         if namespaces:

@@ -129,3 +129,26 @@ def test_failover_of_whole_application_runs_its_init_job_first(scenario: Scenari
     assert scenario.wait_running("shop:mount") == "beta"
     scenario.release("shop:mount")
     assert scenario.wait_running("shop:db") == "beta"
+
+
+@pytest.mark.long("live-long")
+def test_application_starts_from_the_beginning_if_a_member_never_returns(
+    scenario: Scenario,
+) -> None:
+    scenario.start(
+        Program("shop:mount", "alpha", kind="init job"),
+        Program("shop:db", "member,alpha", start_sequence=2, failure_strategy="CONTINUE"),
+        Program("shop:web", "alpha", start_sequence=3),
+        names=("alpha", "member"),
+        synchro_timeout_s=15,
+        options="cluster = star\ndirectors = alpha",
+    )
+    scenario.wait_running("shop:web")
+    assert scenario.running_on("shop:db") == ["member"]
+
+    scenario.hosts.kill_host("alpha", "member")
+    scenario.boot("alpha")
+    scenario.wait_recorded("started", "shop:web", 2)
+
+    scenario.check(scenario.starts("shop:mount") == 2, "the init job runs before shop:web")
+    scenario.wait(lambda: scenario.running_on("shop:db") == ["alpha"], "shop:db starts on alpha")

@@ -186,8 +186,9 @@ def _apply_start_order(application: Application, outcomes: list[Outcome]) -> lis
 
 
 def _is_stopping(outcome: Outcome) -> bool:
-    # Waiting for a fence lets an application that was lost with its host fail over in order.
-    return outcome.status.state is State.STOPPING or outcome.status.reason is Reason.FENCING
+    # Waiting for a run that is in doubt lets an application that was lost start again in order.
+    state = outcome.status.state
+    return state is State.STOPPING or (state is State.WAITING and bool(outcome.slot.live_runs))
 
 
 def _held_back(application: Application, outcome: Outcome, others: _Others) -> Status | None:
@@ -206,6 +207,8 @@ def _held_back(application: Application, outcome: Outcome, others: _Others) -> S
     if blocker is not None and _start_order(blocker) < order < math.inf:
         return _behind(status, State.BLOCKED, Reason.EARLIER_PROGRAM, blocker)
     if others.stopping is not None:
+        if others.stopping.status.reason is Reason.HOST_UNREACHABLE:
+            return replace(others.stopping.status, cause=status.cause)
         return _behind(status, State.WAITING, Reason.PROGRAM_STOPPING, others.stopping)
     if others.in_progress is not None and _start_order(others.in_progress) < order:
         return _behind(status, State.WAITING, Reason.EARLIER_PROGRAM, others.in_progress)

@@ -110,6 +110,8 @@ def next_record(
     """
     record = application.record
     if record.cold_starts != cluster.cold_starts:
+        if {each.own_status.state for each in outcomes if each.slot.live_runs} == {State.WAITING}:
+            return record  # it is not known yet whether any run has survived the cold start
         record = replace(record, cold_starts=cluster.cold_starts)
     for cause, is_retry in _rounds(cluster, application, outcomes):
         record = replace(record, round=record.round + 1, cause=cause)

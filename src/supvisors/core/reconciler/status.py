@@ -52,10 +52,8 @@ def own_status(cluster: Cluster, application: Application, slot: Slot) -> Status
     stopped = _stopped_status(cluster, slot)
     if stopped is not None:
         return while_stopping(cluster, slot, stopped) if application.is_managed else stopped
-    for each in slot.live_runs:
-        if each.self_fence_s and cluster.host(each.address).state in _GONE:
-            cause = Cause(kind=CauseKind.SELF_FENCE, subject=slot.namespec, address=each.address)
-            return Status(State.WAITING, Reason.FENCING, each.address, cause)
+    if (status := _doubtful_status(cluster, application, slot)) is not None:
+        return status
     run = slot.run
     if run is None and not slot.desired.start.timestamp:
         return Status(State.STOPPED, Reason.NOT_REQUESTED)
@@ -71,6 +69,24 @@ def own_status(cluster: Cluster, application: Application, slot: Slot) -> Status
         state = State.STOPPING if is_ordered else State.RELOCATING
         return _until_overdue(cluster, slot, state, run.stop_requested or restart or NO_CAUSE)
     return _down_status(cluster, application, slot)
+
+
+def _doubtful_status(cluster: Cluster, application: Application, slot: Slot) -> Status | None:
+    """Return the status of a slot whose application must wait to learn whether its run has ended.
+
+    These are the only slots that are waiting although they have a live run.
+    """
+    is_cold_start = application.is_managed and application.record.cold_starts != cluster.cold_starts
+    for run in slot.live_runs:
+        state = cluster.host(run.address).state
+        if run.self_fence_s and state in _GONE:
+            kind = CauseKind.COLD_START if is_cold_start else CauseKind.SELF_FENCE
+            cause = Cause(kind=kind, subject=slot.namespec, address=run.address)
+            return Status(State.WAITING, Reason.FENCING, run.address, cause)
+        if is_cold_start and state is HostState.LATE:
+            cause = Cause(kind=CauseKind.COLD_START)
+            return Status(State.WAITING, Reason.HOST_UNREACHABLE, run.address, cause)
+    return None
 
 
 def _was_stopped_directly(run: RunRecord) -> bool:
