@@ -61,7 +61,15 @@ from supvisors.model import (
     SupvisorsState,
     Timing,
 )
-from supvisors.runs import CONCLUDED_PHASES, Origin, Phase, ProgramReport, Run, RunCommand
+from supvisors.runs import (
+    CONCLUDED_PHASES,
+    SELF_FENCE_MAX_S,
+    Origin,
+    Phase,
+    ProgramReport,
+    Run,
+    RunCommand,
+)
 
 T = TypeVar("T")
 Said = TypeVar("Said", ProcessInfo, ProcessChanged)
@@ -170,7 +178,7 @@ _beats = st.builds(
     grace_s=_counts,
     ending=st.none() | _endings,
     table_batch=_counts,
-    lease_s=_counts,
+    lease_s=st.integers(0, SELF_FENCE_MAX_S),
 )
 
 

@@ -24,6 +24,7 @@ from supvisors.core.messages import (
 from supvisors.core.plausibility import WAIT_MAX_S
 from supvisors.core.records import Cause, CauseKind, DesiredState
 from supvisors.model import ExitFacts, ProcessEvent, ProcessState
+from supvisors.runs import SELF_FENCE_MAX_S
 from tests.contract.member import BOOT, NAME, Member
 from tests.core.stage import LOCAL
 
@@ -67,6 +68,12 @@ def test_nobody_is_waited_for_as_long_as_it_pleases() -> None:
     call = Call("gamma-1", "stop", "shop:web", "", None, BOOT, 1, WAIT_MAX_S + 1)
     member.say(CallEnvelope(call))
     assert member.dropped == {TOO_FAR: 2}
+
+
+def test_a_lease_longer_than_any_self_fence_is_rejected() -> None:
+    member = Member(0)
+    member.beat(lease_s=SELF_FENCE_MAX_S + 1)
+    assert sum(member.dropped.values()) == 1
 
 
 @pytest.mark.parametrize(

@@ -6,6 +6,7 @@ import pytest
 
 from supvisors.bus.codec import ASK_BYTES_MAX, STREAM_BYTES_MAX, Codec
 from supvisors.bus.table_channel import TableChannel
+from supvisors.bus.validation import NAME_LENGTH_MAX, NUMBER_MAX
 from supvisors.core.inputs import TableMessageReceived
 from supvisors.core.messages import (
     NO_VERSION,
@@ -18,7 +19,15 @@ from supvisors.core.messages import (
     Version,
     Vote,
 )
-from supvisors.core.records import Assignment, RunRecord, VoterRecord
+from supvisors.core.records import (
+    ApplicationRecord,
+    Assignment,
+    Cause,
+    DesiredState,
+    RunRecord,
+    TableRecord,
+    VoterRecord,
+)
 
 EPOCH = Vote(1, "alpha", "1")
 
@@ -56,3 +65,22 @@ def test_host_that_is_no_director_may_only_fetch() -> None:
 )
 def test_invalid_message_is_dropped_and_counted(message: TableMessage) -> None:
     assert deliver("alpha", message) == ([], ["alpha"])
+
+
+@pytest.mark.parametrize(
+    "record",
+    [
+        DesiredState("a:b", stop=Cause(NUMBER_MAX)),
+        Assignment("a:b", "", RunRecord("beta", "1", 1, generation=NUMBER_MAX)),
+        Assignment("a:b", "", RunRecord("beta", "1", 1), halted_at=NUMBER_MAX),
+        ApplicationRecord("a", round=NUMBER_MAX),
+    ],
+)
+def test_record_that_no_later_one_could_exceed_is_dropped(record: TableRecord) -> None:
+    assert deliver("alpha", TableUpdate(EPOCH, Batch(records=(record,)))) == ([], ["alpha"])
+
+
+def test_assignment_of_the_longest_name_that_a_member_may_report_arrives() -> None:
+    namespec = f"{'g' * NAME_LENGTH_MAX}:{'p' * NAME_LENGTH_MAX}"
+    update = TableUpdate(EPOCH, Batch(records=(Assignment(namespec, "", RunRecord("m", "1", 1)),)))
+    assert deliver("alpha", update) == ([TableMessageReceived("alpha", update)], [])

@@ -8,7 +8,7 @@ from pathlib import Path
 import pytest
 
 from supvisors.core.messages import Batch, SavedTable, Version, Vote
-from supvisors.core.records import ApplicationRecord, HostRecord
+from supvisors.core.records import ApplicationRecord, Cause, DesiredState, HostRecord
 from supvisors.state.table_file import DAMAGED_NAME, FILE_NAME, TableFile, TableWriter
 from supvisors.state.table_format import TableFormatError
 from supvisors.system.log import Log
@@ -53,6 +53,14 @@ def test_corrupt_file_is_set_aside_with_a_warning(tmp_path: Path) -> None:
     assert writer.load() == SavedTable(is_lost=True)
     assert DAMAGED_NAME in writer.warnings()[0]
     assert TableFile(str(tmp_path)).load().is_lost, "the next agent knows it too"
+
+
+def test_file_with_a_timestamp_that_peers_reject_counts_as_damaged(tmp_path: Path) -> None:
+    table = Batch(None, Version(3, 1), (DesiredState("shop", stop=Cause(2**63 - 1)),))
+    file = TableFile(str(tmp_path))
+    file.write(SavedTable("disk", PROMISE, table))
+    with pytest.raises(TableFormatError, match="too far in the future"):
+        file.load()
 
 
 def test_failed_write_is_reported_until_one_succeeds(tmp_path: Path) -> None:

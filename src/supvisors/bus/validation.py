@@ -40,7 +40,7 @@ from supvisors.core.messages import (
     Version,
     Vote,
 )
-from supvisors.core.plausibility import is_count
+from supvisors.core.plausibility import is_count, is_plausible_table_record
 from supvisors.core.records import Assignment, DesiredState, TableRecord, VoterRecord
 from supvisors.model import (
     PID_STATES,
@@ -136,7 +136,8 @@ def masks(*texts: str) -> None:
 def check_beat(beat: Heartbeat) -> None:
     """Refuse a beat that no agent sends."""
     count(beat.number, beat.grace_s, beat.obeyed, beat.absences_sum, beat.desired_version)
-    count(beat.table_batch, beat.lease_s, *beat.roster or ())
+    count(beat.table_batch, *beat.roster or ())
+    count(beat.lease_s, most=SELF_FENCE_MAX_S)
     if beat.endpoint is not None:
         _check_endpoint(*beat.endpoint)
     if beat.heard or beat.running or beat.unknown:
@@ -340,6 +341,8 @@ def check_batch(batch: Batch, wall_ns: int) -> None:
     _check_version(batch.version, wall_ns)
     for record in batch.records:
         _check_table_record(record)
+        if not is_plausible_table_record(record, wall_ns):
+            raise InvalidValueError("a counter or timestamp is too far in the future")
 
 
 def _check_version(version: Version, wall_ns: int) -> None:
@@ -351,7 +354,8 @@ def _check_version(version: Version, wall_ns: int) -> None:
 def _check_table_record(record: TableRecord) -> None:
     match record:
         case Assignment():
-            word("the process name in an assignment", record.namespec)
+            # A stricter limit than that of reports would let one report block every commit.
+            _check_namespec(record.namespec)
             for run in (record.run, *record.others):
                 count(run.run_id, run.generation, run.round, run.ended_at, run.stop_wait_s)
                 count(run.self_fence_s, most=SELF_FENCE_MAX_S)

@@ -17,7 +17,7 @@ from typing import Final
 
 from supvisors.core.clock import NS_PER_S
 from supvisors.core.messages import Absence, Fence, RosterEntry
-from supvisors.core.records import DesiredState
+from supvisors.core.records import ApplicationRecord, Assignment, DesiredState, TableRecord
 from supvisors.runs import ProgramReport, Run, RunCommand
 
 #: How far the clocks of two hosts may be apart for a count, and for a date.
@@ -68,6 +68,17 @@ def are_plausible_reports(reports: Iterable[ProgramReport], wall_ns: int) -> boo
         if run is not None and not is_plausible_run(run, wall_ns):
             return False
     return True
+
+
+def is_plausible_table_record(record: TableRecord, wall_ns: int) -> bool:
+    """Return whether the timestamps and the round of a record leave room for higher ones.
+
+    Run IDs have no limit here. They follow a member's reports, which the master checks by its own
+    clock, so a member could otherwise make a director with a slower clock reject a whole batch.
+    """
+    if isinstance(record, ApplicationRecord):
+        return is_stamp(record.round, wall_ns)
+    return not isinstance(record, DesiredState | Assignment) or is_stamp(record.timestamp, wall_ns)
 
 
 def are_plausible(

@@ -18,7 +18,7 @@ from dataclasses import replace
 from typing import Final
 
 from supvisors.core.messages import Batch, SavedTable
-from supvisors.core.plausibility import is_count
+from supvisors.core.plausibility import is_count, is_plausible_table_record
 from supvisors.shared.files import read_whole
 from supvisors.state.table_format import TableFormatError, decode_saved, encode_saved
 from supvisors.system.atomic_file import make_directory, sync_directory, write_file
@@ -60,9 +60,12 @@ class TableFile:
         if not writes or writes[0].table.base is not None:
             raise TableFormatError("it has no snapshot")
         last = writes[-1]
-        if last.promise is not None and not is_count(last.promise.epoch, time.time_ns()):
+        wall_ns = time.time_ns()
+        if last.promise is not None and not is_count(last.promise.epoch, wall_ns):
             raise TableFormatError("its epoch is too high")
         records = {record.key: record for each in writes for record in each.table.records}
+        if not all(is_plausible_table_record(record, wall_ns) for record in records.values()):
+            raise TableFormatError("a timestamp is too far in the future")
         return replace(last, table=Batch(None, last.table.version, tuple(records.values())))
 
     def set_aside(self) -> None:
