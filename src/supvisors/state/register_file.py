@@ -95,10 +95,15 @@ FENCES: Final = RegisterKind(
 DESIRED: Final = RegisterKind(
     "desired",
     DesiredState,
+    "the commands that were neither committed nor sent to another host are lost",
+    "Repeat the stop and disable commands that were given while this host had no master",
+)
+INTENTS: Final = RegisterKind(
+    "intents",
+    SavedIntent,
     "this host no longer knows what operators have stopped, disabled or drained",
     "Repeat the stop, disable and drain commands that should still apply",
 )
-INTENTS: Final = RegisterKind("intents", SavedIntent, DESIRED.unknown, DESIRED.cure)
 ABSENCES: Final = RegisterKind(
     "absences",
     Absence,
