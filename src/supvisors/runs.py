@@ -151,6 +151,8 @@ class Instruction:
         is_disabled: nothing may start or restart the program.
         assigned_to: another host to which this single-instance program is assigned, otherwise ''.
             `supervisorctl start all` and `restart all` skip such a program.
+        is_excluded: its rule lists hosts, and this is none of them. `start all` skips the program
+            unless it has had a run here.
         is_stopped_elsewhere: `supervisorctl stop` has stopped this single-instance program on
             another host. It prevents `autostart`.
         arguments: the extra arguments that `autostart` adds.
@@ -170,6 +172,7 @@ class Instruction:
     reports_crashes: bool = False
     is_managed: bool = False
     self_fence_s: int = 0
+    is_excluded: bool = False
 
 
 @dataclass(frozen=True, slots=True)

@@ -5,9 +5,18 @@ from __future__ import annotations
 import pytest
 
 from supvisors.bus.validation import NUMBER_MAX
-from supvisors.core.inputs import ReportsChanged, RulesRead
-from supvisors.core.records import DesiredState
-from supvisors.model import BY_COMMAND, ApplicationRule, ProcessRule, RunningFailureStrategy
+from supvisors.core.inputs import MasterRequest, ReportsChanged, RulesRead
+from supvisors.core.messages import Request
+from supvisors.core.outputs import InstructPlugin
+from supvisors.core.records import Assignment, DesiredState, slot_key
+from supvisors.model import (
+    BY_COMMAND,
+    ApplicationRule,
+    ProcessInfo,
+    ProcessRule,
+    RunningFailureStrategy,
+    Timing,
+)
 from supvisors.model import ProcessState as S
 from supvisors.runs import ACTIVE_PHASES, CONCLUDED_PHASES, Origin, Phase, ProgramReport, Run
 from tests.core.fixed_rules import FixedRules
@@ -61,6 +70,54 @@ def test_a_report_changes_nothing_about_a_program_that_may_not_run_on_the_member
     # The operator of a console may start anything there, as at a director.
     assert (table.stored == before) != is_console
     assert is_console or site.commands() == []
+
+
+def test_stopwaitsecs_of_an_excluded_member_does_not_delay_a_self_fenced_failover() -> None:
+    rules = {DB: ProcessRule(addresses=("alpha",), self_fence=20)}
+    site = Obeying("alpha", "member", directors=["alpha"], is_star=True, rules=rules)
+    tap = site.nodes["member"].tap
+    site.turn("member", tap.remove("shop"))
+    endless = ProcessInfo("shop", "db", S.STOPPED, timing=Timing(1, 3, NUMBER_MAX))
+    site.turn("member", tap.add("shop", [endless]))
+    site.seconds(2)
+    site.request("alpha", "start_process", DB)
+    assignment = site.nodes["alpha"].core.table.get(slot_key(DB))
+    assert isinstance(assignment, Assignment)
+    assert assignment.run.stop_wait_s == 10
+
+
+def test_keep_fails_if_the_master_cannot_stop_the_copy_of_an_excluded_member() -> None:
+    site = star()
+    site.tell(DB, "member", S.STARTING, S.RUNNING)
+    site.turn("alpha", MasterRequest(1, Request("keep", (DB,), address="alpha")))
+    site.seconds(2)
+    (response,) = site.responses("alpha")
+    assert (response.fault, site.where(DB)) == ("FAILED", ["alpha", "member"])
+    assert f"supvisors stop {DB} --address member" in response.text
+
+    site.turn("alpha", MasterRequest(2, Request("stop_process", (DB,), address="member")))
+    site.seconds(2)
+    assert site.where(DB) == ["alpha"]
+
+
+def test_plugin_learns_which_programs_its_host_may_not_run() -> None:
+    outputs = star().nodes["member"].outputs
+    *_, last = (each for each in outputs if isinstance(each, InstructPlugin))
+    assert [each.namespec for each in last.instructions.programs if each.is_excluded] == [DB]
+
+
+def test_hint_does_not_advise_to_bring_back_a_removed_host() -> None:
+    rules = {DB: ProcessRule(start_sequence=1, addresses=("gamma", "beta"))}
+    site = Obeying("alpha", "beta", "gamma", rules=rules)
+    site.seconds(3)
+    site.nodes["gamma"].is_up = False
+    site.seconds(8)
+    core = site.nodes["alpha"].core
+    assert "bring gamma back" in " ".join(core.view().warnings)
+    site.request("alpha", "remove_address", "gamma")
+    site.seconds(2)
+    (warning,) = core.view().warnings
+    assert warning.endswith(f"Hint: run 'supvisors start {DB}' to start it")
 
 
 @pytest.mark.parametrize("phase", PHASES)

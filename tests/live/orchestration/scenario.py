@@ -59,6 +59,7 @@ class Program:
     has_wrapper: bool = False
     self_fence_s: int = 0
     stop_wait_s: int = 600
+    instances: Literal["one", "each"] = "one"
 
     @property
     def application(self) -> str:
@@ -74,6 +75,7 @@ class Program:
         return f"""
             <program name="{self.name}">
               <addresses>{self.addresses}</addresses>
+              <instances>{self.instances}</instances>
               <start_sequence>{self.start_sequence}</start_sequence>
               <running_failure_strategy>{self.failure_strategy}</running_failure_strategy>
               <wait_exit>{is_init_job}</wait_exit>

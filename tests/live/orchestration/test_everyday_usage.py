@@ -13,7 +13,12 @@ TWO_HOSTS = ("alpha", "beta")
 
 
 def test_restart_all_on_standby_host_starts_no_duplicate(scenario: Scenario) -> None:
-    scenario.start(Program("shop:db", "alpha,beta"), Program("shop:web", "beta"), names=TWO_HOSTS)
+    scenario.start(
+        Program("shop:db", "alpha,beta"),
+        Program("shop:web", "beta"),
+        Program("shop:cache", "alpha", instances="each"),
+        names=TWO_HOSTS,
+    )
     assert scenario.wait_running("shop:db") == "alpha"
     scenario.wait_running("shop:web")
 
@@ -25,6 +30,7 @@ def test_restart_all_on_standby_host_starts_no_duplicate(scenario: Scenario) -> 
     )
     scenario.check(scenario.starts("shop:db") == 1, "shop:db starts only once")
     assert scenario.running_on("shop:db") == ["alpha"]
+    assert scenario.running_on("shop:cache") == ["alpha"]
 
 
 def test_drain_waits_for_child_of_wrapper_script(scenario: Scenario) -> None:

@@ -63,6 +63,8 @@ def test_program_is_fenced_when_its_agent_or_its_supervisord_dies(scenario: Scen
     scenario.stop_agents(host)
     wait_replaced(scenario, host)
     assert host in [run.host for run in scenario.recorded("stopping", DB)]
+    scenario.wait_master(*scenario.hosts.others(host))
+    assert scenario.wait_running(DB) != host, "the fenced copy is no longer shown"
     scenario.start_agents(host)
     scenario.wait_master()
 

@@ -259,11 +259,13 @@ def _outdated_self_fence(slot: Slot) -> str:
     )
 
 
-def hint(outcome: Outcome) -> str:
+def hint(cluster: Cluster, outcome: Outcome) -> str:
     """Return what an operator can do about the status of a slot, or '' if nothing is needed."""
     slot = outcome.slot
     status = outcome.status
     text = _KEEP if _duplicates(outcome) else _texts(status)[1]
+    if text == _RECOVER and status.subject not in cluster.hosts:
+        text = _START  # the host was removed from the cluster
     if text == _START and slot.desired.is_disabled:
         text = "run 'supvisors enable {name}', then 'supvisors start {name}'"
     if slot.replica:

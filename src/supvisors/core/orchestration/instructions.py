@@ -177,7 +177,13 @@ class HostInstructions:
             and not rule.wait_exit
             and self._leadership.master is not None
         )
-        return replace(instruction, reports_crashes=reports_crashes, self_fence_s=rule.self_fence)
+        is_excluded = isinstance(rule.addresses, tuple) and self._local.name not in rule.addresses
+        return replace(
+            instruction,
+            reports_crashes=reports_crashes,
+            self_fence_s=rule.self_fence,
+            is_excluded=is_excluded,
+        )
 
     # --- stopping without a master ---------------------------------------------------------
 

@@ -140,24 +140,26 @@ class Slots:
         address = self._addresses.get(assignment.run.address) if assignment is not None else None
         info = process.infos.get(address) if process is not None and address is not None else None
         stop_wait_s = (info.timing if info is not None else USUAL_TIMING).stopwaitsecs
+        candidates = self._replica_candidates(namespec, replica) if replica else self._all(namespec)
+        reports = self._reports_of(key)
         if process is not None and process.rule.self_fence:
-            stop_wait_s = self._longest_stop_s(process, replica, stop_wait_s)
+            stop_wait_s = self._longest_stop_s(process, (*candidates, *reports), stop_wait_s)
         return Slot(
             namespec,
             replica,
             self._processes.program_rule(namespec),
             self._desired.of_slot(namespec, replica, extra),
-            self._replica_candidates(namespec, replica) if replica else self._all(namespec),
-            self._reports_of(key),
+            candidates,
+            reports,
             assignment,
             changed_s,
             stop_wait_s,
             _start_times_ms(process) if process is not None and process.in_conflict else {},
         )
 
-    def _longest_stop_s(self, process: Process, replica: str, default_s: int) -> int:
+    def _longest_stop_s(self, process: Process, names: Sequence[str], default_s: int) -> int:
         """Return the longest `stopwaitsecs` of the hosts on which a slot's next run may be."""
-        hosts = [self._addresses.get(replica)] if replica else process.infos
+        hosts = map(self._addresses.get, names)
         infos = (process.infos[host] for host in hosts if host in process.infos)
         return max((info.timing.stopwaitsecs for info in infos), default=default_s)
 
@@ -190,17 +192,15 @@ class Slots:
         is_any = rule.addresses is AddressMarker.ALL
         return is_any or host in allowed(rule, name, self._addresses.names)
 
+    def accepts_reports(self, namespec: str, host: str) -> bool:
+        """Return whether a host's reports count. A member's count only where a rule allows it."""
+        return self._directors.is_trusted(host) or self._is_allowed(namespec, host)
+
     def _reports_of(self, key: Key) -> dict[str, ProgramReport]:
-        """Return the reports that count. Those of a member count only where a rule allows it."""
         _, namespec, replica = key
         reports = self._reports.of(namespec)
         hosts = reports if not replica else [replica] if replica in reports else []
-        directors = self._directors
-        return {
-            host: reports[host]
-            for host in hosts
-            if directors.may(host) or host in directors.consoles or self._is_allowed(namespec, host)
-        }
+        return {host: reports[host] for host in hosts if self.accepts_reports(namespec, host)}
 
 
 def _start_times_ms(process: Process) -> dict[str, int]:

@@ -12,14 +12,14 @@ from supvisors.core.orchestration.plans import Plans
 from supvisors.core.orchestration.process_diagnosis import ProcessDiagnosis
 from supvisors.core.orchestration.progress import ProgressTracker
 from supvisors.core.orchestration.slots import Slots, application_of
-from supvisors.core.reconciler.model import Cluster, Outcome, Slot, State
+from supvisors.core.reconciler.model import Cluster, HostState, Outcome, Slot, State
 from supvisors.core.reconciler.rounds import APPLICATION_STARTS
 from supvisors.core.records import Cause, CauseKind, DesiredState, Key, slot_key
 from supvisors.core.shared import Shared
 from supvisors.core.state.address import Address
 from supvisors.core.state.process import Process
 from supvisors.core.view import Intent, PlanStatus, SlotStatus, Wanted, Why, copy_name
-from supvisors.model import AddressState
+from supvisors.model import AddressState, ProcessState
 
 _ORDERED: Final = APPLICATION_STARTS | {
     CauseKind.STOP_APPLICATION,
@@ -51,6 +51,8 @@ class Views:
     ) -> None:
         self._addresses = shared.addresses
         self._processes = shared.processes
+        self._publisher = shared.publisher
+        self._clock = shared.clock
         self._desired = desired
         self._slots = slots
         self._reconciler = reconciler
@@ -74,7 +76,28 @@ class Views:
             else:
                 self._progress.take(outcome, is_ordered=self._is_ordered(outcome))
                 self._unplanned[slot.key] = outcome
+                self._show_fenced_runs(slot)
         self._publish()
+
+    def _show_fenced_runs(self, slot: Slot) -> None:
+        """Show the runs as ended that a host without an agent has fenced, and cannot report.
+
+        Such a run and its replacement would otherwise appear to be in conflict.
+        """
+        assignment = slot.assignment
+        for run in (assignment.run, *assignment.others) if assignment is not None else ():
+            if not (run.is_presumed and run.self_fence_s):
+                continue
+            address = self._addresses.get(run.address)
+            process = self._processes.find(slot.namespec)
+            if address is None or process is None or not process.is_alive_at(address):
+                continue
+            if self.cluster().host(run.address).state is HostState.UNREACHABLE:
+                why = f"self_fence: the lease of {run.address} has expired"
+                at_ns = self._clock.wall_ns
+                self._processes.presume_ended(address, process, ProcessState.FATAL, at_ns, why)
+                self._publisher.processes([process])
+                self._publisher.loading(address)
 
     def advance(self, *, is_current: bool, is_tick: bool) -> None:
         """Publish the changes. `is_current` must not become true before the outcomes reflect it."""
@@ -203,7 +226,9 @@ class Views:
             return SlotStatus(replica, State.WAITING, "no_master", *_NO_MASTER)
         blocker = self._blocker(status.subject) if status.state is State.BLOCKED else ""
         text = explain.explain(cluster, outcome, blocker)
-        return SlotStatus(replica, status.state, status.reason.value, text, explain.hint(outcome))
+        return SlotStatus(
+            replica, status.state, status.reason.value, text, explain.hint(cluster, outcome)
+        )
 
     def _blocker(self, namespec: str) -> str:
         process = self._processes.find(namespec)

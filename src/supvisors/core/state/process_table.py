@@ -235,15 +235,20 @@ class ProcessTable:
         for process in self.known_to(address):
             if not process.is_alive_at(address):
                 continue
-            info = process.infos[address]
-            gone = replace(info, state=ProcessState.UNKNOWN, pid=0, again=False)
-            self._put(address, process, gone)
-            stopping = left or info.state is ProcessState.STOPPING
-            verdict = ProcessState.STOPPED if stopping else ProcessState.FATAL
-            lost = LostHostState(verdict, max(at_ns, info.event_ns), at_ns, why)
-            process.forced = {**process.forced, address: lost}
+            stopping = left or process.infos[address].state is ProcessState.STOPPING
+            state = ProcessState.STOPPED if stopping else ProcessState.FATAL
+            self.presume_ended(address, process, state, at_ns, why)
             touched.append(process)
         return touched
+
+    def presume_ended(
+        self, address: Address, process: Process, state: ProcessState, at_ns: int, why: str
+    ) -> None:
+        """Show a host's copy of a process in a final state, until that host reports again."""
+        info = process.infos[address]
+        self._put(address, process, replace(info, state=ProcessState.UNKNOWN, pid=0, again=False))
+        lost = LostHostState(state, max(at_ns, info.event_ns), at_ns, why)
+        process.forced = {**process.forced, address: lost}
 
     def refresh(self, process: Process) -> ProcessStatus:
         """Return the status of a process, which is known to clients from now on.

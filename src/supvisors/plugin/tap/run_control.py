@@ -245,15 +245,19 @@ class RunControl:
         return fault(Faults.SPAWN_ERROR, text)  # supervisorctl crashes on most other faults
 
     def is_skipped_by_start_all(self, process: Any) -> bool:
-        """Return whether the program is assigned to another host, and log that if it is down."""
+        """Return whether the program belongs on other hosts, and log that if it is down."""
         hooks = hooks_of(process)
         if hooks is None or is_agent(process) or process.state in RUNNING_STATES:
             return False
-        if host := self.tracker.instruction(hooks.namespec).assigned_to:
-            self._guard.say(
-                "info", f"'start all' skips {hooks.namespec}, which is assigned to {host}"
-            )
-        return bool(host)
+        instruction = self.tracker.instruction(hooks.namespec)
+        if instruction.assigned_to:
+            reason = f"which is assigned to {instruction.assigned_to}"
+        elif instruction.is_excluded and self.tracker.run(hooks.namespec) is None:
+            reason = "whose rule does not allow this host"
+        else:
+            return False
+        self._guard.say("info", f"'start all' skips {hooks.namespec}, {reason}")
+        return True
 
     def admit_spawn(self, hooks: ProcessHooks) -> bool:
         """Return whether Supervisor may spawn the process now."""
