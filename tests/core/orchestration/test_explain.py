@@ -47,9 +47,8 @@ def test_every_status_in_the_golden_cases_is_explained() -> None:
             for outcome in (each for result in results for each in result.outcomes):
                 assert (outcome.status.state, outcome.status.reason) in explain.TEXTS, path.name
                 assert explain.explain(dump.cluster, outcome), path.name
-                assert explain.hint(dump.cluster, outcome) or outcome.status.state not in STUCK, (
-                    path.name
-                )
+                hint = explain.hint(dump.cluster, outcome)
+                assert hint or outcome.status.state not in STUCK, path.name
             if following == dump:
                 break
             dump = following

@@ -253,7 +253,8 @@ class WaitingRequests:
         text = f"{name}: {explain.explain(self._slots.cluster(may_act=False), outcome)}"
         # A blocked slot needs no hint, because the program that blocks it is listed too.
         has_hint = status.state in (State.FAILED, State.UNSCHEDULABLE)
-        return f"{text}. Hint: {explain.hint(outcome)}" if has_hint else text
+        hint = explain.hint(self._slots.cluster(may_act=False), outcome)
+        return f"{text}. Hint: {hint}" if has_hint else text
 
     def _elsewhere_problem(self, outcome: Outcome, host: str, hosts: str) -> str:
         """Return why a single-instance program is not on the named host alone."""

@@ -92,7 +92,8 @@ class Views:
             process = self._processes.find(slot.namespec)
             if address is None or process is None or not process.is_alive_at(address):
                 continue
-            if self.cluster().host(run.address).state is HostState.UNREACHABLE:
+            is_latest = run.address not in slot.reports or slot.reported(run) is not None
+            if is_latest and self.cluster().host(run.address).state is not HostState.REPORTING:
                 why = f"self_fence: the lease of {run.address} has expired"
                 at_ns = self._clock.wall_ns
                 self._processes.presume_ended(address, process, ProcessState.FATAL, at_ns, why)
