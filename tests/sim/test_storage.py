@@ -274,6 +274,22 @@ def test_long_stream_is_replaced_by_a_snapshot(
 # --- disks and voters ----------------------------------------------------------------------
 
 
+def test_master_that_briefly_lost_its_quorum_commits_again() -> None:
+    cluster = Cluster()
+    master = cluster.master
+    name = master.host.address
+    inbound = [(other, name) for other in cluster.hosts if other != name]
+    outbound = [(name, other) for other, _ in inbound]
+    cluster.weather.cut(inbound)
+    cluster.pass_time(3.5)
+    cluster.weather.cut(outbound)  # the followers do not learn that it steps down
+    cluster.wait(lambda: not master.core.table.is_writable)
+    cluster.weather.mend(inbound)
+    cluster.pass_time(1.5)
+    cluster.weather.mend(outbound)
+    cluster.commit(FIRST)
+
+
 def test_full_disks_stop_commits_only_on_a_majority() -> None:
     cluster = Cluster()
     cluster.hosts["alpha"].disk.is_full = True

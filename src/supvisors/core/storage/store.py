@@ -299,7 +299,8 @@ class Store(ABC):
         self._epoch = epoch
         self._fetched_s = NEVER
         self._retry_s = self._clock.now
-        if self._replica.accept(epoch):
+        # An epoch that we have led before cannot be resumed, because its batches are numbered.
+        if epoch != self._replica.promise and self._replica.accept(epoch):
             self._reported = None
             self._save()
         else:
