@@ -349,11 +349,16 @@ MUTANTS = (
         "if slot.replica or",
     ),
     Mutant("status", "move_target_unavailable", "if is_moved_away(slot, run):", "if False:"),
-    Mutant("status", "drain_nothing_fits", "if host.drain is not None:", "if False:"),
+    Mutant(
+        "status",
+        "drain_nothing_fits",
+        "if (drain := drain_of(cluster, run)) is not None:",
+        "if False:",
+    ),
     Mutant(
         "status",
         "drain_keeps_later_manual_start",
-        "is_manual and run.cause.timestamp > host.drain.timestamp",
+        "is_manual and run.cause.timestamp > drain.timestamp",
         "False",
     ),
     Mutant(
@@ -489,6 +494,12 @@ MUTANTS = (
     ),
     Mutant(
         "status",
+        "restart_application_overridden_by_rolling",
+        "run.stop_requested.kind is CauseKind.RESTART_APPLICATION",
+        "False",
+    ),
+    Mutant(
+        "status",
         "drain_whole_application_returns_after_failure",
         "cause.kind is CauseKind.DRAIN or not run.has_started",
         "not run.has_started",
@@ -590,8 +601,8 @@ MUTANTS = (
     Mutant(
         "rounds",
         "host_lost_stop_application",
-        "if any(halt_cause(outcome.slot) for outcome in outcomes):",
-        "if False:",
+        "if c.kind is CauseKind.FAILURE_STOPS_APPLICATION)",
+        "if False)",
     ),
     Mutant("rounds", "host_lost_restart_application", "is Reason.APPLICATION_RESTARTS", "is None"),
     Mutant("rounds", "host_returns_continue", "    if is_down:", "    if True:"),
@@ -612,6 +623,12 @@ MUTANTS = (
     Mutant("rounds", "drain_whole_application", "yield cause, False", "pass"),
     Mutant("rounds", "drain_whole_application", "yield cause, False", "yield cause, True"),
     Mutant("rounds", "host_supervisord_killed", "or not all(each.state", "or not any(each.state"),
+    Mutant(
+        "rounds",
+        "crash_restart_application_after_halt",
+        "halt is not None and outcome.slot.desired.generation <= halt.timestamp",
+        "halt is not None",
+    ),
     Mutant(
         "rounds", "drain_full_target", "hosts[name] = replace(hosts[name], loading=loading)", "pass"
     ),
@@ -738,8 +755,8 @@ MUTANTS = (
     Mutant(
         "reconcile",
         "conflict_superseded_copy",
-        "elif is_superseded(application, slot, run):",
-        "elif False:",
+        "if is_superseded(application, slot, run):",
+        "if False:",
     ),
     Mutant("reconcile", "conflict_user", " or strategy is ConciliationStrategy.USER", ""),
     Mutant(
@@ -805,6 +822,12 @@ MUTANTS = (
         "conflict_stop_blocks_later_programs",
         "status.cause.kind is CauseKind.CONFLICT",
         "False",
+    ),
+    Mutant(
+        "reconcile",
+        "drain_stops_duplicate",
+        "return drain_of(cluster, run)",
+        "return None",
     ),
     Mutant(
         "reconcile", "drain_cancels_pending_start", "host.drain is None or bool", "True or bool"

@@ -37,7 +37,7 @@ from supvisors.core.reconciler.observe import (
     observe,
     with_self_fence,
 )
-from supvisors.core.reconciler.status import next_attempt, own_status, while_stopping
+from supvisors.core.reconciler.status import drain_of, next_attempt, own_status, while_stopping
 from supvisors.core.records import Assignment, Cause, CauseKind, RunRecord
 from supvisors.model import ConciliationStrategy, StartingFailureStrategy
 from supvisors.runs import ACTIVE_PHASES, Phase
@@ -325,11 +325,7 @@ def _resolve_conflict(cluster: Cluster, application: Application, outcome: Outco
     if outcome.status.state is State.STOPPING:
         return outcome
     for run in slot.assignment.others:
-        if is_moved_away(slot, run):
-            outcome = _request_stop(cluster, outcome, [run], slot.desired.move)
-        elif is_superseded(application, slot, run):
-            is_earlier_round = run.round < application.record.round
-            cause = application.record.cause if is_earlier_round else slot.desired.restart
+        if (cause := _duplicate_stop_cause(cluster, application, outcome, run)) is not None:
             outcome = _request_stop(cluster, outcome, [run], cause)
 
     copies = [
@@ -352,6 +348,24 @@ def _resolve_conflict(cluster: Cluster, application: Application, outcome: Outco
         copies = copies[1:]
     cause = Cause(kind=CauseKind.CONFLICT, subject=slot.namespec, strategy=strategy.value)
     return _request_stop(cluster, outcome, copies, cause)
+
+
+def _duplicate_stop_cause(
+    cluster: Cluster, application: Application, outcome: Outcome, run: RunRecord
+) -> Cause | None:
+    """Return the command or the round that stops a duplicate whatever the strategy, if any."""
+    slot = outcome.slot
+    if is_moved_away(slot, run):
+        return slot.desired.move
+    if is_superseded(application, slot, run):
+        is_earlier_round = run.round < application.record.round
+        return application.record.cause if is_earlier_round else slot.desired.restart
+    # A drain need not move a duplicate if the assigned run is in service on an allowed host.
+    is_ready = outcome.status.state is State.READY and outcome.status.reason is Reason.NONE
+    is_allowed = slot.run is not None and slot.run.address in slot.candidates
+    if slot.desired.is_disabled or not (is_ready and is_allowed):
+        return None
+    return drain_of(cluster, run)
 
 
 def _stop_in_order(

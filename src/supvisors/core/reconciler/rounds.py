@@ -139,14 +139,16 @@ def _rounds(
         yield Cause(kind=CauseKind.COLD_START), True
 
     current = [(o, run) for o, run in runs if not is_superseded(application, o.slot, run)]
-    if any(halt_cause(outcome.slot) for outcome in outcomes):
-        halts = filter(None, (halt_cause(outcome.slot) for outcome, _ in current))
-        yield from ((c, False) for c in halts if c.kind is CauseKind.FAILURE_STOPS_APPLICATION)
-        return
+    halts = filter(None, (halt_cause(outcome.slot) for outcome, _ in current))
+    yield from ((c, False) for c in halts if c.kind is CauseKind.FAILURE_STOPS_APPLICATION)
+    halt = max(filter(None, (halt_cause(outcome.slot) for outcome in outcomes)), default=None)
     for outcome, _ in current:
-        if outcome.own_status.reason is Reason.APPLICATION_RESTARTS:
+        is_halted = halt is not None and outcome.slot.desired.generation <= halt.timestamp
+        if outcome.own_status.reason is Reason.APPLICATION_RESTARTS and not is_halted:
             kind = CauseKind.FAILURE_RESTARTS_APPLICATION
             yield replace(outcome.own_status.cause, kind=kind), True
+    if halt is not None:
+        return
     if is_down:
         if not any(map(_has_just_completed, application.slots, outcomes)):
             yield from _interruptions(cluster, current)

@@ -65,7 +65,11 @@ def own_status(cluster: Cluster, application: Application, slot: Slot) -> Status
         return Status(State.READY, Reason.COMPLETED, run.address, run.cause)
     if run is not None and slot.live_runs:
         restart = _restart_cause(application, slot, run)
-        is_ordered = restart is not None and not restart.at_a_time
+        # A rolling restart that overrides an ordered one does not release the stops that wait.
+        is_ordered = (restart is not None and not restart.at_a_time) or (
+            run.stop_requested is not None
+            and run.stop_requested.kind is CauseKind.RESTART_APPLICATION
+        )
         state = State.STOPPING if is_ordered else State.RELOCATING
         return _until_overdue(cluster, slot, state, run.stop_requested or restart or NO_CAUSE)
     return _down_status(cluster, application, slot)
@@ -170,14 +174,19 @@ def _relocation_cause(
         return None
     if is_moved_away(slot, run):
         return slot.desired.move
+    if (drain := drain_of(cluster, run)) is not None:
+        return drain
     host = cluster.host(run.address)
-    if host.drain is not None:
-        is_manual = run.cause.kind is CauseKind.MANUAL_START
-        if not (is_manual and run.cause.timestamp > host.drain.timestamp):
-            return host.drain
     if host.is_abandoned and slot.rule.running_failure_strategy in RESTARTING_STRATEGIES:
         return Cause(kind=CauseKind.SUPERVISORD_DIED, address=run.address)
     return None
+
+
+def drain_of(cluster: Cluster, run: RunRecord) -> Cause | None:
+    """Return the drain of a run's host, unless the run was started there by hand afterwards."""
+    drain = cluster.host(run.address).drain
+    is_manual = run.cause.kind is CauseKind.MANUAL_START
+    return None if drain and is_manual and run.cause.timestamp > drain.timestamp else drain
 
 
 # --- a slot that is down -------------------------------------------------------------------
