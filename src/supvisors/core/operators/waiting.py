@@ -195,10 +195,12 @@ class WaitingRequests:
         if verb in _STOPS:
             is_reachable = any(self._is_reachable(each) for each in slot.live_runs)
             return not (state in IN_PROGRESS and is_reachable and _is_ending(outcome))
-        if state is State.OUTDATED and verb in _REPLACEMENTS:
+        if state is State.OUTDATED and (verb in _REPLACEMENTS or _is_not_restarted(wait, outcome)):
             return run is not None and not self._is_reachable(run)
         if verb in _MOVES and any(not each.is_active for each in slot.live_runs):
             return outcome.status.reason is Reason.STOP_OVERDUE
+        if verb == "drain" and state is State.READY:  # a duplicate may still be stopping
+            return all(each.is_active or not self._is_reachable(each) for each in slot.live_runs)
         if verb in _MOVES and len(slot.live_runs) > 1:
             return not all(map(self._is_reachable, slot.live_runs))
         if state is State.STARTING and verb in ("start_process", "restart_process"):
@@ -293,6 +295,13 @@ def _is_ours(wait: _Wait, outcome: Outcome) -> bool:
     return outcome.own_status.cause.timestamp == wait.timestamp
 
 
+def _is_not_restarted(wait: _Wait, outcome: Outcome) -> bool:
+    """Return whether a run has outlasted a restart, which a later one may have taken over."""
+    run = outcome.slot.run
+    is_old = run is not None and run.is_active and run.generation < wait.timestamp
+    return is_old and wait.request.verb in _RESTARTS
+
+
 def _is_ending(outcome: Outcome) -> bool:
     slot = outcome.slot
     return slot.desired.is_stopped or not any(run.is_active for run in slot.live_runs)
@@ -303,6 +312,8 @@ def _is_as_requested(wait: _Wait, outcome: Outcome) -> bool:
     verb = wait.request.verb
     slot = outcome.slot
     status = outcome.status
+    if _is_not_restarted(wait, outcome):
+        return False
     match status.state:
         case State.READY:
             return status.reason in (Reason.NONE, Reason.COMPLETED) or not _is_ours(wait, outcome)
