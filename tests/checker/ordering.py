@@ -302,6 +302,7 @@ def _is_down(cluster: Cluster, slot: Slot, stopped: Run, at_s: float) -> bool:
     since_s = stopped.stopping_s
     return (
         since_s <= at_s
+        and not any(run.running_s < since_s <= at_s < run.stopping_s for run in slot.alive(at_s))
         and not any(run.start_s > since_s and slot.started_s(run) <= at_s for run in slot.runs)
         and not slot.stopped.possibly_set(since_s, at_s)
         and not slot.disabled.possibly_set(since_s, at_s)

@@ -77,11 +77,22 @@ def _check_other_programs(cluster: Cluster, report: Report) -> None:
                 run.program in command.targets
                 and (command.action is Action.START_HERE or not is_managed)
                 and command.issued_s <= at_s
-                and at_s <= max(command.answered_s, cluster.timeline.calm_after(command.issued_s))
+                and at_s <= max(command.answered_s, _due_s(cluster, run, command))
                 for command in cluster.history.commands
             ):
                 detail = f"no rule and no command allows an agent to start or stop {run}"
                 report.add(Violation(Property.CAUSE, "outside-rules", at_s, detail))
+
+
+def _due_s(cluster: Cluster, run: Run, command: Command) -> float:
+    """Return by when a command has acted on a run. A start waits until the previous run ends."""
+    ends_s = [
+        other.end_s
+        for other in cluster.history.runs
+        if (other.program, other.host) == (run.program, run.host)
+        and other.stopping_s <= command.issued_s < other.end_s <= run.start_s
+    ]
+    return cluster.timeline.calm_after(max(ends_s, default=command.issued_s))
 
 
 def check_one_copy(cluster: Cluster, report: Report) -> None:

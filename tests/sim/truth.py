@@ -249,8 +249,14 @@ def _of_truth(agent: Agent, hosts: Mapping[str, Host], absent: str, history: His
 
 def has_completed(history: History, namespec: str) -> bool:
     """Return whether a supervisord has recorded a completion, and no start has followed it."""
+    rule = history.configuration.programs.get(namespec)
+    is_single = rule is None or rule.single
     runs = [run for run in history.runs if run.program == namespec]
-    return any(run.ending is Ending.COMPLETED and run.end_s >= runs[-1].start_s for run in runs)
+    return any(
+        run.ending is Ending.COMPLETED
+        and all(other.start_s <= run.end_s for other in runs if is_single or other.host == run.host)
+        for run in runs
+    )
 
 
 def _is_shown_done(why: Why) -> bool:
