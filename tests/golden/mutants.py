@@ -542,6 +542,12 @@ MUTANTS = (
     Mutant("placement", "placement_less_loaded", "sign = 1 if", "sign = -1 if"),
     Mutant(
         "placement",
+        "unreported_manual_start_on_full_host",
+        "(None, Obstacle.OVERLOADED)",
+        "(None,)",
+    ),
+    Mutant(
+        "placement",
         "drain_whole_application_returns_after_failure",
         " or _drained_origin(cluster, slot, cause, failed_hosts)",
         "",

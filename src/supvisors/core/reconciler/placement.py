@@ -86,7 +86,12 @@ def place(
     run = slot.run
     move = slot.desired.move
     # If the report of that run is on its way, only its own host would reject a second one.
-    preferred = list(filter(None, [unreported_start(slot)]))
+    manual = unreported_start(slot)
+    if manual and manual in slot.candidates and cluster.host(manual).accepts_starts:
+        found = obstacle(cluster, slot, manual, failed_hosts)
+        if found in (None, Obstacle.OVERLOADED):  # a manual start ignores the loading
+            return manual
+    preferred = []
     if move.timestamp > (run.generation if run is not None else 0):
         preferred.append(move.address)
     strategy = application.rule.starting_strategy or cluster.starting_strategy
