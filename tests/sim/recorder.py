@@ -37,16 +37,18 @@ class HostRecorder:
         """Record that the agent is unavailable, unless the whole host is down."""
         if FaultKind.HOST_DOWN not in self._faults:
             self.begin(FaultKind.AGENT_DOWN)
+        if FaultKind.ORPHANED in self._faults:  # nothing is left to show that its programs run
+            self.begin(FaultKind.UNREACHABLE)
 
     def booted(self) -> None:
         """Record the start of a supervisord, whose agent follows a moment later."""
-        self.end(FaultKind.HOST_DOWN, FaultKind.ORPHANED)
+        self.end(FaultKind.HOST_DOWN, FaultKind.ORPHANED, FaultKind.UNREACHABLE)
         self.begin(FaultKind.AGENT_DOWN)
 
     def exited(self, ending: Ending) -> None:
         """Record that nothing runs on the host any more."""
         self._runs.exited(self._scheduler.now_s, ending)
-        self.end(FaultKind.AGENT_DOWN, FaultKind.ORPHANED)
+        self.end(FaultKind.AGENT_DOWN, FaultKind.ORPHANED, FaultKind.UNREACHABLE)
         self.begin(FaultKind.HOST_DOWN)
 
     def installed(self, keys: Iterable[Key]) -> None:

@@ -24,6 +24,24 @@ def test_seed_fails_only_as_expected(world: str, seed: int) -> None:
     assert not differences, "\n".join(differences)
 
 
+@pytest.mark.slow
+@pytest.mark.parametrize(
+    ("world", "seed"),
+    [
+        pytest.param("mesh", 320, id="a lost host's list adds a candidate"),
+        pytest.param("mesh", 396, id="a report of a removed program"),
+        pytest.param("mesh", 466, id="all replicas are drained"),
+        pytest.param("mesh", 894, id="a rolling restart overrides a restart"),
+        pytest.param("mesh", 1394, id="two rolling restarts and a missing agent"),
+        pytest.param("star", 207, id="a stopped program is new on a member"),
+        pytest.param("star", 405, id="a shutdown during a rolling restart"),
+    ],
+)
+def test_seed_that_once_found_a_fault_passes(world: str, seed: int) -> None:
+    outcome = run_seed(world, seed)
+    assert not outcome.failures, outcome
+
+
 @pytest.mark.parametrize("name", SCENARIOS)
 def test_scenario_fails_only_as_expected(name: str) -> None:
     outcome = run_world(SCENARIOS[name].world())

@@ -14,6 +14,7 @@ from typing import Final
 
 from supvisors.bus.memory import DeliveryRule, Network
 from supvisors.core import Core
+from supvisors.core.cluster.system_state import ENDING
 from supvisors.core.inputs import Input, RecoverQuorum, SetFence
 from supvisors.core.messages import HostLost
 from supvisors.core.outputs import AppendRecord, CompleteRequest, Output, Publish
@@ -482,11 +483,23 @@ class World:
             self.abandon(self.plan.absent)
         if self.plan.fences:
             self.scheduler.run(self.scheduler.now_s + UNFENCE_DELAY_S)
+            self._await_agents()
             self._unfence()
             self._unfence()  # who looks again may find a fence that came between the others
             self._note_fence()  # a host that stays away may still be fenced, which hinders nobody
             assert self._fences is not None
             self._fences.end_s = self.scheduler.now_s
+
+    def _await_agents(self) -> None:
+        """Run until a cluster restart or shutdown is over, because fences are lifted at agents."""
+        limit_s = self.scheduler.now_s + DEADLINES.settle_s
+        while self.scheduler.now_s < limit_s and not all(
+            (agent := self.hosts[name].agent) is not None
+            and agent.connected
+            and agent.view.supvisors.state not in ENDING
+            for name in self._live_hosts()
+        ):
+            self.scheduler.run(self.scheduler.now_s + UNFENCE_DELAY_S)
 
     def abandon(self, host: str) -> None:
         """Cut the power of a host for good."""
