@@ -299,7 +299,9 @@ def _is_not_restarted(wait: _Wait, outcome: Outcome) -> bool:
     """Return whether a run has outlasted a restart, which a later one may have taken over."""
     run = outcome.slot.run
     is_old = run is not None and run.is_active and run.generation < wait.timestamp
-    return is_old and wait.request.verb in _RESTARTS
+    # A rolling restart leaves out the programs that were down when it was accepted.
+    is_included = outcome.slot.desired.restart.timestamp >= wait.timestamp
+    return is_old and is_included and wait.request.verb in _RESTARTS
 
 
 def _is_ending(outcome: Outcome) -> bool:
