@@ -34,6 +34,10 @@ from supvisors.cli.remote.server import Server
 from supvisors.cli.remote.targets import connected, expand, resolve
 
 _RULES: Final = "get_process_rules"
+_METHODS: Final = {
+    "start": ("start_on_host", "start_process", "start_application"),
+    "restart": ("restart_on_host", "restart_process", "restart_application"),
+}
 
 StrategyOption = Annotated[
     str,
@@ -343,8 +347,9 @@ def _call(
     verb: str, target: str, strategy: str, extra_args: str, address: str | None
 ) -> tuple[str, Sequence[object]]:
     """Return the method and the parameters for a start or restart."""
+    on_host, of_process, of_application = _METHODS[verb]
     if address is not None:
-        return f"{verb}_on_host", [target, address, extra_args]
+        return on_host, [target, address, extra_args]
     if is_process(target):
-        return f"{verb}_process", [strategy, target, extra_args]
-    return f"{verb}_application", [strategy, target]
+        return of_process, [strategy, target, extra_args]
+    return of_application, [strategy, target]
