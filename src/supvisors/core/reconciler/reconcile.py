@@ -127,7 +127,7 @@ def _update_halts(
 
 def _apply_halt(cluster: Cluster, outcomes: list[Outcome]) -> list[Outcome]:
     """Stop the slots that have not been started since a failure stopped their application."""
-    cause = max(filter(None, (rounds.halt_cause(each.slot) for each in outcomes)), default=None)
+    cause = rounds.latest_halt(outcomes)
     if cause is None:
         return outcomes
     halted = Status(State.STOPPED, Reason.HALTED, cause.subject, cause)

@@ -99,6 +99,11 @@ def halt_cause(slot: Slot) -> Cause | None:
     return Cause(assignment.halted_at, kind, subject=slot.namespec, address=assignment.run.address)
 
 
+def latest_halt(outcomes: Sequence[Outcome]) -> Cause | None:
+    """Return the latest failure that keeps an application stopped, if there is one."""
+    return max(filter(None, (halt_cause(each.slot) for each in outcomes)), default=None)
+
+
 def next_record(
     cluster: Cluster, application: Application, outcomes: Sequence[Outcome]
 ) -> ApplicationRecord:
@@ -141,7 +146,7 @@ def _rounds(
     current = [(o, run) for o, run in runs if not is_superseded(application, o.slot, run)]
     halts = filter(None, (halt_cause(outcome.slot) for outcome, _ in current))
     yield from ((c, False) for c in halts if c.kind is CauseKind.FAILURE_STOPS_APPLICATION)
-    halt = max(filter(None, (halt_cause(outcome.slot) for outcome in outcomes)), default=None)
+    halt = latest_halt(outcomes)
     for outcome, _ in current:
         is_halted = halt is not None and outcome.slot.desired.generation <= halt.timestamp
         if outcome.own_status.reason is Reason.APPLICATION_RESTARTS and not is_halted:
