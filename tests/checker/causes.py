@@ -254,13 +254,22 @@ class Causes:
             elif run.ending is Ending.CRASHED:
                 for update_s in updates_s(self._cluster, run)[:1]:
                     yield self._cause(Kind.REPLACEMENT, update_s, run)
-            # Without a supervisord, only a master on another host can record the end of a run.
-            for fault in self._cluster.timeline.faults(FaultKind.ORPHANED, run.host):
-                if run.ending in _OWN_ENDINGS and fault.start_s <= run.end_s <= fault.end_s:
-                    cause = self._cause(Kind.REPLACEMENT, fault.end_s, run)
-                    yield replace(cause, exemption=Exemption.UNREPORTED_END)
+            yield from self._unrecorded_ends(run)
         for failure in self.failures[slot]:
             yield from self._after_failure(failure)
+
+    def _unrecorded_ends(self, run: Run) -> Iterator[Cause]:
+        """Yield a cause if a run ended without a supervisord, and no master had to record that."""
+        timeline = self._cluster.timeline
+        others = set(self._cluster.configuration.voters) - {run.host}
+        for fault in timeline.faults(FaultKind.ORPHANED, run.host):
+            is_orphaned = run.ending in _OWN_ENDINGS and fault.start_s <= run.end_s <= fault.end_s
+            had_master = len(others) > 1 and not any(
+                timeline.is_disturbed(host, run.end_s, fault.end_s) for host in others
+            )
+            if is_orphaned and not had_master:
+                cause = self._cause(Kind.REPLACEMENT, fault.end_s, run)
+                yield replace(cause, exemption=Exemption.UNREPORTED_END)
 
     def _after_failure(self, failure: Failure) -> Iterator[Cause]:
         slot = failure.slot
