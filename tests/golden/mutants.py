@@ -511,6 +511,21 @@ MUTANTS = (
         "if not host.accepts_starts:",
     ),
     Mutant("placement", "start_by_name_is_not_blocked", "if name in failed_hosts:", "if False:"),
+    Mutant("placement", "replica_drained_adopted", "= run.is_alive or ", "= "),
+    Mutant(
+        "placement", "replica_drained_adopted", " or run.stop_requested == slot.desired.restart", ""
+    ),
+    Mutant("status", "update_interrupts_start", "_UPDATE and slot.is_ready(run):", "_UPDATE:"),
+    Mutant("status", "update_interrupts_start", "return ()  # the new", "pass  # the new"),
+    Mutant(
+        "rounds", "host_lost_while_crashed_program_waits", "return is_repaired and", "return 0 and"
+    ),
+    Mutant(
+        "rounds",
+        "host_lost_with_crashed_program",
+        "is_repaired and is_available and",
+        "is_repaired and",
+    ),
     Mutant(
         "placement",
         "replica_drained",

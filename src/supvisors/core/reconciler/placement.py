@@ -55,12 +55,11 @@ def obstacle(
 def _stays_when_drained(cluster: Cluster, slot: Slot) -> bool:
     """Return whether a slot is a replica that the drain left running, so that it may restart."""
     run = slot.run
-    return (
-        slot.replica != ""
-        and run is not None
-        and run.incarnation == cluster.host(run.address).incarnation
-        and run.generation >= slot.desired.stop.timestamp
-    )
+    if not slot.replica or run is None or run.generation < slot.desired.stop.timestamp:
+        return False
+    # A run that a new supervisord has adopted keeps the incarnation of the old one.
+    is_restarting = run.is_alive or run.stop_requested == slot.desired.restart
+    return is_restarting or run.incarnation == cluster.host(run.address).incarnation
 
 
 def unreported_start(slot: Slot) -> str | None:

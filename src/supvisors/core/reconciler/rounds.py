@@ -177,6 +177,8 @@ def _interruptions(
         is_wanted = outcome.own_status.state not in _UNWANTED
         if run.phase is Phase.STOPPED_BY_UPDATE and is_over and is_wanted:
             yield Cause(kind=CauseKind.UPDATE_RESTARTS_APPLICATION, address=run.address), True
+    if any(_restarts_in_place(cluster, outcome, run) for outcome, run in runs):
+        return
     for outcome, run in runs:
         is_ended_by_host = run.phase in HOST_ENDS and run.stop_requested is None
         is_restarted = outcome.own_status.state is State.STARTABLE and is_final(outcome.slot, run)
@@ -184,6 +186,18 @@ def _interruptions(
             is_back = cluster.host(run.address).accepts_starts
             kind = CauseKind.HOST_RETURNED if is_back else CauseKind.HOST_LOST
             yield Cause(kind=kind, subject=outcome.slot.namespec, address=run.address), False
+
+
+def _restarts_in_place(cluster: Cluster, outcome: Outcome, run: RunRecord) -> bool:
+    """Return whether a crashed program will start again on a host that has not been lost.
+
+    Such a program is only down for a moment, so its application has not lost its last process.
+    """
+    host = cluster.host(run.address)
+    status = outcome.own_status
+    is_repaired = status.state in IN_PROGRESS and status.cause.kind is CauseKind.CRASH
+    is_available = host.accepts_starts and host.drain is None
+    return is_repaired and is_available and host.incarnation == run.incarnation
 
 
 def is_autostarted(before: Slot, observed: Slot) -> bool:

@@ -375,7 +375,7 @@ def _start_cause(cluster: Cluster, application: Application, slot: Slot) -> Caus
         return Cause(kind=CauseKind.CRASH, subject=slot.namespec, address=run.address)
     if run.stop_requested is not None:
         return run.stop_requested
-    if run.phase is Phase.STOPPED_BY_UPDATE:
+    if run.phase is Phase.STOPPED_BY_UPDATE and slot.is_ready(run):
         return Cause(kind=CauseKind.UPDATE, address=run.address)
     if run.phase is Phase.FENCED and slot.is_ready(run):
         return Cause(kind=CauseKind.SELF_FENCE, subject=slot.namespec, address=run.address)
@@ -392,6 +392,8 @@ def _failed_hosts(slot: Slot, cause: Cause) -> tuple[str, ...]:
     if assignment is None or assignment.run.cause != cause:
         return ()
     run = assignment.run
+    if run.phase is Phase.STOPPED_BY_UPDATE:
+        return ()  # the new configuration may start where the old one did not
     if run.phase is Phase.START_FAILED:
         return (*assignment.failed_hosts, run.address)
     # A program that has returned to its drained host must not try the same hosts again.
