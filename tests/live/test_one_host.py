@@ -11,7 +11,7 @@ import pytest
 
 from supvisors.client.commands import Commands
 from tests.cli.harness import run
-from tests.live.cluster import Cluster
+from tests.live.cluster import Cluster, now
 from tests.live.harness import wait_for
 from tests.live.managed import PLAIN, copies, managed, pid_of, programs, wait_copies
 from tests.top.harness import terminal
@@ -218,3 +218,18 @@ def test_a_duplicate_and_an_http_server_restart_alone(hosts: Cluster, beta: Host
     pid = beta.pid()
     assert hosts.sites["gamma"].rpc().supvisors.restart_on_host(DOOR, "beta")
     wait_for(lambda: beta.pid() not in (0, pid), hosts.logs)
+
+
+def test_stop_on_a_lost_host_is_not_reported_as_done(hosts: Cluster, beta: Host) -> None:
+    begin = now()
+    hosts.kill_host("gamma")
+    hosts.wait_address("gamma", "SILENT", "alpha", "beta", since=begin)
+    arguments = ("stop", WEB, "--address", "gamma", "-c", beta.site.conf)
+    # The command fails until the master has declared the host lost.
+    wait_for(lambda: run(*arguments).returncode == 0, "the stop to be accepted")
+    assert "will stay stopped on gamma" in run(*arguments).stdout
+
+    hosts.start("gamma")
+    hosts.wait_true()
+    assert pid_of(hosts, WEB, "gamma") == 0
+    assert beta.site.rpc().supvisors.start_on_host(WEB, "gamma") is True

@@ -216,6 +216,10 @@ def stop(
                 facts = server.ask(where, "get_process_facts", target)
                 if others := _hosts(facts, "RUNNING"):
                     text += f"; it keeps running on {all_hosts.names(others)}"
+        if address is not None:
+            state = server.ask(where, "get_address_info", address)["statename"]
+            if state != "RUNNING":
+                text = f"{name} will stay stopped on {address} when that {state} host returns"
     confirm(method, True, text, as_json)
 
 
