@@ -240,11 +240,12 @@ def test_what_a_process_wrote_is_read_where_it_ran_last() -> None:
 
 # --- what is refused -----------------------------------------------------------------------
 
-NO_MASTER = of(SIGHT, master=None, warnings=("a first one", "no master: waiting for beta"))
+NO_MASTER = of(SIGHT, master=None, why_no_master="no master: waiting for beta")
 NO_QUORUM = of(
     SIGHT,
     has_quorum=False,
-    warnings=("no quorum: 1 of 2 addresses are RUNNING and 2 are needed, so nothing",),
+    needs_recovery=True,
+    why_no_master="no quorum: 1 of 2 hosts can be reached. Hint: bring the missing hosts back",
 )
 ENDING = of(SIGHT, supvisors=SupvisorsStatus(SupvisorsState.SHUTTING_DOWN))
 LONG = "x" * 8001
@@ -298,7 +299,7 @@ def test_an_application_is_stopped_without_a_master_too() -> None:
 def test_what_a_master_does_needs_one(name: str, params: list[object]) -> None:
     without = of(NO_MASTER, conflicts=("web:web_1",))
     assert refusal(without, name, *params) == ("FAILED", "no master: waiting for beta")
-    silent = of(without, warnings=())
+    silent = of(without, why_no_master="")
     assert "supvisors status" in refusal(silent, name, *params)[1]
 
 
@@ -315,7 +316,7 @@ def test_what_starts_something_needs_a_quorum(name: str, params: list[object]) -
     if name in STARTING:
         fault, text = refusal(sight, name, *params)
         assert fault == "FAILED"
-        assert text.startswith("no quorum: 1 of 2 addresses are RUNNING and 2 are needed")
+        assert text.startswith("no quorum: 1 of 2 hosts can be reached")
         assert "bring the missing hosts back" in text
     else:
         assert isinstance(perform(sight, name, params), Deferred)
@@ -561,8 +562,7 @@ def test_what_cannot_be_done_is_refused(
 
 
 def test_rejection_without_a_quorum_has_only_one_hint() -> None:
-    sight = of(NO_QUORUM, warnings=("no quorum: 1 of 2. Hint: bring the missing hosts back",))
-    _, text = refusal(sight, "start_application", "", "web", True)
+    _, text = refusal(NO_QUORUM, "start_application", "", "web", True)
     assert text.count("Hint:") == 1
     assert "start --here" in text
 

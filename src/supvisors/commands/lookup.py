@@ -158,29 +158,19 @@ def check_master(view: ClusterView) -> None:
             "again when it is back in operation",
         )
     if view.master is None:
-        if any(warning.startswith("no quorum") for warning in view.warnings):
-            check_quorum(view)
-        raise CommandRejectedError(
-            "FAILED",
-            _why(
-                view, "no master", ". Hint: run 'supvisors status' to see which hosts are missing"
-            ),
-        )
+        raise _without_master(view, "no master")
 
 
 def check_quorum(view: ClusterView) -> None:
     """Refuse what starts something where too few addresses are RUNNING."""
     if not view.has_quorum:
-        warning = _why(view, "no quorum", ": too few hosts are RUNNING (see 'supvisors status')")
-        raise CommandRejectedError(
-            "FAILED",
-            f"{warning.partition('. Hint: ')[0]}. Hint: bring the missing hosts back, or run "
-            "'supvisors cluster recover' if they are lost for good; 'supvisors "
-            "start --here' (start_args) can still start a process on this host",
-        )
+        raise _without_master(view, "no quorum")
 
 
-def _why(view: ClusterView, problem: str, otherwise: str) -> str:
-    """Return what the view says of a problem, or else `problem` followed by `otherwise`."""
-    said = (warning for warning in view.warnings if warning.startswith(problem))
-    return next(said, problem + otherwise)
+def _without_master(view: ClusterView, problem: str) -> CommandRejectedError:
+    text = view.why_no_master or (
+        f"{problem}. Hint: run 'supvisors status' to see which hosts are missing"
+    )
+    if view.needs_recovery:
+        text += ". 'supvisors start --here' (start_args) can still start a process on this host"
+    return CommandRejectedError("FAILED", text)

@@ -11,7 +11,7 @@ from dataclasses import replace
 from typing import Final, NamedTuple
 
 from supvisors.core.cluster.coordinator import Coordinator
-from supvisors.core.cluster.diagnosis import diagnose
+from supvisors.core.cluster.diagnosis import diagnose, why_no_master
 from supvisors.core.ingest.local_tap import LocalTap
 from supvisors.core.inputs import PeerSnapshot, RulesRead
 from supvisors.core.messages import Digests, Heartbeat, HostLost, HostSets, PeerSets
@@ -281,6 +281,7 @@ class SelfReport:
             quorum=self._coordinator.quorum.size,
             voters=tuple(a.name for a in self._addresses.of(self._coordinator.quorum.voters)),
             needs_recovery=self._coordinator.needs_recovery,
+            why_no_master=why_no_master(self._coordinator) if master is None else "",
             directors=self._directors.names,
             lease=self._lease(),
         )

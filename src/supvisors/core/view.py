@@ -134,6 +134,7 @@ class ClusterView:
         quorum: how many of the voters a master needs.
         voters: the hosts that count for the quorum.
         needs_recovery: `supvisors cluster recover` could restore the quorum at this host.
+        why_no_master: the explanation among the warnings, or '' while there is a master.
         directors: the addresses that may lead, none for every one.
         lease: None but at a director on a hub that has seen one.
     """
@@ -161,6 +162,7 @@ class ClusterView:
     lease: LeaseState | None = None
     voters: tuple[str, ...] = ()
     needs_recovery: bool = False
+    why_no_master: str = ""
 
 
 @dataclass(frozen=True, slots=True)

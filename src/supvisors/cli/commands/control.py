@@ -213,14 +213,19 @@ def stop(
             if unknown := _hosts(facts, "UNKNOWN"):
                 text += f", but its state on {all_hosts.names(unknown)} is unknown"
             if address is not None:
-                facts = server.ask(where, "get_process_facts", target)
-                if others := _hosts(facts, "RUNNING"):
-                    text += f"; it keeps running on {all_hosts.names(others)}"
-        if address is not None:
-            state = server.ask(where, "get_address_info", address)["statename"]
-            if state != "RUNNING":
-                text = f"{name} will stay stopped on {address} when that {state} host returns"
+                text += _other_copies(where, target)
+        if address is not None and (state := _host_state(where, address)) != "RUNNING":
+            text = f"{name} will stay stopped on {address} when that {state} host returns"
     confirm(method, True, text, as_json)
+
+
+def _other_copies(where: Server, target: str) -> str:
+    others = _hosts(server.ask(where, "get_process_facts", target), "RUNNING")
+    return f"; it keeps running on {all_hosts.names(others)}" if others else ""
+
+
+def _host_state(where: Server, address: str) -> str:
+    return str(server.ask(where, "get_address_info", address)["statename"])
 
 
 def restart(

@@ -56,7 +56,7 @@ def diagnose(
         )
         return
     if coordinator.leadership.master is None:
-        yield _why_no_master(coordinator)
+        yield why_no_master(coordinator)
     if not coordinator.membership.is_cut_off:  # else the engine says why no peer is known
         yield from _about_peers(coordinator, digests, now)
 
@@ -83,7 +83,8 @@ def _about_peers(coordinator: Coordinator, digests: Digests, now: float) -> Iter
             )
 
 
-def _why_no_master(coordinator: Coordinator) -> str:
+def why_no_master(coordinator: Coordinator) -> str:
+    """Return why this host has no master, and what an operator can do about it."""
     membership, directors, lease = coordinator.membership, coordinator.directors, coordinator.lease
     if membership.is_cut_off:
         return (
