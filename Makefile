@@ -130,7 +130,7 @@ live-long: $(DEV)  ## run the slow live tests, and the multi-host tests with lon
 	@sh $(SETUP) page
 	@sh $(SETUP) java
 	@sh $(SETUP) cpp
-	SUPVISORS_LIVE_LONG=1 $(BIN)/pytest tests/live tests/docs tests/page \
+	SUPVISORS_LIVE_LONG=1 $(BIN)/pytest tests/live tests/docs tests/page tests/sim/test_topology_moves.py \
 		-k "long or cluster or netns or hub or fleet or orchestration" $(ARGS)
 
 scenarios: $(DEV) setup-net  ## run all fault scenarios of the orchestration, including the slow ones

@@ -36,6 +36,7 @@ nav:
       - docs/operations.md
       - docs/many-hosts.md
       - docs/large-clusters.md
+      - docs/changing-topology.md
       - docs/containers.md
       - docs/http-server.md
       - docs/web-ui.md

@@ -38,6 +38,7 @@ from supvisors.core.messages import (
     Digests,
     Fence,
     Heartbeat,
+    HostLost,
     Past,
     PastWanted,
     Vote,
@@ -54,9 +55,11 @@ from supvisors.core.outputs import (
     InstructPlugin,
     LeaseOutput,
     Output,
+    Persist,
     PersistAbsences,
     PersistDesiredState,
     PersistFences,
+    PersistReports,
     Publish,
     ReadLease,
     ReadTableStream,
@@ -338,7 +341,7 @@ class Agent:
                 self.bus.join(address)
             case AttendWitnesses(held):
                 self.attended = held
-            case PersistFences() | PersistDesiredState() | PersistAbsences():
+            case PersistFences() | PersistDesiredState() | PersistAbsences() | PersistReports():
                 self.host.keep(output)
             case RunLocal() | InstructPlugin():
                 self.host.perform(self, output)
@@ -485,9 +488,15 @@ class Agent:
     def start(self) -> None:
         """Begin to publish, to beat, and to hear its supervisord."""
         host = self.host
-        table = None if host.setting.is_member else host.disk.cached
         self.turn(
-            Started(host.fences, host.desired, host.journal.lives, host.absences, table=table)
+            Started(
+                host.fences,
+                host.desired,
+                host.journal.lives,
+                host.absences,
+                table=host.disk.cached,
+                reports=host.reports,
+            )
         )
         self.tick()
         self.host.connect(self)
@@ -520,7 +529,7 @@ class Host:
     Attributes:
         supervisord, agent: None while there is none.
         truth: every record that any supervisord of this host made, in order.
-        fences, desired, absences: what its agent saved.
+        fences, desired, absences, reports: what its agent saved.
         plugin_files: the files in `state_dir` that its plugin reads.
         journal: the process events that its agents told.
         skew_s: how far its wall clock is ahead.
@@ -556,6 +565,7 @@ class Host:
         self._link_free_s = 0.0
         self.journal = EventRing(JOURNAL_EVENTS)
         self.absences: tuple[Absence, ...] = ()
+        self.reports: tuple[HostLost, ...] = ()
         self.disk = Disk(scheduler)
         self.skew_s = rng.uniform(-2.0, 2.0)
         self.known_keys: set[tuple[str, str]] = set()
@@ -578,7 +588,7 @@ class Host:
         """What its wall clock shows."""
         return round((WALL_BEGIN_S + self.scheduler.now_s + self.skew_s) * 1e9)
 
-    def keep(self, registers: PersistFences | PersistDesiredState | PersistAbsences) -> None:
+    def keep(self, registers: Persist) -> None:
         """Save what its agent wants saved."""
         match registers:
             case PersistFences(fences):
@@ -587,6 +597,8 @@ class Host:
                 self.desired = records
             case PersistAbsences(absences):
                 self.absences = absences
+            case PersistReports(reports):
+                self.reports = reports
 
     # --- supervisord -----------------------------------------------------------------------
 

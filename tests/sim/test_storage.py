@@ -67,13 +67,19 @@ class Cluster(StarWorld):
     """A cluster that has a master, and no faults except those that a test injects."""
 
     def __init__(
-        self, count: int = 3, stream: Stream | None = None, quorum: int | None = None
+        self,
+        count: int = 3,
+        stream: Stream | None = None,
+        quorum: int | None = None,
+        *,
+        names: tuple[str, ...] = (),
+        site: Site = SITE,
     ) -> None:
-        names = NAMES[:count]
+        names = names or NAMES[:count]
         plan = Plan(False, dict.fromkeys(names, names), {}, PeerLimits(), (), 1e6)
         if stream is not None:
             plan = replace(plan, topology=Topology.HUB, directors=names)
-        super().__init__(1, plans=lambda _: plan, site=replace(SITE, quorum=quorum))
+        super().__init__(1, plans=lambda _: plan, site=replace(site, quorum=quorum))
         self.hub.table = stream or self.hub.table
         self.outputs: list[Output] = []
         self.start(*names)

@@ -54,6 +54,24 @@ def test_the_file_says_who_belongs_to_the_site_and_in_which_order(tmp_path: Path
     assert list(overruled(begun, roster, where)) == []
 
 
+def test_nats_mode_keeps_the_hosts_and_endpoints_of_an_earlier_address_list() -> None:
+    saved = first_roster(settings("<alpha>192.0.2.1, <beta>192.0.2.2:7001, gamma"), ())
+    options = {"cluster": "nats://n1", "directors": "alpha, beta, omega"}
+    facts = HostFacts(("alpha",), ())
+    moved, _ = parse_settings(options, {}, where=where, identifier="alpha", host=facts)
+    found = with_roster(moved, first_roster(moved, saved))
+    assert [str(entry) for entry in found.addresses[1:]] == [
+        "<beta>192.0.2.2:7001",
+        "gamma:65001",
+        "omega:65001",
+    ]
+
+
+def test_an_edited_address_list_applies_while_the_roster_has_never_changed() -> None:
+    edited = settings("alpha, gamma, omega")
+    assert with_roster(edited, first_roster(edited, first_roster(settings(), ()))) is edited
+
+
 def test_a_reader_leaves_a_damaged_file_to_the_agent(tmp_path: Path) -> None:
     (tmp_path / "roster.json").write_text("{")
     assert saved_roster(settings(state_dir=str(tmp_path))) == ()

@@ -256,7 +256,7 @@ class Agent:
         def done(is_saved: bool) -> None:
             self._loop.call_soon_threadsafe(self._turn, TableSaved(is_saved))
 
-        if settings.state_dir is not None and not settings.is_member:
+        if settings.state_dir is not None:
             self._table = TableWriter(settings.state_dir, self._log, done)
 
     def _start_guard(self) -> None:

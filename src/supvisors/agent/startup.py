@@ -20,6 +20,7 @@ from supvisors.agent.tap_frames import HelloFrame
 from supvisors.bus.zmq.sockets import BusPortInUseError, allow_peers
 from supvisors.config import ConfigError, Mistake, Settings, Where, locate_in_files, parse_settings
 from supvisors.core.messages import RosterEntry
+from supvisors.core.outputs import PersistRoster
 from supvisors.journal import Journal, JournalLimits
 from supvisors.journal.journal import DIRECTORY
 from supvisors.journal.pending_journal import OPEN_ERRORS, PendingJournal
@@ -85,7 +86,11 @@ def read_roster(
     settings: Settings, hello: HelloFrame, registers: Registers, log: Log
 ) -> tuple[Settings, tuple[RosterEntry, ...]]:
     """Return the roster with which the agent begins, after the settings with its addresses."""
-    roster = first_roster(settings, () if settings.is_member else registers.load_roster())
+    saved = () if settings.is_member else registers.load_roster()
+    roster = first_roster(settings, saved)
+    is_new = not settings.is_member and not any(entry.stamp for entry in saved) and roster != saved
+    if is_new and (saved or len(roster) > 1):  # a later configuration may have no `address_list`
+        registers.keep(PersistRoster(roster))
     for warning in overruled(settings, roster, _where(hello)):
         log.write("warn", "configuration warning", [("message", warning)])
     return with_roster(settings, roster), roster

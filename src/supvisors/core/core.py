@@ -372,12 +372,15 @@ class Core:
         assert not self._left, "the agent started again after it left"
         self._outbox.emit(Publish(self._system_state.status))
         self._coordinator.enrolment.load(started.roster)
-        self._coordinator.load_table(started.table)
+        self._coordinator.load_table(started.table if self._member is None else None)
+        self._coordinator.last_reports.load(started.reports)
         self._tell_addresses(now)
         if self._coordinator.topology is Topology.HUB:
             self._membership.link(HubLink(is_up=False))
         self._membership.start(started.fences)
         self._orchestrator.desired.load(started.desired)
+        if self._member is not None:
+            self._member.load_table(started.table)
         self._sequencer.load(started.told)
         self._coordinator.absences.load(started.absences)
 
@@ -425,6 +428,7 @@ class Core:
         self._coordinator.heartbeats.good_bye(
             now, beat, "supervisord" if ends else "agent", 0 if ends else AGENT_GRACE_S
         )
+        self._coordinator.last_reports.save_all()
         if not self._system_state.move(StateTrigger.AGENT_LEFT) and self._tap.leaving is None:
             reason = (
                 "the agent is exiting while supervisord keeps running; the Supvisors state is "
@@ -469,7 +473,7 @@ class Core:
         elif isinstance(told, HubLink):
             self._membership.link(told)
         elif isinstance(told, TableSaved):
-            store.finish_write(is_saved=told.is_saved)
+            (self._member or store).finish_write(is_saved=told.is_saved)
         elif not isinstance(told, LeaseResult):
             assert isinstance(store, StreamStore), "only NATS mode has a stream"
             store.take(told)

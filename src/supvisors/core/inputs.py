@@ -51,6 +51,7 @@ class Started:
         roster: an entry for each name that the core was made with; none where the roster cannot
             change.
         table: the assignment table on the local disk, or None if nothing can be saved.
+        reports: the last process lists of other hosts that were saved.
     """
 
     fences: tuple[Fence, ...] = ()
@@ -59,6 +60,7 @@ class Started:
     absences: tuple[Absence, ...] = ()
     roster: tuple[RosterEntry, ...] = ()
     table: SavedTable | None = None
+    reports: tuple[HostLost, ...] = ()
 
 
 @dataclass(frozen=True, slots=True)

@@ -68,6 +68,10 @@ class Absence:
     by: str
 
 
+#: The stamp of an entry of `address_list` once the roster has changed.
+FIRST_STAMP: Final = 1
+
+
 @dataclass(frozen=True, slots=True)
 class RosterEntry:
     """The register of one address: does it belong to the site? The highest stamp wins, then `by`.
@@ -432,7 +436,8 @@ class SavedTable:
     Attributes:
         disk: the ID of this copy, or '' if there is none yet. A copy that was lost gets a new ID.
         promise: the highest epoch that the host has accepted.
-        is_lost: the host had a table, which was damaged, and has not received another one.
+        is_lost: the cluster has a table that this host lacks, because its copy was damaged or
+            because it was a member.
     """
 
     disk: str = ""

@@ -17,6 +17,7 @@ from supvisors.core.messages import (
     CallResult,
     Fence,
     Heartbeat,
+    HostLost,
     HostSets,
     LeaseValue,
     PastWanted,
@@ -117,6 +118,20 @@ class PersistAbsences:
     """Keep these registers of absence over restarts."""
 
     absences: tuple[Absence, ...]
+
+
+@dataclass(frozen=True, slots=True)
+class PersistReports:
+    """Save the last process lists of these hosts, without waiting for the disk."""
+
+    reports: tuple[HostLost, ...]
+
+
+@dataclass(frozen=True, slots=True)
+class PersistRoster:
+    """Replace the saved roster, although the active one has not changed."""
+
+    entries: tuple[RosterEntry, ...]
 
 
 @dataclass(frozen=True, slots=True)
@@ -332,7 +347,7 @@ class CompleteRequest:
 
 
 EventOutput = Publish | PublishRemoval | EventsBegin | EventGap
-Persist = PersistFences | PersistDesiredState | PersistAbsences
+Persist = PersistFences | PersistDesiredState | PersistAbsences | PersistReports | PersistRoster
 BusOutput = (
     SendHeartbeat
     | AppendRecord

@@ -297,9 +297,12 @@ class VoterRecord:
 
     Attributes:
         voters: the name of each, with the ID of its disk or '' if it has reported none.
+        is_from_nats: the table was last committed in NATS mode. No host votes there, and the record
+            lists the directors, because a later mesh or star must load the table from them.
     """
 
     voters: tuple[tuple[str, str], ...]
+    is_from_nats: bool = False
 
     @classmethod
     def of(cls, disks: Mapping[str, str]) -> VoterRecord:

@@ -17,7 +17,7 @@ from typing import Any, Final, Generic, Literal, TypeVar
 
 import msgspec
 
-from supvisors.core.messages import Absence, Checkpoint, Fence, RosterEntry
+from supvisors.core.messages import Absence, Checkpoint, Fence, HostLost, RosterEntry
 from supvisors.core.records import DesiredState
 from supvisors.runs import Instructions
 from supvisors.shared.files import UnreadableFileError, read_whole
@@ -43,7 +43,15 @@ class SavedIntent:
 
 
 Register = TypeVar(
-    "Register", Fence, DesiredState, SavedIntent, Absence, RosterEntry, Checkpoint, Instructions
+    "Register",
+    Fence,
+    DesiredState,
+    SavedIntent,
+    Absence,
+    RosterEntry,
+    Checkpoint,
+    Instructions,
+    HostLost,
 )
 
 #: Of the files; there are only additions.
@@ -118,6 +126,12 @@ ROSTER: Final = RegisterKind(
         "director (a host that can become master)"
     ),
     "Wait until this host has reached a director, then check 'supvisors status'",
+)
+REPORTS: Final = RegisterKind(
+    "reports",
+    HostLost,
+    "only the managed programs of hosts whose agents are down can be shown",
+    "Start the agents on those hosts",
 )
 INSTRUCTIONS: Final = RegisterKind(
     "instructions",

@@ -17,6 +17,8 @@ from supvisors.core.outputs import (
     PersistAbsences,
     PersistDesiredState,
     PersistFences,
+    PersistReports,
+    PersistRoster,
     RosterChanged,
 )
 from supvisors.core.plausibility import are_plausible
@@ -24,7 +26,15 @@ from supvisors.core.records import DesiredState
 from supvisors.runs import Instructions
 from supvisors.state.background_save import RegisterSaver
 from supvisors.state.intents_import import to_desired_state
-from supvisors.state.register_file import ABSENCES, DESIRED, FENCES, INSTRUCTIONS, INTENTS, ROSTER
+from supvisors.state.register_file import (
+    ABSENCES,
+    DESIRED,
+    FENCES,
+    INSTRUCTIONS,
+    INTENTS,
+    REPORTS,
+    ROSTER,
+)
 from supvisors.system.log import Log
 
 Register = TypeVar("Register", Fence, DesiredState, Absence, RosterEntry)
@@ -44,8 +54,9 @@ class Registers:
         self._desired = RegisterSaver(state_dir, DESIRED, log)
         self._absences = RegisterSaver(state_dir, ABSENCES, log)
         self._roster = RegisterSaver(state_dir, ROSTER, log)
-        #: No command waits for this file, so it is not among `_savers`.
+        #: No command waits for these files, so they are not among `_savers`.
         self._instructions = RegisterSaver(state_dir, INSTRUCTIONS, log)
+        self._reports = RegisterSaver(state_dir, REPORTS, log)
         self._savers: tuple[RegisterSaver[Any], ...] = (
             self._fences,
             self._intents,
@@ -66,7 +77,8 @@ class Registers:
         """
         desired = self._import_intents(self._believed(self._desired.load()))
         fences = self._believed(self._fences.load())
-        return Started(fences, desired, told, self._believed(self._absences.load()))
+        absences = self._believed(self._absences.load())
+        return Started(fences, desired, told, absences, reports=self._reports.load())
 
     def _import_intents(self, saved: tuple[DesiredState, ...]) -> tuple[DesiredState, ...]:
         """Return the saved records, and those from the file of an earlier version."""
@@ -98,7 +110,9 @@ class Registers:
                 self._desired.save(records)
             case PersistAbsences(absences):
                 self._absences.save(absences)
-            case RosterChanged(entries):
+            case PersistReports(reports):
+                self._reports.save(reports, waits=False)
+            case RosterChanged(entries) | PersistRoster(entries):
                 self._roster.save(entries)
 
     def save_instructions(self, instructions: Instructions) -> None:
@@ -108,7 +122,9 @@ class Registers:
     def warnings(self) -> tuple[str, ...]:
         """Return what an operator should look at."""
         return tuple(
-            line for each in (*self._savers, self._instructions) for line in each.warnings()
+            line
+            for each in (*self._savers, self._instructions, self._reports)
+            for line in each.warnings()
         )
 
     def save_counts(self) -> tuple[int, ...]:
@@ -122,5 +138,5 @@ class Registers:
 
     def close(self) -> None:
         """Make a last attempt to save the registers that are not on disk."""
-        for saver in (*self._savers, self._instructions):
+        for saver in (*self._savers, self._instructions, self._reports):
             saver.close()

@@ -12,7 +12,7 @@ from collections.abc import Iterator, Sequence
 from dataclasses import replace
 
 from supvisors.config import AddressEntry, Mistake, Settings, Where
-from supvisors.core.messages import RosterEntry
+from supvisors.core.messages import FIRST_STAMP, RosterEntry
 from supvisors.state.register_file import ROSTER, StateFile
 
 
@@ -26,17 +26,37 @@ def saved_roster(settings: Settings) -> tuple[RosterEntry, ...]:
 def first_roster(settings: Settings, saved: Sequence[RosterEntry]) -> tuple[RosterEntry, ...]:
     """Return the roster with which the agent begins, by slot; it has an entry for this host."""
     local = settings.local
-    if settings.is_member or not saved:
-        return tuple(
+    if settings.is_member or not any(entry.stamp for entry in saved):
+        configured = tuple(
             RosterEntry(entry.name, slot, entry.host, entry.port or 0)
             for slot, entry in enumerate(settings.known)
         )
+        keeps_hosts = settings.servers and not settings.is_member
+        return _with_earlier_hosts(configured, saved, local.name) if keeps_hosts else configured
     entries = {entry.name: entry for entry in sorted(saved, key=lambda e: (e.slot, e.name))}
     for entry in settings.addresses:  # a director that the option names is always known
         if entry.name not in entries and (entry == local or entry.name in settings.directors):
             slot = 1 + max(each.slot for each in entries.values())
             entries[entry.name] = RosterEntry(entry.name, slot, entry.host, entry.port or 0)
     return tuple(entries.values())
+
+
+def _with_earlier_hosts(
+    configured: tuple[RosterEntry, ...], saved: Sequence[RosterEntry], local: str
+) -> tuple[RosterEntry, ...]:
+    """Return the roster of a director in NATS mode, where `address_list` need not list any host.
+
+    The hosts of an earlier `address_list` still belong to the cluster. They get a stamp, so that
+    directors without this file fetch them.
+    """
+    places = {(entry.name, entry.host, entry.port) for entry in configured}
+    if all((entry.name, entry.host, entry.port) in places for entry in saved):
+        return configured
+    names = {entry.name for entry in saved}
+    entries = (*saved, *(entry for entry in configured if entry.name not in names))
+    return tuple(
+        replace(entry, slot=slot, stamp=FIRST_STAMP, by=local) for slot, entry in enumerate(entries)
+    )
 
 
 def with_roster(settings: Settings, roster: Sequence[RosterEntry]) -> Settings:

@@ -17,6 +17,7 @@ from supvisors.core.cluster.enrolment import Enrolment
 from supvisors.core.cluster.failure_detector import FailureDetector
 from supvisors.core.cluster.heartbeat import HeartbeatSender
 from supvisors.core.cluster.host_loss import HostLosses, LossObserver
+from supvisors.core.cluster.last_reports import LastReports
 from supvisors.core.cluster.leadership import Leadership
 from supvisors.core.cluster.lease import Lease
 from supvisors.core.cluster.membership import Membership, PeerLimits
@@ -90,6 +91,7 @@ class Coordinator:
         self.store: StreamStore | ReplicatedStore = store(shared, self.quorum, self.leadership)
         self.table = self.store.table
         self.losses = HostLosses(shared, membership, on_loss)
+        self.last_reports = LastReports(shared, membership, self.losses)
         self.detector = FailureDetector(
             shared, limits, membership, self.leadership, self.losses, self.witnesses, self.lease
         )
@@ -130,6 +132,8 @@ class Coordinator:
         if is_tick and self.leadership.leads:
             self.absences.expect(membership.usable & ~membership.judges, self._clock.wall_ns)
         self.detector.judge(changed, has_quorum=has_quorum, is_new=is_new, is_tick=is_tick)
+        if is_tick:
+            self.last_reports.tick()
         store = self.store
         store.is_departing = is_shutting_down and self.system_state.state not in ENDING
         away = self.absences.absent | membership.departing | self._local.bit * store.is_departing

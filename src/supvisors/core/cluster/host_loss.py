@@ -80,6 +80,11 @@ class HostLosses:
         return self._addresses.others & ~(self._loaded | self._adopted | self._lost)
 
     @property
+    def listed_hosts(self) -> Mask:
+        """The peers whose processes are known here, and that are not lost."""
+        return self._addresses.others & (self._loaded | self._adopted) & ~self._lost
+
+    @property
     def testified(self) -> Mask:
         """The lost hosts of which this agent has told a master, and that the last one lacks."""
         return self._lost & self._missed_by_master & reduce(or_, self._testified.values(), 0)

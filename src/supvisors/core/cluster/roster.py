@@ -15,12 +15,10 @@ from collections.abc import Iterable, Sequence
 from dataclasses import replace
 from typing import Final
 
-from supvisors.core.messages import Digests, Heartbeat, RosterEntry
+from supvisors.core.messages import FIRST_STAMP, Digests, Heartbeat, RosterEntry
 
 #: Addresses of one site, removed ones included.
 ENTRIES_MAX: Final = 10_000
-#: The stamp of an entry of `address_list` once the roster has changed.
-FIRST_STAMP: Final = 1
 UNCHANGED: Final = (0, 0)
 _PRIME: Final = 2**53 - 111
 

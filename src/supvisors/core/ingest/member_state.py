@@ -2,6 +2,9 @@
 
 A member follows no stream and holds no table. It fetches from the master whenever the version in
 the master's heartbeat has risen, or its own list of programs has changed.
+
+A member may still have the table and the roster of an earlier topology on its disk. They would be
+outdated when the host returns to a mesh, so it discards them once a master has committed a table.
 """
 
 from __future__ import annotations
@@ -11,8 +14,9 @@ from typing import Final
 from supvisors.core.cluster.coordinator import Coordinator
 from supvisors.core.cluster.desired_state import DesiredStates
 from supvisors.core.inputs import SnapshotReceived
-from supvisors.core.messages import HostSets
-from supvisors.core.outputs import FetchStream
+from supvisors.core.messages import HostSets, SavedTable
+from supvisors.core.outputs import FetchStream, PersistRoster, SaveTable
+from supvisors.core.records import DesiredState
 from supvisors.core.shared import Shared
 from supvisors.core.state.address import NEVER, Address, AddressTrigger
 
@@ -20,6 +24,8 @@ from supvisors.core.state.address import NEVER, Address, AddressTrigger
 TIMEOUT_S: Final = 5.0
 
 _NOTHING: Final = "", 0
+#: The file of a member. In a later mesh, it prevents former members from starting a new cluster.
+_NO_TABLE: Final = SavedTable(is_lost=True)
 
 
 class MemberState:
@@ -31,13 +37,25 @@ class MemberState:
         self._outbox = shared.outbox
         self._membership = coordinator.membership
         self._leadership = coordinator.leadership
+        self._roster = coordinator.roster
         self._desired = desired
+        self._must_discard = False
         #: The master's agent and its version, of the last complete response and the last request.
         self._received = _NOTHING
         self._requested = _NOTHING
         self._requested_s = NEVER
         #: The last record of our stream that changed which programs this host has.
         self._listed_seq = 0
+
+    def load_table(self, saved: SavedTable | None) -> None:
+        """Take the desired state from the table on the disk, so that stops continue to apply."""
+        if saved is not None:
+            self._desired.merge(r for r in saved.table.records if isinstance(r, DesiredState))
+            self._must_discard = saved != _NO_TABLE
+
+    def finish_write(self, *, is_saved: bool) -> None:
+        """Take the outcome of discarding the table. A failure is retried at the next tick."""
+        self._must_discard = not is_saved
 
     def greet(self, director: Address) -> None:
         """Count a director as checked from its first heartbeat: there is no list to wait for."""
@@ -56,6 +74,10 @@ class MemberState:
         master = self._leadership.master
         if master is None or master.beat is None:
             return
+        if self._must_discard and master.beat.table_batch:
+            self._must_discard = False
+            self._outbox.emit(PersistRoster(self._roster.all() if self._roster.has_changed else ()))
+            self._outbox.emit(SaveTable(_NO_TABLE))
         wanted = master.incarnation, master.beat.desired_version
         is_current = self._received[0] == master.incarnation and self._received >= wanted
         is_awaited = wanted == self._requested and self._clock.now < self._requested_s + TIMEOUT_S

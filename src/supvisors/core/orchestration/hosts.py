@@ -10,11 +10,11 @@ from supvisors.core.cluster.coordinator import Coordinator
 from supvisors.core.cluster.desired_state import DesiredStates
 from supvisors.core.messages import HostLost
 from supvisors.core.reconciler.model import Host, HostState
-from supvisors.core.records import Assignment, HostRecord, RunRecord
+from supvisors.core.records import Assignment, HostRecord, RunRecord, slot_key
 from supvisors.core.shared import Shared
 from supvisors.core.state.address import SHUT_OUT, Address
 from supvisors.core.state.mask import Mask, with_member
-from supvisors.model import AddressState, ProcessInfo, ProcessState
+from supvisors.model import PRESENT_STATES, AddressState, ProcessInfo, ProcessState
 from supvisors.runs import Phase
 
 #: How long a host may take to follow a new master before programs are placed without it.
@@ -163,7 +163,7 @@ class Hosts:
         return not is_absent and self._record(address.name) is not None
 
     def introduce_from_table(self, among: Mask) -> None:
-        """Take the silent hosts that this agent has never met as the table describes them.
+        """Take the silent hosts that this agent has never met as they were last saved.
 
         The failure detector can then probe them and declare them lost, and their programs are
         shown until it does.
@@ -172,18 +172,32 @@ class Hosts:
         if not losses.unlisted & among:
             return
         unknown = self._addresses.of(losses.unknown & losses.unlisted & among)
-        infos: dict[str, list[ProcessInfo]] = {
-            address.name: [] for address in unknown if self._needs_verdict(address)
+        infos: dict[str, dict[str, ProcessInfo]] = {
+            address.name: {} for address in unknown if self._needs_verdict(address)
         }
         for record in self._table if infos else ():
             if isinstance(record, Assignment):
                 for run in (record.run, *record.others):
                     if run.address in infos and run.is_alive and run.phase is not Phase.PENDING:
-                        infos[run.address].append(_info(record, run))
+                        infos[run.address][record.namespec] = _info(record, run)
         for name, processes in infos.items():
             host = self._record(name)
             secret = host.probe_secret if host is not None else ""
-            losses.adopt((HostLost(name, "", 0, 0, tuple(processes), witness=secret),))
+            for saved in self._coordinator.last_reports.processes(name, secret):
+                processes[saved.namespec] = self._corrected(
+                    name, saved, processes.get(saved.namespec)
+                )
+            losses.adopt((HostLost(name, "", 0, 0, tuple(processes.values()), witness=secret),))
+
+    def _corrected(self, host: str, saved: ProcessInfo, live: ProcessInfo | None) -> ProcessInfo:
+        """Return a saved process, or the table's version if they differ: that may be newer."""
+        if live is not None:
+            return saved if saved.state is live.state else live
+        key = slot_key(saved.namespec, self._processes.replica_at(saved.namespec, host))
+        is_assigned = self._processes.rules.is_managed(saved.group) and self._table.get(key)
+        if is_assigned and saved.state in PRESENT_STATES:
+            return ProcessInfo(saved.group, saved.name, ProcessState.STOPPED)
+        return saved
 
     def write_records(self, addresses: Iterable[Address]) -> None:
         """As the master, store the incarnations and probe secrets of reporting hosts."""

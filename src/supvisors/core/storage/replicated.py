@@ -107,6 +107,7 @@ class ReplicatedStore(Store):
         quorum = self._quorum
         # Unless quorums overlap, any reachable director may have the newest table.
         needs_all = quorum.is_low or quorum.is_forced or quorum.record is None
+        needs_all = needs_all or self._is_from_nats
         if needs_all and self._awaits_directors:
             return
         if not quorum.may_elect(self._answered) and not self._is_overdue:
@@ -118,12 +119,14 @@ class ReplicatedStore(Store):
         records: tuple[TableRecord, ...]
         if quorum.is_reached(self._promised()):
             is_first = quorum.record is None and quorum.directors != self._local.bit
-            records = (quorum.with_disks(disks),) if is_first else ()
+            records = (quorum.with_disks(disks),) if is_first or self._is_from_nats else ()
         elif self._fetch_newest(epoch, quorum.directors):
             return
         elif disks and (quorum.is_forced or not quorum.directors & ~self._answered):
             records = self._replace_voters(disks)
         else:
+            return
+        if self._is_from_nats and self._skip_epochs(epoch):
             return
         quorum.is_forced = False
         self._propose(epoch, records)
@@ -142,6 +145,9 @@ class ReplicatedStore(Store):
         if self._quorum.directors == self._local.bit and self._quorum.record is None:
             return ()
         voters = VoterRecord.of({host.name: disk for host, disk in disks.items()})
+        quorum = self._quorum
+        if not quorum.is_forced and quorum.voters and self._promised() == quorum.voters:
+            return (voters,)  # the other voters are no longer directors, as after a move to a star
         self._warn(
             "the voters had lost their quorum, and were replaced by the reachable directors",
             "too few voters still had the assignment table, so the cluster continues with the "

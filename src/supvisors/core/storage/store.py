@@ -40,6 +40,9 @@ PATIENCE_S: Final = 2.0
 LAG_S: Final = 10.0
 #: How long the warning about a restored table is shown.
 NOTICE_S: Final = 600.0
+#: A move to or from NATS mode skips this many epochs. Hosts that were the last to leave the
+#: previous topology may have reached higher epochs there, and their copies must not win later.
+MOVE_EPOCH_STEP: Final = 1000
 
 
 class Election(Protocol):
@@ -360,6 +363,19 @@ class Store(ABC):
             return False
         self._fetch(host.name, epoch)
         return True
+
+    @property
+    def _is_from_nats(self) -> bool:
+        """Whether this agent's copy was last committed in NATS mode."""
+        record = self._replica.records.get(VOTERS_KEY)
+        return isinstance(record, VoterRecord) and record.is_from_nats
+
+    def _skip_epochs(self, epoch: Vote) -> bool:
+        """Give up an epoch that is too low after a move; return whether this one was."""
+        least = self._replica.version.epoch + MOVE_EPOCH_STEP
+        if epoch.epoch < least:
+            self._give_up(least)
+        return epoch.epoch < least
 
     def _next_version(self, epoch: Vote) -> Version:
         self._batch_count += 1

@@ -19,8 +19,11 @@ from supvisors.core.messages import (
     Vote,
 )
 from supvisors.core.outputs import ReadTableStream, WriteTableStream
+from supvisors.core.records import VOTERS_KEY, VoterRecord
 from supvisors.core.state.address import Address
-from supvisors.core.storage.store import PATIENCE_S, RETRY_S, Store
+from supvisors.core.state.mask import Mask
+from supvisors.core.storage.quorum import ANY_DISK
+from supvisors.core.storage.store import MOVE_EPOCH_STEP, PATIENCE_S, RETRY_S, Store
 
 #: The stream is replaced by one snapshot when it has this many messages.
 STREAM_LENGTH_MAX: Final = 1000
@@ -39,11 +42,26 @@ class StreamStore(Store):
         self._length = 0
         self._stored = NO_VERSION
         self._error = ""
+        self._recorded_directors: Mask = 0
+
+    def count_voters(self) -> None:
+        """Let all directors count, whichever voters the table lists."""
+        self._quorum.update(None)
+
+    def _changed_voters(self) -> tuple[VoterRecord, ...]:
+        """Return the record of the directors, if the table lacks it."""
+        self._recorded_directors = self._quorum.directors
+        names = sorted(host.name for host in self._addresses.of(self._recorded_directors))
+        record = VoterRecord(tuple((name, ANY_DISK) for name in names), is_from_nats=True)
+        return () if record == self._replica.records.get(VOTERS_KEY) else (record,)
 
     def flush(self, *, may_change_voters: bool) -> None:
         epoch = self._epoch
         if epoch is None or self._batch is not None or not self.table.is_writable:
             return
+        if self._recorded_directors != self._quorum.directors:
+            for record in self._changed_voters():
+                self.table.write(record)
         records = self.table.begin_batch()
         if records or self._stored != self._replica.version:
             self._batch = Batch(self._replica.version, self._next_version(epoch), records)
@@ -89,7 +107,7 @@ class StreamStore(Store):
     def _finish(self, epoch: Vote, *, was_empty: bool) -> None:
         batch = self._batch
         assert batch is not None, "only a batch is written"
-        if was_empty:
+        if was_empty and self._is_from_nats:
             self._warn(
                 "the assignment table was missing in JetStream, and was restored",
                 "the assignment table was missing or outdated in JetStream, and was restored from "
@@ -106,7 +124,17 @@ class StreamStore(Store):
     def _lead(self, epoch: Vote) -> None:
         if self._batch is None and self.table.is_writable:
             return
-        if self._is_overdue:
+        if self._is_overdue and self._sequence is not None and self._needs_more_directors:
+            missing = self._addresses.of(
+                self._quorum.directors & ~self._answered & ~self._local.bit
+            )
+            self.table.problem = (
+                "no new starts or stops are made, because JetStream does not have the assignment "
+                "table yet, and another director may have a newer copy than this one. Running "
+                "programs are not affected. Hint: start the agents of "
+                f"{', '.join(host.name for host in missing)}"
+            )
+        elif self._is_overdue:
             self.table.problem = (
                 "no new starts or stops are made, because the assignment table cannot be stored in "
                 f"JetStream ({self._error or 'no response yet'}). Running programs are not "
@@ -122,13 +150,30 @@ class StreamStore(Store):
 
     def _prepare(self, epoch: Vote, is_due: bool) -> None:
         """Propose the stream's table, or the newest copy if the stream has lost it."""
-        if self._is_outdated(self._stored):
+        has_been_elsewhere = epoch.epoch >= self._stored.epoch + MOVE_EPOCH_STEP
+        if self._is_outdated(self._stored) or has_been_elsewhere:
             if is_due:
                 self._send(None, TableProbe(epoch))
             if self._awaits_directors or self._fetch_newest(epoch, self._present):
                 return
-        self._batch = Batch(self._replica.version, self._next_version(epoch))
+        if self._needs_more_directors or (self._is_from_other_store and self._skip_epochs(epoch)):
+            return
+        version = self._next_version(epoch)
+        self._batch = Batch(self._replica.version, version, self._changed_voters())
         self._operate()
+
+    @property
+    def _is_from_other_store(self) -> bool:
+        return self._replica.version != NO_VERSION and not self._is_from_nats
+
+    @property
+    def _needs_more_directors(self) -> bool:
+        """Whether the latest table may exist only on directors that have not responded."""
+        directors = self._quorum.directors
+        missing = directors & ~self._answered & ~self._local.bit
+        if self._is_from_other_store:
+            return 2 * missing.bit_count() >= directors.bit_count()
+        return self._replica.version == NO_VERSION and self._replica.saved.is_lost and missing != 0
 
     def _is_outdated(self, stored: Version) -> bool:
         return stored == NO_VERSION or stored < self._replica.version
