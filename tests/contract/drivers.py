@@ -32,7 +32,7 @@ from supvisors.bus.endpoint import Endpoint
 from supvisors.bus.memory import MemoryTransport, Message, Network, NetworkEnd
 from supvisors.bus.nats.connection import HubOptions
 from supvisors.bus.nats.subjects import Subjects
-from supvisors.bus.nats.transport import NatsTransport
+from supvisors.bus.nats.transport import HELLO, NatsTransport
 from supvisors.bus.zmq.peer_link import LocalEnd
 from supvisors.bus.zmq.sockets import BusPortInUseError
 from supvisors.bus.zmq.transport import ZmqTransport
@@ -462,7 +462,7 @@ class MeshPuppet(Puppet):
     def pump(self) -> None:
         """Take what arrived."""
         while self._publisher.poll(0):
-            self.hearers += 1 if self._publisher.recv() == b"\x01" else -1
+            self.hearers += 1 if self._publisher.recv().startswith(b"\x01") else -1
         while self._router.poll(0):
             self._asker, data = self._router.recv_multipart()
             self.file(CODEC.decode(data))
@@ -564,7 +564,8 @@ class HubPuppet(Puppet):
         for subject, data in self.user.heard:
             if subject.startswith(self._subjects.ask(self.name, "")):
                 self._asker = subject.rpartition(".")[2]
-            self.file(CODEC.decode(data))
+            if not subject.endswith(f".{HELLO}"):
+                self.file(CODEC.decode(data))
         self.user.heard.clear()
 
     def close(self) -> None:

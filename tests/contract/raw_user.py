@@ -35,7 +35,7 @@ class RawUser:
         self.heard: list[Heard] = []
         self.errors: list[str] = []
         self.is_open, self._pongs, self._held = True, 0, b""
-        self._socket = _connected(int(url.rpartition(":")[2]))
+        self._socket = _connected(url)
         while not self._held.endswith(b"\r\n"):
             self._held += self._socket.recv(1)
         info, self._held = json.loads(self._held[len("INFO") :]), b""
@@ -118,11 +118,12 @@ class RawUser:
         return True
 
 
-def _connected(port: int) -> socket.socket:
+def _connected(url: str) -> socket.socket:
+    host, _, port = url.partition("://")[2].rpartition(":")
     end_s = time.monotonic() + TIMEOUT_S
     while True:
         try:
-            made = socket.create_connection(("127.0.0.1", port), TIMEOUT_S)
+            made = socket.create_connection((host, int(port)), TIMEOUT_S)
         except ConnectionRefusedError:
             assert time.monotonic() < end_s, "the server does not listen"
             time.sleep(0.01)

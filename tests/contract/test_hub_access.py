@@ -169,7 +169,7 @@ def test_no_header_and_no_reply_subject_ends_the_link_of_a_director(
         member.publish(subject, b"x", reply)
     member.publish(hosts.subjects.say("m", "\xff"), b"x")
     all_has_come(hosts, alpha, member)
-    assert alpha.bus.counts == {("", "unreadable"): 5, ("m", "invalid message format"): 3}
+    assert alpha.bus.counts == {("m", "invalid message format"): 8}
 
 
 # --- credentials -----------------------------------------------------------------------------
@@ -224,7 +224,8 @@ def test_a_director_that_may_not_listen_stays_away_until_it_may(
     if at_first:
         hosts.until(lambda: new.engine.server)
         allow(False)
-    hosts.told(new, f"subscribe to {hosts.subjects.say('*', '*')}", CURE)
+    hosts.until(lambda: new.shown(f"subscribe to sv.{site}.say."))
+    assert CURE in new.shown("subscribe to")[0]
     assert [link.is_up for link in new.links] == [True, False] * at_first
     allow(True)
     hosts.until(lambda: new.of(HeartbeatReceived, "m"), member.tick)

@@ -75,7 +75,8 @@ class Hub(Door):
         self._runner.get_loop().set_exception_handler(lambda _, error: self._errors.append(error))
         self._server = self._runner.run(asyncio.start_server(self._attend, "127.0.0.1", 0))
         self._engine: NatsEngine | None = None
-        self._sids: dict[bytes, bytes] = {}
+        #: by subject: the connection that has subscribed, and the number of the subscription
+        self._sids: dict[bytes, tuple[asyncio.StreamWriter, bytes]] = {}
         self._answers: list[bytes] = []
 
     def turn(self) -> str:
@@ -104,6 +105,7 @@ class Hub(Door):
     async def _begin(self) -> None:
         self._facts: asyncio.Queue[HubFact] = asyncio.Queue()
         self._pongs: asyncio.Queue[None] = asyncio.Queue()
+        self._sids = {}
         self._log, interest = Heard(), Interest.DIRECTOR
         agent = LocalAgent(
             "b1",
@@ -141,8 +143,8 @@ class Hub(Door):
         reply = b" " + self._token() if chance.random() < 0.2 else b""
         self.given = subject, reply, headers, data
         before = dict(engine.bus.counts)
-        self._send(subject, self._sids[pattern] + reply, data, headers)
-        self._writer.write(b"PING\r\n")
+        writer = self._send(subject, pattern, data, headers, reply)
+        writer.write(b"PING\r\n")
         await self._pongs.get()
         dropped = (
             why for (peer, why), n in engine.bus.counts.items() if n != before.get((peer, why))
@@ -182,14 +184,13 @@ class Hub(Door):
     # --- the server --------------------------------------------------------------------------
 
     async def _attend(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
-        self._writer, self._sids = writer, {}
         writer.write(b'INFO {"version":"2.11.0","max_payload":1048576,"headers":true}\r\n')
         try:
             while words := (await reader.readline()).split():
                 if words[0] in (b"PUB", b"HPUB"):
                     self._published(words, (await reader.readexactly(int(words[-1]) + 2))[:-2])
                 elif words[0] == b"SUB":
-                    self._sids[words[1]] = words[-1]
+                    self._sids[words[1]] = writer, words[-1]
                 elif words[0] == b"PING":
                     writer.write(b"PONG\r\n")
                 elif words[0] == b"PONG":
@@ -201,10 +202,10 @@ class Hub(Door):
 
     def _published(self, words: list[bytes], data: bytes) -> None:
         if words[1] in self._sids:
-            self._send(words[1], self._sids[words[1]], data)
+            self._send(words[1], words[1], data)
         elif words[2].startswith(b"sv.s.inbox."):
             self._answers.append(answer := self._bent([self._answer(words[1])], 0.2))
-            self._send(words[2], self._sids[words[2].rpartition(b".")[0] + b".*"], answer)
+            self._send(words[2], words[2].rpartition(b".")[0] + b".*", answer)
 
     def _answer(self, subject: bytes) -> bytes:
         """Return about what JetStream would answer."""
@@ -227,12 +228,17 @@ class Hub(Door):
             answer["config"] = {"storage": "file", "num_replicas": 3, "subjects": [key]}
         return json.dumps(answer).encode()
 
-    def _send(self, subject: bytes, place: bytes, data: bytes, headers: bytes = b"") -> None:
+    def _send(
+        self, subject: bytes, pattern: bytes, data: bytes, headers: bytes = b"", reply: bytes = b""
+    ) -> asyncio.StreamWriter:
+        """Send a message to the subscription for `pattern`, and return its connection."""
+        writer, sid = self._sids[pattern]
         whole = headers + data
         verb, begin = (b"HMSG", b"%d " % len(headers)) if headers else (b"MSG", b"")
-        self._writer.write(
-            b"%b %b %b %b%d\r\n%b\r\n" % (verb, subject, place, begin, len(whole), whole)
+        writer.write(
+            b"%b %b %b %b%d\r\n%b\r\n" % (verb, subject, sid + reply, begin, len(whole), whole)
         )
+        return writer
 
 
 def _read(data: bytes, kind: Any) -> str:

@@ -10,6 +10,7 @@ import pytest
 
 from supvisors.bus.nats.connection import HubConnection, HubIdentity, HubOptions
 from supvisors.bus.nats.jetstream import ask
+from supvisors.bus.nats.member_connection import Subscriber
 from supvisors.bus.nats.subjects import Subjects, api
 from supvisors.bus.nats.table_stream import TableStream
 from supvisors.core import PeerLimits
@@ -51,7 +52,8 @@ class RealStream(Stream):
         identity = HubIdentity("alpha", "1", self._subjects.claim("a"), self._subjects.inbox("a"))
         options = HubOptions([url], "supvisors", inactivity_s=600.0)
         is_up = asyncio.Event()
-        made = HubConnection(options, identity, {}, lambda _: is_up.set(), print, Log())
+        nothing = Subscriber(list, print)
+        made = HubConnection(options, identity, nothing, None, lambda _: is_up.set(), print, Log())
         await asyncio.wait_for(is_up.wait(), 20.0)
         return made
 

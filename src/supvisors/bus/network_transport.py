@@ -12,6 +12,7 @@ import asyncio
 from abc import ABC, abstractmethod
 from collections.abc import Callable, Mapping, Sequence
 from enum import Enum
+from typing import Final
 
 from supvisors.bus import Answered, Interest, LocalAgent
 from supvisors.bus.codec import (
@@ -25,12 +26,18 @@ from supvisors.bus.codec import (
     RelayRequest,
     TablePart,
 )
+from supvisors.bus.flood_limit import FloodLimit
 from supvisors.bus.session import BusSession
 from supvisors.bus.stream import INBOX_RECORDS_MAX, MEMBER_RECORDS_MAX
 from supvisors.core.inputs import BusFact, LinkCut, StreamRecord
 from supvisors.core.messages import Call, CallResult, Heartbeat, HostSets, PastWanted, TableMessage
 from supvisors.system.clock import wall_clock_ms
 from supvisors.system.log import Log
+
+FLOODED: Final = (
+    "the host exceeded the rate limit, and is ignored for up to a minute at a time. Hint: check "
+    "that host, and remove its key from the cluster if it is compromised"
+)
 
 
 class Broadcast(Enum):
@@ -66,6 +73,7 @@ class NetworkTransport(ABC):
             kept,
             agent.directors,
         )
+        self._flood_limit = FloodLimit()
         self._is_closed = False
 
     @property
@@ -90,6 +98,14 @@ class NetworkTransport(ABC):
     @abstractmethod
     def _send(self, peer: str, data: bytes) -> None:
         """Send a request or a call to one peer, or lose it."""
+
+    @abstractmethod
+    def _mute(self, peer: str) -> None:
+        """Stop receiving from a member that has exceeded its rate limit."""
+
+    @abstractmethod
+    def _unmute(self, peer: str) -> None:
+        """Receive from that member again, unless it is fenced."""
 
     # --- verbs -----------------------------------------------------------------------------
 
@@ -144,6 +160,25 @@ class NetworkTransport(ABC):
         self._session.join(address)
 
     # --- from peers ------------------------------------------------------------------------
+
+    def _is_within_limit(self, peer: str, size: int, weight: float = 1) -> bool:
+        """Count a message of a member, and mute the member if it has sent too many."""
+        if self._agent.interest is not Interest.DIRECTOR or not peer:
+            return True
+        if peer in self._flood_limit.muted:
+            return False
+        if muted_s := self._flood_limit.count(peer, size, weight, self._loop.time()):
+            facts = [("peer", peer), ("seconds", muted_s)]
+            self._log.write("warn", "ignoring a host that exceeded the rate limit", facts)
+            self._session.drop(peer, FLOODED)
+            self._mute(peer)
+            self._loop.call_later(muted_s, self._end_mute, peer)
+        return not muted_s
+
+    def _end_mute(self, peer: str) -> None:
+        self._flood_limit.muted.discard(peer)
+        if not self._is_closed:
+            self._unmute(peer)
 
     def _heard(self, peer: str, data: bytes) -> None:
         now_ms = wall_clock_ms()

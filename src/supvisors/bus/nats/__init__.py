@@ -1,8 +1,10 @@
-"""The engine for large sites: every agent has one connection, to one of some NATS servers.
+"""The engine for large clusters, in which every agent connects to one of several NATS servers.
 
-Holds: `transport.py`, the bus on core NATS; `connection.py`, its one connection; `client.py`, the
-library made safe; `jetstream.py`, the lease and the durable events; `subjects.py` and
-`server_conf.py`, names and permissions.
+`transport.py` is the bus on core NATS. `connection.py` keeps the agent connected, with the help of
+`server_pool.py` and `member_connection.py`. `client.py` is a single connection, and `overrides.py`
+has the workarounds for nats-py. `jetstream.py` stores the lease and the events. `subjects.py` and
+`server_conf.py` define names and permissions.
+
 Must not touch: ZeroMQ; liveness and meaning.
 Tests: tests/contract/test_contract.py, tests/contract/test_hub.py.
 

@@ -1,170 +1,231 @@
-"""The client of the NATS library, made safe against what other users of a server can send.
+"""One connection to one NATS server, from its handshake to its end.
 
-Must not touch: when a connection is made; what a message means.
-Invariants: no subject, reply subject or header ends the connection, or reaches another
-subscription than the server has said. This module alone knows private names of the library.
-Tests: tests/contract/test_hub_access.py, tests/fuzz/hub.py.
-
-Source: the client protocol of NATS. The library splits a line at a form feed too, which a server
-passes on. It also stops reading at a header that is cut, or at bytes that are no UTF-8.
+The library's own reconnection is not used. It gives up when a credential is rejected, sends old
+messages after an outage, and takes minutes to notice a dead network link.
 """
 
 from __future__ import annotations
 
 import asyncio
 import contextlib
+import itertools
 import ssl
-from collections.abc import Callable
-from typing import Any, Final, NamedTuple
+from collections.abc import Callable, Iterable, Sequence
+from dataclasses import dataclass
+from typing import Any, Final
 
 from nats import errors
-from nats.aio.client import Client
-from nats.aio.msg import Msg
-from nats.protocol.parser import Parser
+from nats.aio.subscription import Subscription
 
-#: Headers are short here, and the library does not count those that wait.
-HEADERS_BYTES_MAX: Final = 1024
+from supvisors.bus.nats.overrides import HubMessage, PatchedClient, Take
+from supvisors.bus.nats.refusals import HubTroubles, why_deaf, why_no_connection
+
+CONNECT_TIMEOUT_S: Final = 2
 CLOSE_TIMEOUT_S: Final = 0.5
-_END: Final = b"\r\n"
-_DENIED: Final = b"-ERR 'Permissions Violation"
+#: The data that may wait for a slow server.
+PENDING_BYTES_MAX: Final = 48 * 1024 * 1024
+#: A connection is checked this many times in one inactivity timeout.
+LOOKS: Final = 10
+#: After this many checks without a message it is probed, and after as many more it is closed.
+QUIET_LOOKS: Final = 3
+NO_RESPONSE: Final = "the server stopped responding"
+_NO_RESPONDERS: Final = b"NATS/1.0 503"
 
 
-class HubMessage(NamedTuple):
-    """What a subscription is given."""
+@dataclass(frozen=True, slots=True)
+class HubOptions:
+    """The servers, and how this agent proves who it is.
 
-    subject: str
-    data: bytes
-    headers: dict[str, str] | None
-
-
-Take = Callable[[HubMessage], None]
-
-
-class HubClient(Client):
-    """One connection to one server.
-
-    Args:
-        unreadable: is told of each message that is dropped for its subject or its headers.
+    Attributes:
+        servers: as `nats://host:port` or `tls://host:port`.
+        site: the option `cluster_name`.
+        credentials: path of an nkey seed or of a `.creds` file; it is read at each connection.
+        cert, key, ca: paths of our certificate, of its key, and of the authority of the servers.
+        inactivity_s: after this silence the core judges a peer.
     """
 
-    def __init__(self, unreadable: Callable[[], None]) -> None:
-        super().__init__()
-        self._unreadable = unreadable
-        self._ps = _Splitter(self)
-        self._takers: dict[int, Take] = {}
+    servers: Sequence[str]
+    site: str
+    credentials: str | None = None
+    cert: str | None = None
+    key: str | None = None
+    ca: str | None = None
+    inactivity_s: float = 5.0
 
-    async def listen(self, subject: str, take: Take) -> None:
-        """Have messages given to `take` as they are read, and so in the order of the server.
 
-        A queue and a task for each subscription, as the library has them, cost a tenth more.
-        """
-        self._takers[self._sid + 1] = take  # a message may come before `subscribe` returns
-        await self.subscribe(subject, cb=_never)
+class HubClient:
+    """A connection that is opened once. Requires a running event loop.
+
+    Args:
+        take: receives every message except the responses to `request`.
+        wake: is called when `ending` or `is_lame_duck` changes.
+
+    Attributes:
+        nats: the library's client.
+        ending: why the owner must close the connection; '' while the connection is usable.
+        is_lame_duck: the server has announced that it is going to shut down.
+        quiet_looks: the owner increments it at each check, and every message resets it.
+    """
+
+    def __init__(self, take: Take, wake: Callable[[], None], troubles: HubTroubles) -> None:
+        self._take = take
+        self._wake = wake
+        self._troubles = troubles
+        self._subscriptions: dict[str, Subscription] = {}
+        self._inbox = ""
+        self._request_numbers = itertools.count()
+        self._responses: dict[str, asyncio.Future[HubMessage | None]] = {}
+        self.nats = PatchedClient(self._deliver, self._error)
+        self.ending = ""
+        self.is_lame_duck = False
+        self.quiet_looks = 0
 
     @property
     def is_encrypted(self) -> bool:
-        """Whether the connection has TLS."""
-        return self._writer is not None and self._writer.get_extra_info("ssl_object") is not None
-
-    async def abort(self) -> None:
-        """End at once: the library would wait until a frozen server has read all."""
-        if self._writer is not None:
-            self._writer.transport.abort()
-        with contextlib.suppress(OSError, errors.Error):
-            await asyncio.wait_for(self.close(), CLOSE_TIMEOUT_S)
-
-    async def deliver(self, subject: bytes, sid: int, headers: bytes, data: bytes) -> None:
-        """Give a message to its subscription, without the reply subject, which nobody checks."""
-        if len(headers) > HEADERS_BYTES_MAX:
-            self._unreadable()
-            return
-        take = self._takers.get(sid)
-        try:
-            if take is None:  # an answer of JetStream
-                await self._process_msg(sid, subject, b"", data, headers)
-                return
-            named = await self._process_headers(headers) if headers else None
-            message = HubMessage(subject.decode(), data, named)
-        except (UnicodeError, IndexError):
-            self._unreadable()
-            return
-        try:
-            take(message)
-        except Exception as error:  # noqa: BLE001 - the library would log it, and read no more
-            await self._error_cb(error)
-
-    async def tell(self, error: errors.Error) -> None:
-        """Tell of an error that does not end the connection."""
-        await self._error_cb(error)
+        """Whether the connection has TLS, which a server can require for a `nats://` URL too."""
+        socket = self.nats.socket
+        protocol = socket.get_protocol() if socket is not None else None
+        return protocol is not None and not isinstance(protocol, asyncio.StreamReaderProtocol)
 
     @property
-    def _writer(self) -> asyncio.StreamWriter | None:
-        return getattr(self._transport, "_io_writer", None)
+    def announced(self) -> list[str]:
+        """The URLs of the other servers that this server has announced."""
+        return [server.geturl() for server in self.nats.discovered_servers]
 
-    async def _close(self, status: int, do_cbs: bool = True) -> None:
-        # Else the library fails to write the rest, and leaves the tasks of its subscriptions.
-        subscriptions = list(self._subs.values())
+    async def open(self, url: str, options: HubOptions, name: str, inbox: str = "") -> None:
+        """Connect and authenticate, or set `ending`.
+
+        Args:
+            name: identifies the connection in the server's monitoring.
+            inbox: the prefix of the subjects for responses; '' if `request` is not used.
+        """
         try:
-            with contextlib.suppress(OSError):
-                await super()._close(status, do_cbs)
+            async with asyncio.timeout(CONNECT_TIMEOUT_S):
+                await self.nats.connect(
+                    url,
+                    name=name,
+                    error_cb=self._error,
+                    closed_cb=self._closed,
+                    lame_duck_mode_cb=self._lame_duck,
+                    allow_reconnect=False,
+                    max_reconnect_attempts=1,
+                    reconnect_time_wait=0,
+                    connect_timeout=2 * CONNECT_TIMEOUT_S,
+                    inbox_prefix=inbox,
+                    pending_size=2 * PENDING_BYTES_MAX,
+                    **proof(options.credentials, options.cert, options.key, options.ca),
+                )
+                if inbox:
+                    self._inbox = self.nats.new_inbox()
+                    await self.nats.subscribe(f"{self._inbox}.*")
+        except Exception as error:  # noqa: BLE001 - the library trusts any greeting and any seed
+            self.end(why_no_connection(error))
+
+    async def subscribe_only(self, subjects: Iterable[str]) -> None:
+        """Replace the subscriptions.
+
+        The old ones are removed first, because the bus may lose a request but must not repeat one.
+        """
+        wanted = dict.fromkeys(subjects)
+        for subject in [each for each in self._subscriptions if each not in wanted]:
+            await self._subscriptions.pop(subject).unsubscribe()
+        for subject in wanted:
+            if subject not in self._subscriptions:
+                self._subscriptions[subject] = await self.nats.subscribe(subject)
+
+    async def request(
+        self, subject: str, data: bytes, timeout_s: float, headers: dict[str, str] | None
+    ) -> bytes:
+        """Publish a message and return the response.
+
+        Raises:
+            errors.Error: there is no responder, no response in time, or no connection any more.
+        """
+        reply = f"{self._inbox}.{next(self._request_numbers)}"
+        self._responses[reply] = asyncio.get_running_loop().create_future()
+        try:
+            async with asyncio.timeout(timeout_s):
+                await self.nats.publish(subject, data, reply, headers)
+                response = await self._responses[reply]
+        except TimeoutError:
+            raise errors.TimeoutError from None
         finally:
-            for subscription in subscriptions:
-                subscription._stop_processing()
+            del self._responses[reply]
+        if response is None:
+            raise errors.ConnectionClosedError
+        if response.headers.startswith(_NO_RESPONDERS):
+            raise errors.NoRespondersError
+        return response.data
+
+    def end(self, why: str) -> None:
+        """Ask the owner to close the connection. The first reason is kept."""
+        self.ending = self.ending or why
+        self._wake()
+
+    def fail(self, error: Exception) -> None:
+        """End the connection with the server's last error, which is more specific than `error`."""
+        self.end(why_no_connection(self.nats.last_error or error))
+
+    async def abort(self) -> None:
+        """Close at once, and discard the data that is pending in either direction."""
+        for response in self._responses.values():
+            if not response.done():
+                response.set_result(None)
+        if (socket := self.nats.socket) is not None:
+            socket.abort()
+        with contextlib.suppress(OSError, errors.Error):
+            async with asyncio.timeout(CLOSE_TIMEOUT_S):
+                await self.nats.close()
+
+    def _deliver(self, message: HubMessage) -> None:
+        self.quiet_looks = 0
+        if self._inbox and message.subject.startswith(self._inbox):
+            response = self._responses.get(message.subject)
+            if response is not None and not response.done():
+                response.set_result(message)
+            return
+        try:
+            self._take(message)
+        except Exception as error:  # noqa: BLE001 - the library would log it and stop reading
+            _report_internal(error)
+
+    async def _error(self, error: Exception) -> None:
+        if why := why_deaf(error):  # the server drops the subscription, so we must connect again
+            self.end(why)
+        elif not self.nats.is_connected:
+            self.end(why_no_connection(error))
+        elif isinstance(error, errors.UnexpectedEOF | OSError):
+            self.fail(error)
+        elif isinstance(error, errors.Error):
+            self._troubles.take(error)
+        else:
+            _report_internal(error)
+
+    async def _closed(self) -> None:
+        self.fail(errors.UnexpectedEOF())
+
+    async def _lame_duck(self) -> None:
+        self.is_lame_duck = True
+        self._wake()
 
 
-async def _never(message: Msg) -> None:
-    raise AssertionError(f"a message on {message.subject} bypassed its handler")
-
-
-class _Splitter(Parser):
-    """Reads messages as the server has written them, and leaves all other lines to the library."""
-
-    def __init__(self, client: HubClient) -> None:
-        super().__init__(client)
-        self._client = client
-        self._held = bytearray()
-
-    async def parse(self, data: bytes = b"") -> None:
-        held = self._held
-        held += data
-        while (end := held.find(_END)) >= 0:
-            line, begin = bytes(held[:end]), end + len(_END)
-            if line.startswith((b"MSG ", b"HMSG ")):
-                subject, sid, header_bytes, length = _fields(line)
-                if len(held) < begin + length + len(_END):
-                    return
-                headers = bytes(held[begin : begin + header_bytes])
-                body = bytes(held[begin + header_bytes : begin + length])
-                del held[: begin + length + len(_END)]
-                await self._client.deliver(subject, sid, headers, body)
-                continue
-            del held[:begin]
-            if line.startswith(_DENIED):  # the library would put the subject in lower case
-                await self._client.tell(errors.Error(line.decode(errors="replace")))
-            else:
-                await super().parse(line + _END)
-
-
-def _fields(line: bytes) -> tuple[bytes, int, int, int]:
-    """Return subject, subscription, length of the headers and whole length of a message."""
-    words = line.split(b" ")
-    try:
-        return words[1], int(words[2]), int(words[-2]) if words[0] == b"HMSG" else 0, int(words[-1])
-    except (ValueError, IndexError):
-        raise errors.ProtocolError from None
+def _report_internal(error: Exception) -> None:
+    context = {"message": "error in the NATS client", "exception": error}
+    asyncio.get_running_loop().call_exception_handler(context)
 
 
 def proof(
     credentials: str | None, cert: str | None, key: str | None, ca: str | None
 ) -> dict[str, Any]:
-    """Return the arguments by which the library proves who we are, and checks the server."""
+    """Return the arguments with which the library authenticates us and verifies the server."""
     arguments: dict[str, Any] = {}
     if credentials is not None:
         with open(credentials, encoding="ascii") as file:
             is_jwt = "BEGIN NATS USER JWT" in file.read(1 << 16)
         arguments["user_credentials" if is_jwt else "nkeys_seed"] = credentials
     if cert is not None or ca is not None:
-        context = arguments["tls"] = ssl.create_default_context(cafile=ca)
+        context = ssl.create_default_context(cafile=ca)
         if cert is not None:
             context.load_cert_chain(cert, key)
+        arguments["tls"] = context
     return arguments

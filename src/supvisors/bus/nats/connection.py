@@ -1,13 +1,10 @@
-"""The one connection to a server of the hub: made in the background, and again for ever.
+"""An agent's connection to the NATS servers, which is made in the background and retried forever.
 
-Must not touch: what is said.
-Invariants: nothing waits for a server. What is sent without one is lost, not kept: old news would
-come first. A connection that is silent is ended within 0.7 of the inactivity limit. An agent speaks
-only while no older one uses its name, and while the server lets it hear all that it has to.
-Tests: tests/contract/test_hub.py, tests/live/test_hub.py.
+Nothing waits for a server. A message that is sent without a connection is lost, because it would be
+out of date later. A silent connection is closed within 0.7 of the inactivity timeout. An agent
+sends only while no older agent uses its name, and while the server allows all its subscriptions.
 
-The library's own reconnection is not used. It ends for good at a refused credential, keeps what was
-sent meanwhile, and notices a dead line only after minutes.
+A director has a second connection to the same server; see `member_connection.py`.
 """
 
 from __future__ import annotations
@@ -16,25 +13,30 @@ import asyncio
 import random
 import socket
 from collections import deque
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Callable
 from dataclasses import dataclass
-from functools import partial
 from typing import Final
 
 import msgspec
 from nats import errors
 
-from supvisors.bus.nats.client import CLOSE_TIMEOUT_S, HubClient, HubMessage, Take, proof
-from supvisors.bus.nats.refusals import HubTroubles, why_deaf, why_no_connection
+from supvisors.bus.nats.client import (
+    CLOSE_TIMEOUT_S,
+    LOOKS,
+    NO_RESPONSE,
+    PENDING_BYTES_MAX,
+    QUIET_LOOKS,
+    HubClient,
+    HubOptions,
+)
+from supvisors.bus.nats.member_connection import MemberConnection, Subscriber
+from supvisors.bus.nats.overrides import HubMessage
+from supvisors.bus.nats.refusals import HubTroubles
+from supvisors.bus.nats.server_pool import ServerPool
 from supvisors.core.inputs import HubLink
 from supvisors.system.log import Log
 from supvisors.system.tasks import start_task
 
-#: The connection is looked at so often in one inactivity limit.
-LOOKS: Final = 10
-#: After so many looks without a message it is probed, and after as many more it is ended.
-QUIET_LOOKS: Final = 3
-CONNECT_TIMEOUT_S: Final = 2
 #: Longest pause between two tries; each is drawn at random, so that hosts do not come together.
 RETRY_S: Final = 0.5
 #: The same once every server has failed.
@@ -45,33 +47,15 @@ CLAIM_PERIOD_S: Final = 10.0
 #: A refused agent asks so often whether the other one is still there, and gives it so long.
 RIVAL_PERIOD_S: Final = 1.0
 RIVAL_GONE_S: Final = 3.0
-#: What may wait for a slow server, in bytes.
-PENDING_BYTES_MAX: Final = 48 * 1024 * 1024
+#: Agents leave a server in lame-duck mode at a random time within this period, and retry as often.
+LAME_DUCK_S: Final = 2.0
 #: What a server takes unless it is told otherwise.
 USUAL_BYTES_MAX: Final = 1024 * 1024
 
 _CLOSED: Final = "the agent is exiting"
+_LAME_DUCK: Final = "the server is shutting down (lame-duck mode)"
 
-
-@dataclass(frozen=True, slots=True)
-class HubOptions:
-    """The servers, and how this agent proves who it is.
-
-    Attributes:
-        servers: as `nats://host:port` or `tls://host:port`.
-        site: the option `cluster_name`.
-        credentials: path of an nkey seed or of a `.creds` file; it is read at each connection.
-        cert, key, ca: paths of our certificate, of its key, and of the authority of the servers.
-        inactivity_s: after this silence the core judges a peer.
-    """
-
-    servers: Sequence[str]
-    site: str
-    credentials: str | None = None
-    cert: str | None = None
-    key: str | None = None
-    ca: str | None = None
-    inactivity_s: float = 5.0
+__all__ = ["HubConnection", "HubIdentity", "HubOptions"]
 
 
 class _Claim(msgspec.Struct, frozen=True):
@@ -100,7 +84,8 @@ class HubConnection:
     """The connection of one agent. Made inside the running loop.
 
     Args:
-        subscriptions: by subject, the taker of its messages.
+        subscriber: receives the messages of the main connection.
+        member_subscriber: receives those of a director's second connection; None on a member.
         changed: is told when the connection is made and when it ends.
         dropped: is told the reason for each message of nobody that is dropped.
 
@@ -113,25 +98,28 @@ class HubConnection:
         self,
         options: HubOptions,
         identity: HubIdentity,
-        subscriptions: Mapping[str, Take],
+        subscriber: Subscriber,
+        member_subscriber: Subscriber | None,
         changed: Callable[[HubLink], None],
         dropped: Callable[[str], None],
         log: Log,
     ) -> None:
         self._options, self._identity, self._changed, self._log = options, identity, changed, log
         self._dropped = dropped
-        self._subscriptions = {**subscriptions, identity.claim: self._hear_claim}
+        self._subscriber = subscriber
+        self._member_subscriber = member_subscriber
+        self._members: MemberConnection | None = None
+        self._needs_subscriptions = True
+        self._is_reported_up = False
         self._loop = asyncio.get_running_loop()
         self._began_s = self._down_s = self._loop.time()
-        self._servers = deque(random.sample(list(options.servers), len(options.servers)))
+        self._servers = ServerPool(options.servers)
+        self._url = ""
+        #: the server that has accepted a connection while ours is in lame-duck mode
+        self._successor = ""
         self._client: HubClient | None = None
         self._outbox: deque[tuple[str, bytes, dict[str, str] | None]] = deque()
         self._work = asyncio.Event()
-        #: why the present connection is to be ended, '' while it is not
-        self._ending = ""
-        #: the errors while it is made: the library raises one that says less than the first
-        self._causes: list[Exception] = []
-        self._quiet_looks = 0
         self._claimed_s = self._rival_s = -CLAIM_PERIOD_S
         self._rival = ""
         self._has_echo = self._has_spoken = self._is_closed = self._owes_claim = False
@@ -145,14 +133,14 @@ class HubConnection:
     @property
     def bytes_max(self) -> int:
         """The `max_payload` of the server."""
-        return self._client.max_payload if self._client is not None else USUAL_BYTES_MAX
+        return self._client.nats.max_payload if self._client is not None else USUAL_BYTES_MAX
 
     @property
     def version(self) -> tuple[int, int]:
         """The first two numbers of the release of the server; zeros without one."""
         if self._client is None:
             return 0, 0
-        version = self._client.connected_server_version
+        version = self._client.nats.connected_server_version
         return version.major or 0, version.minor or 0
 
     @property
@@ -163,7 +151,9 @@ class HubConnection:
     @property
     def server_count(self) -> int:
         """How many servers the option names, or the server has named."""
-        return max(len(self._servers), len(self._client.servers) if self._client else 0)
+        return max(
+            len(self._options.servers), len(self._client.nats.servers) if self._client else 0
+        )
 
     @property
     def outage(self) -> str:
@@ -187,7 +177,7 @@ class HubConnection:
         """Send a message, or lose it without a server; return False when that is too slow."""
         if not self.server or self._client is None or self._is_closed:
             return True
-        if self._client.pending_data_size > PENDING_BYTES_MAX:
+        if self._client.nats.pending_data_size > PENDING_BYTES_MAX:
             return False
         self._outbox.append((subject, data, headers))
         self._work.set()
@@ -203,16 +193,24 @@ class HubConnection:
         """
         if not self.server or self._client is None:
             raise errors.ConnectionClosedError
-        try:
-            return (await self._client.request(subject, data, timeout_s, headers=headers)).data
-        finally:
-            if (task := asyncio.current_task()) is not None and task.cancelling():
-                raise asyncio.CancelledError  # the library swallows one that meets the answer
+        return await self._client.request(subject, data, timeout_s, headers)
+
+    def resubscribe(self) -> None:
+        """Apply a change of the subscribers' subjects soon."""
+        self._needs_subscriptions = True
+        self._work.set()
+        if self._members is not None:
+            self._members.resubscribe()
+
+    def discard_member_backlog(self) -> None:
+        """Discard the messages of members that the server has not delivered yet."""
+        if self._members is not None:
+            self._members.discard_backlog()
 
     def turn_away(self, why: str) -> None:
         """End the connection, and try the next server."""
-        self._ending = self._ending or why
-        self._work.set()
+        if self._client is not None:
+            self._client.end(why)
 
     def close(self) -> None:
         """Send what waits, and end."""
@@ -231,64 +229,117 @@ class HubConnection:
     # --- one connection after the other ----------------------------------------------------
 
     async def _run(self) -> None:
-        while not self._is_closed:
-            self._servers.rotate()
-            url, client = self._servers[0], HubClient(partial(self._dropped, "unreadable"))
+        while True:
+            self._url = self._servers.choose(self._successor)
+            self._successor = ""
+            client = HubClient(self._take, self._work.set, self.troubles)
             try:
-                why = await self._connect(client, url) or await self._serve(client)
-            except (OSError, errors.Error) as error:
-                why = why_no_connection(client.last_error or error)
-            finally:
-                self._client = None
-                await client.abort()
-            self._note_end(url, why)
-            pause_s = ROUND_S if len(self._failures) == len(self._servers) else RETRY_S
-            await asyncio.sleep((not self._is_closed) * random.uniform(0, pause_s))
-
-    async def _connect(self, client: HubClient, url: str) -> str:
-        """Connect and subscribe; return why that has failed, else ''."""
-        options = self._options
-        self._causes.clear()
-        try:
-            async with asyncio.timeout(CONNECT_TIMEOUT_S):
-                await client.connect(
-                    url,
-                    name=self._identity.name,
-                    error_cb=self._error,
-                    closed_cb=partial(self._lost, client),
-                    allow_reconnect=False,
-                    max_reconnect_attempts=1,
-                    reconnect_time_wait=0,
-                    connect_timeout=2 * CONNECT_TIMEOUT_S,
-                    inbox_prefix=self._identity.inbox,
-                    pending_size=2 * PENDING_BYTES_MAX,
-                    **proof(options.credentials, options.cert, options.key, options.ca),
+                await client.open(
+                    self._url, self._options, self._identity.name, self._identity.inbox
                 )
-                for subject, take in self._subscriptions.items():
-                    await client.listen(subject, partial(self._take, take))
-        except Exception as error:  # noqa: BLE001 - the library trusts any greeting and any seed
-            return why_no_connection([*self._causes, error][0])
-        return _CLOSED * self._is_closed  # the library swallows a cancellation in places
+                if not client.ending:
+                    await self._serve(client)
+            except (OSError, errors.Error) as error:
+                client.fail(error)
+            finally:
+                await self._disconnect(client)
+            self._note_end(self._url, client.ending)
+            if self._is_closed:
+                return
+            if not self._successor:
+                pause_s = ROUND_S if self._servers.is_exhausted else RETRY_S
+                await asyncio.sleep(random.uniform(0, pause_s))
 
-    async def _serve(self, client: HubClient) -> str:
-        """Send what is queued until the connection is to be ended; return why it is."""
-        self._client, self._quiet_looks, self._has_echo = client, 0, False
-        self._ending = next(filter(None, map(why_deaf, self._causes)), "")
+    async def _serve(self, client: HubClient) -> None:
+        """Send the queued messages until the connection must be closed."""
+        if self._is_closed:  # the library swallows a cancellation in places
+            return
+        self._client = client
+        self._has_echo = False
+        self._needs_subscriptions = True
         self._connected_s = self._loop.time()
+        self._members = self._connect_members()
         self._outbox.clear()
         self._claim()
-        while True:
-            self._work.clear()
-            while self._outbox:
-                subject, data, headers = self._outbox.popleft()
-                await client.publish(subject, data, headers=headers)
-            if self._ending:
-                break
-            await self._work.wait()
-        if self._ending == _CLOSED:
+        leaving: asyncio.Task[None] | None = None
+        try:
+            while True:
+                self._work.clear()
+                await self._send(client)
+                if client.ending:
+                    break
+                if client.is_lame_duck and leaving is None:
+                    leaving = start_task(self._leave_lame_duck(client))
+                await self._work.wait()
+        finally:
+            if leaving is not None:
+                leaving.cancel()
+        if client.ending in (_CLOSED, _LAME_DUCK):
             await asyncio.sleep(0)  # else the ping of `flush` overtakes what was published
-            await client.flush()
-        return self._ending
+            await client.nats.flush(1)
+
+    async def _send(self, client: HubClient) -> None:
+        if self._needs_subscriptions:
+            self._needs_subscriptions = False
+            await client.subscribe_only([*self._subscriber.subjects(), self._identity.claim])
+        while self._outbox:
+            subject, data, headers = self._outbox.popleft()
+            await client.nats.publish(subject, data, headers=headers)
+
+    def _connect_members(self) -> MemberConnection | None:
+        if self._member_subscriber is None:
+            return None
+        return MemberConnection(
+            url=self._url,
+            options=self._options,
+            name=self._identity.name,
+            subscriber=self._member_subscriber,
+            changed=self._members_changed,
+            failed=self.turn_away,
+            troubles=self.troubles,
+        )
+
+    def _members_changed(self, why_lost: str) -> None:
+        """Report the change like one of the main connection, so that no member becomes SILENT."""
+        if not self.server:
+            self._come_up()
+        elif why_lost:
+            facts = [("server", self.server), ("why", why_lost)]
+            self._log.write("warn", "lost the NATS connection for the members' messages", facts)
+            self._report(HubLink(False, why_lost))
+        else:
+            self._report(HubLink(True, self.server))
+
+    def _report(self, link: HubLink) -> None:
+        """Report every new connection, but the loss of both connections only once."""
+        was_up = self._is_reported_up
+        self._is_reported_up = link.is_up
+        if link.is_up or was_up:
+            self._changed(link)
+
+    async def _leave_lame_duck(self, client: HubClient) -> None:
+        """End the connection once another server is available; ours works until it exits."""
+        while not client.ending:
+            await asyncio.sleep(random.uniform(0, LAME_DUCK_S))
+            self._servers.announce(self._url, client.announced)
+            for url in [each for each in self._servers if each != self._url]:
+                probe = HubClient(lambda _: None, lambda: None, self.troubles)
+                try:
+                    await probe.open(url, self._options, self._identity.name)
+                    if not probe.ending and not client.ending:
+                        self._successor = url
+                        client.end(_LAME_DUCK)
+                        return
+                finally:
+                    await probe.abort()
+
+    async def _disconnect(self, client: HubClient) -> None:
+        members = self._members
+        if self._client is not None:
+            self._servers.announce(self._url, client.announced)
+        self._client = None
+        self._members = None
+        await asyncio.gather(client.abort(), *([members.close()] if members else []))
 
     def _note_end(self, url: str, why: str) -> None:
         is_new = self._failures.get(url) != why
@@ -303,44 +354,32 @@ class HubConnection:
         if self.server:
             self.server, self._down_s = "", self._loop.time()
             if not self._is_closed:
-                self._changed(HubLink(False, why))
+                self._report(HubLink(False, why))
+
+    @property
+    def _is_usable(self) -> bool:
+        is_open = self._client is not None and not self._client.ending
+        return is_open and (self._members is None or self._members.is_up)
 
     def _come_up(self) -> None:
         """Speak, once our own claim has come back and no older agent has answered it."""
-        if self.server or self._rival or self._ending or not self._has_echo or not self._client:
+        if self.server or self._rival or not self._has_echo or not self._is_usable:
             return
         wait_s = 0 if self._has_spoken else self._connected_s + HUSH_S - self._loop.time()
         if wait_s > 0:
             self._loop.call_later(wait_s, self._come_up)
             return
-        self.server, self._has_spoken = self._servers[0], True
+        self.server, self._has_spoken = self._url, True
+        self._servers.connected(self._url)
         self._failures.clear()
         self._log.write("info", "connected to a NATS server", [("server", self.server)])
-        self._changed(HubLink(True, self.server))
+        self._report(HubLink(True, self.server))
 
-    def _take(self, take: Take, message: HubMessage) -> None:
-        self._quiet_looks = 0
-        take(message)
-
-    async def _error(self, error: Exception) -> None:
-        if self._client is None:
-            self._causes.append(error)
-        elif why := why_deaf(error):  # the server forgets it, so only a new connection can hear
-            self.turn_away(why)
-        elif isinstance(error, errors.UnexpectedEOF | OSError):
-            self.turn_away(why_no_connection(self._client.last_error or error))
-        elif isinstance(error, errors.Error):
-            self.troubles.take(error)
-            if isinstance(error, errors.SlowConsumerError):
-                self._dropped("they arrived faster than this agent could process them")
+    def _take(self, message: HubMessage) -> None:
+        if message.subject == self._identity.claim:
+            self._hear_claim(message)
         else:
-            self._loop.call_exception_handler(
-                {"message": "error in the NATS client", "exception": error}
-            )
-
-    async def _lost(self, client: HubClient) -> None:
-        if client is self._client:
-            self.turn_away(why_no_connection(client.last_error or errors.UnexpectedEOF()))
+            self._subscriber.take(message)
 
     def _look(self) -> None:
         """Looks are counted, not timed: an agent that was frozen has not read its socket yet."""
@@ -348,12 +387,14 @@ class HubConnection:
         client, now = self._client, self._loop.time()
         if client is None:
             return
-        self._quiet_looks += 1
-        if not client.is_connected:
-            self.turn_away(why_no_connection(client.last_error or errors.UnexpectedEOF()))
-        elif self._quiet_looks > 2 * QUIET_LOOKS:
-            self.turn_away(self.troubles.denied or "the server stopped responding")
-        elif self._quiet_looks == QUIET_LOOKS or now >= self._claimed_s + self._claim_period_s:
+        if self._members is not None:
+            self._members.look()
+        client.quiet_looks += 1
+        if not client.nats.is_connected:
+            client.fail(errors.UnexpectedEOF())
+        elif client.quiet_looks > 2 * QUIET_LOOKS:
+            client.end(self.troubles.denied or NO_RESPONSE)
+        elif client.quiet_looks == QUIET_LOOKS or now >= self._claimed_s + self._claim_period_s:
             self._claim()
         if self._rival and now > self._rival_s + RIVAL_GONE_S:
             self._rival = ""

@@ -119,12 +119,6 @@ class HubTroubles:
         """Take an error that the library tells on the side."""
         if line := _denial(error, "publish"):
             self.say(line, line)
-        elif isinstance(error, errors.SlowConsumerError):
-            self.say(
-                "slow",
-                "NATS messages are being dropped because they arrive faster than this agent can "
-                "process them. Hint: check this host's CPU load",
-            )
 
     def say(self, kind: str, line: str) -> None:
         """Show a line in the place of the last one of its kind."""

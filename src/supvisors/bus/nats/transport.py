@@ -3,19 +3,24 @@
 Must not touch: JetStream; liveness and meaning.
 Invariants: the subject names the sender, and the server has checked it. A director hears a new name
 from its first beat on. An answer may be longer than the server's `max_payload`; nothing else may.
-Tests: tests/contract/test_contract.py, tests/contract/test_hub.py.
+
+A director subscribes to the members' subjects with wildcards, which cannot exclude a sender. As
+soon as a fenced or muted member sends a message, the director subscribes to each other member
+instead. From then on, it learns the names of new members from their `HELLO` messages.
 """
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+import re
+from collections.abc import Iterator, Sequence
 from functools import partial
 from typing import Final
 
 from supvisors.bus import Interest, LocalAgent
 from supvisors.bus.codec import ANSWER_BYTES_MAX, ASK_BYTES_MAX, STREAM_BYTES_MAX, Codec
-from supvisors.bus.nats.client import HubMessage
 from supvisors.bus.nats.connection import HubConnection, HubIdentity, HubOptions
+from supvisors.bus.nats.member_connection import Subscriber
+from supvisors.bus.nats.overrides import HubMessage
 from supvisors.bus.nats.subjects import Subjects, name_of, token_of
 from supvisors.bus.network_transport import Broadcast, NetworkTransport
 from supvisors.bus.session import UNKNOWN
@@ -28,7 +33,11 @@ from supvisors.system.log import Log
 PEERS_MAX: Final = 10_000
 #: The header of a part of a long answer: how many bytes came before it, and how many are there.
 PART: Final = "Sv-Part"
+_PART_VALUE: Final = re.compile(rb"\r\n%b: ?([^\r]*)" % PART.encode())
 HEADER_BYTES: Final = 128
+#: The last token of an empty message that a member sends with every fifth heartbeat.
+HELLO: Final = "hello"
+HELLO_TICKS: Final = 5
 #: Long answers of which parts are held at a time.
 PARTIAL_MAX: Final = 4
 #: An agent that hears no director for this share of the inactivity limit tries another server: its
@@ -38,6 +47,8 @@ DEAF_MAX_S: Final = 120.0
 #: The beginnings of what a server says itself. Any user can have that sent to any subject, by
 #: naming it for the reply; so it is not held against the host whose subject that is.
 _OF_A_SERVER: Final = (b'{"type":', b'{"stream":', b'{"error":', b'{"server":')
+#: A member can imitate such a response, so it counts as this share of a message towards the limit.
+_SERVER_RESPONSE_WEIGHT: Final = 0.02
 
 
 class NatsTransport(NetworkTransport):
@@ -66,19 +77,18 @@ class NatsTransport(NetworkTransport):
         self._tokens = {peer: token_of(peer) for peer in peers}
         self._names = {token: peer for peer, token in self._tokens.items()}
         self._partial: dict[str, bytearray] = {}
-        self._directors = frozenset(directors) - {address} if len(options.servers) > 1 else ()
+        self._directors = frozenset(directors) - {address}
+        self._uses_wildcards = True
+        self._ticks_since_connected = 0
         self._least_patience_s = self._patience_s = DEAF_SHARE * options.inactivity_s
         self._director_s = self._ticked_s = self._loop.time()
         is_member = agent.interest is Interest.MEMBER
-        subscriptions = {
-            subjects.lead("*") if is_member else subjects.say("*", "*"): self._take_broadcast,
-            subjects.ask(own, "*"): self._take_request,
-            subjects.answer(own, "*"): self._take_answer,
-        }
+        main = Subscriber(self._director_subjects, self._take_from_director)
+        members = None if is_member else Subscriber(self._member_subjects, self._take_from_member)
         identity = HubIdentity(address, agent.incarnation, subjects.claim(own), subjects.inbox(own))
         dropped = partial(self._session.drop, UNKNOWN)
         self.connection = HubConnection(
-            options, identity, subscriptions, self._changed, dropped, log
+            options, identity, main, members, self._changed, dropped, log
         )
 
     @property
@@ -88,8 +98,13 @@ class NatsTransport(NetworkTransport):
 
     def tick(self, beat: Heartbeat) -> None:
         super().tick(beat)
+        if self._agent.interest is Interest.MEMBER:
+            if self._ticks_since_connected % HELLO_TICKS == 0:
+                self._publish(self._subjects.say(self._own, HELLO), b"")
+            self._ticks_since_connected += 1
         now = self._loop.time()
-        if beat.leads or not self._directors or not self.connection.server:
+        has_choice = bool(self.connection.server) and self.connection.server_count > 1
+        if beat.leads or not self._directors or not has_choice:
             self._director_s = now
         elif now > self._ticked_s + self._least_patience_s:  # this agent did not run
             self._director_s = now
@@ -107,6 +122,15 @@ class NatsTransport(NetworkTransport):
             self._session.add(peer)
             self._tokens[peer] = token_of(peer)
             self._names[self._tokens[peer]] = peer
+            self._resubscribe_members()
+
+    def cut(self, address: str) -> None:
+        super().cut(address)
+        self.connection.resubscribe()
+
+    def join(self, address: str) -> None:
+        super().join(address)
+        self.connection.resubscribe()
 
     def close(self) -> None:
         self._is_closed = True
@@ -114,6 +138,47 @@ class NatsTransport(NetworkTransport):
 
     async def closed(self) -> None:
         await self.connection.closed()
+
+    # --- subscriptions ---------------------------------------------------------------------
+
+    def _director_subjects(self) -> Iterator[str]:
+        if self._agent.interest is Interest.MEMBER:
+            yield self._subjects.lead("*")
+            yield self._subjects.ask(self._own, "*")
+            yield self._subjects.answer(self._own, "*")
+            return
+        for director in sorted(self._directors):
+            if not self._session.is_cut(director):
+                yield from self._subjects_of(token_of(director))
+
+    def _member_subjects(self) -> Iterator[str]:
+        if self._uses_wildcards:
+            yield from self._subjects_of("*")
+            return
+        if not self._flood_limit.muted:  # else this subscription could bring the flood back
+            yield self._subjects.say("*", HELLO)
+        for peer, token in list(self._tokens.items()):
+            if peer not in self._directors and not self._is_excluded(peer):
+                yield from self._subjects_of(token)
+
+    def _subjects_of(self, sender: str) -> tuple[str, ...]:
+        subjects = self._subjects
+        own = self._own
+        return subjects.say(sender, "*"), subjects.ask(own, sender), subjects.answer(own, sender)
+
+    def _is_excluded(self, peer: str) -> bool:
+        return self._session.is_cut(peer) or peer in self._flood_limit.muted
+
+    def _resubscribe_members(self) -> None:
+        if not self._uses_wildcards:
+            self.connection.resubscribe()
+
+    def _mute(self, peer: str) -> None:
+        self._uses_wildcards = False
+        self.connection.discard_member_backlog()
+
+    def _unmute(self, peer: str) -> None:
+        self._resubscribe_members()
 
     # --- out -------------------------------------------------------------------------------
 
@@ -151,11 +216,38 @@ class NatsTransport(NetworkTransport):
 
     def _changed(self, link: HubLink) -> None:
         self._partial.clear()
+        self._ticks_since_connected = 0
         self._director_s = self._loop.time()
         self._agent.take_hub(link)
 
-    def _take_broadcast(self, message: HubMessage) -> None:
-        token = message.subject.split(".", 4)[3]
+    def _take_from_director(self, message: HubMessage) -> None:
+        self._take(message, *_kind_and_sender(message.subject))
+
+    def _take_from_member(self, message: HubMessage) -> None:
+        kind, token = _kind_and_sender(message.subject)
+        peer = self._names.get(token) or name_of(token)
+        if token == self._own or peer in self._directors:  # a wildcard matches their messages too
+            return
+        weight = _SERVER_RESPONSE_WEIGHT if message.data.startswith(_OF_A_SERVER) else 1
+        if not self._is_within_limit(peer, len(message.data) + len(message.headers), weight):
+            return
+        if self._uses_wildcards and self._session.is_cut(peer):
+            self._uses_wildcards = False
+            self.connection.resubscribe()
+        self._take(message, kind, token)
+
+    def _take(self, message: HubMessage, kind: str, token: str) -> None:
+        if kind == "ask":
+            self._take_request(message, token)
+        elif kind == "ans":
+            self._take_answer(message, token)
+        elif kind == HELLO and not message.data:
+            if token not in self._names:
+                self._admit(token)
+        else:
+            self._take_broadcast(message, token)
+
+    def _take_broadcast(self, message: HubMessage, token: str) -> None:
         if token == self._own or not self._is_wanted(message, STREAM_BYTES_MAX, token):
             return
         peer = self._names.get(token) or self._admit(token)
@@ -172,19 +264,17 @@ class NatsTransport(NetworkTransport):
         self.add(name)
         return name
 
-    def _take_request(self, message: HubMessage) -> None:
-        token = message.subject.rpartition(".")[2]
+    def _take_request(self, message: HubMessage, token: str) -> None:
         if self._is_wanted(message, ASK_BYTES_MAX, token):
             peer = self._names.get(token, UNKNOWN)
             self._asked(peer, message.data, partial(self._reply, peer))
 
-    def _take_answer(self, message: HubMessage) -> None:
-        token = message.subject.rpartition(".")[2]
+    def _take_answer(self, message: HubMessage, token: str) -> None:
         if not self._is_wanted(message, ANSWER_BYTES_MAX, token):
             return
         peer = self._names.get(token, UNKNOWN)
-        place = message.headers.get(PART) if message.headers and peer else None
-        data = message.data if place is None else self._join(peer, place, message.data)
+        place = _PART_VALUE.search(message.headers) if peer else None
+        data = message.data if place is None else self._join(peer, place[1], message.data)
         if data is not None:
             self._answered(peer, data)
 
@@ -197,16 +287,16 @@ class NatsTransport(NetworkTransport):
             return False
         return not self._is_closed and self.connection.server != ""
 
-    def _join(self, peer: str, place: str, part: bytes) -> bytes | None:
+    def _join(self, peer: str, place: bytes, part: bytes) -> bytes | None:
         """Take a part of a long answer; return the whole with the last one."""
-        begin, _, length = place.partition(" ")
+        begin, _, length = place.partition(b" ")
         held = self._partial.pop(peer, None)
-        whole = bytearray() if begin == "0" or held is None else held
-        if begin != str(len(whole)) or len(whole) + len(part) > ANSWER_BYTES_MAX:
+        whole = bytearray() if begin == b"0" or held is None else held
+        if begin != b"%d" % len(whole) or len(whole) + len(part) > ANSWER_BYTES_MAX:
             self._session.drop(peer, "late response")
             return None
         whole += part
-        if length == str(len(whole)):
+        if length == b"%d" % len(whole):
             return bytes(whole)
         self._partial[peer] = whole
         if len(self._partial) > PARTIAL_MAX:
@@ -216,3 +306,13 @@ class NatsTransport(NetworkTransport):
                 oldest, "too many messages were waiting for an earlier message that has not arrived"
             )
         return None
+
+
+def _kind_and_sender(subject: str) -> tuple[str, str]:
+    """Return `ask`, `ans`, `HELLO` or another word for a broadcast, and the sender's token."""
+    match subject.split(".")[2:]:
+        case ["ask" | "ans" as kind, _, sender]:
+            return kind, sender
+        case [kind, sender, *rest]:
+            return HELLO if rest == [HELLO] else kind, sender
+    return "", ""

@@ -9,7 +9,9 @@ Tests: tests/contract/test_mesh.py.
 from __future__ import annotations
 
 import asyncio
+import contextlib
 import errno
+import mmap
 import os
 import socket as sockets
 from collections.abc import Callable
@@ -29,6 +31,7 @@ _READABLE: Final = int(zmq.POLLIN)
 _SOURCE: Final = int(zmq.SRCFD)
 _NOW: Final = int(zmq.NOBLOCK)
 _get: Final[Callable[[Any, int], Any]] = zmq.backend.Socket.get
+_KERNEL_BUFFER_BYTES_MAX: Final = 64 * 1024 * 1024
 #: Frames of one message that are kept. ZAP requests have the most, and no valid one has this many.
 FRAMES_MAX: Final = 16
 #: How long what was sent last may take to leave.
@@ -124,6 +127,30 @@ def made(context: zmq.Context[Any], kind: int, queue: int, bytes_max: int) -> So
     socket.setsockopt(zmq.RECONNECT_IVL, RECONNECT_MS)
     socket.setsockopt(zmq.RECONNECT_IVL_MAX, RECONNECT_MS_MAX)
     return socket
+
+
+def disconnect_sender(frame: zmq.Frame, port: int) -> None:
+    """Close the connection on which a frame arrived at our `port`, which libzmq cannot do."""
+    with (
+        contextlib.suppress(OSError, zmq.ZMQError),
+        sockets.fromfd(int(frame.get(_SOURCE)), sockets.AF_INET6, sockets.SOCK_STREAM) as sock,
+    ):
+        # The connection may have ended, and its descriptor may have been reused.
+        if _ends(sock) == (port, _plain_ip(str(frame.get("Peer-Address")))):
+            sock.shutdown(sockets.SHUT_RDWR)
+            # Discard the kernel's buffer too, because libzmq would still read all of it.
+            with mmap.mmap(-1, _KERNEL_BUFFER_BYTES_MAX) as untouched:
+                sock.recv_into(untouched, 0, sockets.MSG_TRUNC | sockets.MSG_DONTWAIT)
+
+
+def _ends(sock: sockets.socket) -> tuple[int, str] | None:
+    """Return our port and the peer's IP address, or None if this is no TCP connection."""
+    own, peer = sock.getsockname(), sock.getpeername()
+    return (own[1], _plain_ip(peer[0])) if isinstance(own, tuple) else None
+
+
+def _plain_ip(ip: str) -> str:
+    return ip.removeprefix("::ffff:")
 
 
 class SocketReader:

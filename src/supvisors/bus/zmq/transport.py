@@ -22,12 +22,20 @@ from supvisors.bus.codec import ASK_BYTES_MAX, Codec
 from supvisors.bus.endpoint import Endpoint, Lookup, Resolver, system_lookup
 from supvisors.bus.network_transport import Broadcast, NetworkTransport
 from supvisors.bus.session import UNKNOWN
-from supvisors.bus.zmq.peer_link import ANSWER_QUEUE, ASK_QUEUE, STREAM_QUEUE, LocalEnd, PeerLink
+from supvisors.bus.zmq.peer_link import (
+    ANSWER_QUEUE,
+    ASK_QUEUE,
+    STREAM_QUEUE,
+    LocalEnd,
+    PeerLink,
+    Take,
+)
 from supvisors.bus.zmq.sockets import (
     LINGER_MS,
     Socket,
     SocketListener,
     SocketReader,
+    disconnect_sender,
     made,
 )
 from supvisors.core.messages import Heartbeat
@@ -247,18 +255,40 @@ class ZmqTransport(NetworkTransport):
         return socket
 
     def _link(self, peer: Endpoint, delay_s: float = 0.0) -> None:
-        link = PeerLink(self._local, peer, self._resolver, self._heard, self._answered, self._log)
+        if peer.name in self._flood_limit.muted:
+            return
+        heard = partial(self._take_if_allowed, self._heard)
+        answered = partial(self._take_if_allowed, self._answered)
+        link = PeerLink(self._local, peer, self._resolver, heard, answered, self._log)
         self._links[peer.name] = link
         self._loop.call_later(delay_s, link.open)
 
     # --- from peers ------------------------------------------------------------------------
 
+    def _mute(self, peer: str) -> None:
+        self._unlink(peer)
+
+    def _unmute(self, peer: str) -> None:
+        if peer in self._peers and peer not in self._links and not self._session.is_cut(peer):
+            self._link(self._peers[peer])
+
+    def _is_allowed(self, peer: str, size: int) -> bool:
+        is_member = peer in self._session and peer not in self._agent.directors
+        return not is_member or self._is_within_limit(peer, size)
+
+    def _take_if_allowed(self, take: Take, peer: str, data: bytes) -> None:
+        if self._is_allowed(peer, len(data)):
+            take(peer, data)
+
     def _take_frames(self, frames: list[zmq.Frame]) -> None:
-        if len(frames) != 2:
+        routing_id, data = frames[0], frames[-1]
+        peer = self._sender(routing_id, data)
+        if not self._is_allowed(peer, sum(map(len, frames))):
+            disconnect_sender(data, self._local.endpoint.ask_port)
+        elif len(frames) != 2:
             self._session.drop(UNKNOWN, "invalid message format")
-            return
-        sender, data = frames
-        self._asked(self._sender(sender, data), data.bytes, partial(self._reply, sender.bytes))
+        else:
+            self._asked(peer, data.bytes, partial(self._reply, routing_id.bytes))
 
     def _reply(self, routing_id: bytes, answer: bytes) -> None:
         if self._requests is not None and not self._is_closed:

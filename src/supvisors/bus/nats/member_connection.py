@@ -1,0 +1,144 @@
+"""A director's second connection, on which it receives the messages of the members.
+
+A server delivers the messages of one connection in order. On a shared connection, the responses
+for the lease and the table and the messages of other directors would wait behind a flood.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import contextlib
+import math
+from collections.abc import Callable, Iterable
+from dataclasses import dataclass
+from typing import Final
+
+from nats import errors
+
+from supvisors.bus.nats.client import NO_RESPONSE, QUIET_LOOKS, HubClient, HubOptions
+from supvisors.bus.nats.overrides import Take
+from supvisors.bus.nats.refusals import HubTroubles
+from supvisors.system.tasks import start_task
+
+_BACKLOG_DISCARDED: Final = "the messages of a flood were discarded"
+
+
+@dataclass(frozen=True, slots=True)
+class Subscriber:
+    """Describes what one connection receives.
+
+    Attributes:
+        subjects: returns the subjects to subscribe to.
+        take: receives the messages.
+    """
+
+    subjects: Callable[[], Iterable[str]]
+    take: Take
+
+
+class MemberConnection:
+    """Stays connected to the server of the main connection. Requires a running event loop.
+
+    Args:
+        changed: is called with '' when the subscriptions are in place, and with the reason when
+            the connection is lost.
+        failed: is called with the reason if the server cannot be used. There is no further attempt.
+    """
+
+    def __init__(
+        self,
+        *,
+        url: str,
+        options: HubOptions,
+        name: str,
+        subscriber: Subscriber,
+        changed: Callable[[str], None],
+        failed: Callable[[str], None],
+        troubles: HubTroubles,
+    ) -> None:
+        self._url = url
+        self._options = options
+        self._name = name
+        self._subscriber = subscriber
+        self._changed = changed
+        self._failed = failed
+        self._troubles = troubles
+        self._work = asyncio.Event()
+        self._client = HubClient(subscriber.take, self._work.set, troubles)
+        self._is_closed = False
+        self._probing: asyncio.Task[None] | None = None
+        self._needs_subscriptions = True
+        self.is_up = False
+        self._task = start_task(self._run())
+
+    def resubscribe(self) -> None:
+        """Apply a change of the subscriber's subjects soon."""
+        self._needs_subscriptions = True
+        self._work.set()
+
+    def discard_backlog(self) -> None:
+        """Reconnect, because the server may hold a million messages, which take long to read."""
+        self._client.end(_BACKLOG_DISCARDED)
+
+    def look(self) -> None:
+        """Check the connection. Call this `LOOKS` times in each inactivity timeout."""
+        client = self._client
+        if self._probing is None:  # still connecting
+            return
+        client.quiet_looks += 1
+        if not client.nats.is_connected:
+            client.fail(errors.UnexpectedEOF())
+        elif client.quiet_looks > 2 * QUIET_LOOKS:
+            client.end(NO_RESPONSE)
+        elif client.quiet_looks == QUIET_LOOKS and self._probing.done():
+            self._probing = start_task(self._probe(client))
+
+    async def close(self) -> None:
+        """Disconnect."""
+        self._is_closed = True  # the library swallows a cancellation in places
+        self._task.cancel()
+        await self._client.abort()
+
+    async def _run(self) -> None:
+        while True:
+            client = self._client
+            await client.open(self._url, self._options, f"{self._name} (members)")
+            try:
+                await self._serve(client)
+            except (OSError, errors.Error) as error:
+                client.fail(error)
+            finally:
+                if self._probing is not None:
+                    self._probing.cancel()
+                self._probing = None
+            if self._is_closed:
+                return
+            was_up = self.is_up
+            self.is_up = False
+            if client.ending != _BACKLOG_DISCARDED:
+                if not was_up:
+                    self._failed(client.ending)
+                    return
+                self._changed(client.ending)
+            await client.abort()
+            self._client = HubClient(self._subscriber.take, self._work.set, self._troubles)
+
+    async def _serve(self, client: HubClient) -> None:
+        self._needs_subscriptions = True
+        while not client.ending and not self._is_closed:
+            self._work.clear()
+            if self._needs_subscriptions:
+                self._needs_subscriptions = False
+                await client.subscribe_only(self._subscriber.subjects())
+            else:
+                self._probing = self._probing or start_task(self._probe(client))
+                await self._work.wait()
+
+    async def _probe(self, client: HubClient) -> None:
+        """Ping the server. Its first response shows that it has accepted the subscriptions."""
+        with contextlib.suppress(OSError, errors.Error):
+            await client.nats.flush(math.ceil(self._options.inactivity_s))
+            client.quiet_looks = 0
+            if not self.is_up and not client.ending:
+                self.is_up = True
+                self._changed("")

@@ -1,0 +1,116 @@
+"""Workarounds for problems in nats-py. No other module may use a private name of that library.
+
+- `_ps`, the parser. Any user of a server can stop the library from reading, with a subject that is
+  not UTF-8 or with a truncated header. A form feed in a subject sends the message to another
+  subscription. The library also reports the subject of a denied permission in lower case.
+- `_close`. If the connection is reset while data is pending, the library raises an exception in a
+  background task, which would terminate the agent.
+- `_transport._bare_io_writer`, the socket. The library cannot close a connection to a server that
+  has stopped reading.
+
+tests/contract/test_nats_library.py shows each problem in the unmodified library. When one of those
+tests fails with a new release, remove the workaround.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import contextlib
+import time
+from collections.abc import Awaitable, Callable
+from typing import Final, NamedTuple
+
+from nats import errors
+from nats.aio.client import Client
+from nats.protocol.parser import Parser
+
+#: After delivering messages for this long, the parser lets other connections and timers run.
+TIME_SLICE_S: Final = 0.01
+_END: Final = b"\r\n"
+_DENIED: Final = b"-ERR 'Permissions Violation"
+
+
+class HubMessage(NamedTuple):
+    """A received message. Its reply subject is left out, because the servers do not check it.
+
+    Attributes:
+        headers: the unparsed header block, which is empty for most messages.
+    """
+
+    subject: str
+    data: bytes
+    headers: bytes
+
+
+Take = Callable[[HubMessage], None]
+
+
+class PatchedClient(Client):
+    """The library's client with the workarounds.
+
+    Args:
+        take: receives the messages of all subscriptions in the server's order. The library's own
+            callbacks and `request` receive nothing.
+        denied: receives each permission error.
+    """
+
+    def __init__(self, take: Take, denied: Callable[[errors.Error], Awaitable[None]]) -> None:
+        super().__init__()
+        self._ps = _MessageParser(self, take, denied)
+
+    @property
+    def socket(self) -> asyncio.Transport | None:
+        """The TCP connection, below TLS. It is None until the server accepts the connection."""
+        writer = getattr(self._transport, "_bare_io_writer", None)
+        return None if writer is None else writer.transport
+
+    async def _close(self, status: int, do_cbs: bool = True) -> None:
+        with contextlib.suppress(OSError):
+            await super()._close(status, do_cbs)
+
+
+class _MessageParser(Parser):
+    """Parses messages and permission errors, and passes all other lines to the library."""
+
+    def __init__(
+        self, client: Client, take: Take, denied: Callable[[errors.Error], Awaitable[None]]
+    ) -> None:
+        super().__init__(client)
+        self._take = take
+        self._denied = denied
+        self._unparsed = bytearray()
+
+    async def parse(self, data: bytes = b"") -> None:
+        unparsed = self._unparsed
+        unparsed += data
+        yield_s = time.monotonic() + TIME_SLICE_S
+        while (end := unparsed.find(_END)) >= 0:
+            line = bytes(unparsed[:end])
+            begin = end + len(_END)
+            if line.startswith((b"MSG ", b"HMSG ")):
+                subject, header_bytes, length = _fields(line)
+                if len(unparsed) < begin + length + len(_END):
+                    return
+                headers = bytes(unparsed[begin : begin + header_bytes]) if header_bytes else b""
+                body = bytes(unparsed[begin + header_bytes : begin + length])
+                del unparsed[: begin + length + len(_END)]
+                self._take(HubMessage(subject, body, headers))
+            elif line.startswith(_DENIED):
+                del unparsed[:begin]
+                await self._denied(errors.Error(line.decode(errors="replace")))
+            else:
+                del unparsed[:begin]
+                await super().parse(line + _END)
+            if time.monotonic() > yield_s:
+                await asyncio.sleep(0)
+                yield_s = time.monotonic() + TIME_SLICE_S
+
+
+def _fields(line: bytes) -> tuple[str, int, int]:
+    """Return the subject, the length of the headers and the total length of a message."""
+    words = line.split(b" ")
+    try:
+        header_bytes = int(words[-2]) if words[0] == b"HMSG" else 0
+        return words[1].decode(errors="replace"), header_bytes, int(words[-1])
+    except ValueError:
+        raise errors.ProtocolError from None

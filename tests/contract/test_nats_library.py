@@ -1,0 +1,198 @@
+"""Shows, with the unmodified nats-py, each problem that `bus/nats/overrides.py` works around.
+
+If a test fails with a new release of the library, the problem is fixed and its workaround can go.
+"""
+
+from __future__ import annotations
+
+import ast
+import asyncio
+import inspect
+import secrets
+import signal
+import socket
+from collections.abc import Callable, Iterator
+from contextlib import closing, suppress
+from pathlib import Path
+from typing import Any
+
+import pytest
+from nats.aio.client import Client
+from nats.aio.msg import Msg
+
+from supvisors.bus.nats import overrides
+from supvisors.bus.nats.client import HubClient, HubOptions
+from supvisors.bus.nats.overrides import HubMessage
+from supvisors.bus.nats.refusals import HubTroubles
+from supvisors.cli.demo.servers import NatsServers
+from tests.contract.raw_user import TIMEOUT_S, RawUser
+from tests.journal.harness import Heard
+from tests.live.hub import servers
+
+pytestmark = pytest.mark.slow  # each test uses a server
+
+
+@pytest.fixture
+def hub(tmp_path: Path) -> Iterator[NatsServers]:
+    """Return a server whose only user may publish nothing that begins with `Secret`."""
+    with servers(tmp_path, 1, started=False) as made:
+        user = '{user: u, password: p, permissions: {publish: {deny: "Secret.>"}}}'
+        made.configure(f"authorization {{users: [{user}]}}\nno_auth_user: u", has_jetstream=False)
+        made.start()
+        RawUser(made.urls[0]).close()
+        yield made
+
+
+async def until(condition: Callable[[], object]) -> None:
+    async with asyncio.timeout(TIMEOUT_S):
+        while not condition():
+            await asyncio.sleep(0.005)
+
+
+async def library_client(url: str, errors: list[Exception] | None = None) -> Client:
+    async def take_error(error: Exception) -> None:
+        if errors is not None:
+            errors.append(error)
+
+    client = Client()
+    await client.connect(url, allow_reconnect=False, error_cb=take_error, pending_size=1 << 30)
+    return client
+
+
+async def our_client(url: str, received: list[HubMessage], log: Heard | None = None) -> HubClient:
+    client = HubClient(received.append, lambda: None, HubTroubles(log or Heard()))
+    await client.open(url, HubOptions([url], "test"), "test")
+    assert not client.ending
+    return client
+
+
+async def settle(client: Client) -> None:
+    await asyncio.sleep(0)
+    await client.flush()
+
+
+def private(client: Client, name: str) -> Any:
+    return getattr(client, name)
+
+
+@pytest.mark.parametrize(
+    "poison",
+    [{"subject": "\xff"}, {"reply": "\xff"}, {"reply": "a\fb"}, {"headers": b"NATS/1.0"}],
+    ids=["subject is not UTF-8", "reply is not UTF-8", "form feed in reply", "truncated header"],
+)
+def test_one_message_stops_the_library_from_reading(hub_url: str, poison: dict[str, Any]) -> None:
+    async def run() -> None:
+        prefix = secrets.token_hex()
+        received: list[HubMessage] = []
+        theirs = await library_client(hub_url)
+        ours = await our_client(hub_url, received)
+        subscription = await theirs.subscribe(f"{prefix}.*")
+        await ours.subscribe_only([f"{prefix}.*"])
+        await settle(theirs)
+        await settle(ours.nats)
+        with closing(RawUser(hub_url)) as sender:
+            subject = f"{prefix}.{poison.get('subject', 'a')}"
+            sender.publish(subject, b"x", poison.get("reply", ""), poison.get("headers"))
+            sender.publish(f"{prefix}.a", b"next")
+            sender.settle()
+        await until(lambda: len(received) == 2)
+        await until(lambda: private(theirs, "_reading_task").done() or subscription.pending_msgs)
+        assert subscription.pending_msgs == 0
+        await theirs.close()
+        await ours.abort()
+
+    asyncio.run(run())
+
+
+def test_a_form_feed_makes_the_library_deliver_to_another_subscription(hub_url: str) -> None:
+    async def run() -> Msg:
+        prefix = secrets.token_hex()
+        client = await library_client(hub_url)
+        trusted = await client.subscribe(f"{prefix}.trusted.*")
+        await client.subscribe(f"{prefix}.other.*")
+        await settle(client)
+        with closing(RawUser(hub_url)) as sender:
+            sender.publish(f"{prefix}.other.a\f1", b"forged")
+            sender.settle()
+        try:
+            return await trusted.next_msg(10)
+        finally:
+            await client.close()
+
+    assert asyncio.run(run()).data == b"forged"
+
+
+def test_the_library_reports_a_denied_subject_in_lower_case(hub: NatsServers) -> None:
+    async def run() -> None:
+        errors: list[Exception] = []
+        log = Heard()
+        theirs = await library_client(hub.urls[0], errors)
+        ours = await our_client(hub.urls[0], [], log)
+        for client in (theirs, ours.nats):
+            await client.publish("Secret.Host")
+            await settle(client)
+        assert '"secret.host"' in str(errors[0])
+        assert "publish on Secret.Host" in log.lines[0]
+        await theirs.close()
+        await ours.abort()
+
+    asyncio.run(run())
+
+
+def test_the_library_cannot_close_a_connection_to_a_frozen_server(hub: NatsServers) -> None:
+    async def run() -> None:
+        theirs = await library_client(hub.urls[0])
+        ours = await our_client(hub.urls[0], [])
+        their_socket = private(theirs, "_transport")._io_writer.get_extra_info("socket")
+        assert ours.nats.socket is not None
+        our_socket = ours.nats.socket.get_extra_info("socket")
+        hub.processes[0].send_signal(signal.SIGSTOP)
+        for client, sock in ((theirs, their_socket), (ours.nats, our_socket)):
+            sock.setsockopt(socket.SOL_SOCKET, socket.SO_SNDBUF, 4096)
+            for _ in range(8):
+                await client.publish("a", bytes(1_000_000))
+        with pytest.raises(TimeoutError):
+            await asyncio.wait_for(theirs.close(), 0.3)
+        await ours.abort()
+        await until(lambda: our_socket.fileno() < 0)
+        assert their_socket.fileno() >= 0
+        hub.kill()
+        await until(lambda: their_socket.fileno() < 0)
+
+    asyncio.run(run())
+
+
+@pytest.mark.parametrize("is_patched", [False, True])
+def test_the_library_raises_in_a_background_task_after_a_reset(
+    hub: NatsServers, is_patched: bool
+) -> None:
+    async def run() -> BaseException | None:
+        url = hub.urls[0]
+        client = (await our_client(url, [])).nats if is_patched else await library_client(url)
+        hub.processes[0].send_signal(signal.SIGSTOP)
+        for _ in range(8):
+            await client.publish("a", bytes(1_000_000))
+        await until(lambda: client.pending_data_size == 0)  # the flusher now waits for the server
+        await client.publish("a", b"pending")
+        hub.kill()
+        tasks = [private(client, name) for name in ("_reading_task", "_flusher_task")]
+        results = await asyncio.gather(*tasks, return_exceptions=True)
+        with suppress(OSError):
+            await client.close()
+        return next((each for each in results if isinstance(each, OSError)), None)
+
+    assert (asyncio.run(run()) is None) == is_patched
+
+
+def test_only_the_overrides_use_private_names_of_the_library() -> None:
+    names = {name for name in dir(Client()) if name.startswith("_") and not name.endswith("__")}
+    path = Path(inspect.getfile(overrides))
+    used = {
+        (module.name, node.attr)
+        for module in path.parent.glob("*.py")
+        for node in ast.walk(ast.parse(module.read_text()))
+        if isinstance(node, ast.Attribute)
+        and node.attr in names
+        and (module == path or ast.unparse(node.value) != "self")
+    }
+    assert used == {(path.name, name) for name in ("_ps", "_close", "_transport")}
