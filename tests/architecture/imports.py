@@ -103,7 +103,9 @@ ALLOWED = {
         "bus.zmq.curve core.messages core.outputs journal keys model system utils wire", "zmq"
     ),
     "relay": _allow(
-        "api bus core.messages core.outputs core.view journal model system wire", "msgspec"
+        "api bus core.messages core.outputs core.rulebook core.state.address "
+        "core.state.application_table core.view journal model system wire",
+        "msgspec",
     ),
     "commands": _allow("api core dump journal model wire", "msgspec"),
     "plugin": _allow("runs shared", "supervisor"),

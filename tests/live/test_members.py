@@ -25,10 +25,10 @@ from supvisors.client import Event, connect
 from supvisors.state.tokens import TokenStore, new_token
 from tests.clients.followers import Follower, Followers
 from tests.clients.test_three_live import commands_of_all
-from tests.live.cluster import EVERY_S, LONG, Cluster, pause
+from tests.live.cluster import EVERY_S, LONG, Cluster, now, pause
 from tests.live.harness import wait_for
 from tests.live.hub import on_hub, servers, wait_lease
-from tests.live.managed import managed, programs, wait_copies
+from tests.live.managed import managed, programs, told, wait_copies
 from tests.ports import free_port
 from tests.soak.processes import Id, Reader
 from tests.web.harness import Caller
@@ -268,22 +268,45 @@ def test_a_member_that_cannot_keep_its_checkpoints_says_so(site: tuple[Cluster, 
         file.rmdir()
 
 
-def test_without_a_director_a_member_shows_its_own_host_and_why(
+def check_last_known(hosts: Cluster, door: Caller, since: float) -> None:
+    """Check that every interface of desk shows shop:db as running on a silent host."""
+    desk = hosts.sites["desk"]
+    hosts.wait_address("far", "SILENT", "desk", since=since)
+    door.wait_ready()
+    states = {each["address_name"]: each["statename"] for each in door.get("addresses").json}
+    assert states == {**dict.fromkeys(hosts.names, "SILENT"), "desk": "RUNNING"}
+    for db in (door.get("processes/shop:db").json[0], desk.rpc().supvisors.why("shop:db")):
+        assert (db["statename"], db["addresses"]) == ("RUNNING", ["far"])
+    assert door.get("applications/shop").json["statename"] == "RUNNING"
+    series = (
+        b'supvisors_address_state{address="far",state="SILENT"} 1.0',
+        b'supvisors_processes{application="shop",state="RUNNING"} 1.0',
+    )
+    wait_for(lambda: all(each in door.get("/metrics").body for each in series), hosts.logs)
+
+
+def test_without_a_director_a_member_shows_the_last_known_state_and_why(
     site: tuple[Cluster, Caller],
 ) -> None:
-    hosts, _ = site
+    hosts, door = site
     far, pid = hosts.sites["far"], hosts.sites["far"].info("shop:db")["pid"]
+    hosts.wait_true()
+    began = now()
     for name in DIRECTORS:
         hosts.sites[name].rpc().supervisor.stopProcess("supvisors")
     wait_for(lambda: through(hosts, "far") == "", hosts.logs, every_s=EVERY_S)
-    status = hosts.status("far")
-    assert status["warnings"][0].startswith(
-        "this host cannot reach any director (d1, d2, d3), so the status shows only far"
+    assert hosts.status("far")["warnings"][0].startswith(
+        "this host cannot reach any director (d1, d2, d3), so the status is current only for far"
     )
-    assert {name for each in status["processes"] for name in each["addresses"]} == {"far"}
     with pytest.raises(Fault, match="desk cannot reach any director"):
         hosts.sites["desk"].rpc().supvisors.stop_application("shop", True)
-    hosts.wait_address("desk", "UNKNOWN", "far")
+
+    check_last_known(hosts, door, began)
+    saved = hosts.directory / "desk/state/last_known.json"
+    wait_for(lambda: saved.exists() and "far" in saved.read_text(), hosts.logs)
+    restarted = now()
+    hosts.signal_agent("desk", signal.SIGKILL)
+    check_last_known(hosts, door, restarted)
     heard = len(hosts.heard["far"].bodies("event", name="ntp"))
     far.rpc().supervisor.stopProcess("ntp")
     hosts.heard["far"].wait("event", heard + 2, name="ntp")
@@ -293,5 +316,8 @@ def test_without_a_director_a_member_shows_its_own_host_and_why(
     hosts.wait_true()
     hosts.heard["desk"].wait("event", name="ntp", address="far", state=0)  # late, and not lost
     assert far.info("shop:db")["pid"] == pid
+    bodies = [b for h in ("process", "application") for _, b in told(hosts, "desk", h, began)]
+    assert {b["statename"] for b in bodies if b["application_name"] == "shop"} == {"RUNNING"}
+    wait_for(lambda: "far" not in saved.read_text(), hosts.logs)
     hosts.sites["desk"].rpc().supvisors.stop_application("shop", True)  # the new master is obeyed
     wait_copies(hosts, "shop:db", [])

@@ -14,7 +14,8 @@ from supvisors.agent.relay_service import RelayService, RelayServices
 from supvisors.api.desk import Board, as_json
 from supvisors.bus import Answered
 from supvisors.core.messages import Checkpoint
-from supvisors.core.outputs import EventOutput, EventsBegin, Publish, PublishRemoval
+from supvisors.core.outputs import EventOutput, EventsBegin, Publish
+from supvisors.core.rulebook import NO_RULES
 from supvisors.core.view import DirectorHeard
 from supvisors.journal import Journal, JournalLimits, PageRead
 from supvisors.model import (
@@ -32,6 +33,7 @@ from supvisors.relay import checkpoints, feed, follower
 from supvisors.relay.checkpoints import CHECKPOINTS_MAX, MARGIN_MS, PERIOD_MS, Checkpoints
 from supvisors.relay.follower import OWN, FeedFollower, RelayHost
 from supvisors.relay.messages import RunCommand
+from supvisors.relay.mirror import SiteMirror
 from supvisors.system.clock import wall_clock_ms
 from supvisors.system.log import Log
 from tests.journal.test_outbox import until
@@ -58,11 +60,14 @@ class Source:
         self.events = EventService([Port(HOST, free_port())], journal, None, Log())
         self.calls: list[Invocation] = []
         self.name = name
+        self.is_partial = name == "m"
         self.relay = self.new_relay()
 
     def new_relay(self) -> RelayService:
         """Return the relay of an agent that has just begun with this journal."""
-        services = RelayServices(self.events, self.calls.append, Board, lambda _note: None)
+        services = RelayServices(
+            self.events, self.calls.append, Board, lambda _note: None, lambda: self.is_partial
+        )
         return RelayService(self.name, ["desk"], 1, services)
 
     def say(self, *outputs: EventOutput) -> None:
@@ -89,7 +94,8 @@ class Site:
         )
         self.saved: list[tuple[Checkpoint, ...]] = []
         passed = Checkpoints((), self.saved.append)
-        self.follower = FeedFollower(("m", ["d1", "d2"]), TICK_S, host, passed, Log())
+        self.mirror = SiteMirror("m", lambda: NO_RULES, ())
+        self.follower = FeedFollower(("m", ["d1", "d2"]), TICK_S, host, passed, self.mirror, Log())
         self.say(EventsBegin("far", "b1", 0), application("shop"))
 
     def directors(self) -> list[DirectorHeard]:
@@ -221,17 +227,14 @@ def test_a_director_that_is_behind_repeats_nothing(tmp_path: Path) -> None:
     play(story, tmp_path)
 
 
-def test_without_a_director_only_this_host_is_shown_and_no_event_is_lost(tmp_path: Path) -> None:
+def test_without_a_director_other_hosts_are_silent_and_no_event_is_lost(tmp_path: Path) -> None:
     async def story(site: Site) -> None:
         far = AddressStatus("far", AddressState.RUNNING, 1, 1, 0)
         site.say(Publish(far))
-        site.sources[""].say(application("mine"))
         await site.follow("d1")
         site.told.clear()
         await site.follow("")
-        unknown = AddressStatus("far", AddressState.UNKNOWN, 1, 1, 0)
-        gone = [PublishRemoval(application("shop").body), Publish(unknown), PublishRemoval(far)]
-        assert site.told == [application("mine"), *gone]
+        assert site.told == [Publish(AddressStatus("far", AddressState.SILENT, 1, 1, 0))]
         site.say(event(1), event(2))
         await site.follow("d1")
         assert site.numbers == [1, 2]

@@ -84,6 +84,7 @@ from supvisors.core.outputs import (
     RunLocal,
     SaveTable,
 )
+from supvisors.core.view import Why
 from supvisors.model import ProcessInfo, ProcessState, Topology
 from supvisors.publisher import HOST
 from supvisors.rules import SiteRules
@@ -245,6 +246,7 @@ class Agent:
             self._perform,
             self._desk.has_door,
             self._desk.changed,
+            lambda: self._actions.rules,
         )
         self._outlet = Outlet(services)
         if settings.topology is not Topology.MESH:
@@ -415,10 +417,10 @@ class Agent:
     def _command_context(self) -> commands.CommandContext:
         settings = self._settings_in_use
         return commands.CommandContext(
-            self._view,
+            lambda: self._outlet.completed(self._view()),
             self._core.addresses(),
             self._core.infos,
-            self._core.why,
+            self._why,
             self._core.snapshot,
             self._actions.rules,
             self._events.history.since,
@@ -432,6 +434,15 @@ class Agent:
             self._outlet.cluster(),
             newcomers=self._newcomers,
         )
+
+    def _why(self, namespec: str) -> Why | None:
+        found = self._core.why(namespec)
+        if found is None or not self._settings_in_use.is_member:
+            return found
+        about = found.status.application_name, found.status.process_name
+        shown = self._outlet.completed(self._core.view()).processes
+        status = next(each for each in shown if (each.application_name, each.process_name) == about)
+        return dataclasses.replace(found, status=status)
 
     def _called(self, call: CallFrame) -> None:
         params = [msgspec.json.decode(param) for param in call.params]

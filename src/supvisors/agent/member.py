@@ -1,8 +1,8 @@
 """The face of a member: its commands, its board and its events are those of a director.
 
 Must not touch: the supervision of this host; what a director allows.
-Invariants: every command has one answer. Without a director, questions are answered of this host
-alone and say so, and orders for other hosts are refused.
+Invariants: every command has one answer. Without a director, questions are answered with the last
+known state and a warning, and orders for other hosts are refused.
 Tests: tests/relay/test_orders.py, tests/live/test_members.py.
 """
 
@@ -97,7 +97,7 @@ class MemberCommands:
             call.reply(
                 fault="FAILED", text=f"{text}. Hint: check 'supvisors status', then try again"
             )
-        elif director is None:
+        elif director is None or (director.is_starting and not spec.acts):
             self._services.run(call)
         else:
             self._forward(call, director, acts=spec.acts)

@@ -14,8 +14,9 @@ from dataclasses import dataclass
 from supvisors.agent.command_runner import Invocation
 from supvisors.api.desk import Board
 from supvisors.bus import Answered
-from supvisors.core import Core
+from supvisors.core import ClusterView, Core
 from supvisors.core.outputs import EventOutput, LogEntry
+from supvisors.core.rulebook import RuleBook
 from supvisors.publisher.service import EventService
 
 
@@ -29,6 +30,7 @@ class OutletServices:
         note: takes a line for log and history.
         has_door: tells whether a door is at the desk.
         changed: tells the desk that the board may be another one.
+        rules: returns the current rules.
     """
 
     core: Core
@@ -38,6 +40,7 @@ class OutletServices:
     note: Callable[[LogEntry], None]
     has_door: Callable[[], bool]
     changed: Callable[[], None]
+    rules: Callable[[], RuleBook]
 
 
 class Outlet:
@@ -60,6 +63,10 @@ class Outlet:
     def board(self) -> Board:
         """Return the board for the door."""
         return self._services.board()
+
+    def completed(self, view: ClusterView) -> ClusterView:
+        """Return the view that commands get in the place of the core's."""
+        return view
 
     def cluster(self) -> dict[str, object]:
         """Return topology, role and server of this agent for `status`; none in a mesh."""

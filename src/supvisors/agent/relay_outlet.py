@@ -21,14 +21,23 @@ from supvisors.api.desk import Board
 from supvisors.bus import Answered
 from supvisors.bus.engine import EventStore
 from supvisors.config import Settings
-from supvisors.core.messages import PastEvent
+from supvisors.core import ClusterView
+from supvisors.core.messages import LastKnown, PastEvent
 from supvisors.core.outputs import EventOutput, Publish
 from supvisors.journal.outbox import EventOutbox
-from supvisors.model import PRESENT_STATES, ProcessEvent
+from supvisors.model import (
+    PRESENT_STATES,
+    AddressStatus,
+    ApplicationStatus,
+    ProcessEvent,
+    ProcessStatus,
+)
 from supvisors.relay.checkpoints import Checkpoints
 from supvisors.relay.follower import FeedFollower, RelayHost
+from supvisors.relay.last_known import completed
+from supvisors.relay.mirror import SiteMirror
 from supvisors.state.background_save import RegisterSaver
-from supvisors.state.register_file import CHECKPOINTS
+from supvisors.state.register_file import CHECKPOINTS, LAST_KNOWN
 from supvisors.system.log import Log
 from supvisors.system.position_file import PositionFile
 
@@ -53,13 +62,26 @@ class RelayOutlet(Outlet):
     ) -> None:
         super().__init__(services)
         self._settings, self._peers, self._address = settings, peers, settings.local.name
-        used = RelayServices(services.events, services.run, services.board, services.note)
+        used = RelayServices(
+            services.events,
+            services.run,
+            services.board,
+            services.note,
+            lambda: services.core.is_partial,
+        )
         self._relay = RelayService(self._address, settings.consoles, settings.tick_period_s, used)
         self._follower: FeedFollower | None = None
         self._member: MemberCommands | None = None
         self._outbox: EventOutbox | None = None
         self._mark: PositionFile | None = None
         self._saver = RegisterSaver(settings.state_dir, CHECKPOINTS, log)
+        self._known_saver = RegisterSaver(settings.state_dir, LAST_KNOWN, log)
+        saved = self._known_saver.load() if settings.is_member else ()
+        self._has_saved_known = bool(saved)
+        known = (
+            b for each in saved for b in (*each.addresses, *each.applications, *each.processes)
+        )
+        self._mirror = SiteMirror(self._address, services.rules, known)
         if settings.is_member:
             self._be_member(log)
         if store is not None:
@@ -87,7 +109,8 @@ class RelayOutlet(Outlet):
         )
         names = self._address, self._settings.directors
         checkpoints = Checkpoints(self._saver.load(), self._saver.save)
-        self._follower = FeedFollower(names, self._settings.tick_period_s, host, checkpoints, log)
+        tick_s = self._settings.tick_period_s
+        self._follower = FeedFollower(names, tick_s, host, checkpoints, self._mirror, log)
         events.relay_from(self._follower)
         self._member = MemberCommands(
             self._follower,
@@ -131,6 +154,17 @@ class RelayOutlet(Outlet):
         """Return the board for the door."""
         return (self._member.board() if self._member else None) or self._services.board()
 
+    def completed(self, view: ClusterView) -> ClusterView:
+        """Return the view that commands get in the place of the core's."""
+        if not self._is_alone():
+            return view
+        return completed(view, self._mirror.last_known(), self._services.rules())
+
+    def _is_alone(self) -> bool:
+        """Return whether this is a member to which no director can show the whole cluster."""
+        directors = self._services.core.directors() if self._member is not None else None
+        return directors is not None and all(each.is_starting for each in directors)
+
     def cluster(self) -> dict[str, object]:
         """Return topology, role and server of this agent, as `status` shows them."""
         role = "member" if self._member is not None else "director"
@@ -140,7 +174,7 @@ class RelayOutlet(Outlet):
     def troubles(self) -> Sequence[str]:
         """Return what is wrong on this host, for the operators of all."""
         behind = self._outbox.warnings() if self._outbox and self._peers.engine.server else ()
-        found = [*behind, *self._saver.warnings()]
+        found = [*behind, *self._saver.warnings(), *self._known_saver.warnings()]
         if self._mark is not None and self._mark.error is not None:
             found.append(
                 f"{self._mark.path} cannot be written ({self._mark.error.strerror}). Hint: free "
@@ -149,25 +183,51 @@ class RelayOutlet(Outlet):
         return found
 
     def warnings(self) -> Sequence[str]:
-        """Return why a member shows no more than its own host, if it does."""
-        if self._member is None or self._services.core.directors():
+        """Return why a member shows the last known state, if it does."""
+        if not self._is_alone():
             return ()
+        names = ", ".join(self._settings.directors)
+        cause = f"this host cannot reach any director ({names})"
+        fix = "check the directors (the hosts that can become master) and the network"
+        if self._services.core.directors():
+            cause = "the directors that this host can reach are still starting"
+            fix = "try again in a few seconds"
         return (
-            f"this host cannot reach any director ({', '.join(self._settings.directors)}), so the "
-            f"status shows only {self._address} itself, whose programs keep running. Directors "
-            "are the hosts that can become master. Hint: check the directors and the network",
+            f"{cause}, so the status is current only for {self._address}, whose programs keep "
+            "running. Programs on other hosts have their last known state, or UNKNOWN. "
+            f"Hint: {fix}",
         )
 
     def look(self) -> None:
         """Do what is due at each beat."""
         if self._member is not None:
             self._member.look()
+            self._save_last_known()
         if self._mark is not None:
             self._mark.retry()
 
+    def _save_last_known(self) -> None:
+        """Keep the last known state on disk while it is shown, for the next agent."""
+        assert self._follower is not None, "a member has one"
+        if not self._is_alone():
+            if not self._follower.is_following:
+                self._mirror.forget_known()
+            if self._has_saved_known:
+                self._has_saved_known = False
+                self._known_saver.save((), waits=False)
+        elif not self._has_saved_known and (known := self._mirror.last_known()):
+            self._has_saved_known = True
+            saved = LastKnown(
+                tuple(body for body in known if isinstance(body, AddressStatus)),
+                tuple(body for body in known if isinstance(body, ApplicationStatus)),
+                tuple(body for body in known if isinstance(body, ProcessStatus)),
+            )
+            self._known_saver.save((saved,), waits=False)
+
     def close(self) -> None:
         """Let go of everything but the event port."""
-        for part in (self._outbox, self._follower, self._relay, self._mark, self._saver):
+        savers = self._saver, self._known_saver
+        for part in (self._outbox, self._follower, self._relay, self._mark, *savers):
             if part is not None:
                 part.close()
 

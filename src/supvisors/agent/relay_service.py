@@ -80,12 +80,14 @@ class RelayServices:
 
     Attributes:
         note: takes a line for log and history.
+        is_partial: see `Core`.
     """
 
     events: EventService
     run: Callable[[Invocation], None]
     board: Callable[[], Board]
     note: Callable[[LogEntry], None]
+    is_partial: Callable[[], bool]
 
 
 class RelayService:
@@ -103,7 +105,10 @@ class RelayService:
         self._address, self._consoles, self._services = address, consoles, services
         self._order_ms = ORDER_TICKS * tick_s * 1000 + ORDER_MS
         self._feed = SiteFeed(
-            lambda: services.events.own_position, self._recent_board, services.events.told
+            lambda: services.events.own_position,
+            self._recent_board,
+            services.events.told,
+            services.is_partial,
         )
         self._feeds, self._questions, self._orders = Lane(FEED_SHARE), Lane(), Lane()
         self._taken = RelayedOrders()

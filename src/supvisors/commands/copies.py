@@ -10,6 +10,7 @@ from supvisors.api.results import CopiesBody, CopyBody
 from supvisors.commands.clocks import clock_offsets_ms, local_date_ms
 from supvisors.commands.context import CommandContext
 from supvisors.commands.control import AGENT, DOOR
+from supvisors.commands.lookup import name_of
 from supvisors.core.reconciler.placement import allowed
 from supvisors.core.state.process import ProcessOnAddress
 from supvisors.core.view import HELD, copy_name
@@ -35,6 +36,10 @@ def copies(context: CommandContext) -> dict[str, CopiesBody]:
         expected = expectation.of(reports, {each.address for each in present})
         if expected is not None:
             found[name]["expected"] = expected
+    if context.view.is_partial:  # the copies on other hosts cannot be counted
+        here = (context.view.local,)
+        names = (name_of(each) for each in context.view.processes if each.addresses == here)
+        return {name: found[name] for name in names if name in found}
     return found
 
 

@@ -52,6 +52,12 @@ def application(view: ClusterView, name: str) -> ApplicationStatus:
     for status in view.applications:
         if status.application_name == name:
             return status
+    if any(status.application_name == name for status in view.processes):
+        raise CommandRejectedError(
+            "FAILED",
+            f"the state of {name} is unknown, because this host cannot reach any director. "
+            "Hint: run 'supvisors status' to see why",
+        )
     raise unknown("application", name, (a.application_name for a in view.applications))
 
 

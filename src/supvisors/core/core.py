@@ -319,6 +319,11 @@ class Core:
         return self._coordinator.table
 
     @property
+    def is_partial(self) -> bool:
+        """Whether the statuses lack the reports of hosts that may be running programs."""
+        return self._member is not None or self._coordinator.is_starting
+
+    @property
     def may_exit(self) -> bool:
         """Whether the voters need this host no longer, if it is shutting down."""
         return self._coordinator.store.may_exit

@@ -12,10 +12,13 @@ from typing import Final, Literal
 
 from supvisors.core.records import Cause, DesiredState, TableRecord
 from supvisors.model import (
+    AddressStatus,
+    ApplicationStatus,
     ExitFacts,
     ProcessEvent,
     ProcessFacts,
     ProcessInfo,
+    ProcessStatus,
     SupvisorsState,
 )
 from supvisors.runs import RunCommand
@@ -222,6 +225,7 @@ class Heartbeat:
         table_batch: as the master, the number of its latest batch of the table; otherwise 0.
         lacks_quorum: it is a director, and reaches too few voters to be a candidate.
         is_departing: its supervisord is shutting down, and the rest of the cluster is not.
+        is_starting: it is a director of members, and is still loading the hosts' processes.
         lease_s: the shortest `self_fence` of its programs and runs, or 0 if it needs no lease.
     """
 
@@ -255,6 +259,7 @@ class Heartbeat:
     lacks_quorum: bool = False
     is_departing: bool = False
     lease_s: int = 0
+    is_starting: bool = False
 
     def repeats(self, other: Heartbeat) -> bool:
         """Return whether another heartbeat has the same content, apart from its numbers."""
@@ -343,6 +348,15 @@ class Checkpoint:
     journal: str
     seq: int
     at_ms: int
+
+
+@dataclass(frozen=True, slots=True)
+class LastKnown:
+    """The statuses that a member had when it lost contact with all directors."""
+
+    addresses: tuple[AddressStatus, ...]
+    applications: tuple[ApplicationStatus, ...]
+    processes: tuple[ProcessStatus, ...]
 
 
 #: The requests that reach the master.

@@ -131,6 +131,7 @@ class SelfReport:
             table_batch=store.committed_batch,
             lacks_quorum=self._coordinator.lacks_quorum,
             is_departing=store.is_departing,
+            is_starting=self._coordinator.is_starting,
             lease_s=self._orchestrator.lease_s,
             ending=self._orchestrator.ending if leads else None,
             peers=None if is_member else self._sets,
@@ -301,7 +302,13 @@ class SelfReport:
         membership = self._membership
         heard = membership.usable & membership.directors & ~(membership.late | membership.leaving)
         return tuple(
-            DirectorHeard(each.name, each.incarnation, each.remote_time_ms, each.beat.state)
+            DirectorHeard(
+                each.name,
+                each.incarnation,
+                each.remote_time_ms,
+                each.beat.state,
+                each.beat.is_starting,
+            )
             for each in self._addresses.of(heard)
             if each.beat is not None
         )

@@ -78,12 +78,14 @@ class DirectorHeard:
 
     Attributes:
         sent_ms: date of that beat on its own clock, in POSIX ms.
+        is_starting: see `Heartbeat`.
     """
 
     name: str
     incarnation: str
     sent_ms: int
     state: SupvisorsState
+    is_starting: bool = False
 
 
 @dataclass(frozen=True, slots=True)
@@ -137,6 +139,7 @@ class ClusterView:
         why_no_master: the explanation among the warnings, or '' while there is a master.
         directors: the addresses that may lead, none for every one.
         lease: None but at a director on a hub that has seen one.
+        is_partial: the statuses include last known ones, but `infos` covers only this host.
     """
 
     supvisors: SupvisorsStatus
@@ -162,6 +165,7 @@ class ClusterView:
     lease: LeaseState | None = None
     voters: tuple[str, ...] = ()
     needs_recovery: bool = False
+    is_partial: bool = False
     why_no_master: str = ""
 
 

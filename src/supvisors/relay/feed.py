@@ -43,6 +43,7 @@ class _Follower:
         lives: where its snapshot stands, until it was told that.
         count, last: how many batches it was sent, and the last of them.
         waiting: the way to answer, while it waits.
+        is_partial: the statuses that it has had lack the reports of some hosts.
     """
 
     session: str
@@ -55,6 +56,7 @@ class _Follower:
     asked_s: float = 0.0
     wants_board: bool = False
     board: Board | None = None
+    is_partial: bool = False
 
 
 class SiteFeed:
@@ -64,6 +66,7 @@ class SiteFeed:
         journal: returns identity and safe position of the journal, None without one.
         board: returns the board.
         lives: the events that earlier agents have told, which a follower may lack.
+        is_partial: returns whether this agent lacks the reports of some hosts.
     """
 
     def __init__(
@@ -71,7 +74,9 @@ class SiteFeed:
         journal: Callable[[], tuple[str, int] | None],
         board: Callable[[], Board],
         lives: Lives,
+        is_partial: Callable[[], bool],
     ) -> None:
+        self._is_partial = is_partial
         self._journal, self._board = journal, board
         self._loop = asyncio.get_running_loop()
         self._state = PublishedState(lives)
@@ -121,6 +126,7 @@ class SiteFeed:
         statuses = self._state.statuses
         follower.snapshot = deque(statuses[key] for key in sorted(statuses))
         follower.backlog.clear()
+        follower.is_partial = self._is_partial()
         follower.lives = self._state.marks.lives()
 
     def _flush_soon(self, *, is_due: bool = True) -> None:
@@ -152,6 +158,8 @@ class SiteFeed:
             items = [encode_item(snapshot.popleft()) for _ in range(count)]
         else:
             items = [backlog.popleft() for _ in range(min(BATCH_ITEMS, len(backlog)))]
+        if not snapshot and not backlog and not self._is_partial():
+            follower.is_partial = False
         board = self._board() if follower.wants_board else None
         batch = Batch(
             msgspec.Raw(b"[%b]" % b",".join(items)),
@@ -159,6 +167,7 @@ class SiteFeed:
             is_snapshot and not snapshot,
             None if backlog else self._journal(),
             board if board is not follower.board else None,
+            follower.is_partial,
         )
         follower.lives, follower.waiting, follower.board = None, None, board
         follower.count, follower.last = follower.count + 1, as_json(batch)

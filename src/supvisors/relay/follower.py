@@ -3,7 +3,7 @@
 Must not touch: the event port but through `RelayHost`; the supervision of this host.
 Invariants: between two feeds the missed events are recalled and told first, so clients see no gap.
 What no journal has is passed over, which clients are told. Without a director the feed is this
-host's own.
+host's own, which the mirror completes with the last known state.
 Tests: tests/relay/test_relay.py, tests/live/test_members.py.
 """
 
@@ -90,6 +90,7 @@ class FeedFollower:
         names: of this address, and of all directors.
         tick_s: time between two beats.
         checkpoints: in the journals that were followed.
+        mirror: decides which statuses of a feed are published.
 
     Attributes:
         source: the director that is followed, `OWN` for this host, None for none.
@@ -104,6 +105,7 @@ class FeedFollower:
         tick_s: float,
         host: RelayHost,
         checkpoints: Checkpoints,
+        mirror: SiteMirror,
         log: Log,
     ) -> None:
         self._checkpoints = checkpoints
@@ -113,7 +115,7 @@ class FeedFollower:
         self._order = [*directors[first:], *directors[:first]]
         self._loop = asyncio.get_running_loop()
         self._began_s = self._heard_s = self._wanted_s = self._loop.time()
-        self._mirror = SiteMirror()
+        self._mirror = mirror
         self._wanted = asyncio.Event()
         self.source: DirectorHeard | None = None
         self.is_ready = False
@@ -125,14 +127,20 @@ class FeedFollower:
         """Follow a feed: a client is there."""
         self._wanted.set()
 
+    @property
+    def is_following(self) -> bool:
+        """Whether a feed is followed or being chosen."""
+        return self._wanted.is_set()
+
     def director(self) -> DirectorHeard | None:
         """Return the director to ask now: the one that is followed, else the best one heard."""
         heard = self._host.directors()
         followed = self.source.incarnation if self.source is not None else None
 
-        def rank(each: DirectorHeard) -> tuple[bool, bool, int]:
-            is_new = each.state is SupvisorsState.INITIALIZATION  # it may not know all hosts yet
-            return each.incarnation != followed, is_new, self._order.index(each.name)
+        def rank(each: DirectorHeard) -> tuple[bool, bool, bool, int]:
+            is_other = each.incarnation != followed
+            has_no_master = each.state is SupvisorsState.INITIALIZATION
+            return each.is_starting, is_other, has_no_master, self._order.index(each.name)
 
         return min(heard, key=rank, default=None)
 
@@ -219,12 +227,14 @@ class FeedFollower:
             if batch.lives is not None:
                 await self._catch_up(source, batch.lives, catches_up or self.is_ready)
                 self.is_ready = False
-                self._mirror.begin_snapshot()
+                self._mirror.begin_snapshot(is_partial=batch.is_partial, is_own=source is OWN)
             for item in decode(batch.items, list[FeedItem]):
                 self._tell(item)
+            for output in self._mirror.end_batch(
+                ends_snapshot=batch.ends_snapshot, is_partial=batch.is_partial
+            ):
+                self._host.tell(output)
             if batch.ends_snapshot:
-                for output in self._mirror.end_snapshot():
-                    self._host.tell(output)
                 self.is_ready, catches_up = True, True
             # a position stands for all events before it, so it waits while some are under way
             self.safe = batch.journal or self.safe
@@ -235,7 +245,7 @@ class FeedFollower:
             self._host.changed()
 
     def _tell(self, item: FeedItem) -> None:
-        if (output := self._mirror.take(item)) is not None:
+        for output in self._mirror.take(item):
             self._host.tell(output)
 
     async def _catch_up(

@@ -119,6 +119,7 @@ class Batch(msgspec.Struct, frozen=True, omit_defaults=True):
         ends_snapshot: the member has had every status with this batch.
         journal: identity and position of the director's journal; all up to there was in a batch.
         board: when it is wanted, and another one than before.
+        is_partial: the statuses lack the reports of some hosts; see `relay/last_known.py`.
     """
 
     items: msgspec.Raw = msgspec.Raw(b"[]")
@@ -126,6 +127,7 @@ class Batch(msgspec.Struct, frozen=True, omit_defaults=True):
     ends_snapshot: bool = False
     journal: tuple[str, int] | None = None
     board: Board | None = None
+    is_partial: bool = False
 
 
 class RelayedPage(msgspec.Struct, frozen=True):

@@ -1,43 +1,29 @@
 """The statuses and events that were published, so that another feed adds only what is new.
 
 Must not touch: where a feed comes from; time.
-Invariants: no event is told twice. After a snapshot the statuses are those of its feed and no
-others, and only their differences were told.
+Invariants: no event is told twice. After a snapshot the statuses are those of its feed, and only
+their differences were told. A partial feed is completed with the last known state.
 Tests: tests/relay/test_relay.py.
 """
 
 from __future__ import annotations
 
+from collections.abc import Callable, Iterable
 from dataclasses import replace
 
 from supvisors.core.outputs import EventGap, EventOutput, EventsBegin, Publish, PublishRemoval
+from supvisors.core.rulebook import RuleBook
 from supvisors.model import (
     AddressState,
     AddressStatus,
-    ApplicationStatus,
     Body,
+    ProcessState,
     ProcessStatus,
     SupvisorsStatus,
 )
+from supvisors.relay.last_known import APPLICATION, PROCESS, PartialView, StatusKey, key_of
 from supvisors.relay.messages import FeedItem
 from supvisors.wire.sync.watermarks import HighWatermarks, Lives
-
-#: The place of a status in a snapshot: processes come before their applications.
-StatusKey = tuple[int, str, str]
-
-
-def key_of(body: Body) -> StatusKey:
-    """Return what a status is about."""
-    match body:
-        case ProcessStatus(application_name, process_name):
-            return 0, application_name, process_name
-        case ApplicationStatus(application_name):
-            return 1, application_name, ""
-        case AddressStatus(address_name):
-            return 2, address_name, ""
-        case SupvisorsStatus():
-            return 3, "", ""
-    raise AssertionError(f"{body} is not a status")
 
 
 class PublishedState:
@@ -70,49 +56,125 @@ class PublishedState:
 
 
 class SiteMirror:
-    """The published state of a member, whichever feed it follows."""
+    """The published state of a member, whichever feed it follows.
 
-    def __init__(self) -> None:
+    Args:
+        local: the member's name.
+        known: the last known statuses that the previous agent has saved.
+    """
+
+    def __init__(self, local: str, rules: Callable[[], RuleBook], known: Iterable[Body]) -> None:
+        self._local = local
+        self._rules = rules
         self._state = PublishedState()
-        #: during a snapshot, the statuses that it has not had yet
-        self._unseen: set[StatusKey] | None = None
+        #: The statuses of the feed, during its snapshot and while it is partial.
+        self._feed = PublishedState()
+        self._is_in_snapshot = False
+        self._partial: PartialView | None = None
+        self._changed_applications: set[StatusKey] = set()
+        #: None while the published statuses are those of a complete feed.
+        self._known: dict[StatusKey, Body] | None = {key_of(body): body for body in known}
 
     @property
     def marks(self) -> HighWatermarks:
         """How far the events of each address were told."""
         return self._state.marks
 
-    def begin_snapshot(self) -> None:
-        """Take the next statuses as all that there are."""
-        self._unseen = set(self._state.statuses)
+    def last_known(self) -> list[Body]:
+        """Return the statuses that stem from a complete feed, as they were last published."""
+        published = self._state.statuses
+        if self._known is None:
+            return [output.body for output in published.values()]
+        if not published:
+            return list(self._known.values())
+        return [published[key].body for key in self._known if key in published]
 
-    def take(self, item: FeedItem) -> EventOutput | None:
-        """Return what clients are told of an item, None when they know it."""
+    def forget_known(self) -> None:
+        """Use no published status as the last known one, because no feed keeps it current."""
+        self._known = {}
+
+    def begin_snapshot(self, *, is_partial: bool, is_own: bool) -> None:
+        """Take the next statuses as all that the feed has."""
+        self._is_in_snapshot = True
+        self._feed = PublishedState()
+        self._partial = None
+        if is_partial:
+            self._known = {key_of(body): body for body in self.last_known()}
+            self._partial = PartialView(self._known, self._local, self._rules, is_own=is_own)
+
+    def take(self, item: FeedItem) -> list[EventOutput]:
+        """Return what clients are told of an item."""
         body, source = item.body, item.source
-        output: EventOutput
-        if body is None or (item.event is None) != (source is None):
-            if source is None:  # of a later version
-                return None
-            output = EventsBegin(*source)
-        else:
-            output = (
-                PublishRemoval(body)
-                if item.removed
-                else Publish(body, source, item.facts, item.gone)
-            )
-        if self._unseen is not None and isinstance(output, Publish) and source is None:
-            self._unseen.discard(key := key_of(output.body))
-            if self._state.statuses.get(key) == output:
-                return None
-        return output if self._state.take(output) else None
+        if source is not None:
+            event = Publish(item.event, source, item.facts) if item.event else EventsBegin(*source)
+            return [event] if self._state.take(event) else []
+        if body is None or item.event is not None:
+            return []
+        output = (
+            PublishRemoval(body) if item.removed else Publish(body, None, item.facts, item.gone)
+        )
+        if self._partial is None and not self._is_in_snapshot:
+            self._state.take(output)
+            return [output]
+        self._feed.take(output)
+        if self._partial is None:
+            return []
+        keys = self._partial.take(body, exists=not (item.removed or item.gone))
+        if self._is_in_snapshot:
+            return []
+        # An application is computed from all its processes, so this is done once for a batch.
+        self._changed_applications.update(
+            (APPLICATION, name, "") for kind, name, _ in keys if kind in (PROCESS, APPLICATION)
+        )
+        return self._publish(key for key in keys if key[0] != APPLICATION)
 
-    def end_snapshot(self) -> list[EventOutput]:
-        """Return the end of what the snapshot did not have; a host is UNKNOWN before it goes."""
-        unseen, self._unseen = sorted(self._unseen or ()), None
-        outputs: list[EventOutput] = []
-        for body in (self._state.statuses.pop(key).body for key in unseen):
-            if isinstance(body, AddressStatus):
-                outputs.append(Publish(replace(body, state=AddressState.UNKNOWN, loading=0)))
-            if not isinstance(body, SupvisorsStatus):
-                outputs.append(PublishRemoval(body))
+    def end_batch(self, *, ends_snapshot: bool, is_partial: bool) -> list[EventOutput]:
+        """Return the statuses that were held back until the end of a batch."""
+        if self._is_in_snapshot and not ends_snapshot:
+            return []
+        keys = self._changed_applications
+        self._changed_applications = set()
+        if self._partial is not None and not is_partial:
+            self._partial = None
+        elif not self._is_in_snapshot:
+            return self._publish(sorted(keys))
+        self._is_in_snapshot = False
+        if self._partial is not None:
+            return self._publish(sorted({*self._partial.all_keys(), *self._state.statuses}))
+        outputs = self._publish(sorted({*self._feed.statuses, *self._state.statuses}))
+        self._known = None
+        self._feed = PublishedState()
         return outputs
+
+    def _publish(self, keys: Iterable[StatusKey]) -> list[EventOutput]:
+        outputs: list[EventOutput] = []
+        for key in keys:
+            before = self._state.statuses.get(key)
+            after = self._wanted(key, before)
+            if after is not None and after != before:
+                outputs.append(after)
+                self._state.take(after)
+            elif after is None and before is not None:
+                outputs += _removal(before.body)
+                del self._state.statuses[key]
+        return outputs
+
+    def _wanted(self, key: StatusKey, before: Publish | None) -> Publish | None:
+        current = self._feed.statuses.get(key)
+        if self._partial is None:
+            return current
+        body = self._partial.shown(key)
+        if body is None:
+            return None
+        same = (each for each in (current, before) if each is not None and each.body == body)
+        return next(same, Publish(body))
+
+
+def _removal(body: Body) -> list[EventOutput]:
+    """Return the removal of a status. Clients of dialect 1 receive only the state UNKNOWN."""
+    if isinstance(body, AddressStatus):
+        return [Publish(replace(body, state=AddressState.UNKNOWN, loading=0)), PublishRemoval(body)]
+    if isinstance(body, ProcessStatus):
+        unknown = replace(body, state=ProcessState.UNKNOWN, expected_exit=True, addresses=())
+        return [Publish(unknown, gone=True)]
+    return [] if isinstance(body, SupvisorsStatus) else [PublishRemoval(body)]

@@ -17,7 +17,7 @@ from typing import Any, Final, Generic, Literal, TypeVar
 
 import msgspec
 
-from supvisors.core.messages import Absence, Checkpoint, Fence, HostLost, RosterEntry
+from supvisors.core.messages import Absence, Checkpoint, Fence, HostLost, LastKnown, RosterEntry
 from supvisors.core.records import DesiredState
 from supvisors.runs import Instructions
 from supvisors.shared.files import UnreadableFileError, read_whole
@@ -52,6 +52,7 @@ Register = TypeVar(
     Checkpoint,
     Instructions,
     HostLost,
+    LastKnown,
 )
 
 #: Of the files; there are only additions.
@@ -144,6 +145,12 @@ CHECKPOINTS: Final = RegisterKind(
     Checkpoint,
     "an event client that reconnects may receive old events again",
     "Restart disconnected clients without their saved positions in the event stream (cursors)",
+)
+LAST_KNOWN: Final = RegisterKind(
+    "last_known",
+    LastKnown,
+    "programs on other hosts are shown as UNKNOWN while this host cannot reach any director",
+    "Restore the connection to a director",
 )
 
 

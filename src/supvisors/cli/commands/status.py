@@ -34,6 +34,8 @@ ALL_WELL: Final = "OK: no warnings"
 _HELD: Final = {"stopped": "stopped by an operator", "disabled": "disabled"}
 #: The groups of the agent and of the HTTP server.
 OWN_GROUPS: Final = frozenset({"supvisors", "supvisors_http"})
+#: The hosts of a process with more copies are only counted.
+HOSTS_LISTED_MAX: Final = 5
 #: From these ages in s on an age is told in another unit: seconds in it, and its name.
 UNITS: Final = ((7200, 3600, "h"), (120, 60, "min"), (10, 1, "s"))
 
@@ -219,7 +221,7 @@ def _process_cells(body: Body, copies: Body, now_ms: int) -> Iterator[tuple[str 
         yield state_text(copy), count, copy["address"], str(copy["pid"] or ""), uptime
     if not copies.get("hosts"):
         hosts = body["addresses"]
-        where = f"{len(hosts)} hosts" if hosts and copies else ", ".join(hosts)
+        where = f"{len(hosts)} hosts" if len(hosts) > HOSTS_LISTED_MAX else ", ".join(hosts)
         yield state_text(body, is_bad=not body["expected_exit"]), count, where, "", ""
 
 

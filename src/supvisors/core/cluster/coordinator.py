@@ -54,6 +54,7 @@ class Coordinator:
     Attributes:
         lease: None but at a director on a hub.
         changed: the peers of which anything may have changed since the orchestration cleared this.
+        is_starting: see `Heartbeat`. Once false, it stays so.
         table: this agent's copy of the assignment table, which `store` keeps. A member's is empty.
     """
 
@@ -99,6 +100,8 @@ class Coordinator:
             shared, roster, directors, membership, self.absences, self.losses, self.witnesses
         )
         self.changed: Mask = 0
+        self._addresses = shared.addresses
+        self.is_starting = directors.has_members and not directors.is_member
         self.calls = PeerCalls(shared, incarnation)
         self.heartbeats = HeartbeatSender(shared.addresses, shared.outbox)
 
@@ -129,6 +132,9 @@ class Coordinator:
         self._take_masters_state(is_new)
         if self.directors.is_member:
             return
+        if self.is_starting:
+            awaited = self._addresses.in_state(AddressState.UNKNOWN, AddressState.CHECKING)
+            self.is_starting = awaited & (self.losses.unlisted | self._local.bit) != 0
         if is_tick and self.leadership.leads:
             self.absences.expect(membership.usable & ~membership.judges, self._clock.wall_ns)
         self.detector.judge(changed, has_quorum=has_quorum, is_new=is_new, is_tick=is_tick)

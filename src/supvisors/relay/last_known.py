@@ -1,0 +1,196 @@
+"""Completes a partial view of the cluster with the last known state.
+
+A view is partial if it lacks the reports of some hosts: it is the member's own, or that of a
+director that has just started. Such a view has a program as STOPPED whenever the hosts that it
+covers do not run it, so it must never be shown as it is.
+"""
+
+from __future__ import annotations
+
+from collections import defaultdict
+from collections.abc import Callable, Iterable, Mapping
+from dataclasses import replace
+from typing import Final
+
+from supvisors.core.rulebook import RuleBook
+from supvisors.core.state.address import SHUT_OUT
+from supvisors.core.state.application_table import Tally, share_of
+from supvisors.core.view import ClusterView
+from supvisors.model import (
+    AddressState,
+    AddressStatus,
+    ApplicationState,
+    ApplicationStatus,
+    Body,
+    ProcessState,
+    ProcessStatus,
+    SupvisorsStatus,
+)
+
+#: The place of a status in a snapshot: processes come before their applications.
+StatusKey = tuple[int, str, str]
+PROCESS: Final = 0
+APPLICATION: Final = 1
+ADDRESS: Final = 2
+SUPVISORS: Final = 3
+
+
+def key_of(body: Body) -> StatusKey:
+    """Return what a status is about."""
+    match body:
+        case ProcessStatus(application_name, process_name):
+            return PROCESS, application_name, process_name
+        case ApplicationStatus(application_name):
+            return APPLICATION, application_name, ""
+        case AddressStatus(address_name):
+            return ADDRESS, address_name, ""
+        case SupvisorsStatus():
+            return SUPVISORS, "", ""
+    raise AssertionError(f"{body} is not a status")
+
+
+class PartialView:
+    """The statuses of a partial view, and what may be shown in their place.
+
+    Args:
+        known: the last known statuses.
+        local: the member's name.
+        is_own: the view is the member's, and therefore covers no other host.
+    """
+
+    def __init__(
+        self,
+        known: Mapping[StatusKey, Body],
+        local: str,
+        rules: Callable[[], RuleBook],
+        *,
+        is_own: bool,
+    ) -> None:
+        self._known = known
+        self._local = local
+        self._rules = rules
+        self._is_own = is_own
+        self._current: dict[StatusKey, Body] = {}
+        self._covered = {local} if is_own else set()
+        self._programs = defaultdict[str, set[StatusKey]](set)
+        self._ran_on = defaultdict[str, list[StatusKey]](list)
+        for key, body in known.items():
+            if isinstance(body, ProcessStatus):
+                self._programs[body.application_name].add(key)
+                for host in body.addresses:
+                    self._ran_on[host].append(key)
+
+    def all_keys(self) -> list[StatusKey]:
+        """Return the keys of all statuses that may be shown, in the order of a snapshot."""
+        return sorted({*self._known, *self._current})
+
+    def take(self, body: Body, *, exists: bool = True) -> list[StatusKey]:
+        """Take a status of the view, and return the keys for which `shown` may have changed."""
+        key = key_of(body)
+        if exists:
+            self._current[key] = body
+        else:
+            self._current.pop(key, None)
+        if isinstance(body, ProcessStatus):
+            self._programs[body.application_name].add(key)
+        elif isinstance(body, AddressStatus) and not self._is_own:
+            host = body.address_name
+            if body.state is AddressState.RUNNING and host not in self._covered:
+                self._covered.add(host)
+                return [*self._ran_on[host], key]
+        return [key]
+
+    def shown(self, key: StatusKey) -> Body | None:
+        """Return the status to show, or None if there is none."""
+        known = self._known.get(key)
+        current = self._current.get(key)
+        kind, name, _ = key
+        if kind == PROCESS:
+            assert isinstance(known, ProcessStatus | None)
+            assert isinstance(current, ProcessStatus | None)
+            return self._process(known, current)
+        if kind == ADDRESS:
+            assert isinstance(known, AddressStatus | None)
+            assert isinstance(current, AddressStatus | None)
+            return self._address(known, current)
+        return self._application(name) if kind == APPLICATION else current
+
+    def _address(
+        self, known: AddressStatus | None, current: AddressStatus | None
+    ) -> AddressStatus | None:
+        if current is not None and (
+            current.address_name in self._covered or current.state in SHUT_OUT
+        ):
+            return current
+        if known is None and not self._is_own:
+            return current
+        last = known or current
+        if last is None or last.address_name == self._local or last.state in SHUT_OUT:
+            return last
+        return replace(last, state=AddressState.SILENT)
+
+    def _process(
+        self, known: ProcessStatus | None, current: ProcessStatus | None
+    ) -> ProcessStatus | None:
+        if known is None:
+            if current is None or current.addresses or self._covers_all_hosts_of(current):
+                return current
+            return replace(current, state=ProcessState.UNKNOWN, expected_exit=True)
+        running = current.addresses if current is not None else ()
+        kept = [host for host in known.addresses if host in running or host not in self._covered]
+        if current is None:
+            has_gone = known.addresses and not kept
+            return None if has_gone else replace(known, addresses=tuple(kept))
+        last_event_time_s = max(known.last_event_time_s, current.last_event_time_s)
+        if set(kept).difference(running):
+            return replace(
+                known,
+                state=current.state if current.state is ProcessState.RUNNING else known.state,
+                last_event_time_s=last_event_time_s,
+                addresses=tuple(dict.fromkeys([*kept, *running])),
+            )
+        has_changed = known.addresses or running or last_event_time_s > known.last_event_time_s
+        return current if has_changed else known
+
+    def _covers_all_hosts_of(self, process: ProcessStatus) -> bool:
+        allowed = self._rules().process(process.application_name, process.process_name).addresses
+        return isinstance(allowed, tuple) and self._covered.issuperset(allowed)
+
+    def _application(self, name: str) -> Body | None:
+        """Return None if it may be running elsewhere: an application has no state UNKNOWN."""
+        tally = Tally()
+        has_changed = False
+        has_unknown = False
+        for key in self._programs[name]:
+            process = self.shown(key)
+            has_changed |= _state_of(process) != _state_of(self._known.get(key))
+            if isinstance(process, ProcessStatus) and process.state is not ProcessState.UNKNOWN:
+                tally.add(share_of(process, self._rules().process(name, process.process_name)), 1)
+            else:
+                has_unknown |= process is not None
+        if not has_changed:
+            return self._known.get((APPLICATION, name, ""))
+        tally.refresh(name)
+        assert tally.status is not None
+        is_stopped = tally.status.state is ApplicationState.STOPPED
+        return None if tally.is_empty or (is_stopped and has_unknown) else tally.status
+
+
+def _state_of(process: Body | None) -> tuple[ProcessState, bool] | None:
+    return (process.state, process.expected_exit) if isinstance(process, ProcessStatus) else None
+
+
+def completed(view: ClusterView, known: Iterable[Body], rules: RuleBook) -> ClusterView:
+    """Return the view of a member's own core, completed with the last known statuses."""
+    by_key = {key_of(body): body for body in known}
+    partial = PartialView(by_key, view.local, lambda: rules, is_own=True)
+    for body in (*view.addresses, *view.applications, *view.processes):
+        partial.take(body)
+    shown = list(map(partial.shown, partial.all_keys()))
+    return replace(
+        view,
+        addresses=tuple(body for body in shown if isinstance(body, AddressStatus)),
+        applications=tuple(body for body in shown if isinstance(body, ApplicationStatus)),
+        processes=tuple(body for body in shown if isinstance(body, ProcessStatus)),
+        is_partial=True,
+    )

@@ -1,0 +1,126 @@
+"""What a member publishes while its feed lacks the reports of some hosts."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+from pathlib import Path
+
+import pytest
+
+from supvisors.core.outputs import EventOutput, Publish
+from supvisors.model import (
+    AddressState,
+    AddressStatus,
+    ApplicationRule,
+    ApplicationState,
+    ApplicationStatus,
+    Body,
+    ProcessRule,
+    ProcessState,
+    ProcessStatus,
+)
+from supvisors.relay.messages import FeedItem, decode, encode_item
+from supvisors.relay.mirror import SiteMirror
+from tests.core.fixed_rules import FixedRules
+from tests.journal.test_outbox import until
+from tests.relay.test_relay import Site, play
+
+RULES = FixedRules(
+    {
+        "shop:db": ProcessRule(required=True),
+        "shop:web": ProcessRule(required=True),
+        "shop:pinned": ProcessRule(addresses=("m",)),
+    },
+    {"shop": ApplicationRule(1)},
+)
+SHOP = ApplicationStatus("shop", ApplicationState.RUNNING)
+SHOP_STOPPED = ApplicationStatus("shop", ApplicationState.STOPPED)
+
+
+def host(name: str, state: AddressState = AddressState.RUNNING) -> AddressStatus:
+    return AddressStatus(name, state)
+
+
+def running(name: str, *hosts: str) -> ProcessStatus:
+    return ProcessStatus("shop", name, ProcessState.RUNNING, True, 10, hosts)
+
+
+def ended(name: str, state: ProcessState = ProcessState.STOPPED, at_s: int = 0) -> ProcessStatus:
+    return ProcessStatus("shop", name, state, True, at_s)
+
+
+def send(mirror: SiteMirror, *bodies: Body, ends_snapshot: bool = False) -> list[Body]:
+    """Pass a batch of a partial feed to the mirror, and return what is published."""
+    outputs: list[EventOutput] = []
+    for body in bodies:
+        outputs += mirror.take(decode(encode_item(Publish(body)), FeedItem))
+    return published([*outputs, *mirror.end_batch(ends_snapshot=ends_snapshot, is_partial=True)])
+
+
+def published(outputs: Iterable[EventOutput]) -> list[Body]:
+    return [each.body for each in outputs if isinstance(each, Publish)]
+
+
+def alone(known: Iterable[Body], *own: Body) -> tuple[SiteMirror, list[Body]]:
+    mirror = SiteMirror("m", lambda: RULES, known)
+    mirror.begin_snapshot(is_partial=True, is_own=True)
+    return mirror, send(mirror, host("m"), *own, ends_snapshot=True)
+
+
+@pytest.mark.parametrize(
+    ("known", "own", "shown"),
+    [
+        (running("db", "far"), ended("db"), running("db", "far")),
+        (running("db", "far"), running("db", "m"), running("db", "far", "m")),
+        (running("db", "far", "m"), ended("db"), running("db", "far")),
+        (running("db", "m"), ended("db", at_s=20), ended("db", at_s=20)),
+        (ended("db", ProcessState.FATAL, 10), ended("db"), ended("db", ProcessState.FATAL, 10)),
+        (ended("db"), ended("db", ProcessState.FATAL, 20), ended("db", ProcessState.FATAL, 20)),
+        (None, ended("db"), ended("db", ProcessState.UNKNOWN)),
+        (None, running("db", "m"), running("db", "m")),
+        (None, ended("pinned"), ended("pinned")),
+    ],
+)
+def test_a_process_combines_the_local_and_the_last_known_state(
+    known: ProcessStatus | None, own: ProcessStatus, shown: ProcessStatus
+) -> None:
+    _, bodies = alone([known] if known else [], own)
+    assert [body for body in bodies if isinstance(body, ProcessStatus)] == [shown]
+
+
+def test_an_application_that_may_run_elsewhere_is_not_published_as_stopped() -> None:
+    mirror, bodies = alone([], ended("db"), ended("web"), SHOP_STOPPED)
+    assert SHOP_STOPPED not in bodies
+    assert send(mirror, running("web", "m")) == [running("web", "m"), SHOP]
+
+
+def test_a_local_failure_changes_the_last_known_application() -> None:
+    known = [running("db", "far"), running("web", "m"), SHOP]
+    failed = ApplicationStatus("shop", ApplicationState.RUNNING, major_failure=True)
+    mirror, bodies = alone(known, ended("db"), running("web", "m"), failed)
+    assert SHOP in bodies
+    crash = ended("web", ProcessState.FATAL, 20)
+    assert send(mirror, crash, SHOP_STOPPED) == [crash, failed]
+
+
+def test_a_starting_director_does_not_make_a_running_program_stopped(tmp_path: Path) -> None:
+    async def story(site: Site) -> None:
+        site.sources["d1"].say(*map(Publish, (host("far"), running("db", "far"))))
+        await site.follow("d1")
+        site.told.clear()
+        d2 = site.sources["d2"]
+        d2.is_partial = True
+        d2.say(*map(Publish, (host("far", AddressState.UNKNOWN), ended("db"), SHOP_STOPPED)))
+        await site.follow("d2")
+        assert published(site.told) == [host("far", AddressState.SILENT)]
+        d2.say(*map(Publish, (running("db", "far"), SHOP, host("far"))))
+        await until(lambda: len(site.told) > 1)
+        assert published(site.told[1:]) == [host("far")]
+        # Once the director has all reports, its word counts for a silent host too.
+        lost = [ended("db", ProcessState.FATAL, 20), SHOP_STOPPED, host("far", AddressState.SILENT)]
+        d2.is_partial = False
+        d2.say(*map(Publish, lost))
+        await until(lambda: len(site.told) >= 2 + len(lost))
+        assert set(published(site.told[2:])) == set(lost)
+
+    play(story, tmp_path)
