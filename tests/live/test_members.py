@@ -272,7 +272,7 @@ def check_last_known(hosts: Cluster, door: Caller, since: float) -> None:
     """Check that every interface of desk shows shop:db as running on a silent host."""
     desk = hosts.sites["desk"]
     hosts.wait_address("far", "SILENT", "desk", since=since)
-    door.wait_ready()
+    wait_for(lambda: door.get("addresses").status == 200, hosts.logs, every_s=EVERY_S)
     states = {each["address_name"]: each["statename"] for each in door.get("addresses").json}
     assert states == {**dict.fromkeys(hosts.names, "SILENT"), "desk": "RUNNING"}
     for db in (door.get("processes/shop:db").json[0], desk.rpc().supvisors.why("shop:db")):
