@@ -62,7 +62,12 @@ def published(outputs: Iterable[EventOutput]) -> list[Body]:
 
 
 def alone(known: Iterable[Body], *own: Body) -> tuple[SiteMirror, list[Body]]:
-    mirror = SiteMirror("m", lambda: RULES, known)
+    previous = SiteMirror("m", lambda: RULES, None)
+    previous.begin_snapshot(is_partial=False, is_own=False)
+    for body in known:
+        previous.take(decode(encode_item(Publish(body)), FeedItem))
+    previous.end_batch(ends_snapshot=True, is_partial=False)
+    mirror = SiteMirror("m", lambda: RULES, previous.to_save())
     mirror.begin_snapshot(is_partial=True, is_own=True)
     return mirror, send(mirror, host("m"), *own, ends_snapshot=True)
 

@@ -94,7 +94,7 @@ class Site:
         )
         self.saved: list[tuple[Checkpoint, ...]] = []
         passed = Checkpoints((), self.saved.append)
-        self.mirror = SiteMirror("m", lambda: NO_RULES, ())
+        self.mirror = SiteMirror("m", lambda: NO_RULES, None)
         self.follower = FeedFollower(("m", ["d1", "d2"]), TICK_S, host, passed, self.mirror, Log())
         self.say(EventsBegin("far", "b1", 0), application("shop"))
 

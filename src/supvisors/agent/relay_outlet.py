@@ -22,15 +22,12 @@ from supvisors.bus import Answered
 from supvisors.bus.engine import EventStore
 from supvisors.config import Settings
 from supvisors.core import ClusterView
-from supvisors.core.messages import LastKnown, PastEvent
+from supvisors.core.messages import PastEvent
 from supvisors.core.outputs import EventOutput, Publish
 from supvisors.journal.outbox import EventOutbox
 from supvisors.model import (
     PRESENT_STATES,
-    AddressStatus,
-    ApplicationStatus,
     ProcessEvent,
-    ProcessStatus,
 )
 from supvisors.relay.checkpoints import Checkpoints
 from supvisors.relay.follower import FeedFollower, RelayHost
@@ -78,10 +75,7 @@ class RelayOutlet(Outlet):
         self._known_saver = RegisterSaver(settings.state_dir, LAST_KNOWN, log)
         saved = self._known_saver.load() if settings.is_member else ()
         self._has_saved_known = bool(saved)
-        known = (
-            b for each in saved for b in (*each.addresses, *each.applications, *each.processes)
-        )
-        self._mirror = SiteMirror(self._address, services.rules, known)
+        self._mirror = SiteMirror(self._address, services.rules, saved[0] if saved else None)
         if settings.is_member:
             self._be_member(log)
         if store is not None:
@@ -215,13 +209,8 @@ class RelayOutlet(Outlet):
             if self._has_saved_known:
                 self._has_saved_known = False
                 self._known_saver.save((), waits=False)
-        elif not self._has_saved_known and (known := self._mirror.last_known()):
+        elif not self._has_saved_known and (saved := self._mirror.to_save()):
             self._has_saved_known = True
-            saved = LastKnown(
-                tuple(body for body in known if isinstance(body, AddressStatus)),
-                tuple(body for body in known if isinstance(body, ApplicationStatus)),
-                tuple(body for body in known if isinstance(body, ProcessStatus)),
-            )
             self._known_saver.save((saved,), waits=False)
 
     def close(self) -> None:

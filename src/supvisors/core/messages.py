@@ -352,11 +352,16 @@ class Checkpoint:
 
 @dataclass(frozen=True, slots=True)
 class LastKnown:
-    """The statuses that a member had when it lost contact with all directors."""
+    """The statuses that a member had when it lost contact with all directors.
+
+    Attributes:
+        lives: how far the events of the other hosts had been published; see `Past`.
+    """
 
     addresses: tuple[AddressStatus, ...]
     applications: tuple[ApplicationStatus, ...]
     processes: tuple[ProcessStatus, ...]
+    lives: dict[str, list[tuple[str, int]]] = field(default_factory=dict)
 
 
 #: The requests that reach the master.

@@ -11,11 +11,13 @@ from __future__ import annotations
 from collections.abc import Callable, Iterable
 from dataclasses import replace
 
+from supvisors.core.messages import LastKnown
 from supvisors.core.outputs import EventGap, EventOutput, EventsBegin, Publish, PublishRemoval
 from supvisors.core.rulebook import RuleBook
 from supvisors.model import (
     AddressState,
     AddressStatus,
+    ApplicationStatus,
     Body,
     ProcessState,
     ProcessStatus,
@@ -60,13 +62,15 @@ class SiteMirror:
 
     Args:
         local: the member's name.
-        known: the last known statuses that the previous agent has saved.
+        saved: the result of `to_save` in the previous agent.
     """
 
-    def __init__(self, local: str, rules: Callable[[], RuleBook], known: Iterable[Body]) -> None:
+    def __init__(self, local: str, rules: Callable[[], RuleBook], saved: LastKnown | None) -> None:
+        saved = saved or LastKnown((), (), ())
+        known = (*saved.addresses, *saved.applications, *saved.processes)
         self._local = local
         self._rules = rules
-        self._state = PublishedState()
+        self._state = PublishedState(saved.lives)
         #: The statuses of the feed, during its snapshot and while it is partial.
         self._feed = PublishedState()
         self._is_in_snapshot = False
@@ -88,6 +92,18 @@ class SiteMirror:
         if not published:
             return list(self._known.values())
         return [published[key].body for key in self._known if key in published]
+
+    def to_save(self) -> LastKnown | None:
+        """Return the last known state for the next agent, or None if there is none."""
+        known = self.last_known()
+        if not known:
+            return None
+        return LastKnown(
+            tuple(body for body in known if isinstance(body, AddressStatus)),
+            tuple(body for body in known if isinstance(body, ApplicationStatus)),
+            tuple(body for body in known if isinstance(body, ProcessStatus)),
+            {host: lives for host, lives in self.marks.lives().items() if host != self._local},
+        )
 
     def forget_known(self) -> None:
         """Use no published status as the last known one, because no feed keeps it current."""
