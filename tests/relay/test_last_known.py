@@ -100,7 +100,7 @@ def test_an_application_that_may_run_elsewhere_is_not_published_as_stopped() -> 
 
 
 def test_a_local_failure_changes_the_last_known_application() -> None:
-    known = [running("db", "far"), running("web", "m"), SHOP]
+    known: list[Body] = [running("db", "far"), running("web", "m"), SHOP]
     failed = ApplicationStatus("shop", ApplicationState.RUNNING, major_failure=True)
     mirror, bodies = alone(known, ended("db"), running("web", "m"), failed)
     assert SHOP in bodies
@@ -110,21 +110,24 @@ def test_a_local_failure_changes_the_last_known_application() -> None:
 
 def test_a_starting_director_does_not_make_a_running_program_stopped(tmp_path: Path) -> None:
     async def story(site: Site) -> None:
-        site.sources["d1"].say(*map(Publish, (host("far"), running("db", "far"))))
+        def say(director: str, *bodies: Body) -> None:
+            site.sources[director].say(*map(Publish, bodies))
+
+        say("d1", host("far"), running("db", "far"))
         await site.follow("d1")
         site.told.clear()
         d2 = site.sources["d2"]
         d2.is_partial = True
-        d2.say(*map(Publish, (host("far", AddressState.UNKNOWN), ended("db"), SHOP_STOPPED)))
+        say("d2", host("far", AddressState.UNKNOWN), ended("db"), SHOP_STOPPED)
         await site.follow("d2")
         assert published(site.told) == [host("far", AddressState.SILENT)]
-        d2.say(*map(Publish, (running("db", "far"), SHOP, host("far"))))
+        say("d2", running("db", "far"), SHOP, host("far"))
         await until(lambda: len(site.told) > 1)
         assert published(site.told[1:]) == [host("far")]
         # Once the director has all reports, its word counts for a silent host too.
-        lost = [ended("db", ProcessState.FATAL, 20), SHOP_STOPPED, host("far", AddressState.SILENT)]
+        lost = ended("db", ProcessState.FATAL, 20), SHOP_STOPPED, host("far", AddressState.SILENT)
         d2.is_partial = False
-        d2.say(*map(Publish, lost))
+        say("d2", *lost)
         await until(lambda: len(site.told) >= 2 + len(lost))
         assert set(published(site.told[2:])) == set(lost)
 

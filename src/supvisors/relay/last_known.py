@@ -184,7 +184,8 @@ def completed(view: ClusterView, known: Iterable[Body], rules: RuleBook) -> Clus
     """Return the view of a member's own core, completed with the last known statuses."""
     by_key = {key_of(body): body for body in known}
     partial = PartialView(by_key, view.local, lambda: rules, is_own=True)
-    for body in (*view.addresses, *view.applications, *view.processes):
+    own: list[Body] = [*view.addresses, *view.applications, *view.processes]
+    for body in own:
         partial.take(body)
     shown = list(map(partial.shown, partial.all_keys()))
     return replace(

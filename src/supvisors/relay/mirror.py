@@ -67,7 +67,7 @@ class SiteMirror:
 
     def __init__(self, local: str, rules: Callable[[], RuleBook], saved: LastKnown | None) -> None:
         saved = saved or LastKnown((), (), ())
-        known = (*saved.addresses, *saved.applications, *saved.processes)
+        known: list[Body] = [*saved.addresses, *saved.applications, *saved.processes]
         self._local = local
         self._rules = rules
         self._state = PublishedState(saved.lives)
