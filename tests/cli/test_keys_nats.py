@@ -9,7 +9,7 @@ import pytest
 from typer.testing import CliRunner
 
 from supvisors.bus.nats.nkey import is_nkey, new_seed, public_nkey
-from supvisors.bus.nats.server_conf import account
+from supvisors.bus.nats.server_conf import Role, RoleUser, account
 from supvisors.cli.commands.keys import keys
 from supvisors.cli.demo.servers import find_server
 from supvisors.cli.errors import CommandError
@@ -138,3 +138,46 @@ def test_only_a_new_key_needs_the_extra(tmp_path: Path) -> None:
     assert "-m pip install 'nats-py" in done.stderr
     assert "'nkeys" in done.stderr
     assert not (tmp_path / "nats.nk").exists()
+
+
+def test_creates_users_for_people_without_a_configuration(tmp_path: Path) -> None:
+    files = {role: tmp_path / f"my-{role}.nk" for role in Role}
+    options = [word for role, path in files.items() for word in (f"--{role}", str(path))]
+    lines = printed(tmp_path / "missing.conf", *options)
+    assert printed(tmp_path / "missing.conf", *options) == lines
+    assert {path.stat().st_mode & 0o777 for path in files.values()} == {0o600}
+    users = [
+        RoleUser(role, f"my-{role}", public_nkey(path.read_bytes().strip()))
+        for role, path in files.items()
+    ]
+    block = printed(write(tmp_path, HUB), stdin=f"from=alpha alpha {KEY}\n{lines}")
+    assert block == account("shop", {"alpha": KEY}, ["alpha"], users)
+    assert all(user.key in block for user in users)
+
+
+@pytest.mark.parametrize(
+    ("lines", "words"),
+    [
+        (f"role=root me {OTHER}", "ROLE is one of operator, reader, system"),
+        (f"role=reader {OTHER}", "ROLE NAME KEY"),
+        (f"role=reader me {SEED.decode()}", "secret seed"),
+        (f"role=reader me {OTHER[:-1]}", "truncated"),
+        (f"role=operator me {KEY}", "also listed for alpha"),
+        (f"role=reader me {OTHER}\nrole=system me {OTHER}", "also listed for the reader user me"),
+        (f"role=reader me {OTHER}\nrole=reader me {FORGED}", "a different key"),
+        (f"from=beta role=operator me {OTHER}", "does not begin with its own name"),
+    ],
+    ids=["role", "name", "secret", "cut", "host's key", "two roles", "two keys", "from a host"],
+)
+def test_rejects_an_invalid_or_forged_user_line(lines: str, words: str, tmp_path: Path) -> None:
+    with pytest.raises(CommandError, match=words) as error:
+        printed(write(tmp_path, HUB), stdin=f"from=alpha alpha {KEY}\n{lines}\n")
+    assert SEED.decode() not in str(error.value)
+
+
+def test_warns_about_missing_users_and_users_of_unknown_origin(tmp_path: Path) -> None:
+    arguments = ["nats", "-c", str(write(tmp_path, HUB))]
+    lines = f"alpha {KEY}\nrole=operator eve {OTHER}\n"
+    messages = CliRunner().invoke(keys, arguments, lines).stderr
+    assert "operator eve" in messages
+    assert "there is no system user" in messages

@@ -68,6 +68,10 @@ class Subjects:
         return f"sv.{self.site}.ev.{source}.{boot}"
 
     @property
+    def all_events(self) -> str:
+        return f"sv.{self.site}.ev.>"
+
+    @property
     def event_stream(self) -> str:
         return f"sv_{self.site}_ev"
 

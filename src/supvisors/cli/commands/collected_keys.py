@@ -13,13 +13,16 @@ from __future__ import annotations
 
 import sys
 from collections.abc import Collection
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Final
 
 from supvisors.cli.errors import CommandError
 
 _PREFIX: Final = "from="
+#: Begins the line of a user that is not a host. The operator adds such lines, so they have no
+#: `from=` prefix, and a host whose output is prefixed cannot forge them.
+ROLE_PREFIX: Final = "role="
 UNBOUND_WARNING: Final = (
     "the input lines do not record which host printed them. If they come from several hosts, a "
     "compromised host may have supplied a false key for another host"
@@ -49,10 +52,12 @@ class KeyFile:
 
     Attributes:
         is_bound: every line was collected from the host that it names.
+        role_lines: the lines that begin with `ROLE_PREFIX`, whose `name` is the role.
     """
 
     lines: list[KeyLine]
     is_bound: bool
+    role_lines: list[KeyLine] = field(default_factory=list)
 
 
 def collect_hint(command: str) -> str:
@@ -67,12 +72,15 @@ def file_label(file: str) -> str:
     return "standard input" if file == "-" else file
 
 
-def read_key_file(file: str, known_names: Collection[str], hint: str) -> KeyFile:
+def read_key_file(
+    file: str, known_names: Collection[str], hint: str, *, allows_roles: bool = False
+) -> KeyFile:
     """Read a key file, or standard input if `file` is `-`.
 
     Args:
         known_names: the host names in the local configuration.
         hint: the fix to suggest in error messages.
+        allows_roles: accept lines that begin with `ROLE_PREFIX`.
 
     Raises:
         CommandError: the file is unreadable or empty, or a line may be forged.
@@ -85,13 +93,19 @@ def read_key_file(file: str, known_names: Collection[str], hint: str) -> KeyFile
     # Split only where awk does. With splitlines(), a host could begin an unprefixed line with "\r".
     texts = enumerate(data.decode(errors="replace").split("\n"), 1)
     rows = {f"{label}, line {number}": text.strip() for number, text in texts if text.strip()}
+    role_lines = [
+        KeyLine(where, *_split_word(rows.pop(where).removeprefix(ROLE_PREFIX)))
+        for where in list(rows)
+        if allows_roles and rows[where].startswith(ROLE_PREFIX)
+    ]
     if not rows:
-        raise CommandError(f"{label} contains no keys", hint)
+        raise CommandError(f"{label} contains no keys of hosts", hint)
     if any(text.startswith(_PREFIX) for text in rows.values()):
-        return KeyFile([_bound_line(where, text, hint) for where, text in rows.items()], True)
+        lines = [_bound_line(where, text, hint) for where, text in rows.items()]
+        return KeyFile(lines, True, role_lines)
     lines = [_line(where, text, hint) for where, text in rows.items()]
     _reject_joined_lines(lines, known_names, hint)
-    return KeyFile(lines, False)
+    return KeyFile(lines, False, role_lines)
 
 
 def _split_word(text: str) -> tuple[str, str]:

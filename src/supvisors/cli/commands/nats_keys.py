@@ -1,21 +1,22 @@
-"""`supvisors keys nats`: the credential of a host, and the users of a site for its servers.
+"""`supvisors keys nats`: creates NATS credentials, and generates the users for the servers.
 
-Must not touch: servers; the permissions of a host (`bus/nats/server_conf.py`); `state_dir`.
-Invariants: no secret is printed, and no seed overwritten. A file with a mistake prints nothing.
-Tests: tests/cli/test_keys_nats.py.
+No secret is printed, and no seed file is overwritten. Nothing is printed for an invalid key file.
 """
 
 from __future__ import annotations
 
 import os
 import re
+from collections.abc import Mapping
+from pathlib import Path
 from typing import Annotated, Final
 
 import typer
 
 from supvisors.bus.nats.nkey import is_nkey, new_seed, public_nkey
-from supvisors.bus.nats.server_conf import account
+from supvisors.bus.nats.server_conf import Role, RoleUser, account
 from supvisors.cli.commands.collected_keys import (
+    ROLE_PREFIX,
     UNBOUND_WARNING,
     KeyFile,
     collect_hint,
@@ -33,6 +34,10 @@ from supvisors.shared.installation import extra_hint
 from supvisors.state.credentials import FILE_BYTES_MAX, SEED
 
 _AGAIN: Final = collect_hint("supvisors keys nats --init")
+_ADD_ROLES: Final = (
+    "run 'supvisors keys nats --operator operator.nk --reader reader.nk --system system.nk', and "
+    "append its output to the hosts' keys"
+)
 #: What is meant as an nkey, and not as the name in a certificate.
 _KEY_LIKE: Final = re.compile(r"[A-Z0-9]{40,}")
 
@@ -53,6 +58,27 @@ def nats(
             help="Create this host's credential if it is missing, and print its NAME KEY line.",
         ),
     ] = False,
+    operator: Annotated[
+        str | None,
+        typer.Option(
+            metavar="SEED_FILE",
+            help="Create a user that can manage the cluster's streams, and print its line.",
+        ),
+    ] = None,
+    reader: Annotated[
+        str | None,
+        typer.Option(
+            metavar="SEED_FILE",
+            help="Create a user that can only read the process events, and print its line.",
+        ),
+    ] = None,
+    system: Annotated[
+        str | None,
+        typer.Option(
+            metavar="SEED_FILE",
+            help="Create a user that can monitor and replace NATS servers, and print its line.",
+        ),
+    ] = None,
 ) -> None:
     """Generate the user accounts for the NATS server configuration.
 
@@ -71,9 +97,25 @@ def nats(
 
     For a host that authenticates with a TLS certificate, give the name in the certificate instead
     of a key. A host that is not listed loses access when the NATS servers reload.
+
+    People and tools need their own users. Create them on any machine, and generate the file again:
+
+    \b
+      supvisors keys nats --operator operator.nk --reader reader.nk \\
+        --system system.nk >> cluster.nkeys
+
+    Each SEED_FILE holds the secret of one user. An existing file is kept.
     """
     if init and file is not None:
         raise typer.BadParameter("--init cannot be combined with FILE")
+    options = {Role.OPERATOR: operator, Role.READER: reader, Role.SYSTEM: system}
+    if seed_files := {role: path for role, path in options.items() if path is not None}:
+        if init or file is not None:
+            raise typer.BadParameter(
+                "--operator, --reader and --system cannot be combined with --init or FILE"
+            )
+        print("\n".join(_role_line(role, path) for role, path in seed_files.items()))
+        return
     path, settings = settings_in(conf)
     if not settings.servers:
         cure = "set the cluster option, for example: cluster = nats://n1,nats://n2,nats://n3"
@@ -82,11 +124,23 @@ def nats(
         print(settings.local.name, _own_key(path, settings))
         return
     known_names = [*settings.directors, *(entry.name for entry in settings.addresses)]
-    collected = read_key_file(file or "-", known_names, _AGAIN)
+    collected = read_key_file(file or "-", known_names, _AGAIN, allows_roles=True)
     users = _users(collected)
+    role_users = _role_users(collected, users)
     if len(users) > 1 and not collected.is_bound:
         tell(f"warning: {UNBOUND_WARNING}. Hint: {_AGAIN}")
-    print(account(settings.cluster_name, users, settings.directors), end="")
+    if role_users and not collected.is_bound:
+        names = ", ".join(f"{user.role} {user.name}" for user in role_users)
+        tell(
+            f"warning: a host may have added one of these users to its output: {names}. Hint: "
+            "check that you created each of them"
+        )
+    print(account(settings.cluster_name, users, settings.directors, role_users), end="")
+    if missing := sorted({Role.OPERATOR, Role.SYSTEM} - {user.role for user in role_users}):
+        tell(
+            f"there is no {' or '.join(missing)} user, which you need to maintain the NATS "
+            f"servers. Hint: {_ADD_ROLES}"
+        )
     if lacking := [name for name in settings.directors if name not in users]:
         tell(
             "the collected lines contain no key for these hosts of the 'directors' option, so "
@@ -95,19 +149,36 @@ def nats(
 
 
 def _own_key(conf: str, settings: Settings) -> str:
-    """Return the public key of this host, whose seed is made unless it is there."""
+    """Return the public key of this host, creating its seed if necessary."""
     path = settings.cluster_credentials
     if path is None:
         cure = "set it to a file path, for example: cluster_credentials = %(here)s/nats.nk"
         raise CommandError(f"{conf}: [supvisors] cluster_credentials is not set", cure)
     owner = owner_of(settings) if settings.user is not None else None
+    next_step = (
+        "collect the line that each host prints, and pass all the lines to 'supvisors keys nats'"
+    )
+    return _public_key(path, owner, "cluster_credentials", next_step)
+
+
+def _role_line(role: Role, path: str) -> str:
+    """Return the key file's line for a user that is not a host, creating its seed if necessary."""
+    name = Path(path).stem
+    if not is_name(name):
+        raise CommandError(
+            f"--{role} {path}: the file's name is not a valid user name",
+            f"use letters, digits and hyphens, for example: --{role} {role}.nk",
+        )
+    next_step = "append the printed line to the hosts' keys, and generate the users again"
+    return f"{ROLE_PREFIX}{role} {name} {_public_key(path, None, f'--{role}', next_step)}"
+
+
+def _public_key(path: str, owner: Owner | None, option: str, next_step: str) -> str:
+    """Return the public key of a seed file, which is created if it does not exist."""
     try:
         if not os.path.lexists(path):
             _write(path, new_seed(), owner)
-            tell(
-                f"created {path}; collect the line that each host prints, and pass all the lines "
-                "to 'supvisors keys nats'"
-            )
+            tell(f"created {path}; {next_step}")
         with acting_as(owner):
             found = SEED.search(read_whole(os.path.realpath(path), FILE_BYTES_MAX))
         return public_nkey(found[0].strip() if found else b"")
@@ -115,17 +186,12 @@ def _own_key(conf: str, settings: Settings) -> str:
         problem = "creating or reading a NATS key requires nkeys, which is not installed"
         raise CommandError(problem, extra_hint("nats")) from error
     except ValueError as error:
-        cure = (
-            "the file is never overwritten, so remove it or set cluster_credentials to another path"
-        )
+        cure = f"the file is never overwritten, so remove it or set {option} to another path"
         raise CommandError(
             f"{path} does not contain an nkey user seed (NATS secret key)", cure
         ) from error
     except OSError as error:
-        cure = (
-            "set cluster_credentials to a file in an existing directory that the agent's user "
-            "can read"
-        )
+        cure = f"set {option} to a file in an existing directory that the file's user can read"
         raise CommandError(f"cannot create or read {path} ({error.strerror})", cure) from error
 
 
@@ -171,6 +237,36 @@ def _users(collected: KeyFile) -> dict[str, str]:
                 f"{line.where}: the same key is also listed for {names[user]}", _AGAIN
             )
     return users
+
+
+def _role_users(collected: KeyFile, hosts: Mapping[str, str]) -> list[RoleUser]:
+    """Return the users that are not hosts.
+
+    Raises:
+        CommandError: a line is invalid, or conflicts with another one.
+    """
+    users: dict[tuple[str, str], RoleUser] = {}
+    owners = {key: name for name, key in hosts.items()}
+    for line in collected.role_lines:
+        name, _, key = line.value.partition(" ")
+        if line.name not in tuple(Role) or not is_name(name) or not key:
+            problem = f"expected {ROLE_PREFIX}ROLE NAME KEY, where ROLE is one of {', '.join(Role)}"
+            raise CommandError(f"{line.where}: {problem}", _ADD_ROLES)
+        if problem := _problem(name, key):
+            raise CommandError(f"{line.where}: {problem}", _ADD_ROLES)
+        user = RoleUser(Role(line.name), name, key.strip())
+        label = f"the {user.role} user {name}"
+        if users.setdefault((user.role, name), user) != user:
+            raise CommandError(
+                f"{line.where}: an earlier line gives a different key for {label}",
+                "if you recreated this credential, delete its old line",
+            )
+        if owners.setdefault(user.key, label) != label:
+            raise CommandError(
+                f"{line.where}: the same key is also listed for {owners[user.key]}",
+                "create a separate credential for each user",
+            )
+    return list(users.values())
 
 
 def _problem(name: str, user: str) -> str:

@@ -19,7 +19,7 @@ from pathlib import Path
 from typing import Final
 
 from supvisors.bus.nats.nkey import new_seed, public_nkey
-from supvisors.bus.nats.server_conf import account
+from supvisors.bus.nats.server_conf import Role, RoleUser, account
 
 PROGRAM: Final = "nats-server"
 
@@ -50,36 +50,49 @@ class NatsServers:
     Args:
         directory: for their configurations, logs and streams; it is made.
         program: path of `nats-server`.
+
+    Attributes:
+        names: the `server_name` of each place, which also names its files in `directory`.
+        tls: by the name of a server, its `tls` block for clients and for the other servers.
     """
 
     def __init__(self, directory: Path, places: Sequence[ServerPlace], program: str) -> None:
-        self.directory, self.places, self._program = directory, places, program
+        self.directory = directory
+        self.places = list(places)
+        self.names = [f"n{index}" for index in range(len(places))]
+        self.tls: dict[str, str] = {}
         self.processes: dict[int, subprocess.Popen[bytes]] = {}
+        self._program = program
+        self._more = ""
         directory.mkdir(parents=True, exist_ok=True)
         self.configure("")
 
     @property
     def urls(self) -> list[str]:
         """The servers, as the option `cluster` names them."""
-        return [f"nats://{place.host}:{place.port}" for place in self.places]
+        scheme = "tls" if self.tls else "nats"
+        return [f"{scheme}://{place.host}:{place.port}" for place in self.places]
 
-    def configure(self, more: str, *, has_jetstream: bool = True) -> None:
+    def configure(self, more: str | None = None, *, has_jetstream: bool = True) -> None:
         """Write the configurations; running servers take them at SIGHUP.
 
         Args:
-            more: further lines for all, such as the output of `supvisors keys nats`.
+            more: further lines for all, such as the output of `supvisors keys nats`. None keeps
+                the lines of the previous call.
         """
+        if more is not None:
+            self._more = more
         routes = [f"nats://{place.host}:{place.route_port}" for place in self.places]
-        for index, place in enumerate(self.places):
-            store = json.dumps(str(self.directory / f"n{index}"))
+        for index, (name, place) in enumerate(zip(self.names, self.places, strict=True)):
+            store = json.dumps(str(self.directory / name))
             listen = json.dumps(f"{place.host}:{place.route_port}")
             others = json.dumps(routes[:index] + routes[index + 1 :])
-            lines = [f"server_name: n{index}", f'listen: "{place.host}:{place.port}"']
+            tls = self.tls.get(name, "")
+            lines = [f"server_name: {name}", f'listen: "{place.host}:{place.port}"', tls]
             lines += [f"jetstream {{ store_dir: {store} }}"] * has_jetstream
-            lines += [f"cluster {{ name: sv, listen: {listen}, routes: {others} }}"] * (
-                len(routes) > 1
-            )
-            (self.directory / f"n{index}.conf").write_text("\n".join([*lines, more]))
+            if len(routes) > 1:
+                lines += [f"cluster {{ name: sv, listen: {listen}, routes: {others}", tls, "}"]
+            (self.directory / f"{name}.conf").write_text("\n".join([*lines, self._more]))
 
     def seed_of(self, name: str) -> Path:
         """Return the file for `cluster_credentials` of a host; the first call makes it."""
@@ -90,9 +103,15 @@ class NatsServers:
         return path
 
     def users(self, site: str, names: Sequence[str], directors: Sequence[str]) -> str:
-        """Return the lines by which `configure` lets these hosts in, and nobody else."""
+        """Return the lines by which `configure` admits these hosts and one user of each role.
+
+        The seed of such a user is `seed_of(role)`.
+        """
         keys = {name: public_nkey(self.seed_of(name).read_bytes()) for name in names}
-        return account(site, keys, directors)
+        role_users = [
+            RoleUser(role, role, public_nkey(self.seed_of(role).read_bytes())) for role in Role
+        ]
+        return account(site, keys, directors, role_users)
 
     def reload(self) -> None:
         """Have the servers read their configurations; one that is still starting ends by it."""
@@ -102,7 +121,7 @@ class NatsServers:
     def start(self, *indexes: int) -> None:
         """Start some servers, or all; nothing waits for them, as no agent does."""
         for index in indexes or range(len(self.places)):
-            conf = self.directory / f"n{index}.conf"
+            conf = self.directory / f"{self.names[index]}.conf"
             with open(conf.with_suffix(".log"), "ab") as log:
                 self.processes[index] = subprocess.Popen(
                     [*self.places[index].prefix, self._program, "--config", str(conf)],
