@@ -466,7 +466,9 @@ class Agent:
         return board(self._view(), self._events.stream)
 
     def _metrics(self) -> AgentMetrics:
-        return metrics(self._local_infos(), self._events.journal_counts())
+        return metrics(
+            self._local_infos(), self._events.journal_counts(), self._outlet.nats_metrics()
+        )
 
     def _local_infos(self) -> tuple[ProcessInfo, ...]:
         snapshot = self._core.peer_list(self._name())

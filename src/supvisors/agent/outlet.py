@@ -12,7 +12,7 @@ from collections.abc import Callable, Sequence
 from dataclasses import dataclass
 
 from supvisors.agent.command_runner import Invocation
-from supvisors.api.desk import Board
+from supvisors.api.desk import Board, NatsMetrics
 from supvisors.bus import Answered
 from supvisors.core import ClusterView, Core
 from supvisors.core.outputs import EventOutput, LogEntry
@@ -71,6 +71,10 @@ class Outlet:
     def cluster(self) -> dict[str, object]:
         """Return topology, role and server of this agent for `status`; none in a mesh."""
         return {}
+
+    def nats_metrics(self) -> NatsMetrics | None:
+        """Return the metrics of NATS mode, or None in the other topologies."""
+        return None
 
     def troubles(self) -> Sequence[str]:
         """Return what is wrong on this host, for the operators of all."""

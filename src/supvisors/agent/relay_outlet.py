@@ -17,7 +17,7 @@ from supvisors.agent.member import MemberCommands, MemberServices
 from supvisors.agent.outlet import Outlet, OutletServices
 from supvisors.agent.peers import PeerBus
 from supvisors.agent.relay_service import RelayService, RelayServices
-from supvisors.api.desk import Board
+from supvisors.api.desk import Board, NatsMetrics
 from supvisors.bus import Answered
 from supvisors.bus.engine import EventStore
 from supvisors.config import Settings
@@ -164,6 +164,21 @@ class RelayOutlet(Outlet):
         role = "member" if self._member is not None else "director"
         topology, server = self._settings.topology.value, self._peers.engine.server
         return {"topology": topology, "role": role, "server": server, "through": ""}
+
+    def nats_metrics(self) -> NatsMetrics | None:
+        """Return the metrics of NATS mode, or None in a star."""
+        health = self._peers.engine.nats_health()
+        if health is None or self._outbox is None:
+            return None
+        lease = self._services.core.lease()
+        return NatsMetrics(
+            server=health.server,
+            disconnect_count=health.disconnect_count,
+            replica_counts=dict(health.replica_counts),
+            lag_events=self._outbox.behind,
+            lost_events=self._outbox.lost_count,
+            lease=(lease.token, lease.age_s) if lease is not None else None,
+        )
 
     def troubles(self) -> Sequence[str]:
         """Return what is wrong on this host, for the operators of all."""

@@ -93,16 +93,37 @@ class DoorWarnings(msgspec.Struct, frozen=True, tag="warnings"):
     warnings: tuple[str, ...]
 
 
+class NatsMetrics(msgspec.Struct, frozen=True):
+    """The numbers of one host in NATS mode.
+
+    Attributes:
+        server: the URL of the connected server, '' without a connection.
+        replica_counts: by stream, the servers with a current copy; empty on a member.
+        lag_events: this host's events that the event stream has not stored yet.
+        lost_events: this host's events that the event stream will never get.
+        lease: its token, and the seconds since its renewal; None if this host has not read it.
+    """
+
+    server: str
+    disconnect_count: int
+    replica_counts: dict[str, int]
+    lag_events: int
+    lost_events: int
+    lease: tuple[int, float] | None
+
+
 class AgentMetrics(msgspec.Struct, frozen=True):
     """The numbers for `/metrics` that the event port does not tell.
 
     Attributes:
         processes: of this host: application, name, whether it runs, restarts, last exit code.
         journal: its size in bytes, its last record, and its lost events; None without one.
+        nats: None except in NATS mode.
     """
 
     processes: list[tuple[str, str, bool, int, int | None]]
     journal: tuple[int, int, int] | None
+    nats: NatsMetrics | None = None
 
 
 DeskLine = DeskCall | DeskAnswer | BoardUpdate | DoorWarnings

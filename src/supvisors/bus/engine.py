@@ -7,7 +7,7 @@ Tests: tests/live/test_cluster.py, tests/live/test_hub.py.
 from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
-from typing import Protocol
+from typing import NamedTuple, Protocol
 
 from supvisors.bus import Bus
 from supvisors.core.messages import RosterEntry
@@ -24,6 +24,20 @@ class EventStore(Protocol):
     async def first_from(self, address: str, boot: str, seq: int) -> tuple[int, bytes] | None: ...
 
 
+class NatsHealth(NamedTuple):
+    """What an agent knows about its NATS servers, for metrics.
+
+    Attributes:
+        server: the URL of the connected server, '' without a connection.
+        disconnect_count: connections lost since the agent started.
+        replica_counts: by stream, the servers with a current copy. Only directors check this.
+    """
+
+    server: str
+    disconnect_count: int
+    replica_counts: Mapping[str, int]
+
+
 class Engine(Protocol):
     """The links of one agent to all others."""
 
@@ -34,6 +48,9 @@ class Engine(Protocol):
     @property
     def server(self) -> str:
         """The server of the hub that is connected; '' without a hub, and while none answers."""
+
+    def nats_health(self) -> NatsHealth | None:
+        """Return the state of the NATS servers, or None in the other topologies."""
 
     def look(self) -> None:
         """Do what is due at each beat."""

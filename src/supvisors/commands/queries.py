@@ -13,7 +13,7 @@ from typing import Final
 
 import msgspec
 
-from supvisors.api.desk import AgentMetrics, Board
+from supvisors.api.desk import AgentMetrics, Board, NatsMetrics
 from supvisors.api.table import API_VERSION
 from supvisors.commands import lookup
 from supvisors.commands.clocks import NS_PER_MS
@@ -180,13 +180,15 @@ def board_info(context: CommandContext) -> object:
     return found
 
 
-def metrics(infos: Iterable[ProcessInfo], journal: tuple[int, int, int] | None) -> AgentMetrics:
+def metrics(
+    infos: Iterable[ProcessInfo], journal: tuple[int, int, int] | None, nats: NatsMetrics | None
+) -> AgentMetrics:
     """Return the metrics of this host, given its processes and the counts of its journal."""
     processes = [
         (p.group, p.name, p.state is ProcessState.RUNNING, p.restarts, (p.exit or ExitFacts()).code)
         for p in infos
     ]
-    return AgentMetrics(processes, journal)
+    return AgentMetrics(processes, journal, nats)
 
 
 def _plan(plan: PlanStatus) -> dict[str, object]:

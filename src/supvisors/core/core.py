@@ -78,7 +78,7 @@ from supvisors.core.storage.replicated import ReplicatedStore
 from supvisors.core.storage.streamed import StreamStore
 from supvisors.core.storage.table import Table
 from supvisors.core.turn import Turn
-from supvisors.core.view import ClusterView, DirectorHeard, Statuses, Why
+from supvisors.core.view import ClusterView, DirectorHeard, LeaseState, Statuses, Why
 from supvisors.model import AddressStatus, Topology
 
 #: Time between two publications of the unchanged status of an address.
@@ -345,6 +345,10 @@ class Core:
     def statuses(self) -> Statuses:
         """Return the part of `view()` that needs no diagnosis, at a fraction of the cost."""
         return self._report.statuses()
+
+    def lease(self) -> LeaseState | None:
+        """Return `view().lease`, without the cost of the whole view."""
+        return self._report.lease()
 
     def addresses(self) -> tuple[AddressStatus, ...]:
         """Return `view().addresses`, without the cost of a view."""

@@ -284,10 +284,11 @@ class SelfReport:
             needs_recovery=self._coordinator.needs_recovery,
             why_no_master=why_no_master(self._coordinator) if master is None else "",
             directors=self._directors.names,
-            lease=self._lease(),
+            lease=self.lease(),
         )
 
-    def _lease(self) -> LeaseState | None:
+    def lease(self) -> LeaseState | None:
+        """Return the master lease as it was last seen; None if this host has seen none."""
         lease = self._coordinator.lease
         if lease is None or lease.seen is None:
             return None

@@ -86,6 +86,11 @@ class EventOutbox:
         """How many events the stream lacks, at the most."""
         return sum(max(0, last - self._stored.get(boot, 0)) for boot, last in self._last.items())
 
+    @property
+    def lost_count(self) -> int:
+        """How many events left the journal before the stream had stored them."""
+        return self._lacking
+
     def warnings(self) -> list[str]:
         """Return what an operator should look at."""
         return list(filter(None, (self._why_behind(), self._why_lacking())))

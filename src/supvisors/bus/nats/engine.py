@@ -13,12 +13,13 @@ from dataclasses import replace
 from typing import Any, Final
 
 from supvisors.bus import HubFact, Interest, LocalAgent
+from supvisors.bus.engine import NatsHealth
 from supvisors.bus.nats.connection import HubOptions
 from supvisors.bus.nats.jetstream import CHECK_PERIOD_S, DurableStream, LeaseStore
 from supvisors.bus.nats.subjects import Subjects
 from supvisors.bus.nats.table_stream import TableStream
 from supvisors.bus.nats.transport import NatsTransport
-from supvisors.core.inputs import TableStreamLost
+from supvisors.core.inputs import HubLink, TableStreamLost
 from supvisors.core.messages import RosterEntry
 from supvisors.core.outputs import LeaseOutput, TableStreamOutput
 from supvisors.system.log import Log
@@ -64,12 +65,18 @@ class NatsEngine:
         self._store = LeaseStore(self._connection, subjects) if is_director else None
         self._table = TableStream(self._connection, subjects)
         self._checked_s = 0.0
+        self._disconnect_count = 0
         self._tasks: set[asyncio.Task[HubFact | None]] = set()
 
     @property
     def server(self) -> str:
         """The server that is connected, '' while none answers."""
         return self._connection.server
+
+    def nats_health(self) -> NatsHealth:
+        """Return the state of the connection and, on a connected director, of the streams."""
+        replica_counts = self._store.replica_counts if self._store and self.server else {}
+        return NatsHealth(self.server, self._disconnect_count, replica_counts)
 
     def look(self) -> None:
         """Check now and then that the table which this agent has written still exists."""
@@ -130,6 +137,8 @@ class NatsEngine:
         self.bus.close()
 
     def _changed(self, link: HubFact) -> None:
+        if isinstance(link, HubLink) and not link.is_up:
+            self._disconnect_count += 1
         if self._store is not None:
             self._store.check_soon()
         self._take(link)

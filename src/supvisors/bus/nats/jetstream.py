@@ -84,6 +84,9 @@ class _Replica(msgspec.Struct):
 
 
 class _Cluster(msgspec.Struct):
+    """The servers of a stream. `replicas` are those other than its leader."""
+
+    leader: str = ""
     replicas: tuple[_Replica, ...] = ()
 
 
@@ -193,6 +196,8 @@ class LeaseStore:
         #: by server, since when its copy of the lease is not current
         self._stale_s: dict[str, float] = {}
         self._failing_s: dict[str, float] = {}
+        #: for "lease", "table" and "events": how many servers had a current copy at the last check
+        self.replica_counts: dict[str, int] = {}
         self._again = asyncio.Event()
         self._task = start_task(self._keep())
 
@@ -256,14 +261,38 @@ class LeaseStore:
         troubles.end("version")
         bucket = await self._find("the master lease", self._bucket_config())
         if bucket is None:
+            self.replica_counts = dict.fromkeys(self.replica_counts, 0)
             return False
         self._is_sound = bucket.config.storage == "file"
         self._judge(bucket.config)
         self._take_key(bucket.config)
         self._judge_servers(bucket.cluster or _Cluster())
+        self._check_for_removed_server(bucket)
         if (events := await self._find("the events", self._event_config())) is not None:
             self._judge_events(events.config)
+        streams = {"lease": bucket, "table": await self._table_info(), "events": events}
+        self.replica_counts = {kind: _current_copies(info) for kind, info in streams.items()}
         return events is not None
+
+    async def _table_info(self) -> Answer | None:
+        try:
+            return await ask(self._connection, api("INFO", self._subjects.table_stream), b"")
+        except StoreError:
+            return None  # the master creates this stream, and reports its failures
+
+    def _check_for_removed_server(self, bucket: Answer) -> None:
+        """Warn if a server was removed and not replaced, which `num_replicas` does not show."""
+        cluster = bucket.cluster or _Cluster()
+        count = 1 + len(cluster.replicas)
+        if not cluster.leader or count >= bucket.config.num_replicas:
+            self._connection.troubles.end("removed")
+            return
+        self._connection.troubles.say(
+            "removed",
+            f"a NATS server was removed, and the master lease is stored on only {count} of "
+            f"{bucket.config.num_replicas} servers, so the cluster may not survive a server "
+            "failure. Hint: start a new NATS server in its place",
+        )
 
     def _judge_servers(self, cluster: _Cluster) -> None:
         now, stale = time.monotonic(), (each.name for each in cluster.replicas if not each.current)
@@ -274,7 +303,7 @@ class LeaseStore:
                 f"the NATS server {name} has no current copy of the master lease (the entry that "
                 "names the master)"
             )
-            cure = "start that server, or fix its network"
+            cure = "start that server, fix its network, or replace it with a new server"
             self._connection.troubles.say(
                 "gone",
                 f"{line}, so the cluster may not survive another server failure. Hint: {cure}",
@@ -288,7 +317,8 @@ class LeaseStore:
             troubles.say(
                 "events",
                 f"the NATS stream {name} is stored in memory and would not survive a server "
-                "restart. Hint: delete it, and Supvisors recreates it on disk",
+                f"restart. Hint: delete the stream {as_operator(f'stream rm {name}')}, and "
+                "Supvisors recreates it on disk",
             )
         elif events.num_replicas < REPLICAS:
             troubles.say(
@@ -311,8 +341,10 @@ class LeaseStore:
                 "that cannot become master could corrupt the master lease (the entry that names "
                 "the master)"
             )
+            how = as_operator(f"kv del {self._subjects.bucket}")
             troubles.say(
-                "open", f"{line}. Hint: delete the bucket, and Supvisors recreates it correctly"
+                "open",
+                f"{line}. Hint: delete the bucket {how}, and Supvisors recreates it correctly",
             )
         else:
             troubles.end("open")
@@ -327,8 +359,8 @@ class LeaseStore:
             )
             troubles.say(
                 "bucket",
-                f"{line}, so there is no master. Hint: delete the bucket, and Supvisors recreates "
-                "it on disk",
+                f"{line}, so there is no master. Hint: delete the bucket "
+                f"{as_operator(f'kv del {name}')}, and Supvisors recreates it on disk",
             )
         elif bucket.num_replicas < REPLICAS:
             troubles.say(
@@ -377,8 +409,26 @@ class LeaseStore:
 def _too_few(what: str, stream: str, config: _Config, ended: str) -> str:
     """Return the line about a stream that lacks replicas, with its cure."""
     line = f"{what} has {config.num_replicas} of {REPLICAS} replicas"
-    cure = f"run three NATS servers, then run 'nats stream edit {stream} --replicas 3'"
-    return f"{line}, so the loss of one server {ended}. Hint: {cure}"
+    return f"{line}, so the loss of one server {ended}. Hint: {replicas_hint(stream)}"
+
+
+def replicas_hint(stream: str) -> str:
+    """Return how to store a stream on three servers."""
+    how = as_operator(f"stream edit {stream} --replicas {REPLICAS}")
+    return f"run three NATS servers, then add replicas {how}"
+
+
+def as_operator(arguments: str) -> str:
+    """Return the part of a hint that names a `nats` command, and the user who may run it."""
+    return f"(run 'nats {arguments}' as the NATS operator user)"
+
+
+def _current_copies(info: Answer | None) -> int:
+    """Return how many servers are known to have a current copy of a stream."""
+    if info is None:
+        return 0
+    cluster = info.cluster or _Cluster()
+    return 1 + sum(replica.current for replica in cluster.replicas)
 
 
 def _value_of(data: bytes) -> LeaseValue | None:

@@ -41,6 +41,44 @@ _BY_WORDS: Final = {
     "delete the "
     "file, and run 'supvisors keys nats --init'",
 }
+#: OpenSSL's X509_V_ERR codes.
+_NOT_YET_VALID: Final = 9
+_EXPIRED: Final = 10
+_OTHER_NAME: Final = (62, 64)
+#: By the TLS alert that the server has sent.
+_OWN_CERTIFICATE_REJECTED: Final = {
+    "SSLV3_ALERT_CERTIFICATE_EXPIRED": (
+        "the server rejected this host's certificate as expired or not yet valid. Hint: renew "
+        "cluster_cert, and check the server's clock"
+    ),
+    "TLSV1_ALERT_UNKNOWN_CA": (
+        "the server does not trust the CA of this host's certificate. Hint: have cluster_cert "
+        "signed by a CA in the server's ca_file"
+    ),
+}
+
+
+def _why_certificate_is_invalid(error: ssl.SSLCertVerificationError) -> str:
+    if error.verify_code == _EXPIRED:
+        return (
+            "the server's TLS certificate or the certificate of its CA has expired. Hint: renew "
+            "the certificate and reload the server, or correct this host's clock"
+        )
+    if error.verify_code == _NOT_YET_VALID:
+        return (
+            "the server's TLS certificate is not valid yet. Hint: correct the clock of this host, "
+            "or of the machine that issued the certificate"
+        )
+    if error.verify_code in _OTHER_NAME:
+        return (
+            f"the server's TLS certificate is for another name ({error.verify_message}). Hint: use "
+            "the certificate's name in the 'cluster' option, or add this name to the "
+            "certificate's subjectAltName"
+        )
+    return (
+        f"the server requires TLS, and its certificate is not trusted ({error.verify_message}). "
+        "Hint: set cluster_ca to the certificate of the CA that signed it"
+    )
 
 
 def why_no_connection(error: Exception) -> str:
@@ -53,11 +91,9 @@ def why_no_connection(error: Exception) -> str:
                 "the server a certificate"
             )
         case ssl.SSLCertVerificationError():
-            why = error.verify_message
-            return (
-                f"the server requires TLS, and its certificate is not trusted ({why}). Hint: set "
-                "cluster_ca"
-            )
+            return _why_certificate_is_invalid(error)
+        case ssl.SSLError(reason=reason) if reason in _OWN_CERTIFICATE_REJECTED:
+            return _OWN_CERTIFICATE_REJECTED[reason]
         case ssl.SSLError():
             why = error.reason or words
             return (

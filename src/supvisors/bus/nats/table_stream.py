@@ -25,8 +25,10 @@ from supvisors.bus.nats.jetstream import (
     REPLICAS,
     Answer,
     JetStreamError,
+    as_operator,
     ask,
     get_message,
+    replicas_hint,
 )
 from supvisors.bus.nats.subjects import Subjects, api
 from supvisors.bus.validation import InvalidValueError, check_batch
@@ -98,18 +100,25 @@ class TableStream:
         if info.config.storage == "file" and info.config.num_replicas >= replica_count:
             self._connection.troubles.end("table")
             return
+        is_on_disk = info.config.storage == "file"
+        hint = replicas_hint(self._name) if is_on_disk else self._deletion_hint()
         self._connection.troubles.say(
             "table",
             f"the NATS stream {self._name} is not stored on the disks of {replica_count} servers, "
-            "so a server failure can lose the assignment table. Hint: delete the stream, and "
-            "Supvisors recreates it from the directors' copies",
+            f"so a server failure can lose the assignment table. Hint: {hint}",
         )
+
+    def _deletion_hint(self) -> str:
+        how = as_operator(f"stream rm {self._name}")
+        return f"delete the stream {how}, and Supvisors recreates it from the directors' copies"
 
     async def _read(self, read: ReadTableStream) -> TableStreamRead:
         info = await self._find()
         self._check_config(info)
         if len(info.config.subjects) != 1:
-            raise StoreError(f"the stream {self._name} must have one subject; delete it")
+            raise StoreError(
+                f"the stream {self._name} must have one subject; {self._deletion_hint()}"
+            )
         (self._subject,) = info.config.subjects
         self._first = max(1, info.state.first_seq)
         last = await get_message(self._connection, self._name, last_by_subj=self._subject)

@@ -127,6 +127,9 @@ class ZmqEngine:
         """Be asked never: directors that ZeroMQ links elect their master."""
         raise AssertionError(f"{operation} requires NATS mode")
 
+    def nats_health(self) -> None:
+        """Return None, because there are no NATS servers."""
+
     def look(self) -> None:
         """Take note of connections that were refused or cut since, and of other keys."""
         for peer in list(self._pending.values()):

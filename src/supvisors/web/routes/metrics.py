@@ -21,7 +21,7 @@ from starlette.requests import Request
 from starlette.types import ASGIApp
 
 from supvisors import __version__
-from supvisors.api.desk import GET_METRICS, AgentMetrics, Board
+from supvisors.api.desk import GET_METRICS, AgentMetrics, Board, NatsMetrics
 from supvisors.model import AddressState, ApplicationState, SupvisorsState
 from supvisors.web.agent_link import AgentLink
 from supvisors.web.feed.feed import Feed
@@ -78,6 +78,23 @@ METRICS: Final = {
     "journal_bytes": ("", "Size of the event journal in bytes."),
     "journal_records": ("", "Sequence number of the latest record in the event journal."),
     "journal_lost_total": ("", "Events that could not be written to the event journal."),
+    "nats_connected": ("", "1 if this host is connected to a NATS server, otherwise 0."),
+    "nats_server_info": ("server", "Always 1. The label gives the URL of the connected server."),
+    "nats_disconnects_total": ("", "Connections to a NATS server that this host's agent has lost."),
+    "nats_lease_age_seconds": (
+        "",
+        "Seconds since this director last saw a renewal of the master lease. Up to 3 is normal.",
+    ),
+    "nats_lease_token": ("", "Token of the master lease, which increases with each new master."),
+    "nats_stream_replicas": (
+        "stream",
+        "NATS servers with a current copy of the lease, the table or the events.",
+    ),
+    "nats_stream_lag_events": ("", "Events of this host that the NATS stream has not stored yet."),
+    "nats_stream_lost_total": (
+        "",
+        "Events of this host that left its journal before the NATS stream had stored them.",
+    ),
     "events_total": ("header", "Messages that the HTTP server received from the agent, by type."),
     "gaps_total": ("", "Gaps (runs of lost messages) in the event stream from the agent."),
     "readers": ("kind", "Number of open client streams, by format."),
@@ -155,6 +172,21 @@ def host_samples(measured: AgentMetrics) -> Iterator[Sample]:
     if measured.journal is not None:
         names = ("journal_bytes", "journal_records", "journal_lost_total")
         yield from zip(names, measured.journal, strict=True)
+    if measured.nats is not None:
+        yield from _nats_samples(measured.nats)
+
+
+def _nats_samples(nats: NatsMetrics) -> Iterator[Sample]:
+    yield "nats_connected", bool(nats.server)
+    if nats.server:
+        yield "nats_server_info", 1, nats.server
+    yield "nats_disconnects_total", nats.disconnect_count
+    yield "nats_stream_lag_events", nats.lag_events
+    yield "nats_stream_lost_total", nats.lost_events
+    for stream, count in nats.replica_counts.items():
+        yield "nats_stream_replicas", count, stream
+    if nats.lease is not None:
+        yield from zip(("nats_lease_token", "nats_lease_age_seconds"), nats.lease, strict=True)
 
 
 class MetricsRoute:
