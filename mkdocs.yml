@@ -37,6 +37,7 @@ nav:
       - docs/many-hosts.md
       - docs/large-clusters.md
       - docs/changing-topology.md
+      - docs/nats.md
       - docs/containers.md
       - docs/http-server.md
       - docs/web-ui.md

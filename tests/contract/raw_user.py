@@ -6,6 +6,7 @@ import base64
 import json
 import select
 import socket
+import ssl
 import time
 from importlib import import_module
 from pathlib import Path
@@ -39,6 +40,11 @@ class RawUser:
         while not self._held.endswith(b"\r\n"):
             self._held += self._socket.recv(1)
         info, self._held = json.loads(self._held[len("INFO") :]), b""
+        if url.startswith("tls:"):
+            context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
+            context.check_hostname = False
+            context.verify_mode = ssl.CERT_NONE
+            self._socket = context.wrap_socket(self._socket)
         hello: dict[str, object] = {"verbose": False, "headers": True}
         if seed is not None:
             pair = import_module("nkeys").from_seed(seed.read_bytes())
@@ -50,7 +56,7 @@ class RawUser:
     def send(self, data: bytes) -> None:
         try:
             self._socket.sendall(data)
-        except ConnectionError:
+        except (ConnectionError, ssl.SSLError):
             self.pump()
 
     def publish(
@@ -92,7 +98,7 @@ class RawUser:
         while self.is_open and select.select([self._socket], [], [], wait_s)[0]:
             try:
                 data = self._socket.recv(1 << 20)
-            except ConnectionError:
+            except (ConnectionError, ssl.SSLError):
                 data = b""
             self.is_open, self._held, wait_s = bool(data), self._held + data, 0
         while b"\r\n" in self._held and self._take():

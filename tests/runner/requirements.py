@@ -204,6 +204,12 @@ REQUIREMENTS = {
     "old-nats-server": Requirement(
         "tools", _has_old_nats_server, "run 'make setup' on Debian 12, which has NATS 2.9"
     ),
+    "nats-cli": Requirement(
+        "tools",
+        _programs("nats"),
+        "run 'go install github.com/nats-io/natscli/nats@v0.5.0', and add it to the PATH",
+        required_in_ci=False,
+    ),
     "supervisor-4.2": Requirement(
         "tools", (OLD_SUPERVISOR / "supervisor/version.txt").exists, "run 'make setup'"
     ),

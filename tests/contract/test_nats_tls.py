@@ -1,0 +1,173 @@
+"""Certificates that are created and renewed as `docs/nats.md` describes, on real servers."""
+
+from __future__ import annotations
+
+import json
+import subprocess
+import urllib.error
+import urllib.request
+from collections.abc import Iterator
+from functools import partial
+from pathlib import Path
+from typing import Any
+
+import pytest
+
+from supvisors.bus.nats.server_conf import account
+from supvisors.cli.demo.servers import NatsServers
+from tests.contract.hub_hosts import DIRECTORS, HubHost, HubHosts
+from tests.live.harness import TIMEOUT_S, wait_for
+from tests.live.hub import servers
+from tests.live.nats_admin import PAGE, POLL_S, Authority, documented, use_tls
+from tests.ports import free_port
+
+pytestmark = [pytest.mark.slow, pytest.mark.needs("openssl")]
+
+
+@pytest.fixture
+def hub(tmp_path: Path) -> Iterator[NatsServers]:
+    with servers(tmp_path, 1, started=False) as made:
+        yield made
+
+
+def assert_reported(hosts: HubHosts, host: HubHost, message: str, hint: str) -> None:
+    # Not `told`: a rejected client may see the closed connection first, and so log more than once.
+    hosts.until(lambda: host.shown(message))
+    assert hint in host.shown(message)[0]
+    assert host.logged(message)
+    assert f"`{message}`" in PAGE.read_text()
+
+
+def test_an_expired_server_certificate_is_reported_until_it_is_renewed(
+    hosts: HubHosts, hub: NatsServers
+) -> None:
+    authority = use_tls(hub)
+    hub.start()
+    early = hosts.up("alpha", hub.urls, ca=authority.ca)
+    authority.issue("localhost", days=0)
+    hub.reload()
+    check = documented("-checkend").replace("n1.pem", "localhost.pem").split()
+    assert subprocess.run(check, cwd=authority.directory, check=False).returncode == 1
+
+    def is_expired() -> bool:
+        verify = ["openssl", "verify", "-CAfile", "ca.pem", "localhost.pem"]
+        return subprocess.run(verify, cwd=authority.directory, check=False).returncode != 0
+
+    wait_for(is_expired, every_s=POLL_S)
+    wait_for(lambda: "Reloaded server" in (hub.directory / "n0.log").read_text())
+    late = hosts.start("beta", hub.urls, ca=authority.ca)
+    message = "the server's TLS certificate or the certificate of its CA has expired"
+    assert_reported(hosts, late, message, "renew the certificate and reload the server")
+    authority.issue("localhost")
+    hub.reload()
+    hosts.until(lambda: late.engine.server)
+    assert len(early.links) == 1
+    subprocess.run(check, cwd=authority.directory, check=True)
+
+
+def test_an_untrusted_server_is_reported_until_its_ca_is_added(
+    hosts: HubHosts, hub: NatsServers, tmp_path: Path
+) -> None:
+    authority = use_tls(hub)
+    hub.start()
+    trusted = Path(Authority(tmp_path / "old").ca)
+    host = hosts.start("m", hub.urls, ca=str(trusted))
+    assert_reported(hosts, host, "its certificate is not trusted", "set cluster_ca")
+    trusted.write_text(trusted.read_text() + Path(authority.ca).read_text())
+    hosts.until(lambda: host.engine.server)
+
+
+def test_a_certificate_for_another_name_is_reported(hosts: HubHosts, hub: NatsServers) -> None:
+    authority = use_tls(hub)
+    hub.start()
+    host = hosts.start("m", [hub.urls[0].replace("localhost", "127.0.0.1")], ca=authority.ca)
+    assert_reported(hosts, host, "the server's TLS certificate is for another name", "'cluster'")
+
+
+def test_a_rejected_host_certificate_is_reported_until_it_is_renewed(
+    hosts: HubHosts, hub: NatsServers, tmp_path: Path
+) -> None:
+    authority = use_tls(hub)
+    for_hosts = Authority(tmp_path / "hosts")
+    expired = for_hosts.issue("m", days=0)
+    block = json.loads(hub.tls["n0"].removeprefix("tls:"))
+    hub.tls["n0"] = f"tls: {json.dumps({**block, 'ca_file': for_hosts.ca, 'verify_and_map': True})}"
+    hub.configure(account(hosts.subjects.site, {"m": "m", "alpha": "alpha"}, DIRECTORS))
+    hub.start()
+    foreign = hosts.start("alpha", hub.urls, ca=authority.ca, **authority.issue("alpha"))
+    message = "the server does not trust the CA of this host's certificate"
+    assert_reported(hosts, foreign, message, "ca_file")
+    verify = ["openssl", "verify", "-CAfile", for_hosts.ca, expired["cert"]]
+    wait_for(lambda: subprocess.run(verify, check=False).returncode, every_s=POLL_S)
+    host = hosts.start("m", hub.urls, ca=authority.ca, **expired)
+    message = "the server rejected this host's certificate as expired"
+    assert_reported(hosts, host, message, "renew cluster_cert")
+    for_hosts.issue("m")
+    hosts.until(lambda: host.engine.server)
+
+
+def write_documented_configuration(hub: NatsServers, index: int, files: Path) -> str:
+    """Give a server the configuration of the setup guide; return the URL of its monitoring port."""
+    name = hub.names[index]
+    place = hub.places[index]
+    monitor = f"127.0.0.1:{free_port()}"
+    changes = {
+        "server_name: n1": f"server_name: {name}",
+        "0.0.0.0:4222": f"127.0.0.1:{place.port}",
+        "0.0.0.0:6222": f"127.0.0.1:{place.route_port}",
+        "127.0.0.1:8222": monitor,
+        "n1:4222": f"localhost:{place.port}",
+        **{f"n{n}:6222": f"localhost:{each.route_port}" for n, each in enumerate(hub.places, 1)},
+        "/etc/nats/n1": f"{files}/localhost",
+        "/etc/nats": str(files),
+        "/var/lib/nats": str(hub.directory / name),
+    }
+    text = documented("server_name", PAGE.with_name("large-clusters.md"))
+    for old, new in changes.items():
+        assert old in text
+        text = text.replace(old, new)
+    (hub.directory / f"{name}.conf").write_text(text)
+    return f"http://{monitor}"
+
+
+def monitored(url: str) -> dict[str, Any]:
+    """Return the response of a monitoring port, or an empty one unless its status is 200."""
+    try:
+        with urllib.request.urlopen(url, timeout=TIMEOUT_S) as response:
+            body: dict[str, Any] = json.load(response)
+    except urllib.error.URLError:
+        return {}
+    return body
+
+
+@pytest.mark.long("live-long")
+def test_a_server_with_the_documented_configuration_needs_a_certificate_from_the_ca(
+    hosts: HubHosts, tmp_path: Path
+) -> None:
+    with servers(tmp_path, started=False) as hub:
+        authority = use_tls(hub)
+        # The intruder trusts the real servers, so only they can reject the connection.
+        intruder = Authority(tmp_path / "intruder")
+        intruder.issue("localhost")
+        Path(intruder.ca).write_text(Path(authority.ca).read_text())
+        users = hub.users(hosts.subjects.site, DIRECTORS, DIRECTORS)
+        (hub.directory / "supvisors-users.conf").write_text(users)
+        monitors = [
+            write_documented_configuration(hub, index, each.directory)
+            for index, each in enumerate((authority, authority, intruder))
+        ]
+        hub.start()
+        log = hub.directory / "n0.log"
+        wait_for(lambda: log.read_text().count("TLS route handshake error") > 2, every_s=POLL_S)
+        wait_for(lambda: monitored(f"{monitors[2]}/varz"), every_s=POLL_S)
+        wait_for(lambda: monitored(f"{monitors[0]}/varz").get("remotes") == 1, every_s=POLL_S)
+        assert monitored(f"{monitors[2]}/varz")["remotes"] == 0
+        assert not monitored(f"{monitors[2]}/healthz")
+
+        monitors[2] = write_documented_configuration(hub, 2, authority.directory)
+        hub.kill(2)
+        hub.start(2)
+        alpha = hosts.up("alpha", hub.urls, ca=authority.ca, credentials=str(hub.seed_of("alpha")))
+        hosts.read(alpha)
+        for monitor in monitors:
+            wait_for(partial(monitored, f"{monitor}/healthz"), every_s=POLL_S)

@@ -1,0 +1,207 @@
+"""The operator, reader and system users, against a real NATS server."""
+
+from __future__ import annotations
+
+import asyncio
+import json
+import re
+from collections.abc import Iterator
+from contextlib import closing
+from pathlib import Path
+
+import nats
+import pytest
+
+from supvisors.bus.nats.server_conf import READER_API_PREFIX, Role
+from supvisors.bus.nats.subjects import api
+from supvisors.cli.demo.servers import NatsServers
+from supvisors.core.inputs import TableStreamRead
+from supvisors.core.messages import Version
+from supvisors.core.outputs import ReadTableStream
+from tests.contract.hub_hosts import DIRECTORS, HubHost, HubHosts
+from tests.contract.raw_user import RawUser
+from tests.live.harness import TIMEOUT_S
+from tests.live.hub import servers
+from tests.live.nats_admin import connect, request
+
+pytestmark = pytest.mark.slow  # each test has a server
+
+
+@pytest.fixture
+def hub(tmp_path: Path, hosts: HubHosts) -> Iterator[NatsServers]:
+    with servers(tmp_path, 1, started=False) as made:
+        made.configure(made.users(hosts.subjects.site, (*DIRECTORS, "m"), DIRECTORS))
+        made.start()
+        yield made
+
+
+def director(hosts: HubHosts, hub: NatsServers) -> HubHost:
+    return hosts.up("alpha", hub.urls, credentials=str(hub.seed_of("alpha")))
+
+
+def store_event(hosts: HubHosts, hub: NatsServers, number: int) -> None:
+    subject = hosts.subjects.event("m", "b1")
+    inbox = f"{hosts.subjects.inbox('m')}.x"
+    with closing(RawUser(hub.urls[0], hub.seed_of("m"))) as member:
+        hosts.until(lambda: b"seq" in member.request(subject, number, inbox))
+
+
+def add_consumer(hosts: HubHosts, hub: NatsServers) -> None:
+    stream = hosts.subjects.event_stream
+    body = {"stream_name": stream, "config": {"durable_name": "audit", "ack_policy": "explicit"}}
+    subject = f"$JS.API.CONSUMER.CREATE.{stream}.audit"
+    hosts.until(lambda: "config" in request(hub, Role.OPERATOR, subject, body))
+
+
+def test_a_reader_can_subscribe_get_and_consume_events(hosts: HubHosts, hub: NatsServers) -> None:
+    subjects = hosts.subjects
+    director(hosts, hub)
+    with closing(connect(hub, Role.READER)) as reader:
+        reader.subscribe(subjects.all_events)
+        for number in (1, 2):
+            store_event(hosts, hub, number)
+        hosts.until(lambda: (subjects.event("m", "b1"), b"2") in reader.heard, reader.pump)
+    add_consumer(hosts, hub)
+
+    async def read() -> None:
+        client = await nats.connect(hub.urls, nkeys_seed=str(hub.seed_of(Role.READER)))
+        async with client, asyncio.timeout(TIMEOUT_S):
+            stream = client.jetstream(prefix=READER_API_PREFIX)
+            assert (await stream.get_msg(subjects.event_stream, 1)).data == b"1"
+            count = (await stream.stream_info(subjects.event_stream)).state.messages
+            consumer = await stream.pull_subscribe_bind("audit", subjects.event_stream)
+            messages = await consumer.fetch(count, TIMEOUT_S)
+            assert {message.data for message in messages} == {b"1", b"2"}
+            for message in messages:
+                await message.ack_sync(TIMEOUT_S)
+            assert (await consumer.consumer_info()).num_ack_pending == 0
+
+    asyncio.run(read())
+
+
+def test_a_reader_is_denied_everything_else(hosts: HubHosts, hub: NatsServers) -> None:
+    subjects = hosts.subjects
+    private = subjects.lease_stream, subjects.table_stream
+    changes = "STREAM.UPDATE", "STREAM.DELETE", "STREAM.PURGE", "STREAM.MSG.DELETE"
+    calls = [
+        *(f"{call}.{subjects.event_stream}" for call in (*changes, "CONSUMER.CREATE")),
+        *(f"CONSUMER.{call}.{subjects.event_stream}.audit" for call in ("CREATE", "DELETE")),
+        *(f"STREAM.{call}.{stream}" for call in ("INFO", "MSG.GET") for stream in private),
+        "STREAM.LIST",
+        "SERVER.REMOVE",
+    ]
+    publications = [
+        *(f"{prefix}.{call}" for prefix in ("$JS.API", READER_API_PREFIX) for call in calls),
+        subjects.event("m", "b1"),
+        subjects.say("m", "beat"),
+        subjects.key("master"),
+        "$SYS.REQ.SERVER.PING",
+    ]
+    subscriptions = [">", subjects.say("*", "*"), subjects.key(">"), subjects.table("*"), "$JS.>"]
+    with closing(connect(hub, Role.READER)) as reader:
+        for subject in publications:
+            reader.publish(subject, b"{}")
+        reader.subscribe(*subscriptions)
+    assert [error.split('"')[1] for error in reader.errors] == publications + subscriptions
+
+
+def test_a_reader_cannot_direct_responses_to_hosts_or_into_the_stream(
+    hosts: HubHosts, hub: NatsServers
+) -> None:
+    subjects = hosts.subjects
+    stream = subjects.event_stream
+    director(hosts, hub)
+    store_event(hosts, hub, 1)
+    add_consumer(hosts, hub)
+    before = request(hub, Role.OPERATOR, api("INFO", stream))["state"]["messages"]
+    with (
+        closing(RawUser(hub.urls[0], hub.seed_of("beta"))) as beta,
+        closing(connect(hub, Role.READER)) as reader,
+    ):
+        beta.subscribe(subjects.say("*", "*"))
+        get = f"{READER_API_PREFIX}.STREAM.MSG.GET.{stream}"
+        for reply in (subjects.say("m", "beat"), subjects.event("m", "b1")):
+            reader.publish(get, b'{"seq": 1}', reply)
+            reader.publish(f"{READER_API_PREFIX}.CONSUMER.MSG.NEXT.{stream}.audit", b"1", reply)
+        hosts.until(lambda: b"message" in reader.request(get, {"seq": 1}, "_INBOX.x"))
+        assert request(hub, Role.OPERATOR, api("INFO", stream))["state"]["messages"] == before
+        beta.settle()
+    assert beta.heard == []
+
+
+@pytest.mark.parametrize(
+    ("kind", "storage", "warning"),
+    [
+        ("lease", "memory", "is stored in memory"),
+        ("lease", "file", "accepts any key name"),
+        ("events", "memory", "is stored in memory"),
+        ("table", "memory", "is not stored on the disks"),
+    ],
+)
+def test_the_operator_can_delete_what_a_warning_says_to_delete(
+    hosts: HubHosts, hub: NatsServers, kind: str, storage: str, warning: str
+) -> None:
+    subjects = hosts.subjects
+    stream, subject = {
+        "lease": (subjects.lease_stream, subjects.key(">")),
+        "events": (subjects.event_stream, subjects.event("*", "*")),
+        "table": (subjects.table_stream, subjects.table("x")),
+    }[kind]
+    config = {"name": stream, "subjects": [subject], "storage": storage}
+    hosts.until(lambda: "config" in request(hub, Role.OPERATOR, api("CREATE", stream), config))
+    alpha = director(hosts, hub)
+
+    def read_table() -> None:
+        alpha.hub_facts.clear()
+        hosts.run(lambda: alpha.engine.table_stream(ReadTableStream(1, Version(0, 0))))
+        hosts.until(lambda: any(isinstance(fact, TableStreamRead) for fact in alpha.hub_facts))
+
+    hosts.until(lambda: alpha.shown(warning), read_table)
+    command = re.search(
+        r"'nats (kv del|stream rm) (\S+)' as the NATS operator", str(alpha.shown(warning)[0])
+    )
+    assert command is not None
+    named = f"KV_{command[2]}" if command[1] == "kv del" else command[2]
+    request(hub, Role.OPERATOR, api("DELETE", named))
+    hosts.read(alpha)  # a director that finds no lease checks the streams at once
+    hosts.until(lambda: not alpha.shown(warning), read_table)
+
+
+def test_the_operator_can_change_the_limits_of_the_event_stream(
+    hosts: HubHosts, hub: NatsServers
+) -> None:
+    stream = hosts.subjects.event_stream
+    director(hosts, hub)
+    store_event(hosts, hub, 1)
+    config = request(hub, Role.OPERATOR, api("INFO", stream))["config"]
+    changed = request(hub, Role.OPERATOR, api("UPDATE", stream), {**config, "max_bytes": 2**20})
+    assert changed["config"]["max_bytes"] == 2**20
+
+
+def test_the_operator_can_neither_act_as_a_host_nor_listen_to_one(
+    hosts: HubHosts, hub: NatsServers
+) -> None:
+    subjects = hosts.subjects
+    with closing(connect(hub, Role.OPERATOR)) as operator:
+        operator.publish(subjects.ask("m", "alpha"), b"")
+        operator.subscribe(subjects.say("*", "*"))
+    assert len(operator.errors) == 2
+
+
+def test_a_reload_adds_the_system_user_without_disconnecting_hosts(
+    hosts: HubHosts, tmp_path: Path
+) -> None:
+    with servers(tmp_path, 1, started=False) as hub:
+        users = hub.users(hosts.subjects.site, DIRECTORS, DIRECTORS)
+        hub.configure(re.sub(rf" *# (?:{'|'.join(Role)}) .*\n.*\n", "", users))
+        hub.start()
+        alpha = director(hosts, hub)
+        with closing(connect(hub, Role.SYSTEM)) as unknown:
+            assert unknown.errors == ["-ERR 'Authorization Violation'"]
+        hub.configure(users)
+        hub.reload()
+        hosts.until(
+            lambda: '"alpha"' in json.dumps(request(hub, Role.SYSTEM, "$SYS.REQ.SERVER.PING.CONNZ"))
+        )
+        assert hosts.read(alpha).outcome == "done"
+        assert len(alpha.links) == 1
