@@ -261,6 +261,10 @@ class ConciliationStrategy(StrEnum):
     USER = "USER"
 
 
+#: The most directors of a star or a NATS cluster. Each one receives the heartbeats of all members.
+DIRECTORS_MAX: Final = 7
+
+
 class Topology(StrEnum):
     """The links between the agents of a site, as the option `cluster` chooses them."""
 

@@ -129,10 +129,7 @@ def test_only_a_new_key_needs_the_extra(tmp_path: Path) -> None:
         "keys", "nats", "-", "-c", conf, stdin=f"beta {KEY}\n", PYTHONPATH=without
     )
     assert done.stdout == account("shop", {"beta": KEY}, ["alpha"])
-    assert (
-        "no key for these hosts of the 'directors' option, "
-        "so the NATS servers will reject them: alpha" in done.stderr
-    )
+    assert "no key for these directors, so the NATS servers will reject them: alpha" in done.stderr
     done = run_in_new_interpreter("keys", "nats", "--init", "-c", conf, PYTHONPATH=without)
     assert (done.returncode, done.stdout) == (1, "")
     assert "-m pip install 'nats-py" in done.stderr

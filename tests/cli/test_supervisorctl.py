@@ -109,6 +109,8 @@ def run(server: Server, line: str, interactive: bool = False) -> tuple[str, int]
         ("sundrain beta", ("undrain", "beta"), "beta: undrained"),
         ("sfence beta", ("fence", "beta"), "beta: fenced"),
         ("sunfence beta", ("unfence", "beta"), "beta: unfenced"),
+        ("spromote beta", ("promote", "beta"), "beta: promoted"),
+        ("sdemote beta", ("demote", "beta"), "beta: demoted"),
         ("sabsent beta", ("absent", "beta"), "beta: absent"),
         ("srecover_quorum", ("recover_quorum",), "the reachable directors are taking over"),
         ("sreload_rules", ("reload_rules",), "rules reloaded"),

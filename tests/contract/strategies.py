@@ -193,6 +193,8 @@ def _request(verb: RequestVerb) -> st.SearchStrategy[Request]:
     if verb == "add_address":
         return st.just(Request(verb, ("beta",), entry=RosterEntry("beta", 1, "beta", 65001)))
     is_one = verb.endswith("application") or verb in ("drain", "undrain", "remove_address")
+    if verb in ("promote", "demote"):
+        return st.just(Request(verb, ("beta",)))
     needs_host = verb in ("move", "keep")
     is_many = needs_host or "process" in verb or verb in ("rolling_restart", "enable", "disable")
     most = 1 if is_one else 3 if is_many else 0

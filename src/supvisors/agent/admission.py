@@ -264,6 +264,10 @@ class Admission:
             del options["quorum"]
         if settings.topology is not Topology.MESH:
             options["cluster"] = settings.topology.value
+            # The option needs an odd number. The new host learns the whole list when it connects.
+            others = [each for each in settings.directors if each != settings.local.name]
+            if len(settings.directors) % 2 == 0:
+                options["directors"] = ", ".join([settings.local.name, *others[1:]])
             known = (name, *settings.directors)
             roster = tuple(replace(entry, key="") for entry in roster if entry.name in known)
         told: dict[str, tuple[str, ...]] = {}

@@ -24,6 +24,7 @@ import zmq
 from supvisors import __version__, commands
 from supvisors.agent.command_runner import CommandRunner, Invocation
 from supvisors.agent.desk import Desk, DeskServices, order_facts
+from supvisors.agent.director_role import check_director, with_public_keys
 from supvisors.agent.engines import interest_of, make_engine
 from supvisors.agent.input_limits import input_limit
 from supvisors.agent.input_trace import InputTrace
@@ -40,6 +41,7 @@ from supvisors.agent.startup import (
     open_engine,
     open_events,
     open_log,
+    read_directors,
     read_roster,
     read_rules,
     read_settings,
@@ -65,6 +67,7 @@ from supvisors.core.inputs import (
     HubLink,
     Input,
     LocalTick,
+    PeerSnapshot,
     ProcessChanged,
     ProcessListLoaded,
     TableSaved,
@@ -72,9 +75,10 @@ from supvisors.core.inputs import (
     Wake,
     WitnessReport,
 )
-from supvisors.core.messages import Digests
+from supvisors.core.messages import Digests, HostSets
 from supvisors.core.outputs import (
     CompleteRequest,
+    DirectorsChanged,
     EventOutput,
     InstructPlugin,
     LogEntry,
@@ -89,7 +93,7 @@ from supvisors.model import ProcessInfo, ProcessState, Topology
 from supvisors.publisher import HOST
 from supvisors.rules import SiteRules
 from supvisors.state.registers import Registers
-from supvisors.state.roster_file import with_roster
+from supvisors.state.roster_file import with_directors, with_roster
 from supvisors.state.table_file import TableWriter
 from supvisors.system.file_limit import near_limits
 from supvisors.system.log import Log
@@ -103,6 +107,8 @@ FIRST_PUBLICATION_DELAY_S = 0.3
 BEAT_PERIOD_S = 1.0
 #: How long an agent that is told to end waits for the last records, and to leave the voters.
 LAST_RECORDS_TIMEOUT_S = 1.0
+#: From a change of this host's role to the restart, so that responses and heartbeats still leave.
+ROLE_RESTART_DELAY_S = 1.0
 
 EXIT_GONE = 1
 
@@ -131,6 +137,7 @@ class Agent:
         self._table: TableWriter | None = None
         #: supervisord has sent its last record, and this agent exits as soon as the core allows
         self._is_last_to_stop = False
+        self._restarts = False
         self._stand_in: OrphanWitness | None = None
         self._desk = Desk(
             DeskServices(self._name, self._run, self._board, self._metrics, self._perform)
@@ -158,6 +165,7 @@ class Agent:
             self._link.close()
             raise
         self._link.serves()
+        self._runs_as_member = self._settings_in_use.is_member
         self._open_table(self._settings_in_use)
         self._loop.add_signal_handler(signal.SIGTERM, self._told_to_end)
         self._loop.add_signal_handler(signal.SIGINT, self._told_to_end)
@@ -178,7 +186,11 @@ class Agent:
         self._is_started = True
         table = self._table.load() if self._table is not None else None
         started = self._registers.load(self._events.told)
-        self._turn(dataclasses.replace(started, roster=self._roster, table=table))
+        self._turn(
+            dataclasses.replace(
+                started, roster=self._roster, table=table, directors=self._saved_directors
+            )
+        )
         if self._early_link is not None:
             self._turn(self._early_link)
         self._tick()
@@ -193,13 +205,20 @@ class Agent:
         self._registers = Registers(settings.state_dir, self._log)
         written, found = settings, security_of(settings, hello)  # before `state_dir` is believed
         self._state_lock = lock_state_dir(settings, hello)
-        settings, self._roster = read_roster(written, hello, self._registers, self._log)
+        settings, self._saved_directors = read_directors(written, self._registers, self._log)
+        settings, self._roster = read_roster(settings, hello, self._registers, self._log)
         self._settings_in_use, name = settings, settings.local.name
         self._start_guard()
         rules = self._read_rules()
         measure = LocalStatistics(name, settings.statistics, self._local_infos).read
         self._actions = LocalActions(
-            self._link, self._turn, rules, self._read_rules, measure, HostUpkeep(hello).perform
+            self._link,
+            self._turn,
+            rules,
+            self._read_rules,
+            measure,
+            HostUpkeep(hello).perform,
+            lambda host_count: check_director(self._settings_in_use, host_count, self._log),
         )
         if settings is not written:  # other hosts need other keys
             found = security_of(settings, hello)
@@ -226,7 +245,7 @@ class Agent:
         self._events = events = await open_events(settings, hello, keys, self._log)
         agent = LocalAgent(
             incarnation,
-            self._core.peer_list,
+            self._peer_list,
             self._from_bus,
             events.recall,
             self._serve_member,
@@ -317,8 +336,8 @@ class Agent:
             case SaveTable(saved):
                 assert self._table is not None, "the core saves only if it has a disk"
                 self._table.save(saved)
-            case RosterChanged():
-                self._take_roster(output)
+            case RosterChanged() | DirectorsChanged():
+                self._take_membership(output)
             case InstructPlugin(instructions):
                 self._link.instruct(instructions)
                 self._registers.save_instructions(instructions)
@@ -329,6 +348,12 @@ class Agent:
             case _:
                 self._peers.perform(output)
 
+    def _take_membership(self, changed: RosterChanged | DirectorsChanged) -> None:
+        if isinstance(changed, RosterChanged):
+            self._take_roster(changed)
+        else:
+            self._take_directors(changed)
+
     def _take_roster(self, changed: RosterChanged) -> None:
         self._registers.keep(changed)
         self._roster, before = changed.entries, self._settings_in_use
@@ -337,6 +362,47 @@ class Agent:
         self._newcomers.look()
         if settings.extra_args is not before.extra_args:
             self._loop.call_soon(self._turn, ExtraArgsChanged(settings.extra_args))
+
+    def _take_directors(self, changed: DirectorsChanged) -> None:
+        self._registers.keep(changed)
+        self._settings_in_use = with_directors(self._settings_in_use, changed.record)
+        self._peers.change_directors(changed)
+        self._loop.call_later(ROLE_RESTART_DELAY_S, self._restart_in_new_role)
+
+    @property
+    def _has_new_role(self) -> bool:
+        return self._settings_in_use.is_member != self._runs_as_member
+
+    def _restart_in_new_role(self) -> None:
+        """Restart if this host was promoted or demoted, as soon as the next agent will know."""
+        if not self._has_new_role or self._keeper is not None:
+            return
+        if self._registers.is_role_saved:
+            role = "member" if self._settings_in_use.is_member else "director"
+            self._log.write("info", "the agent is restarting in its new role", [("role", role)])
+            self._restarts = True
+            self._leave()
+        else:
+            self._loop.call_later(ROLE_RESTART_DELAY_S, self._restart_in_new_role)
+
+    @property
+    def restarts(self) -> bool:
+        """Whether this agent has ended only to start again in another role."""
+        return self._restarts and not self._leaving
+
+    def _role_warnings(self) -> tuple[str, ...]:
+        if not self._has_new_role or self._registers.is_role_saved:
+            return ()
+        return (
+            "this host was promoted or demoted, but cannot take up its new role, because the role "
+            "cannot be saved. Hint: set state_dir, or check its disk",
+        )
+
+    def _peer_list(self, address: str, had: HostSets | None = None, /) -> PeerSnapshot | None:
+        snapshot = self._core.peer_list(address, had)
+        if snapshot is not None and snapshot.roster and had is not None and had.member:
+            return with_public_keys(self._settings_in_use, snapshot)
+        return snapshot
 
     def _set_timer(self, now: float) -> None:
         due_s = self._core.deadline()
@@ -406,6 +472,7 @@ class Agent:
             *found,
             *(self._table.warnings() if self._table is not None else ()),
             *self._guard.warnings(),
+            *self._role_warnings(),
             *self._log.warnings(),
             *self._peers.engine.troubles(),
             *self._outlet.troubles(),
@@ -524,6 +591,7 @@ def _core_options(settings: Settings) -> CoreOptions:
         endpoint=(settings.local.host, settings.internal_port) if settings.servers else None,
         changed_digests=_digests(settings, is_growing=True),
         consoles=settings.consoles,
+        digests_without_directors=_digests(dataclasses.replace(settings, directors=())),
     )
 
 

@@ -7,7 +7,7 @@ Tests: tests/live/test_cluster.py, tests/live/test_hub.py.
 
 from __future__ import annotations
 
-from typing import Any
+from typing import TYPE_CHECKING, Any
 
 import zmq
 
@@ -19,6 +19,9 @@ from supvisors.config import AddressEntry, Settings
 from supvisors.keys import Keys, KeyStore
 from supvisors.model import Topology
 from supvisors.system.log import Log
+
+if TYPE_CHECKING:
+    from supvisors.bus.nats.client import HubOptions
 
 
 def interest_of(settings: Settings) -> Interest:
@@ -44,10 +47,19 @@ def make_engine(
         store = (keys, KeyStore(settings.state_dir)) if keys and settings.state_dir else None
         own, others = _endpoint(settings.local), [_endpoint(entry) for entry in peers]
         return ZmqEngine(context, own, others, store, agent, log), None
-    from supvisors.bus.nats.connection import HubOptions
     from supvisors.bus.nats.engine import NatsEngine
 
-    options = HubOptions(
+    options = hub_options(settings)
+    names = [entry.name for entry in peers]
+    engine = NatsEngine(options, settings.local.name, names, settings.directors, agent, log)
+    return engine, engine.events
+
+
+def hub_options(settings: Settings) -> HubOptions:
+    """Return the options of a connection to the NATS servers."""
+    from supvisors.bus.nats.client import HubOptions
+
+    return HubOptions(
         settings.servers,
         settings.cluster_name,
         settings.cluster_credentials,
@@ -56,9 +68,6 @@ def make_engine(
         settings.cluster_ca,
         settings.tick_period_s * settings.inactivity_ticks,
     )
-    names = [entry.name for entry in peers]
-    engine = NatsEngine(options, settings.local.name, names, settings.directors, agent, log)
-    return engine, engine.events
 
 
 def _endpoint(entry: AddressEntry) -> Endpoint:

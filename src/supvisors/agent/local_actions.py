@@ -40,6 +40,8 @@ class LocalActions:
         turn: takes what the core is to be told.
         read_rules: reads the rules file anew; raises `StartupError` with every mistake in it.
         measure: returns statistics as JSON; raises `StartupError` where there are none.
+        check_director: checks that this host could direct so many hosts, and returns its public
+            key; raises `StartupError` if it could not.
         upkeep: performs an `UpkeepVerb` with its argument, given a way to supervisord.
 
     Attributes:
@@ -54,7 +56,9 @@ class LocalActions:
         read_rules: Callable[[], SiteRules],
         measure: Callable[[str], Awaitable[str]],
         upkeep: Callable[[str, str, Callable[..., Awaitable[DoneFrame]]], Awaitable[DoneFrame]],
+        check_director: Callable[[int], Awaitable[str]],
     ) -> None:
+        self._check_director = check_director
         self._measure, self._upkeep = measure, upkeep
         self._supervisord = supervisord
         self._turn = turn
@@ -77,8 +81,8 @@ class LocalActions:
         if action.verb in ("read_rules", "apply_rules"):
             self._turn(self._rule(action))
             return
-        if action.verb == "statistics":
-            self._turn(await self._statistics(action))
+        if action.verb in ("statistics", "check_director"):
+            self._turn(await self._examine(action))
             return
         arguments = _arguments(action)
 
@@ -96,8 +100,11 @@ class LocalActions:
         else:
             self._turn(LocalResult(action.call_id, done.fault, done.text, done.result))
 
-    async def _statistics(self, action: RunLocal) -> LocalResult:
+    async def _examine(self, action: RunLocal) -> LocalResult:
         try:
+            if action.verb == "check_director":
+                host_count = int(action.argument) if action.argument.isdecimal() else 1
+                return LocalResult(action.call_id, result=await self._check_director(host_count))
             return LocalResult(action.call_id, result=await self._measure(action.argument))
         except StartupError as refusal:
             return LocalResult(action.call_id, "FAILED", str(refusal))

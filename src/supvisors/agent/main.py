@@ -12,6 +12,7 @@ import asyncio
 import contextlib
 import os
 import signal
+import sys
 
 from supvisors.agent.agent import EXIT_GONE, Agent
 from supvisors.agent.input_trace import TRACE_VARIABLE, InputTrace
@@ -24,6 +25,8 @@ from supvisors.system.time_slice import shorten_time_slice
 
 TAP_VARIABLE = "SUPVISORS_TAP"
 EXIT_REFUSED, EXIT_ERROR = 3, 70
+#: Not an exit status: the process replaces itself, whatever the program's `autorestart` says.
+_RESTART = -1
 
 
 def main() -> int:
@@ -40,7 +43,11 @@ def main() -> int:
     for number in (signal.SIGHUP, signal.SIGUSR1, signal.SIGUSR2):
         signal.signal(number, signal.SIG_IGN)  # 'supervisorctl signal … all' means the others
     shorten_time_slice()
-    return asyncio.run(_run(tap, log))
+    status = asyncio.run(_run(tap, log))
+    if status == _RESTART:
+        sys.stdout.flush()
+        os.execv(sys.executable, [sys.executable, *sys.orig_argv[1:]])
+    return status
 
 
 async def _run(tap: str, log: Log) -> int:
@@ -73,7 +80,7 @@ async def _run(tap: str, log: Log) -> int:
     if status == EXIT_GONE:
         with contextlib.suppress(FileNotFoundError):
             run_directory.remove(os.path.dirname(run_directory.locate(tap)))
-    return status
+    return _RESTART if agent.restarts else status
 
 
 def _end_on_errors(end: asyncio.Future[int], log: Log) -> None:

@@ -22,6 +22,7 @@ from supvisors.core.outputs import (
     AttendWitnesses,
     BusOutput,
     CutLink,
+    DirectorsChanged,
     FetchPast,
     FetchStream,
     LeaseOutput,
@@ -119,6 +120,12 @@ class PeerBus:
                 self.witnesses.change(changed)
             case _:
                 self.engine.lease(output)
+
+    def change_directors(self, changed: DirectorsChanged) -> None:
+        """Link to the new directors, and accept their table messages."""
+        self._bus.set_directors(changed.record.names)
+        self.engine.change(changed.added)
+        self.witnesses.change(changed.added)
 
     def _ask_past(self, address: str, wanted: PastWanted) -> None:
         if address != self._address:

@@ -163,7 +163,15 @@ class RelayOutlet(Outlet):
         """Return topology, role and server of this agent, as `status` shows them."""
         role = "member" if self._member is not None else "director"
         topology, server = self._settings.topology.value, self._peers.engine.server
-        return {"topology": topology, "role": role, "server": server, "through": ""}
+        directors = list(self._services.core.director_names)
+        return {
+            "topology": topology,
+            "host": self._address,
+            "role": role,
+            "server": server,
+            "through": "",
+            "directors": directors,
+        }
 
     def nats_metrics(self) -> NatsMetrics | None:
         """Return the metrics of NATS mode, or None in a star."""
@@ -195,7 +203,7 @@ class RelayOutlet(Outlet):
         """Return why a member shows the last known state, if it does."""
         if not self._is_alone():
             return ()
-        names = ", ".join(self._settings.directors)
+        names = ", ".join(self._services.core.director_names)
         cause = f"this host cannot reach any director ({names})"
         fix = "check the directors (the hosts that can become master) and the network"
         if self._services.core.directors():

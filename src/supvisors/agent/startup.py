@@ -21,10 +21,12 @@ from supvisors.bus.zmq.sockets import BusPortInUseError, allow_peers
 from supvisors.config import ConfigError, Mistake, Settings, Where, locate_in_files, parse_settings
 from supvisors.core.messages import RosterEntry
 from supvisors.core.outputs import PersistRoster
+from supvisors.core.records import DirectorRecord
 from supvisors.journal import Journal, JournalLimits
 from supvisors.journal.journal import DIRECTORY
 from supvisors.journal.pending_journal import OPEN_ERRORS, PendingJournal
 from supvisors.keys import Keys
+from supvisors.model import Topology
 from supvisors.publisher import HOST, ClientAuth, CurvePort, EventPort, EventPortInUseError, Port
 from supvisors.publisher.service import EventService
 from supvisors.rules import SiteRules, load_rules
@@ -33,7 +35,7 @@ from supvisors.state.credentials import hub_faults
 from supvisors.state.directory_check import StateDir, examine, examine_logfile
 from supvisors.state.directory_lock import StateDirInUseError, StateDirLock
 from supvisors.state.registers import Registers
-from supvisors.state.roster_file import first_roster, overruled, with_roster
+from supvisors.state.roster_file import first_roster, overruled, with_directors, with_roster
 from supvisors.system.atomic_file import make_directory
 from supvisors.system.file_limit import raise_limit, too_many_addresses
 from supvisors.system.host_facts import host_facts
@@ -80,6 +82,17 @@ def read_settings(hello: HelloFrame, log: Log) -> Settings:
     for warning in warnings:
         log.write("warn", "configuration warning", [("message", warning)])
     return settings
+
+
+def read_directors(
+    settings: Settings, registers: Registers, log: Log
+) -> tuple[Settings, DirectorRecord | None]:
+    """Return the settings with the saved directors, and their record if there is one."""
+    record = registers.load_directors(is_mesh=settings.topology is Topology.MESH)
+    if record is not None and set(record.names) != set(settings.directors):
+        reason = "the 'directors' option is ignored, because hosts have been promoted or demoted"
+        log.write("info", reason, [("directors", ", ".join(record.names))])
+    return with_directors(settings, record), record
 
 
 def read_roster(

@@ -95,9 +95,11 @@ class ClusterBody(TypedDict):
     """
 
     topology: str
+    host: str
     role: str
     server: str
     through: str
+    directors: list[str]
     lease: NotRequired[LeaseBody]
 
 

@@ -181,6 +181,9 @@ class Bus(Protocol):
     def request(self, address: str, request: bytes, answered: Answered) -> None:
         """Bring JSON to the `serve` of a peer; `answered` is called once, or never."""
 
+    def set_directors(self, names: Sequence[str]) -> None:
+        """Replace `LocalAgent.directors`."""
+
     def cut(self, address: str) -> None:
         """Take nothing from a peer and answer nothing that it asks, until `join`.
 

@@ -228,6 +228,9 @@ class MemoryTransport:
             data = self._session.request(address, request, answered)
             self._network.ask(self._session.address, address, data)
 
+    def set_directors(self, names: Sequence[str]) -> None:
+        self._session.set_directors(names)
+
     def cut(self, address: str) -> None:
         self._session.cut(address)
         self._network.later(partial(self._tell_facts, address, [LinkCut(address)]))

@@ -152,6 +152,9 @@ class NetworkTransport(ABC):
     def request(self, address: str, request: bytes, answered: Answered) -> None:
         self._send(address, self._session.request(address, request, answered))
 
+    def set_directors(self, names: Sequence[str]) -> None:
+        self._session.set_directors(names)
+
     def cut(self, address: str) -> None:
         self._session.cut(address)
         self._loop.call_soon(self._tell, address, [LinkCut(address)])

@@ -411,6 +411,10 @@ class BusSession:
         self._allowances[peer] = Allowance()
         self._cut.discard(peer)
 
+    def set_directors(self, names: Sequence[str]) -> None:
+        """Accept changes of the assignment table from these hosts from now on."""
+        self._table.set_directors(names)
+
     def cut(self, peer: str) -> None:
         """Take nothing of `peer`, nor of its stream from others, until `join`."""
         self._cut.add(peer)
@@ -437,6 +441,8 @@ def _is_plausible(envelope: Envelope, wall_ns: int) -> bool:
     match envelope:
         case HeartbeatEnvelope(beat=beat):
             if beat.ending is not None and not is_stamp(beat.ending.cause.timestamp, wall_ns):
+                return False
+            if beat.directors is not None and not is_stamp(beat.directors.stamp, wall_ns):
                 return False
             epoch = beat.vote.epoch if beat.vote is not None else 0
             counts = is_count(max(epoch, beat.obeyed), wall_ns) and is_wait(beat.grace_s)

@@ -35,6 +35,10 @@ class TableChannel:
         self._count = 0
         self._incomplete: dict[tuple[str, int, int], dict[int, bytes]] = {}
 
+    def set_directors(self, directors: Collection[str]) -> None:
+        """Accept all table messages from these hosts from now on."""
+        self._directors = directors
+
     def split(self, message: TableMessage, bytes_max: int) -> list[TablePart]:
         """Return the parts of a message, each of which is at most `bytes_max` long when encoded."""
         data = encode_message(message)

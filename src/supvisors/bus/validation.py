@@ -41,8 +41,15 @@ from supvisors.core.messages import (
     Vote,
 )
 from supvisors.core.plausibility import is_count, is_plausible_table_record
-from supvisors.core.records import Assignment, DesiredState, TableRecord, VoterRecord
+from supvisors.core.records import (
+    Assignment,
+    DesiredState,
+    DirectorRecord,
+    TableRecord,
+    VoterRecord,
+)
 from supvisors.model import (
+    DIRECTORS_MAX,
     PID_STATES,
     TEXT_LENGTH_MAX,
     ConciliationStrategy,
@@ -88,6 +95,8 @@ _NAMED: Final = {
     "keep": -1,
     "enable": -1,
     "disable": -1,
+    "promote": 1,
+    "demote": 1,
     "drain": 1,
     "undrain": 1,
     "add_address": 1,
@@ -138,6 +147,10 @@ def check_beat(beat: Heartbeat) -> None:
     count(beat.number, beat.grace_s, beat.obeyed, beat.absences_sum, beat.desired_version)
     count(beat.table_batch, *beat.roster or ())
     count(beat.lease_s, most=SELF_FENCE_MAX_S)
+    count(beat.directors_stamp)
+    if beat.directors is not None:
+        word("the list of directors", *(beat.directors.names or [""]))
+        _check_directors(beat.directors)
     if beat.endpoint is not None:
         _check_endpoint(*beat.endpoint)
     if beat.heard or beat.running or beat.unknown:
@@ -211,6 +224,8 @@ def _check_request(request: Request) -> None:
         raise InvalidValueError(f"unknown strategy for {request.verb}")
     if request.verb in ("move", "keep") and not request.address:
         raise InvalidValueError(f"{request.verb} without a host")
+    if request.verb == "promote":
+        word("the public key of a promoted host", request.argument or "none")
     if request.verb == "conciliate" and not request.strategy:
         raise InvalidValueError("conciliate without a strategy")
     if (request.verb == "add_address") != (request.entry is not None):
@@ -234,6 +249,14 @@ def _check_entry(entry: RosterEntry) -> None:
     _check_endpoint(entry.host, entry.port)
     if ADDRESS_NAME.fullmatch(entry.name) is None:
         raise InvalidValueError(f"{entry.name[:40]!r} is not a valid name for a host")
+
+
+def _check_directors(record: DirectorRecord) -> None:
+    count(record.stamp)
+    if len(record.names) > DIRECTORS_MAX or len(set(record.names)) < len(record.names):
+        raise InvalidValueError("the list of directors is too long, or names a host twice")
+    for each in record.directors:
+        _check_entry(RosterEntry(each.name, 0, each.host, each.port, each.key))
 
 
 def _check_endpoint(host: str, port: int) -> None:
@@ -361,6 +384,8 @@ def _check_table_record(record: TableRecord) -> None:
                 count(run.self_fence_s, most=SELF_FENCE_MAX_S)
         case DesiredState():
             count(record.timestamp)
+        case DirectorRecord():
+            _check_directors(record)
         case VoterRecord():
             word("the list of voters", *([host for host, _ in record.voters] or [""]))
 

@@ -128,6 +128,8 @@ COMMANDS: dict[str, Callable[..., Any]] = {
     "unfence": administration.unfence,
     "recover_quorum": administration.recover_quorum,
     "absent": administration.absent,
+    "promote": roster.promote,
+    "demote": roster.demote,
     "add_address": roster.add_address,
     "remove_address": roster.remove_address,
     "invite": roster.invite,

@@ -134,8 +134,8 @@ def recover_quorum(context: CommandContext) -> Immediate:
         )
     else:
         cause = (
-            "it has a quorum, is still waiting for the other hosts, is not a director, or is in "
-            "NATS mode"
+            "it has a quorum, is still waiting for the other hosts, is not a director, or is "
+            "waiting for the lease in NATS mode"
         )
         fix = "run 'supvisors status' to see why there is no master"
     raise CommandRejectedError(

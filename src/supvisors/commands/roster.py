@@ -24,6 +24,18 @@ def remove_address(context: CommandContext, name: str) -> Deferred:
     return _order(context, Request("remove_address", (name,)))
 
 
+def promote(context: CommandContext, name: str) -> Deferred:
+    """Make a member a director."""
+    lookup.check_address(context.addresses, name)
+    return _order(context, Request("promote", (name,)))
+
+
+def demote(context: CommandContext, name: str) -> Deferred:
+    """Make a director a member."""
+    lookup.check_address(context.addresses, name)
+    return _order(context, Request("demote", (name,)))
+
+
 def invite(context: CommandContext, minutes: int) -> str:
     """Return a line by which one new host joins the site."""
     return _newcomers(context).invite(minutes)

@@ -23,13 +23,17 @@ from supvisors.config.locate import Where
 from supvisors.config.mistake import ConfigError, Mistake
 from supvisors.config.reading import SectionReading
 from supvisors.config.table import BUS_PORT_OFFSETS, HTTP_PREFIX, OPTIONS
-from supvisors.model import ConciliationStrategy, ExtraArgs, StartingStrategy, Topology
+from supvisors.model import (
+    DIRECTORS_MAX,
+    ConciliationStrategy,
+    ExtraArgs,
+    StartingStrategy,
+    Topology,
+)
 from supvisors.shared.state_dir import SYSTEM_DIRECTORY
 
 #: From this number of addresses on a quorum is the majority, else 1 (semantics, section 4).
 MAJORITY_ADDRESS_COUNT: Final = 3
-#: Each of them hears every member, and more of them survive no more.
-DIRECTORS_MAX: Final = 7
 #: What a supervisord is called that nobody has given an identifier.
 UNNAMED: Final = "supervisor"
 _HUB_OPTIONS: Final = ("name", "credentials", "cert", "key", "ca")

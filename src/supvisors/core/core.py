@@ -74,7 +74,6 @@ from supvisors.core.state.address import SHUT_OUT, Address, AddressTrigger
 from supvisors.core.state.address_table import AddressTable
 from supvisors.core.state.process import Process, ProcessOnAddress
 from supvisors.core.state.process_table import ProcessTable
-from supvisors.core.storage.replicated import ReplicatedStore
 from supvisors.core.storage.streamed import StreamStore
 from supvisors.core.storage.table import Table
 from supvisors.core.turn import Turn
@@ -104,7 +103,7 @@ class CoreOptions:
         topology: in a star and on a hub, an address that is no director is a member. The core of a
             member is made with the names of the directors and its own alone.
         endpoint: host and `internal_port` of this address, which a member on a hub tells.
-        changed_digests: see `Roster`.
+        changed_digests, digests_without_directors: see `Roster`.
         consoles: the members whose operators give orders.
     """
 
@@ -117,6 +116,7 @@ class CoreOptions:
     endpoint: tuple[str, int] | None = None
     changed_digests: Digests | None = None
     consoles: Sequence[str] = ()
+    digests_without_directors: Digests | None = None
 
 
 NO_DIGESTS: Final = Digests()
@@ -154,14 +154,14 @@ class Core:
             incarnation,
             options.limits,
             Mastership(options.quorum, options.directors, options.topology, options.consoles),
-            Roster(local, digests, options.changed_digests),
+            Roster(local, digests, options.changed_digests, options.digests_without_directors),
             self._host_lost,
         )
         self._orchestrator = orchestrator = Orchestrator(
             shared, coordinator, options.policy, digests.rules, witness
         )
         self._sequencer = EventSequencer(
-            shared, coordinator.membership.judges, has_stream=coordinator.lease is not None
+            shared, lambda: coordinator.membership.judges, has_stream=coordinator.lease is not None
         )
         changes = ProcessChangeHandler(shared, self._sequencer, orchestrator)
         self._streams = PeerStreams(
@@ -358,6 +358,11 @@ class Core:
         """Return the directors whose beats come here in time."""
         return self._report.directors()
 
+    @property
+    def director_names(self) -> tuple[str, ...]:
+        """All directors, whether they are reachable or not; empty if every host may lead."""
+        return self._coordinator.directors.names
+
     def infos(self, named: str) -> tuple[ProcessOnAddress, ...]:
         """Return the part of `view().infos` that is about one process, without that cost."""
         return self._report.infos(named)
@@ -381,6 +386,7 @@ class Core:
         assert not self._left, "the agent started again after it left"
         self._outbox.emit(Publish(self._system_state.status))
         self._coordinator.enrolment.load(started.roster)
+        self._coordinator.director_changes.load(started.directors)
         self._coordinator.load_table(started.table if self._member is None else None)
         self._coordinator.last_reports.load(started.reports)
         self._tell_addresses(now)
@@ -397,9 +403,7 @@ class Core:
         if isinstance(order, ExtraArgsChanged):
             self._orchestrator.desired.limit_arguments(order.extra_args)
         elif isinstance(order, RecoverQuorum):
-            store = self._coordinator.store
-            assert isinstance(store, ReplicatedStore), "NATS mode has no voters to recover"
-            store.recover(self._coordinator.leadership.highest_epoch)
+            self._coordinator.recover()
         elif isinstance(order, SetAbsence):
             self._coordinator.absences.write(order.address, True, self._clock.wall_ns)
         else:
@@ -493,12 +497,22 @@ class Core:
         if isinstance(fact, PastReceived) and fact.address == self._local.name:  # from the stream
             self._sequencer.answered(self._local, fact.past)
             return
+        if self._member is not None:
+            self._hear_stranger_as_member(fact)
+            return
         is_applicant = (
             isinstance(fact, HeartbeatReceived)
             and self._lease is not None
             and self._coordinator.enrolment.note_applicant(fact.address, fact.beat)
         )
         if not is_applicant:
+            self._membership.drop(fact.address, "the sender is not in address_list")
+
+    def _hear_stranger_as_member(self, fact: BusFact) -> None:
+        if isinstance(fact, HeartbeatReceived) and self._coordinator.topology is Topology.HUB:
+            self._coordinator.director_changes.hear_unknown(fact.beat.directors)
+        # A host sends as a director until it learns of its demotion.
+        if all(address.name != fact.address for address in self._addresses.slots):
             self._membership.drop(fact.address, "the sender is not in address_list")
 
     def _take_table_message(self, peer: Address, received: TableMessageReceived) -> None:

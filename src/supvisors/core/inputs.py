@@ -32,7 +32,7 @@ from supvisors.core.messages import (
     TableMessage,
     UpkeepVerb,
 )
-from supvisors.core.records import DesiredState
+from supvisors.core.records import DesiredState, DirectorRecord
 from supvisors.core.rulebook import RuleBook
 from supvisors.model import ExitFacts, ExtraArgs, ProcessInfo, ProcessState
 from supvisors.runs import ProgramReport
@@ -52,6 +52,7 @@ class Started:
             change.
         table: the assignment table on the local disk, or None if nothing can be saved.
         reports: the last process lists of other hosts that were saved.
+        directors: the record that was saved, whose names the core was made with; otherwise None.
     """
 
     fences: tuple[Fence, ...] = ()
@@ -61,6 +62,7 @@ class Started:
     roster: tuple[RosterEntry, ...] = ()
     table: SavedTable | None = None
     reports: tuple[HostLost, ...] = ()
+    directors: DirectorRecord | None = None
 
 
 @dataclass(frozen=True, slots=True)

@@ -10,7 +10,7 @@ from dataclasses import dataclass, field, fields
 from operator import attrgetter
 from typing import Final, Literal
 
-from supvisors.core.records import Cause, DesiredState, TableRecord
+from supvisors.core.records import Cause, DesiredState, DirectorRecord, TableRecord
 from supvisors.model import (
     AddressStatus,
     ApplicationStatus,
@@ -105,11 +105,15 @@ class LeaseValue:
     Attributes:
         holder, boot: the address and the identity of its agent; both '' after it has resigned.
         token: the fencing token, which is the epoch of the holder's orders.
+        directors, directors_stamp: the hosts that may take the lease next, and the stamp of their
+            `DirectorRecord` or 0. A change of them does not make it another lease.
     """
 
     holder: str
     boot: str
     token: int
+    directors: tuple[str, ...] = field(default=(), compare=False)
+    directors_stamp: int = field(default=0, compare=False)
 
 
 @dataclass(frozen=True, slots=True)
@@ -224,6 +228,9 @@ class Heartbeat:
         endpoint: as a member on a hub, its host and its `internal_port`, for its witness.
         table_batch: as the master, the number of its latest batch of the table; otherwise 0.
         lacks_quorum: it is a director, and reaches too few voters to be a candidate.
+        is_member: it runs as a member, which a promoted host does until its agent has restarted.
+        directors_stamp: of its `DirectorRecord`, or 0 if it follows the option `directors`.
+        directors: that record, while it hears a peer that has an older one.
         is_departing: its supervisord is shutting down, and the rest of the cluster is not.
         is_starting: it is a director of members, and is still loading the hosts' processes.
         lease_s: the shortest `self_fence` of its programs and runs, or 0 if it needs no lease.
@@ -257,6 +264,9 @@ class Heartbeat:
     endpoint: tuple[str, int] | None = None
     table_batch: int = 0
     lacks_quorum: bool = False
+    is_member: bool = False
+    directors_stamp: int = 0
+    directors: DirectorRecord | None = None
     is_departing: bool = False
     lease_s: int = 0
     is_starting: bool = False
@@ -382,6 +392,8 @@ RequestVerb = Literal[
     "undrain",
     "restart",
     "shutdown",
+    "promote",
+    "demote",
     "reload_rules",
     "add_address",
     "remove_address",
@@ -395,7 +407,7 @@ class Request:
     Attributes:
         names: of one application, of processes, of one address, or of nothing, as `verb` says.
         strategy: name of a starting or conciliation strategy, '' for the one of the rules.
-        argument: extra arguments of a start.
+        argument: extra arguments of a start; the public key of a host that is promoted.
         at_a_time: how many processes a rolling restart has down at a time.
         by: the ID of the request: the host at which it was issued, and its number there.
         entry: of `add_address`, its host, its port and its key.
@@ -584,6 +596,7 @@ Verb = Literal[
     "request",
     "desired",
     "statistics",
+    "check_director",
     "confirm",
     "renew",
     UpkeepVerb,

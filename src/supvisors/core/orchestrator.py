@@ -204,7 +204,13 @@ class Orchestrator:
         if request.verb == "restart" or request.verb == "shutdown":
             self.ending = Ending(request.verb, cause_of(request, self.desired.new_timestamp()))
         elif request.verb == "add_address" or request.verb == "remove_address":
-            if why_not := self._coordinator.enrolment.take(request):
+            why_not = self._coordinator.director_changes.why_busy(request.names[0])
+            if why_not := why_not or self._coordinator.enrolment.take(request):
+                raise RequestRejectedError("FAILED", why_not)
+        elif request.verb == "promote" or request.verb == "demote":
+            if not self._table.is_writable:
+                raise RequestRejectedError("FAILED", "the master is taking over. Hint: try again")
+            if why_not := self._coordinator.director_changes.take(request):
                 raise RequestRejectedError("FAILED", why_not)
         elif request.verb == "conciliate":
             self._conciliate(ConciliationStrategy(request.strategy))

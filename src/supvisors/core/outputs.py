@@ -27,7 +27,7 @@ from supvisors.core.messages import (
     Verb,
     Version,
 )
-from supvisors.core.records import DesiredState
+from supvisors.core.records import DesiredState, DirectorRecord
 from supvisors.model import Body, ProcessFacts
 from supvisors.runs import Instructions, RunCommand
 
@@ -145,6 +145,18 @@ class RosterChanged:
 
     entries: tuple[RosterEntry, ...]
     changed: tuple[RosterEntry, ...]
+
+
+@dataclass(frozen=True, slots=True)
+class DirectorsChanged:
+    """Save the record of the directors, and restart the agent if it changes this host's role.
+
+    Attributes:
+        added: the directors to which this agent has no link yet.
+    """
+
+    record: DirectorRecord
+    added: tuple[RosterEntry, ...]
 
 
 # --- for the bus ---------------------------------------------------------------------------
@@ -366,6 +378,7 @@ Output = (
     | LogEntry
     | Persist
     | RosterChanged
+    | DirectorsChanged
     | RunLocal
     | InstructPlugin
     | CompleteRequest

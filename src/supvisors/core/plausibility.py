@@ -17,7 +17,13 @@ from typing import Final
 
 from supvisors.core.clock import NS_PER_S
 from supvisors.core.messages import Absence, Fence, RosterEntry
-from supvisors.core.records import ApplicationRecord, Assignment, DesiredState, TableRecord
+from supvisors.core.records import (
+    ApplicationRecord,
+    Assignment,
+    DesiredState,
+    DirectorRecord,
+    TableRecord,
+)
 from supvisors.runs import ProgramReport, Run, RunCommand
 
 #: How far the clocks of two hosts may be apart for a count, and for a date.
@@ -76,6 +82,8 @@ def is_plausible_table_record(record: TableRecord, wall_ns: int) -> bool:
     Run IDs have no limit here. They follow a member's reports, which the master checks by its own
     clock, so a member could otherwise make a director with a slower clock reject a whole batch.
     """
+    if isinstance(record, DirectorRecord):
+        return is_stamp(record.stamp, wall_ns)
     if isinstance(record, ApplicationRecord):
         return is_stamp(record.round, wall_ns)
     return not isinstance(record, DesiredState | Assignment) or is_stamp(record.timestamp, wall_ns)

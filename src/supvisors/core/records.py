@@ -319,9 +319,51 @@ class VoterRecord:
         return ", ".join(name for name, _ in self.voters)
 
 
+@dataclass(frozen=True, slots=True)
+class Director:
+    """A director, with what a member needs to connect to it.
+
+    Attributes:
+        key: its public CURVE key when it was promoted; '' for a director of the option.
+    """
+
+    name: str
+    host: str = ""
+    port: int = 0
+    key: str = ""
+
+
+@dataclass(frozen=True, slots=True)
+class DirectorRecord:
+    """The directors after a promotion or a demotion. It overrides the option `directors`.
+
+    Attributes:
+        stamp: a timestamp above that of the previous record.
+        directors: empty if the cluster has been a mesh since, so that the option applies again.
+    """
+
+    stamp: int
+    directors: tuple[Director, ...]
+
+    @property
+    def key(self) -> Key:
+        return DIRECTORS_KEY
+
+    @property
+    def names(self) -> tuple[str, ...]:
+        return tuple(director.name for director in self.directors)
+
+
+DIRECTORS_KEY: Final = ("directors", "", "")
 VOTERS_KEY: Final = ("voters", "", "")
 #: The kind of a record, a name and a host. Either of the last two may be ''.
 Key = tuple[str, str, str]
 TableRecord = (
-    DesiredState | Assignment | ApplicationRecord | HostRecord | ClusterRecord | VoterRecord
+    DesiredState
+    | Assignment
+    | ApplicationRecord
+    | HostRecord
+    | ClusterRecord
+    | VoterRecord
+    | DirectorRecord
 )

@@ -130,6 +130,9 @@ class SelfReport:
             troubles=(*self._tap.troubles, *store.warnings),
             table_batch=store.committed_batch,
             lacks_quorum=self._coordinator.lacks_quorum,
+            is_member=is_member,
+            directors_stamp=self._directors.stamp,
+            directors=self._coordinator.director_changes.announced,
             is_departing=store.is_departing,
             is_starting=self._coordinator.is_starting,
             lease_s=self._orchestrator.lease_s,
@@ -138,7 +141,7 @@ class SelfReport:
             absences_sum=self._absences.checksum,
             roster=self._roster.mark,
             desired_version=self._orchestrator.desired.version if has_version else 0,
-            endpoint=self._endpoint if is_member else None,
+            endpoint=self._endpoint,
         )
 
     def _write_sets(self, leads: bool) -> None:
@@ -179,7 +182,7 @@ class SelfReport:
         if not is_ours and not is_heard:
             return None
         if had is not None and had.member:
-            return self._for_member(had.member) if is_ours else None
+            return self._for_member(had.member, had.roster) if is_ours else None
         has_roster = had is not None and had.roster
         # the desired state counts only in the snapshot of a director
         has_desired = self._directors.may(address) and self._directors.may(self._local.name)
@@ -200,7 +203,7 @@ class SelfReport:
             reports_seq=known.stream.reports_seq,
         )
 
-    def _for_member(self, name: str) -> PeerSnapshot | None:
+    def _for_member(self, name: str, wants_roster: bool) -> PeerSnapshot | None:
         """Return what a member is answered, None until its processes are known here.
 
         The numbers say how new the answer is: the member's last record that was heard here, and the
@@ -217,6 +220,7 @@ class SelfReport:
             (),
             desired=records,
             tap_number=desired.version,
+            roster=self._roster.all() if wants_roster and self._directors.may(name) else (),
             locations=locations,
             timestamp=desired.timestamp,
         )

@@ -111,6 +111,7 @@ class FeedFollower:
         self._checkpoints = checkpoints
         self._host, self._tick_s, self._log = host, tick_s, log
         own, directors = names
+        self._own = own
         first = zlib.crc32(own.encode()) % len(directors)  # members spread over the directors
         self._order = [*directors[first:], *directors[:first]]
         self._loop = asyncio.get_running_loop()
@@ -135,6 +136,9 @@ class FeedFollower:
     def director(self) -> DirectorHeard | None:
         """Return the director to ask now: the one that is followed, else the best one heard."""
         heard = self._host.directors()
+        for name in (each.name for each in heard if each.name not in self._order):  # promoted
+            place = zlib.crc32(f"{self._own} {name}".encode()) % (len(self._order) + 1)
+            self._order.insert(place, name)
         followed = self.source.incarnation if self.source is not None else None
 
         def rank(each: DirectorHeard) -> tuple[bool, bool, bool, int]:

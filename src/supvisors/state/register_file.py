@@ -18,7 +18,7 @@ from typing import Any, Final, Generic, Literal, TypeVar
 import msgspec
 
 from supvisors.core.messages import Absence, Checkpoint, Fence, HostLost, LastKnown, RosterEntry
-from supvisors.core.records import DesiredState
+from supvisors.core.records import DesiredState, DirectorRecord
 from supvisors.runs import Instructions
 from supvisors.shared.files import UnreadableFileError, read_whole
 from supvisors.system.atomic_file import make_directory, sync_directory, write_file
@@ -53,6 +53,7 @@ Register = TypeVar(
     Instructions,
     HostLost,
     LastKnown,
+    DirectorRecord,
 )
 
 #: Of the files; there are only additions.
@@ -133,6 +134,12 @@ REPORTS: Final = RegisterKind(
     HostLost,
     "only the managed programs of hosts whose agents are down can be shown",
     "Start the agents on those hosts",
+)
+DIRECTORS: Final = RegisterKind(
+    "directors",
+    DirectorRecord,
+    "this host uses the 'directors' option until it gets the current list from a director",
+    "Wait until this host has reached a director, then check 'supvisors status'",
 )
 INSTRUCTIONS: Final = RegisterKind(
     "instructions",

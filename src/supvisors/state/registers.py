@@ -13,6 +13,7 @@ from typing import Any, TypeVar
 from supvisors.core.inputs import Started
 from supvisors.core.messages import Absence, Fence, RosterEntry
 from supvisors.core.outputs import (
+    DirectorsChanged,
     Persist,
     PersistAbsences,
     PersistDesiredState,
@@ -22,13 +23,14 @@ from supvisors.core.outputs import (
     RosterChanged,
 )
 from supvisors.core.plausibility import are_plausible
-from supvisors.core.records import DesiredState
+from supvisors.core.records import DesiredState, DirectorRecord
 from supvisors.runs import Instructions
 from supvisors.state.background_save import RegisterSaver
 from supvisors.state.intents_import import to_desired_state
 from supvisors.state.register_file import (
     ABSENCES,
     DESIRED,
+    DIRECTORS,
     FENCES,
     INSTRUCTIONS,
     INTENTS,
@@ -54,6 +56,8 @@ class Registers:
         self._desired = RegisterSaver(state_dir, DESIRED, log)
         self._absences = RegisterSaver(state_dir, ABSENCES, log)
         self._roster = RegisterSaver(state_dir, ROSTER, log)
+        self._directors = RegisterSaver(state_dir, DIRECTORS, log)
+        self._has_disk = state_dir is not None
         #: No command waits for these files, so they are not among `_savers`.
         self._instructions = RegisterSaver(state_dir, INSTRUCTIONS, log)
         self._reports = RegisterSaver(state_dir, REPORTS, log)
@@ -63,11 +67,25 @@ class Registers:
             self._desired,
             self._absences,
             self._roster,
+            self._directors,
         )
 
     def load_roster(self) -> tuple[RosterEntry, ...]:
         """Return the roster that was kept; the core is made with its names."""
         return self._believed(self._roster.load())
+
+    def load_directors(self, *, is_mesh: bool) -> DirectorRecord | None:
+        """Return the saved record of the directors. A mesh discards it and follows the option."""
+        saved = [record for record in self._directors.load() if record.directors]
+        if saved and is_mesh:
+            self._directors.save(())
+            return None
+        return saved[0] if saved else None
+
+    @property
+    def is_role_saved(self) -> bool:
+        """Whether the next agent of this host will find the current directors and roster."""
+        return self._has_disk and self._directors.is_saved and self._roster.is_saved
 
     def load(self, told: Mapping[str, Sequence[tuple[str, int]]]) -> Started:
         """Return the first input of the core, with what was kept.
@@ -101,7 +119,7 @@ class Registers:
             self._log.write("warn", words, [("entries", len(registers) - len(believed))])
         return believed
 
-    def keep(self, output: Persist | RosterChanged) -> None:
+    def keep(self, output: Persist | RosterChanged | DirectorsChanged) -> None:
         """Save what the core wants kept."""
         match output:
             case PersistFences(fences):
@@ -110,6 +128,8 @@ class Registers:
                 self._desired.save(records)
             case PersistAbsences(absences):
                 self._absences.save(absences)
+            case DirectorsChanged(record):
+                self._directors.save((record,))
             case PersistReports(reports):
                 self._reports.save(reports, waits=False)
             case RosterChanged(entries) | PersistRoster(entries):

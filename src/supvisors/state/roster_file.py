@@ -12,8 +12,10 @@ from collections.abc import Iterator, Sequence
 from dataclasses import replace
 
 from supvisors.config import AddressEntry, Mistake, Settings, Where
+from supvisors.config.cluster import MESH
 from supvisors.core.messages import FIRST_STAMP, RosterEntry
-from supvisors.state.register_file import ROSTER, StateFile
+from supvisors.core.records import DirectorRecord
+from supvisors.state.register_file import DIRECTORS, ROSTER, StateFile
 
 
 def saved_roster(settings: Settings) -> tuple[RosterEntry, ...]:
@@ -21,6 +23,22 @@ def saved_roster(settings: Settings) -> tuple[RosterEntry, ...]:
     if settings.state_dir is None or settings.is_member:
         return ()
     return StateFile(settings.state_dir, ROSTER).peek()
+
+
+def saved_directors(settings: Settings) -> DirectorRecord | None:
+    """Return the record of the directors for a reader beside the agent, if it can be read."""
+    if settings.state_dir is None or settings.cluster == MESH:
+        return None
+    return next(iter(StateFile(settings.state_dir, DIRECTORS).peek()), None)
+
+
+def with_directors(settings: Settings, record: DirectorRecord | None) -> Settings:
+    """Return the settings with the directors of a record in the place of the option."""
+    if record is None or not record.directors:
+        return settings
+    listed = {entry.name for entry in settings.addresses}
+    added = (AddressEntry(d.name, d.host, d.port) for d in record.directors if d.name not in listed)
+    return replace(settings, directors=record.names, addresses=(*settings.addresses, *added))
 
 
 def first_roster(settings: Settings, saved: Sequence[RosterEntry]) -> tuple[RosterEntry, ...]:

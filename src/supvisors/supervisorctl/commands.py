@@ -230,6 +230,8 @@ COMMANDS = {
     "sundrain": Command(
         "undrain", "Allow programs to start on a drained host again.", "address", "undrained"
     ),
+    "spromote": Command("promote", "Make a member a director.", "address", "promoted"),
+    "sdemote": Command("demote", "Make a director a member.", "address", "demoted"),
     "sadd_address": Command(
         "add_address", "Add a host to the cluster.", "address host port key", "added"
     ),

@@ -65,9 +65,10 @@ def permissions(site: str, name: str, directors: Sequence[str]) -> Permissions:
         subjects.ask(own, "*"),
         subjects.answer(own, "*"),
         f"{subjects.inbox(own)}.>",
-        subjects.say("*", "*") if name in directors else subjects.lead("*"),
+        subjects.lead("*"),  # a director's user also serves before a promotion and after a demotion
     ]
     if name in directors:
+        subscribe.append(subjects.say("*", "*"))
         streams = subjects.lease_stream, subjects.event_stream
         publish += [subjects.lead(own), subjects.key(">"), api("MSG.GET", streams[0])]
         publish += [api(verb, stream) for stream in streams for verb in ("INFO", "CREATE")]

@@ -1,7 +1,7 @@
 """The transport on core NATS: beats, records, requests and answers as messages on subjects.
 
 Must not touch: JetStream; liveness and meaning.
-Invariants: the subject names the sender, and the server has checked it. A director hears a new name
+Invariants: the subject names the sender, and the server has checked it. An agent hears a new name
 from its first beat on. An answer may be longer than the server's `max_payload`; nothing else may.
 
 A director subscribes to the members' subjects with wildcards, which cannot exclude a sender. As
@@ -115,6 +115,11 @@ class NatsTransport(NetworkTransport):
                 "can become master)"
             )
         self._ticked_s = now
+
+    def set_directors(self, names: Sequence[str]) -> None:
+        super().set_directors(names)
+        self._directors = frozenset(names) - {self._session.address}
+        self.connection.resubscribe()
 
     def add(self, peer: str) -> None:
         """Talk with an address that is new."""
@@ -256,10 +261,9 @@ class NatsTransport(NetworkTransport):
         self._heard(peer, message.data)
 
     def _admit(self, token: str) -> str:
-        """Return the name of a sender that is new, `UNKNOWN` where it cannot be a member."""
+        """Return the name of a sender that is new, `UNKNOWN` where it cannot be a host."""
         name = name_of(token)
-        is_open = self._agent.interest is Interest.DIRECTOR and len(self._session) < PEERS_MAX
-        if not is_open or ADDRESS_NAME.fullmatch(name) is None:
+        if len(self._session) >= PEERS_MAX or ADDRESS_NAME.fullmatch(name) is None:
             return UNKNOWN
         self.add(name)
         return name

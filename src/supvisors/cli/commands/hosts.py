@@ -9,7 +9,7 @@ from __future__ import annotations
 
 import typer
 
-from supvisors.cli.commands import fleet, roster
+from supvisors.cli.commands import directors, fleet, roster
 from supvisors.cli.conf.conf_file import ConfOption
 from supvisors.cli.remote import server
 from supvisors.cli.remote.invoke import confirm, order, requested
@@ -18,7 +18,15 @@ from supvisors.cli.remote.targets import connected
 from supvisors.cli.show.question import YesOption, ask_user
 
 cluster = typer.Typer(add_completion=False, rich_markup_mode=None, invoke_without_command=True)
-for _verb in (roster.add, roster.remove, roster.invite, roster.join, roster.leave):
+for _verb in (
+    roster.add,
+    roster.remove,
+    roster.invite,
+    roster.join,
+    roster.leave,
+    directors.promote,
+    directors.demote,
+):
     cluster.command()(_verb)
 for _asks in (fleet.reread, fleet.update, fleet.versions, fleet.check):
     cluster.command()(_asks)
@@ -84,6 +92,9 @@ def recover(yes: YesOption = False, as_json: JsonOption = False, conf: ConfOptio
 
     First make sure that the missing hosts are switched off. If they are only disconnected, both
     sides will run the programs. Run this command on one director only.
+
+    In NATS mode, the command is needed only if all directors are lost. The hosts in this host's
+    'directors' option then become the directors.
     """
     where = server.find_server(conf)
     if not yes:

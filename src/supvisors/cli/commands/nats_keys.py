@@ -79,6 +79,14 @@ def nats(
             help="Create a user that can monitor and replace NATS servers, and print its line.",
         ),
     ] = None,
+    director: Annotated[
+        list[str] | None,
+        typer.Option(
+            metavar="HOST",
+            help="Also give this host the permissions of a director, so that you can promote it. "
+            "Can be repeated.",
+        ),
+    ] = None,
 ) -> None:
     """Generate the user accounts for the NATS server configuration.
 
@@ -123,7 +131,9 @@ def nats(
     if init:
         print(settings.local.name, _own_key(path, settings))
         return
-    known_names = [*settings.directors, *(entry.name for entry in settings.addresses)]
+    _warn_if_directors_unreadable(settings)
+    directors = list(dict.fromkeys([*settings.directors, *(director or ())]))
+    known_names = [*directors, *(entry.name for entry in settings.addresses)]
     collected = read_key_file(file or "-", known_names, _AGAIN, allows_roles=True)
     users = _users(collected)
     role_users = _role_users(collected, users)
@@ -135,16 +145,25 @@ def nats(
             f"warning: a host may have added one of these users to its output: {names}. Hint: "
             "check that you created each of them"
         )
-    print(account(settings.cluster_name, users, settings.directors, role_users), end="")
+    print(account(settings.cluster_name, users, directors, role_users), end="")
     if missing := sorted({Role.OPERATOR, Role.SYSTEM} - {user.role for user in role_users}):
         tell(
             f"there is no {' or '.join(missing)} user, which you need to maintain the NATS "
             f"servers. Hint: {_ADD_ROLES}"
         )
-    if lacking := [name for name in settings.directors if name not in users]:
+    if lacking := [name for name in directors if name not in users]:
         tell(
-            "the collected lines contain no key for these hosts of the 'directors' option, so "
+            "the collected lines contain no key for these directors, so "
             f"the NATS servers will reject them: {', '.join(lacking)}. Hint: {_AGAIN}"
+        )
+
+
+def _warn_if_directors_unreadable(settings: Settings) -> None:
+    directory = settings.state_dir
+    if directory is not None and os.path.isdir(directory) and not os.access(directory, os.X_OK):
+        tell(
+            f"warning: {directory} cannot be read, so the users ignore any promotion or demotion. "
+            "Hint: run this command as root or as the agent's user"
         )
 
 

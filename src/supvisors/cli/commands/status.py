@@ -241,6 +241,7 @@ def _cluster(cluster: Body) -> str:
         renewed = f"token {lease['token']}, renewed {lease['age_ms'] / MS_PER_S:.1f} s ago"
         holder = f"{lease['holder']}, {renewed}" if lease["holder"] else "no host"
         parts.append(f"master lease held by {holder}")
+    parts.append(f"directors {', '.join(cluster['directors'])}")
     return "; ".join(parts)
 
 

@@ -24,7 +24,14 @@ from supvisors.shared.releases import stable_path
 from supvisors.shared.state_dir import other_owner
 from supvisors.state import directory_check
 from supvisors.state.credentials import hub_faults
-from supvisors.state.roster_file import first_roster, overruled, saved_roster, with_roster
+from supvisors.state.roster_file import (
+    first_roster,
+    overruled,
+    saved_directors,
+    saved_roster,
+    with_directors,
+    with_roster,
+)
 from supvisors.system.file_limit import hard_limit, too_many_addresses
 from supvisors.system.host_facts import host_facts
 
@@ -155,6 +162,7 @@ def _parse(reading: ConfReading, left_out: Set[str]) -> tuple[Settings, tuple[Mi
         identifier=reading.identifier,
         host=host_facts(),
     )
+    settings = with_directors(settings, saved_directors(settings))
     roster = first_roster(settings, saved_roster(settings))
     return with_roster(settings, roster), (*warnings, *overruled(settings, roster, where))
 

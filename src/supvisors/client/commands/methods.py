@@ -128,6 +128,14 @@ class CommandMethods:
         """Continue with the reachable directors after a majority is lost for good."""
         await self._call("recover_quorum")
 
+    async def promote(self, name: str) -> None:
+        """Make a member a director, in a star or in NATS mode."""
+        await self._call("promote", name)
+
+    async def demote(self, name: str) -> None:
+        """Make a director a member, in a star or in NATS mode."""
+        await self._call("demote", name)
+
     async def add_address(self, name: str, host: str, *, port: int = 0, key: str = "") -> None:
         """Add a host to the cluster, or replace its public key."""
         await self._call("add_address", name, host, port, key)

@@ -12,6 +12,7 @@ from collections.abc import Sequence
 from dataclasses import dataclass
 
 from supvisors.core.cluster.absences import Absences
+from supvisors.core.cluster.director_changes import DirectorChanges
 from supvisors.core.cluster.directors import Directors
 from supvisors.core.cluster.enrolment import Enrolment
 from supvisors.core.cluster.failure_detector import FailureDetector
@@ -85,7 +86,9 @@ class Coordinator:
         self.leadership = Leadership(shared, incarnation, limits.tick_period_s, directors, roster)
         self.lease: Lease | None = None
         if mastership.topology is Topology.HUB and not directors.is_member:
-            self.lease = Lease(shared, incarnation, directors.names.index(self._local.name))
+            self.lease = Lease(
+                shared, incarnation, directors.names.index(self._local.name), directors
+            )
         self._incarnation = incarnation
         self.quorum = Quorum(shared.addresses, directors.names, mastership.quorum, self.topology)
         store = StreamStore if self.topology is Topology.HUB else ReplicatedStore
@@ -98,6 +101,16 @@ class Coordinator:
         )
         self.enrolment = Enrolment(
             shared, roster, directors, membership, self.absences, self.losses, self.witnesses
+        )
+        self.director_changes = DirectorChanges(
+            shared,
+            directors=directors,
+            roster=roster,
+            membership=membership,
+            enrolment=self.enrolment,
+            quorum=self.quorum,
+            table=self.table,
+            lease=self.lease,
         )
         self.changed: Mask = 0
         self._addresses = shared.addresses
@@ -123,8 +136,11 @@ class Coordinator:
             is_shutting_down: the local supervisord is stopping its programs to exit.
         """
         membership = self.membership
+        changed = membership.take_changed()
+        self.director_changes.advance(changed, is_tick=is_tick)
+        changed |= membership.take_changed()
         self.store.count_voters()
-        changed, has_quorum = membership.take_changed(), self.has_quorum
+        has_quorum = self.has_quorum
         self.changed |= changed
         self.leadership.hear(changed & membership.directors)
         self.leadership.hear_obeyed(changed, membership.directors, membership.usable)
@@ -159,11 +175,21 @@ class Coordinator:
     @property
     def needs_recovery(self) -> bool:
         """Whether this director has no master for lack of a quorum, or is one and cannot commit."""
-        if self.topology is Topology.HUB or not self.directors.may(self._local.name):
+        if self.lease is not None:
+            return self.leadership.master is None and self.lease.excludes_us
+        if self.directors.is_member or not self.directors.may(self._local.name):
             return False
         if self.leadership.master is None:
             return self.membership.assembled and not self.has_quorum
         return self.leadership.leads and self.table.problem != ""
+
+    def recover(self) -> None:
+        """Become the master without a quorum, or without being admitted as a director."""
+        if isinstance(self.store, ReplicatedStore):
+            self.store.recover(self.leadership.highest_epoch)
+        elif self.lease is not None:
+            self.lease.force()
+            self.director_changes.force()
 
     def _find_master(self, usable: Mask, has_quorum: bool) -> bool:
         leadership, assembled = self.leadership, self.membership.assembled
@@ -179,7 +205,8 @@ class Coordinator:
                 heard=heard,
             )
         is_fit = assembled and has_quorum and self._local.state is AddressState.RUNNING
-        self.lease.advance(may_hold=is_fit, epoch=leadership.highest_epoch)
+        is_admitted = self.directors.may(self._local.name) and not self.roster.has_left
+        self.lease.advance(may_hold=is_fit and is_admitted, epoch=leadership.highest_epoch)
         return leadership.follow(usable, self.lease.held)
 
     def _take_masters_state(self, is_new: bool) -> None:

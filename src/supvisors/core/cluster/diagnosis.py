@@ -101,6 +101,13 @@ def why_no_master(coordinator: Coordinator) -> str:
             f"no master: this host cannot reach any of the directors ({directors.words}), the "
             "hosts that can become master. Hint: check those hosts and the network"
         )
+    if lease is not None and lease.seen is not None and lease.excludes_us:
+        return (
+            "no master: this host's 'directors' option names it as a director, but the cluster's "
+            f"directors are {', '.join(lease.seen.directors)}, and it follows none of them. Hint: "
+            "run 'supvisors cluster promote' for this host on one of them. If they are all lost "
+            "for good, run 'supvisors cluster recover' here"
+        )
     if lease is None or not coordinator.has_quorum or not membership.assembled:
         voters, size = coordinator.quorum.voters, coordinator.quorum.size
         count = (membership.present & voters).bit_count()

@@ -32,12 +32,12 @@ from supvisors.core.messages import (
 )
 from supvisors.core.outbox import Outbox
 from supvisors.core.outputs import CompleteRequest, SendCallResult
-from supvisors.core.records import DesiredState
+from supvisors.core.records import DesiredState, DirectorRecord
 from supvisors.model import Topology
 
 
 class Directors:
-    """The addresses that the option names.
+    """The addresses that the option names, or the record that overrides it.
 
     Args:
         names: none for every address.
@@ -45,7 +45,8 @@ class Directors:
 
     Attributes:
         has_members: the other addresses are members, which know only themselves and the directors.
-        is_member: this address is one of those.
+        is_member: this agent runs as one of those. It restarts to change that.
+        record: the latest promotion or demotion, or None if there has been none.
         consoles: the members whose operators give orders.
     """
 
@@ -62,6 +63,17 @@ class Directors:
         self.is_member = self.has_members and local not in self.names
         self._local = local
         self._outbox = outbox
+        self.record: DirectorRecord | None = None
+
+    def adopt(self, record: DirectorRecord) -> None:
+        """Use the directors of a record from now on."""
+        self.record = record
+        self.names = record.names
+
+    @property
+    def stamp(self) -> int:
+        """The stamp of the record, or 0 without one."""
+        return self.record.stamp if self.record is not None else 0
 
     @property
     def words(self) -> str:

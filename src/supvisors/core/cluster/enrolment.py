@@ -89,6 +89,26 @@ class Enrolment:
         if leads and new:
             self._write(RosterEntry(name, 0, *applicants[name]) for name in new)
 
+    # --- directors that come and go --------------------------------------------------------
+
+    def follow_directors(self, added: Sequence[RosterEntry]) -> None:
+        """Wait for the directors that were unknown. A member also forgets the former ones."""
+        for entry in added:
+            self._membership.add(entry.name)
+            # It counts like an entry of `address_list`, until a director's roster arrives.
+            self._roster.merge([replace(entry, slot=self._addresses[entry.name].index, stamp=0)])
+        if self._directors.is_member:
+            for peer in self._addresses.peers:
+                if not self._directors.may(peer.name):
+                    self._remove(peer)
+        elif added:
+            self._roster.seal([address.name for address in self._addresses.slots])
+
+    def publish(self) -> None:
+        """As the master, turn `address_list` into a roster that a promoted member can fetch."""
+        if not self._roster.has_changed:
+            self._write(())
+
     # --- what operators ask of the master --------------------------------------------------
 
     def take(self, request: Request) -> str:
@@ -137,10 +157,10 @@ class Enrolment:
         if address is None:
             return f"{name} is not a host of this cluster: 'supvisors status' lists the hosts"
         if name in self._directors.names:
-            return (
-                f"{name} is a director and cannot be removed. Hint: first delete it from the "
-                "'directors' option on all hosts"
-            )
+            fix = "first delete it from the 'directors' option on all hosts"
+            if self._directors.has_members:
+                fix = f"run 'supvisors cluster demote {name}' first"
+            return f"{name} is a director and cannot be removed. Hint: {fix}"
         if len(self._addresses) == 1:
             return f"{name} cannot be removed because it is the last host of the cluster"
         known = self._processes.known_to(address)

@@ -12,9 +12,10 @@ and is not the revision: a bucket that is made anew counts its revisions from 1 
 
 from __future__ import annotations
 
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from typing import Final
 
+from supvisors.core.cluster.directors import Directors
 from supvisors.core.inputs import LeaseResult
 from supvisors.core.messages import LeaseValue, Vote
 from supvisors.core.outputs import ReadLease, WriteLease
@@ -53,6 +54,7 @@ class Lease:
     Args:
         incarnation: identity of this life of the agent.
         rank: place of this address among the directors, from 0.
+        directors: are written into the key, so that no other host takes it.
 
     Attributes:
         held: our mastership, None without one.
@@ -62,7 +64,11 @@ class Lease:
         due_s: when `advance` is wanted.
     """
 
-    def __init__(self, shared: Shared, incarnation: str, rank: int) -> None:
+    def __init__(
+        self, shared: Shared, incarnation: str, rank: int, directors: Directors | None = None
+    ) -> None:
+        self._directors = directors
+        self._is_forced = False
         self._clock, self._outbox = shared.clock, shared.outbox
         self._own = shared.addresses.local.name, incarnation
         self._rank_s = rank * RANK_S
@@ -86,6 +92,23 @@ class Lease:
         """Whether `held` is over, and `advance` has not said so yet."""
         return self.held is not None and self._clock.now >= self.renewed_s + HOLD_S
 
+    @property
+    def excludes_us(self) -> bool:
+        """Whether the last holder did not count this host as a director.
+
+        Its list is outdated if the directors have changed since, or if the cluster has had later
+        masters in another topology.
+        """
+        seen = self.seen
+        if seen is None or self._directors is None or self._is_forced or not seen.directors:
+            return False
+        is_outdated = seen.directors_stamp < self._directors.stamp or seen.token < self._highest
+        return self._own[0] not in seen.directors and not is_outdated
+
+    def force(self) -> None:
+        """Take the key once it is free, even though its list of directors excludes this host."""
+        self._is_forced = True
+
     def is_over(self, mastership: Vote) -> bool:
         """Tell whether no order may leave any more under a mastership of this agent."""
         return mastership != self.held or self.has_run_out
@@ -99,6 +122,7 @@ class Lease:
         """
         now = self._clock.now
         self._highest = max(self._highest, epoch)
+        may_hold = may_hold and not self.excludes_us
         if self.has_run_out:
             self._step_down("the master lease was not renewed in time")
         elif self._token is not None and not may_hold:
@@ -183,6 +207,8 @@ class Lease:
         self._outbox.emit(ReadLease(self._begin(None)))
 
     def _write(self, value: LeaseValue) -> None:
+        if (directors := self._directors) is not None:
+            value = replace(value, directors=directors.names, directors_stamp=directors.stamp)
         self._outbox.emit(WriteLease(self._begin(value), self._revision, value))
 
     def _begin(self, value: LeaseValue | None) -> int:
@@ -199,6 +225,7 @@ class Lease:
             self._next_s = self._clock.now + CONFIRM_S
         else:
             if self.held is None:
+                self._is_forced = False
                 self._outbox.note("master lease acquired", ("token", value.token))
             self.held, self.renewed_s = Vote(value.token, *self._own), operation.sent_s
             self._next_s = operation.sent_s + (0.0 if self._is_hurried else RENEW_S)

@@ -165,6 +165,17 @@ class Membership(Reachability):
         self.late &= ~peer.bit
         self.unlike &= ~peer.bit
 
+    def set_directors(self, directors: Mask) -> None:
+        """Take the hosts that work as directors now, in a star or in NATS mode."""
+        changed = (directors ^ self.directors) & self._addresses.others
+        self.directors = directors
+        self.judges = directors
+        for peer in self._addresses.of(changed):
+            if peer.beat is not None:  # a heartbeat is read according to its sender's role
+                self._read_report(peer, peer.beat)
+                self.unlike = with_member(self.unlike, peer.bit, self._differs(peer, peer.beat))
+                self._review(peer)
+
     def compare_lists(self) -> None:
         """Find the peers anew that have another address list than ours, which has changed."""
         for peer in self._addresses.of(self._addresses.others & self.judges):

@@ -29,6 +29,7 @@ class Roster:
     Args:
         digests: ours.
         changed_digests: the same where the options depend on the length of the list no longer.
+        without_directors: the same without the option `directors`.
 
     Attributes:
         digests: those that peers compare with theirs now; only addresses and options are kept up.
@@ -37,10 +38,15 @@ class Roster:
     """
 
     def __init__(
-        self, local: str, digests: Digests, changed_digests: Digests | None = None
+        self,
+        local: str,
+        digests: Digests,
+        changed_digests: Digests | None = None,
+        without_directors: Digests | None = None,
     ) -> None:
         self._local = local
         self._changed_digests = changed_digests or digests
+        self._without_directors = without_directors
         self._entries: dict[str, RosterEntry] = {}
         self.digests = digests
         self.mark = UNCHANGED
@@ -117,6 +123,12 @@ class Roster:
         if self.has_changed:
             digest = int.from_bytes(",".join(order).encode()) % _PRIME
             self.digests = replace(self._changed_digests, addresses=f"{digest:x}")
+
+    def stop_comparing_directors(self) -> None:
+        """Leave the option `directors` out of the digests, because a record overrides it."""
+        if self._without_directors is not None:
+            self._changed_digests = self._without_directors
+            self.digests = replace(self._without_directors, addresses=self.digests.addresses)
 
     def _is_higher(self, entry: RosterEntry) -> bool:
         ours = self._entries.get(entry.name)

@@ -15,7 +15,7 @@ of them may hold it. The events that come meanwhile wait, since they are newer.
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Callable, Iterable, Mapping, Sequence
 from dataclasses import dataclass, field
 from itertools import chain
 from typing import Final
@@ -133,7 +133,13 @@ class EventSequencer:
         has_stream: a durable stream has the events too; it is asked under our own address.
     """
 
-    def __init__(self, shared: Shared, keepers: Mask = EVERY, *, has_stream: bool = False) -> None:
+    def __init__(
+        self,
+        shared: Shared,
+        keepers: Callable[[], Mask] = lambda: EVERY,
+        *,
+        has_stream: bool = False,
+    ) -> None:
         self._keepers, self._has_stream = keepers, has_stream
         self._clock = shared.clock
         self._addresses = shared.addresses
@@ -302,7 +308,7 @@ class EventSequencer:
         first = [p for name in (source.helper, address.name) if (p := self._addresses.get(name))]
         first += [self._local] if self._has_stream else []
         best = None
-        for peer in chain(first, self._addresses.each(running & self._keepers)):
+        for peer in chain(first, self._addresses.each(running & self._keepers())):
             is_able = peer.bit & running and peer.liveness.relay is None
             is_able = is_able or peer is self._local
             tries = source.had[peer.name]
@@ -316,7 +322,7 @@ class EventSequencer:
         """Tell whether somebody is still to come who may have what all others lack."""
         if address is self._local:
             return False
-        if self._addresses.in_state(*_EXPECTED) & (self._keepers | address.bit):
+        if self._addresses.in_state(*_EXPECTED) & (self._keepers() | address.bit):
             return True
         if address.state is not AddressState.SILENT:
             source.gone_until_s = None

@@ -56,8 +56,7 @@ class ListFetches:
         has_members: bool = False,
     ) -> None:
         self._most = MEMBER_FETCHES_MAX if has_members else FETCHES_MAX
-        #: the peers that never wait: their lists bring the roster
-        self._first = membership.directors if has_members else 0
+        self._has_members = has_members
         self._clock, self._membership = clock, membership
         self._send, self._timeout_s = send, timeout_s
         self._under_way: dict[Address, _Fetch] = {}
@@ -68,8 +67,8 @@ class ListFetches:
     def want(self, peer: Address) -> None:
         """Ask for the list of a peer: now, once more, or when its turn comes."""
         now, fetch = self._clock.now, self._under_way.get(peer)
-        if fetch is None and peer.bit & self._first:
-            self._begin(peer)
+        if fetch is None and self._has_members and peer.bit & self._membership.directors:
+            self._begin(peer)  # a director never waits, because its list brings the roster
         elif fetch is None:
             is_new, self._waiting[peer] = peer not in self._waiting, None
             self._membership.await_list(peer, is_asked=False)

@@ -38,6 +38,8 @@ class MemberState:
         self._membership = coordinator.membership
         self._leadership = coordinator.leadership
         self._roster = coordinator.roster
+        self._directors = coordinator.directors
+        self._director_changes = coordinator.director_changes
         self._desired = desired
         self._must_discard = False
         #: The master's agent and its version, of the last complete response and the last request.
@@ -74,7 +76,8 @@ class MemberState:
         master = self._leadership.master
         if master is None or master.beat is None:
             return
-        if self._must_discard and master.beat.table_batch:
+        is_promoted = self._directors.may(self._local.name)  # its saved roster is the new one
+        if self._must_discard and master.beat.table_batch and not is_promoted:
             self._must_discard = False
             self._outbox.emit(PersistRoster(self._roster.all() if self._roster.has_changed else ()))
             self._outbox.emit(SaveTable(_NO_TABLE))
@@ -90,6 +93,9 @@ class MemberState:
     def take(self, response: SnapshotReceived) -> None:
         """Take a director's response. One that lacks our newest programs is fetched again."""
         snapshot = response.peer_list
+        if snapshot.roster:  # only a promoted member asks for it
+            self._director_changes.take_roster(response)
+            return
         desired = self._desired
         desired.merge(snapshot.desired)
         desired.raise_timestamp(snapshot.timestamp)

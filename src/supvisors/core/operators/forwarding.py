@@ -17,6 +17,7 @@ from supvisors.core.cluster.peer_rpc import CHECK_TIMEOUT_S, TIMEOUT_S
 from supvisors.core.inputs import DirectCommand, MasterRequest, RemoteQuery, RequestId
 from supvisors.core.messages import Call, CallResult, Request
 from supvisors.core.operators.direct_commands import DirectCommands
+from supvisors.core.operators.role_changes import RoleChanges
 from supvisors.core.operators.rules_reload import RulesReload
 from supvisors.core.operators.waiting import WaitingRequests
 from supvisors.core.orchestration.explain import describe
@@ -76,6 +77,7 @@ class RequestForwarder:
         self._reload = reload
         self._execute = execute
         self._direct = DirectCommands(shared, coordinator.calls, desired)
+        self._roles = RoleChanges(shared, coordinator, self._ask_master)
         self._uncommitted: list[_Uncommitted] = []
 
     def respond(self) -> None:
@@ -93,6 +95,7 @@ class RequestForwarder:
             self._uncommitted.remove(each)
             each.done(result)
         self._direct.respond()
+        self._roles.respond()
         self._waiting.respond()
 
     # --- at the operator's host ------------------------------------------------------------
@@ -118,6 +121,8 @@ class RequestForwarder:
         elif master is None:
             text = "no master. Hint: run 'supvisors status' to see why, then try again"
             self._respond(asked.request, CallResult("", "FAILED", text))
+        elif request.verb in ("promote", "demote"):
+            self._roles.begin(request, partial(self._respond, asked.request))
         elif request.verb == "reload_rules":
             self._reload.order(request, master, partial(self._respond, asked.request))
         else:

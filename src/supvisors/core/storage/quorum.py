@@ -56,6 +56,12 @@ class Quorum:
             self.record = record
             self._recount()
 
+    def set_directors(self, names: Sequence[str]) -> None:
+        """Take the directors after a promotion or a demotion."""
+        if names is not self._names:
+            self._names = names
+            self._recount()
+
     def _recount(self) -> None:
         addresses = self._addresses
         self._roster = addresses.all
@@ -91,6 +97,19 @@ class Quorum:
     def may_elect(self, hosts: Mask) -> bool:
         """Return whether these hosts include a quorum, or may replace the voters."""
         return self.is_reached(hosts) or self.is_forced or not self.directors & ~hosts
+
+    def survives_without(self, host: Address, reachable: Mask) -> bool:
+        """Return whether these hosts would still include a quorum after one is demoted."""
+        voter_count = len(self._disks) - (host.name in self._disks)
+        remaining = reachable & self.voters & ~host.bit
+        return remaining.bit_count() >= max(1, self._size_for(voter_count))
+
+    def without_demoted(self, directors: Sequence[str]) -> VoterRecord | None:
+        """Return the voters without one that is not among these directors, or None if all are."""
+        demoted = next((name for name in self._disks if name not in directors), None)
+        if demoted is None or len(self._disks) == 1:
+            return None
+        return VoterRecord.of({name: disk for name, disk in self._disks.items() if name != demoted})
 
     def counts(self, host: Address, disk: str) -> bool:
         """Return whether a host votes with this disk. A new disk lacks the old one's promises."""

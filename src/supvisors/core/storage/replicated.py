@@ -9,7 +9,7 @@ from __future__ import annotations
 from typing import Final
 
 from supvisors.core.messages import NO_VERSION, Batch, TableProbe, TableState, TableUpdate, Vote
-from supvisors.core.records import TableRecord, VoterRecord
+from supvisors.core.records import DIRECTORS_KEY, DirectorRecord, TableRecord, VoterRecord
 from supvisors.core.state.address import Address
 from supvisors.core.state.mask import Mask
 from supvisors.core.storage.store import RETRY_S, Store
@@ -52,11 +52,15 @@ class ReplicatedStore(Store):
 
     def _next_voters(self) -> VoterRecord | None:
         quorum = self._quorum
+        queued = None if self.table.is_committed(DIRECTORS_KEY) else self.table.get(DIRECTORS_KEY)
         if quorum.record is None:
-            is_single = quorum.directors == self._local.bit
+            is_single = quorum.directors == self._local.bit and queued is None
             return (
                 None if is_single else VoterRecord.of({self._local.name: self._replica.saved.disk})
             )
+        if isinstance(queued, DirectorRecord) and queued.directors:
+            # A demoted host stops voting at once, so it must leave the voters in the same batch.
+            return quorum.without_demoted(queued.names)
         self._applicants = {
             host: disk
             for host, disk in self._applicants.items()

@@ -516,6 +516,22 @@ class SupvisorsRPCInterface:
         """
         return self._control("undrain", (address_name,))
 
+    def promote(self, address_name: Any) -> Any:
+        """Make a member a director, in a star or in NATS mode.
+
+        @param string address_name  The name of the host.
+        @return boolean result  Always true unless there is a fault.
+        """
+        return self._control("promote", (address_name,))
+
+    def demote(self, address_name: Any) -> Any:
+        """Make a director a member, in a star or in NATS mode.
+
+        @param string address_name  The name of the host.
+        @return boolean result  Always true unless there is a fault.
+        """
+        return self._control("demote", (address_name,))
+
     def add_address(self, address_name: Any, host: Any, port: Any = 0, key: Any = "") -> Any:
         """Add a host to the cluster, or replace its key.
 

@@ -1,0 +1,60 @@
+"""What an agent does to prepare a member for the role of a director."""
+
+from __future__ import annotations
+
+import os
+from dataclasses import replace
+
+from supvisors.agent.engines import hub_options
+from supvisors.agent.startup import StartupError
+from supvisors.config import Settings
+from supvisors.core.inputs import PeerSnapshot
+from supvisors.keys import KeysError, KeyStore
+from supvisors.system.file_limit import raise_limit, too_many_addresses
+from supvisors.system.log import Log
+
+
+async def check_director(settings: Settings, host_count: int, log: Log) -> str:
+    """Check that this host could work as a director, and return its public key or ''.
+
+    Raises:
+        StartupError: it could not.
+    """
+    if settings.state_dir is None or not os.access(settings.state_dir, os.W_OK):
+        raise StartupError(
+            "it has no writable state_dir, in which a director saves its role and the assignment "
+            "table. Hint: set state_dir on that host, and restart its agent"
+        )
+    key = _public_keys(settings).get(settings.local.name, "")
+    for fault in too_many_addresses(
+        host_count,
+        raise_limit(),
+        lambda _option: ("", 0),
+        has_keys=bool(key),
+        has_hub=bool(settings.servers),
+    ):
+        raise StartupError(f"{fault.problem}. Hint: {fault.cure}")
+    if settings.servers:
+        from supvisors.bus.nats.director_check import why_not_permitted  # only NATS mode needs it
+
+        if why := await why_not_permitted(hub_options(settings), settings.local.name, log):
+            raise StartupError(why)
+    return key
+
+
+def with_public_keys(settings: Settings, snapshot: PeerSnapshot) -> PeerSnapshot:
+    """Return a snapshot whose roster has the current keys, which a new director of a star lacks."""
+    keys = _public_keys(settings)
+    roster = (replace(entry, key=keys.get(entry.name, entry.key)) for entry in snapshot.roster)
+    return replace(snapshot, roster=tuple(roster))
+
+
+def _public_keys(settings: Settings) -> dict[str, str]:
+    """Return the keys with which the hosts of a star authenticate, including our own."""
+    if settings.state_dir is None or settings.servers:
+        return {}
+    store = KeyStore(settings.state_dir)
+    try:
+        return {**store.peers(), settings.local.name: store.public()}
+    except KeysError:  # hosts on one machine need no keys
+        return {}

@@ -1,0 +1,71 @@
+"""`supvisors cluster promote` and `demote`, which change the directors of a running cluster."""
+
+from __future__ import annotations
+
+import time
+from typing import Final
+
+from supvisors.cli.conf.conf_file import ConfOption
+from supvisors.cli.errors import CommandError, complain
+from supvisors.cli.remote import server
+from supvisors.cli.remote.invoke import confirm
+from supvisors.cli.remote.names import AddressArgument, JsonOption
+
+#: The agent responds within 50 s, even if a host fails during the change.
+TIMEOUT_S: Final = 60.0
+POLL_S: Final = 0.25
+
+
+def promote(address: AddressArgument, as_json: JsonOption = False, conf: ConfOption = None) -> None:
+    """Make a member a director, in a star or in NATS mode.
+
+    The agent on that host restarts, and its programs keep running. All hosts save the new list of
+    directors, which overrides their 'directors' option.
+
+    In NATS mode, first give the host the permissions of a director. Generate the users with
+    'supvisors keys nats --director HOST', and reload the NATS servers.
+    """
+    where = server.find_server(conf)
+    done = server.ask(where, "promote", address, timeout_s=TIMEOUT_S)
+    confirm("promote", done, f"{address} is now a director", as_json)
+
+
+def demote(address: AddressArgument, as_json: JsonOption = False, conf: ConfOption = None) -> None:
+    """Make a director a member, in a star or in NATS mode.
+
+    The host may be the master, or may be down. Its agent restarts, and its programs keep running.
+    The command fails if the remaining directors would have no quorum.
+
+    In NATS mode, generate the users again afterwards, to revoke the permissions of a director.
+    """
+    where = server.find_server(conf)
+    before = server.ask(where, "get_status").get("cluster", {})
+    done = server.ask(where, "demote", address, timeout_s=TIMEOUT_S)
+    if before["host"] == address:
+        _wait_for_own_restart(where, address)
+    confirm("demote", done, f"{address} is now a member", as_json)
+    if before.get("topology") == "hub" and not as_json:
+        complain(
+            f"the NATS user of {address} may still have the permissions of a director. Hint: "
+            "generate the users with 'supvisors keys nats' on a director, and reload the servers"
+        )
+
+
+def _wait_for_own_restart(where: server.Server, address: str) -> None:
+    """Wait until this host's agent is back as a member, and the cluster has a master."""
+    deadline_s = time.monotonic() + TIMEOUT_S
+    while time.monotonic() < deadline_s:
+        try:
+            status = server.ask(where, "get_status")
+        except CommandError:  # the agent is restarting
+            pass
+        else:
+            cluster = status["cluster"]
+            if cluster["role"] == "member" and cluster["through"] and status["master"]:
+                return
+        time.sleep(POLL_S)
+    raise CommandError(
+        f"the new role of {address} is stored, but its agent has not come back as a member with a "
+        f"master within {TIMEOUT_S:.0f} s",
+        "run 'supvisors status' to see why",
+    )

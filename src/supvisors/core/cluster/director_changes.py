@@ -1,0 +1,283 @@
+"""Changes the directors of a running star or NATS cluster, one host at a time.
+
+The master commits a `DirectorRecord` to the assignment table, and only then adopts it. Every record
+that an agent has adopted is therefore committed, and the one with the higher stamp is the newer.
+Agents pass it on in their heartbeats while they hear a peer that has an older one. An agent keeps
+its role for its whole life, and restarts when the record gives it the other role.
+
+See docs/internals/storage.md.
+"""
+
+from __future__ import annotations
+
+from dataclasses import replace
+from typing import Final
+
+from supvisors.core.cluster.directors import Directors
+from supvisors.core.cluster.enrolment import Enrolment
+from supvisors.core.cluster.lease import Lease
+from supvisors.core.cluster.membership import Membership
+from supvisors.core.cluster.roster import Roster
+from supvisors.core.inputs import SnapshotReceived
+from supvisors.core.messages import HostSets, Request, RosterEntry
+from supvisors.core.outputs import DirectorsChanged, FetchStream, RosterChanged
+from supvisors.core.records import DIRECTORS_KEY, Director, DirectorRecord
+from supvisors.core.shared import Shared
+from supvisors.core.state.address import Address
+from supvisors.core.state.mask import Mask, with_member
+from supvisors.core.storage.quorum import Quorum
+from supvisors.core.storage.table import Table
+from supvisors.model import DIRECTORS_MAX
+
+#: The hosts that one message names.
+NAMES_MAX: Final = 10
+
+
+class DirectorChanges:
+    """Writes, adopts and passes on the record of the directors."""
+
+    def __init__(
+        self,
+        shared: Shared,
+        *,
+        directors: Directors,
+        roster: Roster,
+        membership: Membership,
+        enrolment: Enrolment,
+        quorum: Quorum,
+        table: Table,
+        lease: Lease | None,
+    ) -> None:
+        self._addresses = shared.addresses
+        self._local = shared.addresses.local
+        self._clock = shared.clock
+        self._outbox = shared.outbox
+        self._directors = directors
+        self._roster = roster
+        self._membership = membership
+        self._enrolment = enrolment
+        self._quorum = quorum
+        self._table = table
+        self._lease = lease
+        #: The peers whose last heartbeat had an older record, a newer one, or came from a member.
+        self._behind: Mask = 0
+        self._ahead: Mask = 0
+        self._members: Mask = 0
+        self._is_forced = False
+
+    def load(self, saved: DirectorRecord | None) -> None:
+        """Take the record that a previous agent of this host has saved."""
+        if saved is not None:
+            self._directors.adopt(saved)
+            self._roster.stop_comparing_directors()
+
+    @property
+    def announced(self) -> DirectorRecord | None:
+        """The record for our heartbeats, or None if no reachable peer needs it."""
+        return self._directors.record if self._behind & self._membership.vouched else None
+
+    # --- learning of a change --------------------------------------------------------------
+
+    def advance(self, changed: Mask, *, is_tick: bool) -> None:
+        """Adopt a newer record from the table or from a peer. Called before the election.
+
+        Args:
+            changed: the peers of which anything may have changed since the last call.
+        """
+        directors = self._directors
+        if self._table.is_writable:
+            self._lead()
+        if not directors.has_members:
+            return
+        ahead = self._ahead
+        self._compare(changed)
+        for peer in self._addresses.of(self._ahead if is_tick else self._ahead & ~ahead):
+            self._learn_from(peer)
+        named = self._addresses.mask(directors.names)
+        self._membership.set_directors(named & ~self._members)
+        self._quorum.set_directors(directors.names)
+
+    def hear_unknown(self, record: DirectorRecord | None) -> None:
+        """Take the record from a host that this member does not know as a director.
+
+        The NATS servers deliver only the heartbeats of directors to a member. A member that has
+        missed the replacement of all directors has no other source.
+        """
+        if record is not None and self._local.name not in record.names:
+            self._adopt(record)
+
+    def take_roster(self, response: SnapshotReceived) -> None:
+        """As a promoted member, take the roster that a director needs, and then the record."""
+        roster = response.peer_list.roster
+        beat = self._addresses[response.address].beat
+        record = beat.directors if beat is not None else None
+        is_complete = any(entry.stamp and entry.name == self._local.name for entry in roster)
+        if is_complete and record is not None and record.stamp > self._directors.stamp:
+            self._outbox.emit(RosterChanged(roster, roster))
+            self._adopt(record)
+
+    def _lead(self) -> None:
+        stored = self._table.stored.get(DIRECTORS_KEY)
+        if not self._table.is_committed(DIRECTORS_KEY):
+            return
+        if self._is_forced:
+            self._is_forced = False
+            self._write([self._describe(name) for name in self._directors.names])
+        elif isinstance(stored, DirectorRecord) and stored.directors:
+            if self._directors.has_members:
+                self._adopt(stored)
+                self._enrolment.publish()
+            else:  # a mesh follows the option, and so does a star that is made from it later
+                self._write([])
+
+    def _compare(self, peers: Mask) -> None:
+        stamp = self._directors.stamp
+        for peer in self._addresses.of(peers):
+            if (beat := peer.beat) is not None:
+                is_ahead = beat.directors is not None and beat.directors.stamp > stamp
+                self._behind = with_member(self._behind, peer.bit, beat.directors_stamp < stamp)
+                self._ahead = with_member(self._ahead, peer.bit, is_ahead)
+                self._members = with_member(self._members, peer.bit, beat.is_member)
+
+    def _learn_from(self, peer: Address) -> None:
+        record = peer.beat.directors if peer.beat is not None else None
+        if record is None or not self._is_trusted(peer):
+            return
+        if not self._directors.is_member or self._local.name not in record.names:
+            self._adopt(record)
+        elif self._membership.is_usable(peer):
+            had = HostSets(roster=True, member=self._local.name)
+            self._outbox.emit(FetchStream(peer.name, peer.incarnation, True, None, had))
+
+    def _is_trusted(self, peer: Address) -> bool:
+        """Return whether a peer is a director, according to this agent or to the lease."""
+        lease = self._lease.seen if self._lease is not None else None
+        return self._directors.may(peer.name) or (
+            lease is not None and peer.name in lease.directors
+        )
+
+    def _adopt(self, record: DirectorRecord) -> None:
+        if record.stamp <= self._directors.stamp:
+            return
+        self._outbox.note("directors changed", ("directors", ", ".join(record.names)))
+        added = tuple(
+            RosterEntry(each.name, 0, each.host, each.port, each.key, record.stamp)
+            for each in record.directors
+            if self._addresses.get(each.name) is None
+        )
+        self.load(record)
+        self._outbox.emit(DirectorsChanged(record, added))
+        self._enrolment.follow_directors(added)
+        self._compare(self._addresses.others)
+
+    # --- what operators ask of the master --------------------------------------------------
+
+    def force(self) -> None:
+        """Replace the stored record by this agent's directors, as soon as it is the master."""
+        self._is_forced = True
+
+    def why_unfinished(self, ignored: str = "") -> str:
+        """Return what the last change is still waiting for, or '' if it is complete.
+
+        Args:
+            ignored: a host that is not waited for, so that one that is stuck can be taken out.
+        """
+        latest = self._table.get(DIRECTORS_KEY)
+        stamp = latest.stamp if isinstance(latest, DirectorRecord) and latest.directors else 0
+        if stamp > self._directors.stamp:
+            return "the new list of directors is not stored yet"
+        if self._directors.record is None:
+            return ""
+        hosts = self._membership.vouched & ~self._addresses.mask([ignored])
+        named = self._addresses.mask(self._directors.names)
+        if switching := hosts & ~(named ^ self._members):
+            return f"these hosts have not taken up their new role: {self._names(switching)}"
+        if behind := hosts & self._behind & self._membership.usable:
+            return f"these hosts do not have the new list of directors: {self._names(behind)}"
+        return ""
+
+    def why_busy(self, name: str) -> str:
+        """Return why the membership of a host cannot be changed yet, or ''."""
+        why = self.why_unfinished(name)
+        return why and (
+            f"another membership change is in progress, and only one can run at a time ({why}). "
+            "Hint: try again in a few seconds, or check the warnings of 'supvisors status'"
+        )
+
+    def why_not(self, request: Request) -> str:
+        """Return why a host cannot be promoted or demoted now, or '' if it can."""
+        (name,) = request.names
+        address = self._addresses.get(name)
+        if not self._directors.has_members:
+            return (
+                "a mesh has no members to promote and no directors to demote. Hint: to restrict "
+                "which hosts can become master, set the 'directors' option on all hosts"
+            )
+        if address is None:
+            return f"{name} is not a host of this cluster. Hint: 'supvisors status' lists the hosts"
+        check = self._why_not_promote if request.verb == "promote" else self._why_not_demote
+        return self.why_busy(name) or check(address)
+
+    def take(self, request: Request) -> str:
+        """Write the record that promotes or demotes a host; return why not, or ''."""
+        if why_not := self.why_not(request):
+            return why_not
+        (name,) = request.names
+        directors = [self._describe(each) for each in self._directors.names if each != name]
+        if request.verb == "promote":
+            directors.append(replace(self._describe(name), key=request.argument))
+        self._write(directors)
+        return ""
+
+    def _why_not_promote(self, host: Address) -> str:
+        names = self._directors.names
+        if host.name in names:
+            return f"{host.name} is already a director"
+        if len(names) >= DIRECTORS_MAX:
+            return (
+                f"a cluster can have at most {DIRECTORS_MAX} directors. Hint: run 'supvisors "
+                "cluster demote' for one of them first"
+            )
+        if not self._membership.is_usable(host):
+            return (
+                f"{host.name} cannot become a director, because {self._local.name} cannot reach "
+                f"it (it is {host.state.name}). Hint: bring it back, or promote another host"
+            )
+        return ""
+
+    def _why_not_demote(self, host: Address) -> str:
+        if host.name not in self._directors.names:
+            return f"{host.name} is not a director; the directors are {self._directors.words}"
+        if len(self._directors.names) == 1:
+            return (
+                f"{host.name} is the last director, and a cluster needs one. Hint: run 'supvisors "
+                "cluster promote' for another host first"
+            )
+        membership = self._membership
+        reachable = membership.present & membership.directors & ~membership.leaving
+        if self._quorum.survives_without(host, reachable & ~membership.late):
+            return ""
+        missing = self._quorum.directors & ~(reachable & ~membership.late) & ~host.bit
+        unready = missing or self._quorum.directors & ~self._quorum.voters
+        return (
+            f"the cluster would lose its quorum without {host.name}, because these directors are "
+            f"unreachable or not ready: {self._names(unready)}. Hint: bring them back or demote "
+            "them first, or promote another host"
+        )
+
+    def _describe(self, name: str) -> Director:
+        """Return a director with its current endpoint, and the key of its promotion."""
+        record = self._directors.record
+        known = (each for each in (record.directors if record else ()) if each.name == name)
+        director = next(known, Director(name))
+        entry = self._roster.get(name)
+        return director if entry is None else replace(director, host=entry.host, port=entry.port)
+
+    def _write(self, directors: list[Director]) -> None:
+        stored = self._table.get(DIRECTORS_KEY)
+        latest = stored.stamp if isinstance(stored, DirectorRecord) else 0
+        stamp = max(self._clock.wall_ns, latest + 1, self._directors.stamp + 1)
+        self._table.write(DirectorRecord(stamp, tuple(directors)))
+
+    def _names(self, hosts: Mask) -> str:
+        return ", ".join(host.name for host in self._addresses.of(hosts)[:NAMES_MAX])

@@ -1,0 +1,103 @@
+"""Runs `cluster promote` and `cluster demote` at the agent where the operator issued them.
+
+A host that is to be promoted first checks that it could work as a director. The master then writes
+the change, and this agent responds when the cluster is ready for the next one.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from dataclasses import dataclass, replace
+from functools import partial
+from typing import Final
+
+from supvisors.core.cluster.coordinator import Coordinator
+from supvisors.core.messages import CallResult, Request
+from supvisors.core.shared import Shared
+from supvisors.model import SupvisorsState
+
+#: Long enough for the restart of an agent and a change of master.
+TIMEOUT_S: Final = 40.0
+
+_Done = Callable[[CallResult], None]
+
+
+@dataclass(frozen=True, slots=True)
+class _Waiting:
+    request: Request
+    done: _Done
+    deadline_s: float
+
+
+class RoleChanges:
+    """The promotions and demotions that operators are waiting for at this agent.
+
+    Args:
+        ask_master: sends a request to the master, and calls a function with the response.
+    """
+
+    def __init__(
+        self, shared: Shared, coordinator: Coordinator, ask_master: Callable[[Request, _Done], None]
+    ) -> None:
+        self._addresses = shared.addresses
+        self._clock = shared.clock
+        self._coordinator = coordinator
+        self._changes = coordinator.director_changes
+        self._ask_master = ask_master
+        self._waiting: list[_Waiting] = []
+
+    def begin(self, request: Request, done: _Done) -> None:
+        """Begin a change; `done` is called once with its outcome."""
+        accepted = partial(self._accepted, request, done)
+
+        def checked(result: CallResult) -> None:
+            if result.fault:
+                text = f"{request.names[0]} was not promoted: {result.text}"
+                done(CallResult("", "FAILED", text))
+            else:
+                self._ask_master(replace(request, argument=result.result), accepted)
+
+        if request.verb == "demote":
+            self._ask_master(request, accepted)
+        elif why_not := self._changes.why_not(request):
+            done(CallResult("", "FAILED", why_not))
+        else:
+            host = self._addresses[request.names[0]]
+            host_count = str(len(self._addresses))
+            self._coordinator.calls.ask(host, "check_director", "", host_count, checked)
+
+    def respond(self) -> None:
+        """Send the responses that are due."""
+        for each in list(self._waiting):
+            why = self._why_waiting(each.request)
+            if why and self._clock.now < each.deadline_s:
+                continue
+            self._waiting.remove(each)
+            text = f"{why}. Hint: run 'supvisors status' to see the directors and any warnings"
+            each.done(CallResult("", "FAILED", text) if why else CallResult(""))
+
+    def _accepted(self, request: Request, done: _Done, result: CallResult) -> None:
+        # A master that failed before its response may have committed the change.
+        if result.fault and not result.unheard:
+            done(result)
+        else:
+            self._waiting.append(_Waiting(request, done, self._clock.now + TIMEOUT_S))
+
+    def _why_waiting(self, request: Request) -> str:
+        """Return why a change is not complete, or '' if it is."""
+        parts = self._coordinator
+        (name,) = request.names
+        is_director = name in parts.directors.names
+        if is_director != (request.verb == "promote"):
+            return f"the master has not confirmed the new role of {name} within {TIMEOUT_S:.0f} s"
+        if name == self._addresses.local.name:  # this agent is about to restart
+            return ""
+        host = self._addresses.mask([name])
+        why = self._changes.why_unfinished()
+        if not why and is_director and not host & parts.membership.usable & parts.quorum.voters:
+            why = f"{name} does not count for the quorum yet"
+        if not why and (
+            not parts.table.is_current or parts.system_state.state is SupvisorsState.INITIALIZATION
+        ):
+            why = "no master has taken over yet"
+        return why and f"the new role of {name} is stored, but {why}"
